@@ -10,6 +10,8 @@ export interface OpenOptions {
   fetch?: (url: string, init: RequestInit) => Promise<Response>;
   /** `false` saves the one attempt to ask for several ranges in a request, which object stores do not support. */
   multipart?: boolean;
+  /** Most requests of one query, and of `open`. Nearby ranges are read as one to fit; a query that still needs more fails with `TOO_LARGE`. */
+  requestsMax?: number;
 }
 
 /** Reads the directory of a file that `engram pack` wrote. */
@@ -19,7 +21,7 @@ export class EngramError extends Error {
   code: "INVALID_REQUEST" | "PACK_UNREADABLE" | "TOO_LARGE" | "NOT_INDEXED" | "UNKNOWN_SYMBOL" | "AMBIGUOUS_SYMBOL";
 }
 
-/** Its queries run one after the other. */
+/** Its queries run one after the other. On Cloudflare Workers, lend it to one request at a time, as worker.js does. */
 export interface Pack {
   readonly info: Info;
   /** What it has read since it was opened, and the size of the module's memory. */

@@ -1,6 +1,6 @@
 // Queries on an Engram pack, in a browser, a worker or Node. engram.d.ts has the types, and src/host.rs the other side.
 
-import { Ranges } from "./ranges.js";
+import { OverBudget, Ranges } from "./ranges.js";
 
 /** @typedef {import("./engram.js").Pack} Pack */
 /**
@@ -86,6 +86,7 @@ class Runner {
 
   /** @param {Exports} exports @param {() => void} start */
   async #run(exports, start) {
+    this.ranges.begin();
     try {
       start();
       while (!exports.step()) {
@@ -95,6 +96,7 @@ class Runner {
         }
       }
     } catch (cause) {
+      if (cause instanceof OverBudget) throw new EngramError("TOO_LARGE", cause.message);
       if (!(cause instanceof WebAssembly.RuntimeError)) {
         throw new EngramError("PACK_UNREADABLE", `the pack cannot be read: ${cause instanceof Error ? cause.message : cause}`, cause);
       }
@@ -127,7 +129,8 @@ function weighted(seeds) {
 
 /** @type {typeof import("./engram.js").open} */
 export async function open(source, options = {}) {
-  const { cacheBytes = CACHE_BYTES_DEFAULT } = options;
+  const { cacheBytes = CACHE_BYTES_DEFAULT, requestsMax = Infinity } = options;
+  if (!(requestsMax >= 1)) throw new EngramError("INVALID_REQUEST", "requestsMax must be at least 1");
   if (!(cacheBytes >= 0 && cacheBytes <= CACHE_BYTES_MAX)) {
     throw new EngramError("INVALID_REQUEST", `cacheBytes must be from 0 to ${CACHE_BYTES_MAX}`);
   }

@@ -18,6 +18,18 @@ const BUSY_STATUSES = [429, 500, 502, 503, 504];
 const ATTEMPTS_MAX = 4;
 const FIRST_PAUSE_MILLIS = 100;
 const PAUSE_MILLIS_MAX = 5_000;
+/** A browser that forbids several ranges in a request reports that like a dropped connection. */
+const MULTIPART_DROPS_MAX = 2;
+/** Under `requestsMax`, a step of a query aims for this share of the requests that are left, because more steps may follow. */
+const STEP_SHARE = 1 / 3;
+/** Bytes between ranges that one step may read in order to save requests. */
+const BRIDGED_BYTES_MAX = 16 << 20;
+
+/** A query needs more requests than `requestsMax`. */
+export class OverBudget extends Error {}
+
+/** A failure of the connection, which another attempt may not meet. */
+class Dropped extends Error {}
 
 export class Ranges {
   /** The size of the file; 0 while it is unknown. */
@@ -27,13 +39,30 @@ export class Ranges {
   #source;
   #fetch;
   #multipart;
+  #requestsMax;
+  /** The value that `requests` may reach in this query. */
+  #ceiling = Infinity;
+  /**
+   * Where the last redirect led. Requests go there until one fails, as when a signed URL expires.
+   * @type {string | undefined}
+   */
+  #target;
+  /** A caller's `fetch` may add credentials, which must not reach another origin. */
+  #mayLeaveOrigin;
 
   /** @param {Source} source @param {import("./engram.js").OpenOptions} options */
   constructor(source, options) {
     this.#source = source;
     this.#fetch = options.fetch ?? fetch;
+    this.#mayLeaveOrigin = !options.fetch;
     this.#multipart = (typeof source === "string" || source instanceof URL) && options.multipart !== false;
+    this.#requestsMax = options.requestsMax ?? Infinity;
     if (source instanceof Blob) this.size = source.size;
+  }
+
+  /** Gives a query its own budget of requests. */
+  begin() {
+    this.#ceiling = this.requests + this.#requestsMax;
   }
 
   /**
@@ -44,11 +73,21 @@ export class Ranges {
     const parts = merged(ranges, PART_GAP_BYTES);
     let pieces = this.#multipart && parts.length > 1 ? await this.#readTogether(parts) : null;
     if (!pieces) {
-      pieces = await mapLimited(merged(ranges, REQUEST_GAP_BYTES), (range) => this.#readOne(range));
+      const left = this.#ceiling - this.requests;
+      const singles = bridged(merged(ranges, REQUEST_GAP_BYTES), Math.ceil(left * STEP_SHARE));
+      this.#require(singles.length);
+      pieces = await mapLimited(singles, (range) => this.#readOne(range));
       // Only now, because a failure of both ways says nothing about the server.
       if (parts.length > 1) this.#multipart = false;
     }
     return slices(pieces, ranges);
+  }
+
+  /** @param {number} count */
+  #require(count) {
+    if (this.requests + count <= this.#ceiling) return;
+    const next = "raise requestsMax, ask for less, or use a server that takes several ranges in a request";
+    throw new OverBudget(`the query needs more than ${this.#requestsMax} requests; ${next}`);
   }
 
   /**
@@ -68,10 +107,12 @@ export class Ranges {
 
   /** @param {Range[]} ranges */
   async #readParts(ranges) {
-    const response = await this.#request(ranges);
-    const isMultipart = /^multipart\/byteranges/i.test(response.headers.get("content-type") ?? "");
     const most = ranges.reduce((sum, [start, end]) => sum + end - start + PART_HEADER_BYTES, PART_HEADER_BYTES);
-    return partsOf(await this.#body(response, response.status === 206 && isMultipart ? most : 0));
+    const { bytes } = await this.#request(ranges, ({ status, headers }) => {
+      const isMultipart = /^multipart\/byteranges/i.test(headers.get("content-type") ?? "");
+      return status === 206 && isMultipart && !compression(headers) ? most : 0;
+    });
+    return partsOf(bytes);
   }
 
   /** @param {Range} range @returns {Promise<Piece>} */
@@ -84,32 +125,75 @@ export class Ranges {
       this.bytes += bytes.length;
       return { start, bytes };
     }
-    const response = await this.#request([[start, end]]);
-    const { status } = response;
-    const hasRange = status === 206 || (status === 200 && start === 0);
-    const bytes = await this.#body(response, hasRange ? end - start : 0);
-    if (!hasRange && status !== 416) {
+    // A whole file can be decoded, but not a part of it.
+    const hasRange = (/** @type {Response} */ it) => (it.status === 206 && !compression(it.headers)) || (it.status === 200 && start === 0);
+    const { response, bytes } = await this.#request([[start, end]], (it) => (hasRange(it) ? end - start : 0));
+    const { status, headers } = response;
+    if (!hasRange(response) && status !== 416) {
+      if (response.ok && compression(headers)) {
+        throw new Error(`the server compresses the pack (Content-Encoding: ${compression(headers)}); switch compression off for it`);
+      }
       throw new Error(status === 200 ? "the server ignores range requests; use one that supports them" : `the server answered ${status}`);
     }
-    this.size ||= Number(response.headers.get("content-range")?.split("/")[1]) || 0;
+    this.size ||= Number(headers.get("content-range")?.split("/")[1]) || 0;
     return { start, bytes };
   }
 
-  /** @param {Range[]} ranges */
-  async #request(ranges) {
-    const send = this.#fetch;
-    for (let attempt = 1; ; attempt++) {
-      this.requests += 1;
-      const response = await send(String(this.#source), {
-        headers: { range: `bytes=${ranges.map(([start, end]) => `${start}-${end - 1}`).join(",")}` },
-        // TypeScript knows `timeout` only from 4.9 on.
-        signal: /** @type {any} */ (AbortSignal).timeout(REQUEST_MILLIS_MAX),
+  /**
+   * Repeats a request that meets a dropped connection, a busy server or an expired redirect.
+   * @param {Range[]} ranges @param {(response: Response) => number} wanted How many bytes of the body to read.
+   */
+  async #request(ranges, wanted) {
+    let target = this.#target;
+    for (let attempt = 1; ; target = undefined) {
+      const answer = await this.#send(target, ranges, wanted).catch((error) => {
+        if (error instanceof Dropped) return error;
+        throw error;
       });
-      const asked = response.headers.get("retry-after") ?? "";
-      const pause = /^\d+$/.test(asked) ? 1_000 * Number(asked) : FIRST_PAUSE_MILLIS * 4 ** (attempt - 1);
-      if (!BUSY_STATUSES.includes(response.status) || attempt === ATTEMPTS_MAX || pause > PAUSE_MILLIS_MAX) return response;
-      await response.body?.cancel();
+      let pause = FIRST_PAUSE_MILLIS * 4 ** (attempt - 1);
+      if (target && (answer instanceof Dropped || answer.response.status !== 206)) this.#target = undefined;
+      if (answer instanceof Dropped) {
+        if (attempt >= (ranges.length > 1 ? MULTIPART_DROPS_MAX : ATTEMPTS_MAX)) throw answer;
+      } else if (BUSY_STATUSES.includes(answer.response.status)) {
+        const asked = answer.response.headers.get("retry-after") ?? "";
+        if (/^\d+$/.test(asked)) pause = 1_000 * Number(asked);
+        if (attempt >= ATTEMPTS_MAX || pause > PAUSE_MILLIS_MAX) return answer;
+      } else if (target && answer.response.status !== 206) {
+        continue;
+      } else {
+        return answer;
+      }
       await new Promise((resolve) => setTimeout(resolve, pause));
+      attempt += 1;
+    }
+  }
+
+  /** @param {string | undefined} target @param {Range[]} ranges @param {(response: Response) => number} wanted */
+  async #send(target, ranges, wanted) {
+    this.#require(1);
+    this.requests += 1;
+    const [send, url] = [this.#fetch, String(this.#source)];
+    // TypeScript knows `timeout` only from 4.9 on.
+    const signal = /** @type {any} */ (AbortSignal).timeout(REQUEST_MILLIS_MAX);
+    let response;
+    try {
+      response = await send(target ?? url, {
+        headers: { range: `bytes=${ranges.map(([start, end]) => `${start}-${end - 1}`).join(",")}` },
+        // Chromium's cache runs the requests for one URL in turn, and keeps the ranges of a file that was replaced.
+        cache: "no-store",
+        signal,
+      });
+      if (response.redirected) {
+        this.requests += 1;
+        const mayKeep = this.#mayLeaveOrigin || url.startsWith(`${new URL(response.url).origin}/`);
+        if (response.status === 206 && mayKeep) this.#target = response.url;
+      }
+      return { response, bytes: await this.#body(response, wanted(response)) };
+    } catch (cause) {
+      if (signal.aborted) throw cause;
+      const message = cause instanceof Error ? cause.message : String(cause);
+      // A browser hides the encoding of another origin's answer, and fails to decode it.
+      throw new Dropped(response ? `the answer broke off (${message}); check the connection, and that the server does not compress the pack` : message, { cause });
     }
   }
 
@@ -118,6 +202,10 @@ export class Ranges {
    * @param {Response} response @param {number} most
    */
   async #body(response, most) {
+    if (most === 0) {
+      await response.body?.cancel().catch(() => {});
+      return new Uint8Array();
+    }
     const [reader, bytes] = [response.body?.getReader(), new Uint8Array(most)];
     let length = 0;
     while (reader) {
@@ -133,6 +221,14 @@ export class Ranges {
     this.bytes += length;
     return bytes.subarray(0, length);
   }
+}
+
+/**
+ * Object stores also repeat encodings that leave the bytes unchanged, such as `aws-chunked`.
+ * @param {Headers} headers
+ */
+function compression(headers) {
+  return /\b(gzip|deflate|br|zstd|compress)\b/i.exec(headers.get("content-encoding") ?? "")?.[0];
 }
 
 /**
@@ -164,6 +260,19 @@ function merged(ranges, gap) {
   return all;
 }
 
+/**
+ * Closes the smallest gaps until `count` ranges are left, or the next gap would cost too many bytes.
+ * @param {Range[]} ranges Ascending and apart. @param {number} count
+ */
+function bridged(ranges, count) {
+  if (ranges.length <= count) return ranges;
+  const gaps = ranges.slice(1).map(([start], at) => /** @type {Range} */ ([ranges[at][1], start]));
+  gaps.sort((one, other) => one[1] - one[0] - (other[1] - other[0]));
+  let bytes = 0;
+  const closed = gaps.slice(0, ranges.length - count).filter(([start, end]) => (bytes += end - start) <= BRIDGED_BYTES_MAX);
+  return merged([...ranges, ...closed], 0);
+}
+
 /** @param {Piece[]} pieces Ascending. @param {Range[]} ranges */
 function slices(pieces, ranges) {
   return ranges.map(([start, end]) => {
@@ -178,14 +287,22 @@ function slices(pieces, ranges) {
   });
 }
 
-/** @template T, R @param {T[]} items @param {(item: T) => Promise<R>} run */
+/**
+ * After a failure it starts nothing, and waits for what has started, so that no request outlives its query.
+ * @template T, R @param {T[]} items @param {(item: T) => Promise<R>} run
+ */
 async function mapLimited(items, run) {
   /** @type {R[]} */
   const results = [];
+  /** @type {unknown[]} */
+  const failures = [];
   const entries = items.entries();
   const work = async () => {
-    for (const [at, item] of entries) results[at] = await run(item);
+    for (const [at, item] of entries) {
+      if (failures.length === 0) results[at] = await run(item);
+    }
   };
-  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, work));
+  await Promise.all(Array.from({ length: REQUESTS_AT_ONCE }, () => work().catch((error) => failures.push(error))));
+  if (failures.length > 0) throw failures[0];
   return results;
 }

@@ -146,14 +146,14 @@ pub fn reply(outcome: Result<impl Serialize, impl Into<Failure>>) -> String {
     text.unwrap_or_else(|error| unreachable!("plain data is JSON: {error}"))
 }
 
-pub fn describe(pack: &Pack) -> Value {
+pub fn describe(pack: &Pack, memories: u64) -> Value {
     let origin = pack.origin();
     json!({
         "id": origin.salt,
         "space": origin.config.name,
         "revision": origin.revision,
         "state_millis": origin.millis,
-        "memories": pack.memory_count(),
+        "memories": memories,
         "edges": pack.edge_count(),
         "dimension": origin.config.dimension,
         "embedding_model": origin.config.embedding_model,

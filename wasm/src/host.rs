@@ -89,7 +89,12 @@ extern "C" fn open(cache_bytes: usize) {
     start(Box::pin(async move {
         let pack = Pack::open(Box::new(Host), cache_bytes).await.map(Arc::new);
         PACK.set(pack.clone().ok());
-        calls::reply(pack.map(|it| calls::describe(&it)))
+        let described = async {
+            let pack = pack?;
+            let memories = pack.count(None).await?;
+            Ok::<_, Error>(calls::describe(&pack, memories))
+        };
+        calls::reply(described.await)
     }));
 }
 

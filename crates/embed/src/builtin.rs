@@ -100,6 +100,7 @@ fn read(folder: &Path, precision: Precision) -> Result<Loaded, Error> {
         chunk_limit: None,
         query_prefix: String::new(),
         document_prefix: String::new(),
+        earlier: None,
     })
 }
 

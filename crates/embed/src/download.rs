@@ -4,7 +4,7 @@
 //! attempt continues. A lock on the folder makes other processes wait and then find the files.
 
 use std::fs::{self, File};
-use std::io::{self, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -14,8 +14,8 @@ use reqwest::{Client, Response, StatusCode, Url};
 use tokio::runtime::Runtime;
 
 use crate::error::Error;
-use crate::http;
-use crate::options::{Options, Secret};
+use crate::hub_token::{HubToken, Secret};
+use crate::options::Options;
 
 /// The branch that holds the current version of a model.
 pub const MAIN: &str = "main";
@@ -23,9 +23,11 @@ pub const MAIN: &str = "main";
 const READ_WAIT: Duration = Duration::from_secs(60);
 /// Transfers of one file that may break off before the download fails.
 const TRANSFERS_MAX: usize = 3;
-/// How often a request is repeated while the hub limits the rate or is overloaded.
+/// How often a request is repeated while the hub limits the rate, is overloaded or drops the connection.
 const HUB_RETRIES_MAX: u32 = 5;
-/// The pause before the first of them, if the hub names none. It doubles.
+/// How often it is repeated if the hub is unreachable or silent. It is less, so that a user who is offline soon knows.
+const HUB_RECONNECTS_MAX: u32 = 2;
+/// The pause before the first repetition, if the hub names none. It doubles.
 const HUB_PAUSE_FIRST: Duration = Duration::from_secs(1);
 /// The hub counts requests over five minutes.
 const HUB_PAUSE_MAX: Duration = Duration::from_secs(300);
@@ -112,7 +114,7 @@ pub struct Session<'a> {
     folder: PathBuf,
     hub: Url,
     /// Not sent on after a redirect to another host.
-    token: Option<&'a Secret>,
+    token: Option<Secret>,
     client: Client,
     runtime: Runtime,
     _lock: File,
@@ -138,13 +140,13 @@ impl<'a> Session<'a> {
                 .enable_all()
                 .build()?;
             let entered = runtime.enter();
-            let client = http::client(&hub, |builder| builder.read_timeout(READ_WAIT));
+            let client = engram_http::client(&hub, |builder| builder.read_timeout(READ_WAIT));
             drop(entered);
             Ok(Self {
                 name,
                 folder: folder.to_owned(),
                 hub: hub.clone(),
-                token: options.hub_token.as_ref(),
+                token: options.hub_token.as_ref().and_then(HubToken::read),
                 client: client.map_err(Failure::Explained)?,
                 runtime,
                 _lock: lock,
@@ -184,16 +186,14 @@ impl<'a> Session<'a> {
             tag: None,
         };
         self.run(async {
-            match download.request(0).await {
-                Ok(response) => download.save_unpinned(response).await.map(Some),
-                Err(Failure::Status(_, StatusCode::NOT_FOUND)) => Ok(None),
+            match download.fetch_unpinned().await {
                 // The hub also answers so for a repository that does not exist.
                 Err(it @ Failure::Status(_, StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN)) => {
                     Err(Failure::Explained(format!(
                         "{it}; check the name, set HF_TOKEN if the model is private or gated"
                     )))
                 }
-                Err(failure) => Err(failure),
+                outcome => outcome,
             }
         })
     }
@@ -206,7 +206,7 @@ impl<'a> Session<'a> {
 
 fn lock(folder: &Path) -> io::Result<File> {
     fs::create_dir_all(folder)?;
-    let lock = File::create(folder.join("lock"))?;
+    let lock = open_writable(&folder.join("lock"))?;
     if lock.try_lock().is_err() {
         tracing::info!("waiting for another process that downloads the model");
         lock.lock()?;
@@ -225,12 +225,12 @@ impl Failure {
             Self::Interrupted(_) | Self::Refused(_) | Self::Status(..) => format!(
                 "cannot download the model {name} from {}: {self}; retry, set HF_ENDPOINT to a \
                  mirror, or set ENGRAM_MODEL_DIR to a folder that holds the model",
-                http::origin(hub)
+                engram_http::origin(hub)
             ),
             Self::Explained(cause) => format!(
                 "cannot download the model {name} from {}: {cause}, or set ENGRAM_MODEL_DIR to a \
                  folder that holds the model",
-                http::origin(hub)
+                engram_http::origin(hub)
             ),
         })
     }
@@ -238,8 +238,13 @@ impl Failure {
 
 fn open_partial(target: &Path) -> io::Result<File> {
     fs::create_dir_all(target.parent().unwrap_or(target))?;
-    let path = partial_path(target);
-    File::options().create(true).append(true).open(path)
+    open_writable(&partial_path(target))
+}
+
+/// Keeps the file's content. Windows can neither truncate nor lock a file that is opened to append.
+fn open_writable(path: &Path) -> io::Result<File> {
+    let mut options = File::options();
+    options.write(true).create(true).truncate(false).open(path)
 }
 
 #[derive(Clone, Copy)]
@@ -269,6 +274,27 @@ impl Download<'_> {
         }
         partial.sync_all()?;
         Ok(fs::rename(path, target)?)
+    }
+
+    async fn fetch_unpinned(&self) -> Result<Option<Fetched>, Failure> {
+        let mut transfers = 1;
+        loop {
+            let response = match self.request(0).await {
+                Err(Failure::Status(_, StatusCode::NOT_FOUND)) if transfers == 1 => {
+                    return Ok(None);
+                }
+                response => response?,
+            };
+            let can_continue =
+                response.content_length().is_some() && response.headers().contains_key(ETAG);
+            match self.save_unpinned(response).await {
+                Err(Failure::Interrupted(cause)) if !can_continue && transfers < TRANSFERS_MAX => {
+                    tracing::warn!(cause, "the download of the model was interrupted");
+                    transfers += 1;
+                }
+                outcome => return outcome.map(Some),
+            }
+        }
     }
 
     /// No hash would reveal a mix of two versions, so a transfer is continued only under the same ETag.
@@ -343,10 +369,10 @@ impl Download<'_> {
         if response.status() != StatusCode::PARTIAL_CONTENT {
             partial.set_len(0)?;
         }
-        let (mut have, bytes) = (partial.metadata()?.len(), self.bytes);
+        let (mut have, bytes) = (partial.seek(SeekFrom::End(0))?, self.bytes);
         let mut progress =
             Progress::new(format!("{}/{}", self.session.name, self.path), have, bytes);
-        let interrupted = |error| Failure::Interrupted(http::describe(error));
+        let interrupted = |error| Failure::Interrupted(engram_http::describe(error));
         while let Some(piece) = response.chunk().await.map_err(interrupted)? {
             have += piece.len() as u64;
             if have > bytes {
@@ -365,33 +391,52 @@ impl Download<'_> {
 
     async fn request(&self, from: u64) -> Result<Response, Failure> {
         let mut retries = 0;
-        let status = loop {
-            let response = self.request_once(from).await?;
-            let status = response.status();
-            if status.is_success() {
-                return Ok(response);
+        loop {
+            let (failure, asked, retries_max) = match self.request_once(from).await {
+                Ok(response) if response.status().is_success() => return Ok(response),
+                Ok(response) => {
+                    let status = response.status();
+                    let retries_max = match engram_http::is_transient(status) {
+                        true => HUB_RETRIES_MAX,
+                        false => 0,
+                    };
+                    let asked = engram_http::retry_after(response.headers());
+                    (self.refusal(status), asked, retries_max)
+                }
+                Err(error) => {
+                    let retries_max = if error.is_connect() || error.is_timeout() {
+                        HUB_RECONNECTS_MAX
+                    } else if error.is_request() {
+                        HUB_RETRIES_MAX
+                    } else {
+                        0
+                    };
+                    let cause = engram_http::describe(error);
+                    (Failure::Refused(cause), None, retries_max)
+                }
+            };
+            let pause = asked.unwrap_or(HUB_PAUSE_FIRST * 2_u32.pow(retries));
+            if retries >= retries_max || pause > HUB_PAUSE_MAX {
+                return Err(failure);
             }
-            let pause = http::retry_after(response.headers());
-            let pause = pause.unwrap_or(HUB_PAUSE_FIRST * 2_u32.pow(retries));
-            let may_pass = matches!(status.as_u16(), 429 | 503) && pause <= HUB_PAUSE_MAX;
-            if !may_pass || retries == HUB_RETRIES_MAX {
-                break status;
-            }
-            tracing::warn!(%status, ?pause, "the download of the model has to wait");
+            tracing::warn!(cause = %failure, ?pause, "the download of the model has to wait");
             tokio::time::sleep(pause).await;
             retries += 1;
-        };
+        }
+    }
+
+    fn refusal(&self, status: StatusCode) -> Failure {
         let cause = Failure::Status(self.path.to_owned(), status);
-        Err(match status {
+        match status {
             StatusCode::TOO_MANY_REQUESTS => Failure::Explained(format!(
                 "{cause}; that is the hub's rate limit: retry later, set HF_TOKEN to raise it"
             )),
             _ => cause,
-        })
+        }
     }
 
-    async fn request_once(&self, from: u64) -> Result<Response, Failure> {
-        let (commit, mut token) = (self.revision, self.session.token);
+    async fn request_once(&self, from: u64) -> reqwest::Result<Response> {
+        let (commit, mut token) = (self.revision, self.session.token.as_ref());
         let mut response = self.get(commit, from, token).await?;
         if token.is_some() && response.status() == StatusCode::UNAUTHORIZED {
             // The model is public, so an expired token need not stop its download.
@@ -403,7 +448,10 @@ impl Download<'_> {
             return Ok(response);
         }
         // Some mirrors serve only the main branch. The hash decides either way.
-        self.get(MAIN, from, token).await
+        let of_main = self.get(MAIN, from, token).await?;
+        // That the main branch lacks a file says nothing about a commit for which the hub has failed.
+        let is_undecided = engram_http::is_transient(status) && !of_main.status().is_success();
+        Ok(if is_undecided { response } else { of_main })
     }
 
     async fn get(
@@ -411,7 +459,7 @@ impl Download<'_> {
         revision: &str,
         from: u64,
         token: Option<&Secret>,
-    ) -> Result<Response, Failure> {
+    ) -> reqwest::Result<Response> {
         let hub = self.session.hub.as_str().trim_end_matches('/');
         let (name, path) = (self.session.name, self.path);
         let mut request = self
@@ -424,8 +472,7 @@ impl Download<'_> {
         if from > 0 {
             request = request.header(RANGE, format!("bytes={from}-"));
         }
-        let response = request.send().await;
-        response.map_err(|error| Failure::Refused(http::describe(error)))
+        request.send().await
     }
 }
 

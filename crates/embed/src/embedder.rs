@@ -81,6 +81,8 @@ pub(crate) struct Loaded {
     pub chunk_limit: Option<Limit>,
     pub query_prefix: String,
     pub document_prefix: String,
+    /// The same model with the settings that releases up to 0.3 read from its files, if those differ.
+    pub earlier: Option<Arc<Loaded>>,
 }
 
 /// A hash of everything that decides a configured embedder's vectors. Spaces store the identity
@@ -156,6 +158,7 @@ pub(crate) fn load(name: &str, definition: &Definition) -> Result<Loaded, Error>
         limit,
         query_prefix: definition.query_prefix.clone(),
         document_prefix: definition.document_prefix.clone(),
+        earlier: None,
     })
 }
 
@@ -172,10 +175,20 @@ impl Loaded {
     }
 }
 
+/// The first components of a unit vector, again with unit length.
+fn shortened(vector: Vec<f32>, dimension: usize) -> Result<Vec<f32>, Error> {
+    match vector.len() > dimension {
+        true => Pooling::Cls.apply(&vector, dimension),
+        false => Ok(vector),
+    }
+}
+
 /// Loaded on first use. Every method fails if that does, or if too many calls wait.
 pub struct Embedder {
-    loader: Loader<Loaded>,
+    loader: Arc<Loader<Loaded>>,
     queue: Queue,
+    /// Runs [`Loaded::earlier`].
+    is_earlier: bool,
 }
 
 impl Embedder {
@@ -184,9 +197,30 @@ impl Embedder {
         load: impl Fn() -> Result<Loaded, Error> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            loader: Loader::new(load),
+            loader: Arc::new(Loader::new(load)),
             queue: Queue::new(pool),
+            is_earlier: false,
         }
+    }
+
+    /// This embedder as releases up to 0.3 ran it, if its vectors were different then. It serves the
+    /// spaces that have that identity, and shares the weights and the queue.
+    ///
+    /// # Errors
+    /// When the model cannot be loaded.
+    #[doc(hidden)]
+    pub async fn earlier(&self) -> Result<Option<Self>, Error> {
+        Ok(self.loaded().await?.earlier.is_some().then(|| Self {
+            loader: Arc::clone(&self.loader),
+            queue: self.queue.clone(),
+            is_earlier: true,
+        }))
+    }
+
+    async fn loaded(&self) -> Result<Arc<Loaded>, Error> {
+        let loaded = self.loader.get().await?;
+        let earlier = loaded.earlier.clone().filter(|_| self.is_earlier);
+        Ok(earlier.unwrap_or(loaded))
     }
 
     pub(crate) fn is_loaded(&self) -> bool {
@@ -198,7 +232,7 @@ impl Embedder {
     /// # Errors
     /// Also when the provider fails.
     pub async fn model(&self) -> Result<Model, Error> {
-        match &self.loader.get().await?.backend {
+        match &self.loaded().await?.backend {
             Backend::Local(_, model) => Ok(model.clone()),
             Backend::Provider(provider, fingerprint) => {
                 let dimension = provider.dimension(Instant::now() + PROBE_WAIT).await?;
@@ -240,10 +274,10 @@ impl Embedder {
         purpose: Purpose,
         deadline: Instant,
     ) -> Result<Vec<Embedded>, Error> {
-        let loaded = self.loader.get().await?;
+        let loaded = self.loaded().await?;
         let shared = Arc::clone(&loaded);
         match &loaded.backend {
-            Backend::Local(encoder, _) => {
+            Backend::Local(encoder, model) => {
                 let encode = move |text| shared.limit.encode(&shared.input(purpose, text));
                 let tokens = call.map(texts, encode).await?;
                 let truncated: Vec<bool> = tokens.iter().map(|it| it.truncated).collect();
@@ -252,9 +286,11 @@ impl Embedder {
                     .await?
                     .into_iter()
                     .zip(truncated);
-                Ok(embedded
-                    .map(|(vector, truncated)| Embedded { vector, truncated })
-                    .collect())
+                let finish = |(vector, truncated)| {
+                    let vector = shortened(vector, model.dimension as usize)?;
+                    Ok(Embedded { vector, truncated })
+                };
+                embedded.map(finish).collect()
             }
             Backend::Provider(provider, _) => {
                 let cut = move |text: String| {
@@ -299,7 +335,7 @@ impl Embedder {
     pub async fn exceeds_limit(&self, texts: Vec<String>) -> Result<Vec<bool>, Error> {
         let bytes = texts.iter().map(String::len).sum();
         let call = self.queue.admit(Priority::of_bytes(bytes))?;
-        let loaded = self.loader.get().await?;
+        let loaded = self.loaded().await?;
         let exceeds = move |text| {
             let input = loaded.input(Purpose::Document, text);
             loaded.limit.is_exceeded_by(&input)
@@ -319,9 +355,12 @@ impl Embedder {
         format: Format,
     ) -> Result<Vec<Chunk>, Error> {
         let call = self.queue.admit(Priority::of_bytes(text.len()))?;
-        let loaded = self.loader.get().await?;
+        let loaded = self.loaded().await?;
         call.run(move |caller| {
-            let prefix = &loaded.document_prefix;
+            // Chunks have to fit under either identity, and those of existing spaces keep their boundaries.
+            let earlier = loaded.earlier.as_ref().map(|it| &it.document_prefix);
+            let longer = earlier.filter(|it| it.len() > loaded.document_prefix.len());
+            let prefix = longer.unwrap_or(&loaded.document_prefix);
             let limit = loaded.chunk_limit.as_ref().unwrap_or(&loaded.limit);
             chunk::split(limit, prefix, &title, &text, format, caller)
         })

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
+use crate::hub_token::{HubToken, is_true};
+
 const HUB_DEFAULT: &str = "https://huggingface.co";
 
 #[derive(Clone, Debug)]
@@ -15,7 +17,7 @@ pub struct Options {
     pub cache_dir: Option<PathBuf>,
     /// URL of the model hub.
     pub hub: String,
-    pub(crate) hub_token: Option<Secret>,
+    pub(crate) hub_token: Option<HubToken>,
     /// Nothing is downloaded.
     pub(crate) is_offline: bool,
     /// Threads that embed documents.
@@ -23,32 +25,21 @@ pub struct Options {
     pub embedders: BTreeMap<String, Definition>,
 }
 
-/// A text that `Debug` does not show.
-#[derive(Clone)]
-pub(crate) struct Secret(pub String);
-
-impl std::fmt::Debug for Secret {
-    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        formatter.write_str("[secret]")
-    }
-}
-
 impl Options {
-    /// The user's cache directory, the hub of `HF_ENDPOINT`, `HF_TOKEN` and `HF_HUB_OFFLINE`, and a
-    /// thread for each core.
+    /// The user's cache directory, the hub of `HF_ENDPOINT` and `HF_HUB_OFFLINE`, the token of `HF_TOKEN`
+    /// or of the hub's login, and a thread for each core.
     #[must_use]
     pub fn from_environment() -> Self {
-        let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+        let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
         let cache = variable("XDG_CACHE_HOME").map(PathBuf::from);
         let cache = cache.or_else(|| Some(std::env::home_dir()?.join(".cache")));
-        let text = |name| variable(name).map(|it| it.to_string_lossy().trim().to_owned());
-        let offline = text("HF_HUB_OFFLINE").unwrap_or_default().to_lowercase();
+        let text = |name: &str| variable(name).map(|it| it.to_string_lossy().trim().to_owned());
         Self {
             model_dir: None,
-            cache_dir: cache.map(|cache| cache.join("engram/models")),
+            cache_dir: cache.as_ref().map(|cache| cache.join("engram/models")),
             hub: text("HF_ENDPOINT").unwrap_or_else(|| HUB_DEFAULT.to_owned()),
-            hub_token: text("HF_TOKEN").map(Secret),
-            is_offline: matches!(offline.as_str(), "1" | "on" | "yes" | "true"),
+            hub_token: HubToken::find(text, cache),
+            is_offline: is_true(text("HF_HUB_OFFLINE").as_deref()),
             threads: std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN),
             embedders: BTreeMap::new(),
         }

@@ -148,6 +148,7 @@ fn lower_priority() {
 }
 
 /// Bounds the calls of one embedder, so that a stalled provider does not block the others.
+#[derive(Clone)]
 pub struct Queue {
     pool: Arc<Pool>,
     urgent: Arc<Semaphore>,

@@ -150,6 +150,7 @@ pub struct Tokens {
 }
 
 /// How much text a model takes.
+#[derive(Clone)]
 pub struct Limit {
     pub tokenizer: Tokenizer,
     /// Without the model's special tokens.

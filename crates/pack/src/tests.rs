@@ -54,7 +54,20 @@ fn text(random: &mut StdRng) -> String {
         + ["", "a", "é"].choose(random).unwrap()
 }
 
+const TIMES: [(&str, &str); 6] = [
+    ("$date", "2030-01-01"),
+    ("$date", "20300301"),
+    ("$datetime", "2029-12-31T23:00-01:00"),
+    ("$localdatetime", "2031-03-04T10:00"),
+    ("$time", "10:00+01:00"),
+    ("$duration", "P1D"),
+];
+
 fn value(random: &mut StdRng, depth: u32) -> Value {
+    if random.random_ratio(1, 5) {
+        let (tag, text) = *TIMES.choose(random).unwrap();
+        return Value::Object([(tag.into(), Value::Text(text.into()))].into());
+    }
     match random.random_range(0..if depth < 2 { 10 } else { 6 }) {
         0 => Value::Null,
         1 => Value::Boolean(random.random()),
@@ -73,9 +86,10 @@ fn filter(random: &mut StdRng, depth: u32) -> String {
         .choose(random)
         .unwrap();
     let how = ["=", "!=", "<", "<=", ">", ">="].choose(random).unwrap();
-    let literal = match random.random_range(0..4) {
+    let literal = match random.random_range(0..6) {
         0 => ((1_i64 << 60) + random.random_range(-2..3)).to_string(),
         1 => (f64::from(random.random_range(-4..5)) / 2.0).to_string(),
+        2 | 3 => format!("{:?}", TIMES.choose(random).unwrap().1),
         _ => format!("{:?}", text(random)),
     };
     match random.random_range(0..if depth < 3 { 14 } else { 8 }) {

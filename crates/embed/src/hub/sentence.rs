@@ -1,4 +1,4 @@
-//! An embedder from the files that sentence-transformers saves: pooling, token limit and prefixes.
+//! An embedder from the files that sentence-transformers saves: pooling, token limit, prefixes and dimension.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,9 +76,10 @@ struct TokenizerSettings {
 /// `config_sentence_transformers.json`.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Prompts {
-    prompts: BTreeMap<String, String>,
+struct Usage {
+    prompts: BTreeMap<String, Option<String>>,
     default_prompt_name: Option<String>,
+    truncate_dim: Value,
 }
 
 /// Reads the small files first, so that a model that cannot run is refused before its weights are fetched.
@@ -87,11 +88,18 @@ pub fn read(files: &mut Files, precision: Precision) -> Result<Loaded, Error> {
     let modules: Option<Vec<Module>> = files.settings("modules.json")?;
     let modules = modules.unwrap_or_default();
     check_modules(&modules).map_err(|cause| files.unusable(cause))?;
-    let prompts: Option<Prompts> = files.settings("config_sentence_transformers.json")?;
-    let prefixes = prompts.unwrap_or_default().prefixes(files.name());
+    let usage: Option<Usage> = files.settings("config_sentence_transformers.json")?;
+    let usage = usage.unwrap_or_default();
+    // As in `encode_query` and `encode_document`, the default prompt does not apply.
+    let prefixes = usage.prefixes(files.name(), None);
     let prefixes = prefixes.map_err(|cause| files.unusable(cause))?;
+    let earlier_prefixes = usage.prefixes(files.name(), usage.default_prompt_name.as_deref());
+    let mut earlier_prefixes = earlier_prefixes.ok();
     let pooling = match files.settings(POOLING_FILE)? {
-        Some(settings) => pooling(&settings, &prefixes).map_err(|cause| files.unusable(cause))?,
+        Some(settings) => {
+            earlier_prefixes.take_if(|it| pooling(&settings, it.as_slice()).is_err());
+            pooling(&settings, &prefixes).map_err(|cause| files.unusable(cause))?
+        }
         // Easily left out of a copy, and the mean of a model with CLS pooling is a wrong vector.
         None if modules.iter().any(|it| it.path == POOLING_FOLDER) => {
             return Err(files.missing(POOLING_FILE));
@@ -115,26 +123,35 @@ pub fn read(files: &mut Files, precision: Precision) -> Result<Loaded, Error> {
     let (mut tensors, weights_hash) = files.weights()?;
     let bert = Bert::read(config, &mut tensors, precision).map_err(|it| files.unusable(it))?;
 
-    let [query_prefix, document_prefix] = prefixes;
-    let fingerprint = Fingerprint::of(&[
-        &max_tokens.to_string(),
-        &query_prefix,
-        &document_prefix,
-        &weights_hash.to_hex(),
-        &tokenizer_hash.to_hex(),
-        &config.describe(),
-        &input.do_lower_case.to_string(),
-        pooling.name(),
-        precision.name(),
-    ]);
+    let bert = Arc::new(bert);
     let shown = files.name().rsplit('/').next().unwrap_or_default();
-    let model = fingerprint.model(shown, config.width as u32);
+    let loaded = |[query_prefix, document_prefix]: [String; 2], dimension: usize| {
+        let fingerprint = Fingerprint::of(&[
+            &max_tokens.to_string(),
+            &query_prefix,
+            &document_prefix,
+            &weights_hash.to_hex(),
+            &tokenizer_hash.to_hex(),
+            &config.describe(),
+            &input.do_lower_case.to_string(),
+            pooling.name(),
+            precision.name(),
+        ]);
+        let model = fingerprint.model(shown, dimension as u32);
+        Loaded {
+            backend: Backend::Local(Encoder::Bert(Arc::clone(&bert), pooling), model),
+            limit: limit.clone(),
+            chunk_limit: None,
+            query_prefix,
+            document_prefix,
+            earlier: None,
+        }
+    };
+    let dimension = usage.dimension(config.width);
+    let earlier = earlier_prefixes.filter(|it| *it != prefixes || dimension != config.width);
     Ok(Loaded {
-        backend: Backend::Local(Encoder::Bert(Arc::new(bert), pooling), model),
-        limit,
-        chunk_limit: None,
-        query_prefix,
-        document_prefix,
+        earlier: earlier.map(|it| Arc::new(loaded(it, config.width))),
+        ..loaded(prefixes, dimension)
     })
 }
 
@@ -185,14 +202,18 @@ impl Input {
     }
 }
 
-impl Prompts {
-    /// Of queries and of documents.
-    fn prefixes(&self, model: &str) -> Result<[String; 2], String> {
+impl Usage {
+    fn dimension(&self, width: usize) -> usize {
+        let stated = self.truncate_dim.as_u64().filter(|it| *it > 0);
+        stated.map_or(width, |it| it.min(width as u64) as usize)
+    }
+
+    /// Of queries and of documents. The prompt named `fallback` replaces one that is absent or empty.
+    fn prefixes(&self, model: &str, fallback: Option<&str>) -> Result<[String; 2], String> {
         let first = |names: &[&str]| {
-            let names = names.iter().copied();
-            let mut names = names.chain(self.default_prompt_name.as_deref());
-            let prompt = names.find_map(|name| self.prompts.get(name).filter(|it| !it.is_empty()));
-            prompt.map_or("", String::as_str)
+            let names = names.iter().copied().chain(fallback);
+            let mut prompts = names.filter_map(|name| self.prompts.get(name)?.as_deref());
+            prompts.find(|it| !it.is_empty()).unwrap_or_default()
         };
         let prefixes = match [first(&["query"]), first(&["document", "passage", "corpus"])] {
             ["", ""] => family_prefixes(model),

@@ -28,7 +28,6 @@ use self::paid::{Paid, TextKey, Unclaimed};
 use self::refusal::{Refusal, Retry};
 use crate::embedder::{Embedded, Purpose};
 use crate::error::{Error, ErrorKind};
-use crate::http;
 use crate::options::ProviderOptions;
 use crate::pool::Call;
 
@@ -140,7 +139,7 @@ impl Provider {
         let path = format!("{}/embeddings", base.trim_end_matches("/embeddings"));
         url.set_path(&path);
         // A redirect would take the texts, and perhaps the key, where the operator did not send them.
-        let client = http::client(&url, |builder| builder.redirect(Policy::none()));
+        let client = engram_http::client(&url, |builder| builder.redirect(Policy::none()));
         Ok(Self {
             name: name.to_owned(),
             client: client.map_err(unusable)?,
@@ -363,14 +362,14 @@ impl Provider {
         let body = read_body(&mut response, reply::bytes_max(0)).await;
         let mut refusal = Refusal::of(&response, &body.unwrap_or_default(), key);
         if refusal.kind == ErrorKind::Busy {
-            let asked = http::retry_after(response.headers());
+            let asked = engram_http::retry_after(response.headers());
             refusal.retry = Retry::After(pace.lock().limited(asked, texts, Instant::now()));
         }
         Err(refusal)
     }
 
     fn error(&self, Refusal { kind, message, .. }: &Refusal) -> Error {
-        let (name, origin) = (&self.name, http::origin(&self.url));
+        let (name, origin) = (&self.name, engram_http::origin(&self.url));
         Error::new(*kind, format!("embedder {name:?} at {origin} {message}"))
     }
 }

@@ -9,7 +9,6 @@ use serde_json::Value;
 
 use super::key::ApiKey;
 use crate::error::{Error, ErrorKind};
-use crate::http;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(500);
 /// Characters of a provider's message that are passed on.
@@ -36,7 +35,7 @@ pub enum Retry {
 
 impl Refusal {
     pub fn connection(error: reqwest::Error) -> Self {
-        let cause = http::describe(error);
+        let cause = engram_http::describe(error);
         Self {
             kind: ErrorKind::Unavailable,
             message: format!("cannot be reached: {cause}; check its url and that it is running"),
@@ -93,7 +92,8 @@ impl Refusal {
     pub fn of(response: &Response, body: &[u8], key: Option<&ApiKey>) -> Self {
         use ErrorKind::{Busy, Input, Unavailable};
         let (status, body) = (response.status(), String::from_utf8_lossy(body));
-        let again = http::retry_after(response.headers()).map_or(Retry::Backoff, Retry::After);
+        let again =
+            engram_http::retry_after(response.headers()).map_or(Retry::Backoff, Retry::After);
         let lowercase = body.to_lowercase();
         let is_too_long = WORDS_OF_LENGTH.iter().any(|it| lowercase.contains(it));
         let other_text = if is_too_long {

@@ -2,10 +2,11 @@ use std::path::Path;
 
 use axum::http::StatusCode;
 use axum::response::{IntoResponse as _, Response};
+use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 
 use super::mock::{Mock, Request};
-use crate::download::{PinnedFile, Repository, fetch};
-use crate::options::Secret;
+use crate::download::{PinnedFile, Repository, Session, fetch, partial_path};
+use crate::hub_token::{HubToken, Secret};
 use crate::{Error, Options};
 
 const CONTENT: &str = "0123456789";
@@ -26,7 +27,7 @@ async fn download(hub: &Mock, folder: &Path) -> Result<String, Error> {
 async fn download_with(
     hub: &Mock,
     folder: &Path,
-    change: fn(&mut Options),
+    change: impl FnOnce(&mut Options),
 ) -> Result<String, Error> {
     let (mut options, target) = (Options::from_environment(), folder.to_owned());
     (options.hub, options.hub_token, options.is_offline) = (format!("{}/", hub.url), None, false);
@@ -138,7 +139,8 @@ async fn the_token_is_sent_and_an_expired_one_does_no_harm() {
         },
     );
     let (hub, folder) = (hub.await, tempfile::tempdir().unwrap());
-    let with_token = |it: &mut Options| it.hub_token = Some(Secret("dummy-token".into()));
+    let token = HubToken::Given(Secret("dummy-token".into()));
+    let with_token = |it: &mut Options| it.hub_token = Some(token);
     assert_eq!(
         download_with(&hub, folder.path(), with_token)
             .await
@@ -158,4 +160,107 @@ async fn offline_nothing_is_requested() {
     let failed = download_with(&hub, folder.path(), |it| it.is_offline = true).await;
     assert!(failed.unwrap_err().message.contains("HF_HUB_OFFLINE"));
     assert!(hub.requests().is_empty());
+}
+
+#[tokio::test]
+async fn a_passing_failure_of_the_hub_is_retried_but_not_without_end() {
+    for (status, failures, is_fetched, attempts) in [
+        (408, 1, true, 2),
+        (500, 1, true, 2),
+        (502, 5, true, 6),
+        (504, 1, true, 2),
+        (502, 6, false, 6),
+        (403, 1, false, 1),
+    ] {
+        // The main branch lacks the file, and is asked after each failure.
+        let hub = Mock::start(move |number, request| {
+            let status = StatusCode::from_u16(status).unwrap();
+            Some(
+                match (request.path.contains("/main/"), number / 2 < failures) {
+                    (true, _) => StatusCode::NOT_FOUND.into_response(),
+                    (false, true) => (status, [("retry-after", "0")]).into_response(),
+                    (false, false) => CONTENT.into_response(),
+                },
+            )
+        });
+        let (hub, folder) = (hub.await, tempfile::tempdir().unwrap());
+        let outcome = download(&hub, folder.path()).await;
+        assert_eq!(outcome.is_ok(), is_fetched, "{status}: {outcome:?}");
+        let requests = hub.requests();
+        let of_commit = requests.iter().filter(|it| it.path.contains("c0ffee"));
+        assert_eq!(of_commit.count(), attempts, "{status}");
+    }
+}
+
+#[tokio::test]
+async fn a_connection_may_drop_before_the_answer_or_within_one_that_cannot_be_continued() {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut options = Options::from_environment();
+    options.hub = format!("http://{}", listener.local_addr().unwrap());
+    (options.hub_token, options.is_offline) = (None, false);
+    tokio::spawn(async move {
+        let head = "HTTP/1.1 200 OK\r\ncontent-length: 10\r\n\r\n";
+        for answer in [
+            String::new(),
+            format!("{head}abc"),
+            format!("{head}{CONTENT}"),
+        ] {
+            let mut connection = BufReader::new(listener.accept().await.unwrap().0);
+            let mut request = String::new();
+            while connection.read_line(&mut request).await.unwrap() > 2 {}
+            connection.write_all(answer.as_bytes()).await.unwrap();
+        }
+    });
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().to_owned();
+    let fetching = tokio::task::spawn_blocking(move || {
+        Session::start(&options, "owner/model", &path)?.fetch_unpinned("main", "file", 100)
+    });
+    assert!(fetching.await.unwrap().unwrap().is_some());
+    let partial = partial_path(&folder.path().join("file"));
+    assert_eq!(std::fs::read_to_string(partial).unwrap(), CONTENT);
+}
+
+#[tokio::test]
+async fn the_token_of_a_login_is_found_as_by_the_hubs_tools() {
+    let root = tempfile::tempdir().unwrap();
+    let at = |name: &str| root.path().join(name).to_str().unwrap().to_owned();
+    for (folder, token) in [
+        ("huggingface", "dummy-cache\n"),
+        ("home", " dummy-home\r\n"),
+        ("other", "dummy-path"),
+        ("junk", "two\nlines"),
+    ] {
+        std::fs::create_dir(at(folder)).unwrap();
+        std::fs::write(root.path().join(folder).join("token"), token).unwrap();
+    }
+    let home = || ("HF_HOME", at("home"));
+    for (variables, expected) in [
+        (vec![], Some("Bearer dummy-cache")),
+        (vec![home()], Some("Bearer dummy-home")),
+        (
+            vec![home(), ("HF_TOKEN_PATH", at("other/token"))],
+            Some("Bearer dummy-path"),
+        ),
+        (
+            vec![home(), ("HF_TOKEN", "dummy".into())],
+            Some("Bearer dummy"),
+        ),
+        (
+            vec![home(), ("HF_HUB_DISABLE_IMPLICIT_TOKEN", "1".into())],
+            None,
+        ),
+        (vec![("HF_HOME", at("absent"))], None),
+        (vec![("HF_HOME", at("junk"))], None),
+    ] {
+        let variable = |name: &str| Some(variables.iter().find(|it| it.0 == name)?.1.clone());
+        let token = HubToken::find(variable, Some(root.path().to_owned()));
+        let hub = Mock::start(|_, _| Some(CONTENT.into_response())).await;
+        let folder = tempfile::tempdir().unwrap();
+        let downloaded = download_with(&hub, folder.path(), |it| it.hub_token = token).await;
+        assert_eq!(downloaded.unwrap(), CONTENT);
+        let headers = hub.requests().remove(0).headers;
+        let sent = headers.get("authorization").map(|it| it.to_str().unwrap());
+        assert_eq!(sent, expected, "{variables:?}");
+    }
 }

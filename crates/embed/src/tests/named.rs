@@ -117,13 +117,18 @@ async fn prefixes_come_from_the_settings_or_the_family() {
     let stated = json!({"prompts": {"query": "ferry ", "passage": "dawn "}});
     let blank = json!({"prompts": {"query": "", "document": ""}});
     let default = json!({"prompts": {"any": "dawn "}, "default_prompt_name": "any"});
+    let of_queries =
+        json!({"prompts": {"query": "ferry ", "document": ""}, "default_prompt_name": "query"});
+    let null = json!({"prompts": {"query": null, "document": "dawn "}, "truncate_dim": null});
     let plain = Site::start(Repository::new()).await;
     let without = plain.embedders();
     for (name, settings, prefixes) in [
         ("intfloat/e5-tiny", &stated, ["ferry ", "dawn "]),
         ("intfloat/e5-tiny", &blank, ["query: ", "passage: "]),
         ("intfloat/e5-tiny-instruct", &blank, ["", ""]),
-        (NAME, &default, ["dawn ", "dawn "]),
+        (NAME, &default, ["", ""]),
+        (NAME, &of_queries, ["ferry ", ""]),
+        (NAME, &null, ["", "dawn "]),
     ] {
         let site = Site::start(with(PROMPTS, settings)).await;
         for (purpose, prefix) in [Purpose::Query, Purpose::Document]
@@ -134,6 +139,40 @@ async fn prefixes_come_from_the_settings_or_the_family() {
             let found = vector(&site.embedders(), name, "tide", purpose).await;
             assert_eq!(found, expected, "{name} {settings}");
         }
+    }
+}
+
+#[tokio::test]
+async fn truncate_dim_keeps_the_first_components_at_unit_length() {
+    let (_, whole) = outcome(Repository::new()).await;
+    for (stated, dimension) in [(1, 1), (8, 8), (WIDTH, WIDTH), (999, WIDTH), (0, WIDTH)] {
+        let (identity, vector) = outcome(with(PROMPTS, &json!({"truncate_dim": stated}))).await;
+        assert!(identity.starts_with(&format!("tiny/{dimension}@")));
+        let first = &whole[..dimension];
+        assert!((cosine(&vector, &vector) - 1.0).abs() < 1e-5);
+        assert!((cosine(&vector, first) - cosine(first, first).sqrt()).abs() < 1e-5);
+    }
+}
+
+#[tokio::test]
+async fn the_earlier_form_has_the_default_prompt_and_every_dimension() {
+    let spelt_out = json!({"prompts": {"query": "ferry ", "document": "ferry "}});
+    let site = Site::start(with(PROMPTS, &spelt_out)).await;
+    let expected = site.embedders().embedder(NAME).unwrap();
+    assert!(expected.earlier().await.unwrap().is_none());
+    for settings in [
+        json!({"prompts": {"query": "ferry "}, "default_prompt_name": "query"}),
+        json!({"prompts": spelt_out["prompts"], "truncate_dim": 8}),
+    ] {
+        let site = Site::start(with(PROMPTS, &settings)).await;
+        let current = site.embedders().embedder(NAME).unwrap();
+        let earlier = current.earlier().await.unwrap().unwrap();
+        assert_ne!(current.model().await, expected.model().await);
+        assert_eq!(earlier.model().await, expected.model().await);
+        assert_eq!(
+            embed(&earlier, &[TEXT]).await,
+            embed(&expected, &[TEXT]).await
+        );
     }
 }
 

@@ -9,6 +9,7 @@ use engram_core::partition::{Direction, NeighborsQuery, Surroundings, VertexKind
 use engram_core::scope::Scope;
 use engram_core::search::EdgeAsk;
 use engram_core::text::NAME_LABEL;
+use engram_core::transaction::is_schema_id;
 use engram_core::types::{Decay, MemoryHash, MemoryId, Relation, Unit};
 use engram_core::walk::{Ask, Expanded, Heading, WalkEdge};
 use engram_proto::convert::values_to_api;
@@ -93,8 +94,10 @@ impl Pack {
             Direction::Out => link.to_api([query.id, other], weight(link)),
             Direction::In => link.to_api([other, query.id], weight(link)),
         };
+        let ends = links.iter().zip(&ids);
+        let ends = ends.filter(|(_, other)| !is_schema_id(other.as_str()));
         Ok(Neighbors {
-            edges: links.iter().zip(&ids).map(edge).collect::<Result<_>>()?,
+            edges: ends.map(edge).collect::<Result<_>>()?,
             is_cut: links.len() > query.limit,
         })
     }
@@ -102,7 +105,7 @@ impl Pack {
     /// The numbers of memories and associations, of the whole pack or within a scope.
     pub async fn size_of(&self, scope: Option<&Scope>) -> Result<(u64, u64)> {
         let Some(members) = self.members(scope).await? else {
-            return Ok((self.memory_count(), self.edge_count()));
+            return Ok((self.count(None).await?, self.edge_count()));
         };
         let rows = Vec::from_iter(&*members);
         let degrees = self.map_vertices(&rows, |_, vertex| {

@@ -102,6 +102,7 @@ impl Pack {
         &self.origin
     }
 
+    /// Counts the schemas too. [`Self::count`] does not.
     pub fn memory_count(&self) -> u64 {
         self.totals.memories.into()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engram_core::partition::{Direction, GraphAnswer, GraphEdge, GraphNode, GraphQuestion};
 use engram_core::scope::Scope;
 use engram_core::storage::prefix_end;
-use engram_core::transaction::{Heading, Lookup, SCHEMA_LABEL, schema_hash};
+use engram_core::transaction::{Heading, Lookup, schema_hash};
 use engram_core::types::{EdgeKey, MemoryHash, Unit};
 use futures::try_join;
 use roaring::RoaringBitmap;
@@ -14,22 +14,9 @@ use roaring::RoaringBitmap;
 use super::Pack;
 use super::memories::SCANNED_MEMORIES;
 use super::vertices::Link;
-use crate::format::Row;
 use crate::format::keys::{self, Kind};
 use crate::format::pages::Presence;
 use crate::{Error, Result};
-
-/// The rows that are nodes.
-struct Nodes {
-    members: Arc<RoaringBitmap>,
-    schemas: Arc<RoaringBitmap>,
-}
-
-impl Nodes {
-    fn has(&self, row: Row) -> bool {
-        self.members.contains(row) && !self.schemas.contains(row)
-    }
-}
 
 impl Pack {
     /// As `GraphView::answer`, without the questions that only writes ask.
@@ -40,26 +27,22 @@ impl Pack {
         now_millis: u64,
     ) -> Result<GraphAnswer> {
         let members = scope.map(engram_core::filter::Filter::of_scope);
-        let (members, schemas) = try_join!(
-            self.select(members.as_ref()),
-            self.labelled(&[SCHEMA_LABEL])
-        )?;
-        let nodes = Nodes { members, schemas };
+        let nodes = self.select(members.as_ref()).await?;
         Ok(match question {
             GraphQuestion::Find {
                 lookup,
                 after,
                 limit,
             } => GraphAnswer::Found(
-                self.first_hashes(&self.look_up(lookup, &nodes).await?, *after, *limit)
+                self.first_hashes(&*self.look_up(lookup).await?, *after, *limit)
                     .await?,
             ),
             GraphQuestion::Count(lookup) | GraphQuestion::Entries(lookup) => {
-                GraphAnswer::Count(self.look_up(lookup, &nodes).await?.len())
+                GraphAnswer::Count(self.look_up(lookup).await?.len())
             }
             GraphQuestion::Exist(hashes) => {
                 let found = self
-                    .map_hashes(hashes, |_, vertex| nodes.has(vertex.row))
+                    .map_hashes(hashes, |_, vertex| nodes.contains(vertex.row))
                     .await?;
                 GraphAnswer::Exist(found.into_iter().map(Option::unwrap_or_default).collect())
             }
@@ -67,10 +50,7 @@ impl Pack {
                 memories,
                 with_embeddings,
             } => self.graph_nodes(memories, *with_embeddings).await?,
-            GraphQuestion::Schema => {
-                self.graph_nodes(&[schema_hash(scope.map(Scope::name))], false)
-                    .await?
-            }
+            GraphQuestion::Schema => GraphAnswer::Nodes(vec![self.schema(scope).await?]),
             GraphQuestion::Ids(hashes) => GraphAnswer::Ids(self.ids_of(hashes).await?),
             GraphQuestion::Labels => GraphAnswer::Labels(self.labels().await?),
             GraphQuestion::Neighbors {
@@ -138,8 +118,16 @@ impl Pack {
         })
     }
 
-    async fn look_up(&self, lookup: &Lookup, nodes: &Nodes) -> Result<RoaringBitmap> {
-        Ok(&*self.select(lookup.filter().as_ref()).await? - &*nodes.schemas)
+    async fn look_up(&self, lookup: &Lookup) -> Result<Arc<RoaringBitmap>> {
+        self.select(lookup.filter().as_ref()).await
+    }
+
+    async fn schema(&self, scope: Option<&Scope>) -> Result<Option<GraphNode>> {
+        let hash = [schema_hash(scope.map(Scope::name))];
+        let (rows, schemas) = try_join!(self.map_hashes(&hash, |_, it| it.row), self.schemas())?;
+        let rows = rows.into_iter().flatten();
+        let rows = Vec::from_iter(rows.filter(|row| schemas.contains(*row)));
+        Ok(self.found(&rows, false).await?.pop().map(GraphNode::from))
     }
 
     async fn first_hashes(
@@ -193,14 +181,14 @@ impl Pack {
         &self,
         hashes: &[MemoryHash],
         (heading, types): (Heading, &[String]),
-        nodes: &Nodes,
+        nodes: &RoaringBitmap,
     ) -> Result<GraphAnswer> {
         let direction = match heading {
             Heading::Out => Direction::Out,
             Heading::In => Direction::In,
         };
         let is_wanted = |link: &Link| {
-            nodes.has(link.other)
+            nodes.contains(link.other)
                 && (types.is_empty() || types.iter().any(|it| it == link.kind.relation.type_name()))
         };
         let lists = self
@@ -269,7 +257,7 @@ impl Pack {
 
     async fn edges_with_properties(
         &self,
-        nodes: &Nodes,
+        nodes: &RoaringBitmap,
         after: Option<&EdgeKey>,
         limit: usize,
     ) -> Result<Vec<EdgeKey>> {
@@ -288,7 +276,7 @@ impl Pack {
                 found.extend(keys.filter(|key| Some(key) > after));
             }
             sources = self
-                .first_hashes(&nodes.members, sources.last().copied(), SCANNED_MEMORIES)
+                .first_hashes(nodes, sources.last().copied(), SCANNED_MEMORIES)
                 .await?;
             if found.len() >= limit || sources.is_empty() {
                 found.truncate(limit);

@@ -24,7 +24,7 @@ impl Pack {
         let [start, end] =
             [page, page + 1].map(|it| self.first_rows.get(it).copied().unwrap_or(self.totals.rows));
         Ok(self
-            .select(None)
+            .all_records()
             .await?
             .range(start..end.max(start))
             .collect())

@@ -3,10 +3,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use engram_core::filter::{Comparison, EdgeTest, Expression, Filter, Literal, Test};
+use engram_core::filter::{
+    Comparison, EdgeTest, Expression, Filter, Literal, Scalar, TaggedTexts, Test,
+};
 use engram_core::partition::Direction;
 use engram_core::scope::Scope;
 use engram_core::storage::prefix_end;
+use engram_core::transaction::SCHEMA_LABEL;
 use futures::future::{BoxFuture, try_join_all};
 use futures::try_join;
 use roaring::RoaringBitmap;
@@ -93,8 +96,28 @@ fn value_keys(kind: Kind, path: &str, how: Comparison, literal: &Literal) -> Key
     )
 }
 
-/// The path and the keys of a bound on a top-level property, which has at most one value for each memory.
-fn bound(expression: &Expression) -> Option<(&str, Keys)> {
+fn tagged_keys(candidates: &TaggedTexts) -> Keys {
+    let key = |text: &str| keys::valued(Kind::Value, &candidates.path, Scalar::Text(text));
+    key(&candidates.texts.start)..key(&candidates.texts.end)
+}
+
+/// The values within some bounds on a top-level property, which has at most one value for each memory.
+struct Window<'a> {
+    path: &'a str,
+    keys: Keys,
+    /// The temporal values that may be within the bounds.
+    temporal: Vec<TaggedTexts>,
+}
+
+impl Window<'_> {
+    fn narrow(&mut self, other: Self) {
+        let Keys { start, end } = std::mem::take(&mut self.keys);
+        self.keys = start.max(other.keys.start)..end.min(other.keys.end);
+        self.temporal = TaggedTexts::intersection(&self.temporal, &other.temporal);
+    }
+}
+
+fn bound(expression: &Expression) -> Option<Window<'_>> {
     let Expression::Test(Test::Compare {
         key,
         comparison,
@@ -105,11 +128,10 @@ fn bound(expression: &Expression) -> Option<(&str, Keys)> {
     };
     let is_plain =
         *comparison != Comparison::NotEqual && !key.contains('.') && !keys::is_cut(value.scalar());
-    is_plain.then(|| {
-        (
-            key.as_str(),
-            value_keys(Kind::Value, key, *comparison, value),
-        )
+    is_plain.then(|| Window {
+        path: key,
+        keys: value_keys(Kind::Value, key, *comparison, value),
+        temporal: value.temporal_candidates(key, *comparison),
     })
 }
 
@@ -127,13 +149,21 @@ fn edge_tests<'a>(expression: &'a Expression, found: &mut Vec<&'a EdgeTest>) {
 impl Pack {
     /// The memories that pass; all of them without a filter.
     pub(super) async fn select(&self, filter: Option<&Filter>) -> Result<Arc<RoaringBitmap>> {
-        match filter {
-            Some(filter) => {
-                self.kept(format!("{filter:?}"), Box::pin(self.evaluate(filter)))
-                    .await
+        let passing = async {
+            match filter {
+                Some(filter) => self.evaluate(filter).await,
+                None => self.all_records().await.map(Arc::unwrap_or_clone),
             }
-            None => self.all_memories().await,
-        }
+        };
+        let read = async {
+            let (rows, schemas) = try_join!(passing, self.schemas())?;
+            Ok(rows - &*schemas)
+        };
+        self.kept(format!("{filter:?}"), Box::pin(read)).await
+    }
+
+    pub(super) async fn schemas(&self) -> Result<Arc<RoaringBitmap>> {
+        self.labelled(&[SCHEMA_LABEL]).await
     }
 
     /// `None` without a filter, which saves its reads.
@@ -160,7 +190,8 @@ impl Pack {
             .await
     }
 
-    async fn all_memories(&self) -> Result<Arc<RoaringBitmap>> {
+    /// The memories and the schemas.
+    pub(super) async fn all_records(&self) -> Result<Arc<RoaringBitmap>> {
         let read = async {
             let mut rows = RoaringBitmap::new();
             rows.insert_range(0..self.totals.rows);
@@ -271,26 +302,25 @@ impl Pack {
 
     /// The bounds on one property become one range, so that a narrow window reads no more than it finds.
     fn conditions<'a>(&'a self, parts: &'a [Expression]) -> Vec<BoxFuture<'a, Result<Matches>>> {
-        let (mut reads, mut windows) = (Vec::new(), Vec::<(&str, Keys)>::new());
+        let (mut reads, mut windows) = (Vec::new(), Vec::<Window<'_>>::new());
         for part in parts {
             match bound(part) {
                 None => reads.push(self.matches(part)),
-                Some((path, keys)) => match windows.iter_mut().find(|it| it.0 == path) {
-                    Some((_, both)) => {
-                        *both = keys.start.max(both.start.clone())..keys.end.min(both.end.clone())
-                    }
-                    None => windows.push((path, keys)),
+                Some(window) => match windows.iter_mut().find(|it| it.path == window.path) {
+                    Some(known) => known.narrow(window),
+                    None => windows.push(window),
                 },
             }
         }
-        for (path, keys) in windows {
-            reads.push(Box::pin(self.at_path(path, vec![keys], Vec::new())));
+        for it in windows {
+            let doubtful = it.temporal.iter().map(tagged_keys).collect();
+            reads.push(Box::pin(self.at_path(it.path, vec![it.keys], doubtful)));
         }
         reads
     }
 
     async fn negated(&self, inner: BoxFuture<'_, Result<Matches>>) -> Result<Matches> {
-        let (inner, all) = try_join!(inner, self.all_memories())?;
+        let (inner, all) = try_join!(inner, self.all_records())?;
         Ok(Matches {
             possible: &*all - inner.certain(),
             undecided: inner.undecided,
@@ -348,7 +378,7 @@ impl Pack {
                 return match test.expanded() {
                     Some(expression) => self.matches(&expression).await,
                     None => Ok(Matches::default()
-                        .doubting(Arc::unwrap_or_clone(self.all_memories().await?))),
+                        .doubting(Arc::unwrap_or_clone(self.all_records().await?))),
                 };
             }
         };
@@ -364,6 +394,7 @@ impl Pack {
         let (mut certain, mut doubtful) = (Vec::new(), Vec::new());
         for literal in literals {
             certain.push(value_keys(kind, path, how, literal));
+            doubtful.extend((literal.temporal_candidates(path, how).iter()).map(tagged_keys));
             if keys::is_cut(literal.scalar()) {
                 doubtful.push(only(keys::valued(kind, path, literal.scalar())));
             }

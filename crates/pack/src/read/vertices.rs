@@ -5,6 +5,7 @@ use std::sync::Arc;
 use engram_core::command::EvidenceSums;
 use engram_core::edges::{EdgeValue, decayed};
 use engram_core::partition::Direction;
+use engram_core::transaction::is_schema_id;
 use engram_core::types::{Decay, Hlc, MemoryHash, MemoryId, Relation, Unit, Values};
 
 use super::Pack;
@@ -87,10 +88,15 @@ impl Block for VertexPage {
             + ids.len() * ID_BYTES
             + page.kinds.len() * KIND_BYTES
             + size_of_val(&edges[..]);
+        // A schema has a row, but is no memory.
+        let presence = |(id, stored): (&MemoryId, Presence)| match is_schema_id(id.as_str()) {
+            true => Presence::Missing,
+            false => stored,
+        };
         let page = Self {
             hashes: ids.iter().map(MemoryId::hash).collect(),
+            presences: ids.iter().zip(page.presences).map(presence).collect(),
             ids,
-            presences: page.presences,
             starts,
             edges,
             kinds: page

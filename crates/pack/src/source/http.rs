@@ -1,14 +1,14 @@
 //! A pack on a web server or in a bucket, read with one request for each range.
 
 use std::io;
-use std::net::IpAddr;
 use std::ops::Range;
 use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use reqwest::header::{ACCEPT_ENCODING, CONTENT_RANGE, RANGE, RETRY_AFTER};
+use parking_lot::Mutex;
+use reqwest::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_RANGE, RANGE};
 use reqwest::{Client, Response, StatusCode, Url};
 
 use super::Source;
@@ -28,25 +28,23 @@ const GAP_BYTES: u64 = 16 << 10;
 pub struct HttpSource {
     client: Client,
     url: Url,
+    /// Where the last redirect led. Requests go there until one fails, as when a signed URL expires.
+    target: Mutex<Option<Url>>,
     size: OnceLock<u64>,
 }
 
 impl HttpSource {
     pub fn new(url: &str) -> io::Result<Self> {
         let url = Url::parse(url).map_err(io::Error::other)?;
-        engram_platform::tls::install_provider();
-        let mut builder = Client::builder()
-            .user_agent(concat!("engram/", env!("CARGO_PKG_VERSION")))
-            .connect_timeout(PACK_SILENCE_MAX)
-            .read_timeout(PACK_SILENCE_MAX);
-        let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-        if host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback()) {
-            builder = builder.no_proxy();
-        }
-        let client = builder.build().map_err(in_transit)?;
+        let client = engram_http::client(&url, |builder| {
+            builder
+                .connect_timeout(PACK_SILENCE_MAX)
+                .read_timeout(PACK_SILENCE_MAX)
+        });
         Ok(Self {
-            client,
+            client: client.map_err(io::Error::other)?,
             url,
+            target: Mutex::default(),
             size: OnceLock::new(),
         })
     }
@@ -56,23 +54,31 @@ impl HttpSource {
         reason = "the simulation reads no pack from a web server"
     )]
     async fn read_range(&self, range: &Range<u64>) -> io::Result<Vec<u8>> {
-        let mut attempts = 0;
+        let (mut attempts, mut target) = (0, self.target.lock().clone());
         loop {
-            let (outcome, asked) = match self.send(range).await {
+            let url = target.take().unwrap_or_else(|| self.url.clone());
+            let is_redirected = url != self.url;
+            let (outcome, asked) = match self.send(url, range).await {
                 Ok(response) => {
-                    let asked = retry_after(&response);
+                    let asked = engram_http::retry_after(response.headers());
                     (self.bytes_of(response, range).await, asked)
                 }
                 Err(error) => (Err(error), None),
             };
-            let pause = asked.unwrap_or(FIRST_PAUSE * 4_u32.pow(attempts));
-            attempts += 1;
             let may_pass = outcome.as_ref().is_err_and(|error| {
                 matches!(
                     error.kind(),
                     io::ErrorKind::ConnectionAborted | io::ErrorKind::ResourceBusy
                 )
             });
+            if is_redirected && outcome.is_err() {
+                *self.target.lock() = None;
+                if !may_pass {
+                    continue;
+                }
+            }
+            let pause = asked.unwrap_or(FIRST_PAUSE * 4_u32.pow(attempts));
+            attempts += 1;
             if !may_pass || attempts == PACK_ATTEMPTS_MAX || pause > PACK_PAUSE_MAX {
                 return outcome;
             }
@@ -80,14 +86,36 @@ impl HttpSource {
         }
     }
 
-    async fn send(&self, range: &Range<u64>) -> io::Result<Response> {
-        let request = (self.client.get(self.url.clone()))
+    async fn send(&self, url: Url, range: &Range<u64>) -> io::Result<Response> {
+        let request = (self.client.get(url))
             .header(RANGE, format!("bytes={}-{}", range.start, range.end - 1))
             .header(ACCEPT_ENCODING, "identity");
         request.send().await.map_err(in_transit)
     }
 
+    fn keep_target(&self, mut target: Url) {
+        // The URL of a response lacks the credentials, which a redirect keeps within one origin.
+        if target.origin() == self.url.origin()
+            && (target.set_username(self.url.username()))
+                .and_then(|()| target.set_password(self.url.password()))
+                .is_err()
+        {
+            return;
+        }
+        *self.target.lock() = Some(target);
+    }
+
     async fn bytes_of(&self, mut response: Response, range: &Range<u64>) -> io::Result<Vec<u8>> {
+        let encoding = response.headers().get(CONTENT_ENCODING);
+        let encoding = encoding.and_then(|it| it.to_str().ok());
+        if let Some(encoding) = encoding.filter(|it| is_compressed(it))
+            && response.status().is_success()
+        {
+            return Err(io::Error::other(format!(
+                "the server compresses the pack (Content-Encoding: {encoding:.40}); \
+                 switch compression off for it, or download the file"
+            )));
+        }
         let size = match response.status() {
             StatusCode::PARTIAL_CONTENT => (response.headers().get(CONTENT_RANGE))
                 .and_then(|it| it.to_str().ok()?.rsplit_once('/')?.1.parse().ok()),
@@ -99,14 +127,15 @@ impl HttpSource {
                 ));
             }
             status => {
-                let kind = match status.as_u16() {
-                    429 | 500 | 502..=504 => io::ErrorKind::ResourceBusy,
-                    _ => io::ErrorKind::Other,
+                let kind = match engram_http::is_transient(status) {
+                    true => io::ErrorKind::ResourceBusy,
+                    false => io::ErrorKind::Other,
                 };
                 let message = format!("the server answered {status}");
                 return Err(io::Error::new(kind, message));
             }
         };
+        self.keep_target(response.url().clone());
         if let Some(size) = size {
             self.size.get_or_init(|| size);
         }
@@ -122,9 +151,10 @@ impl HttpSource {
     }
 }
 
-fn retry_after(response: &Response) -> Option<Duration> {
-    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?;
-    seconds.parse().ok().map(Duration::from_secs)
+/// Object stores repeat whatever an upload has named, such as `aws-chunked` or `utf-8`, for bytes that are unchanged.
+fn is_compressed(encodings: &str) -> bool {
+    let known = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress"];
+    (encodings.split(',')).any(|name| known.iter().any(|it| it.eq_ignore_ascii_case(name.trim())))
 }
 
 /// Without the URL, which may hold a signature.

@@ -13,6 +13,7 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use engram_core::partition::WholeRecord;
+use engram_core::transaction::is_schema_id;
 
 use self::body::{Body, encode};
 use self::indexes::Indexes;
@@ -37,6 +38,7 @@ pub struct Writer {
     vectors: Sorter,
     vertices: Vertices,
     record_bytes: u64,
+    schemas: u64,
 }
 
 #[derive(Debug)]
@@ -59,6 +61,7 @@ impl Writer {
             vectors: Sorter::new(directory),
             vertices: Vertices::new(directory),
             record_bytes: 0,
+            schemas: 0,
         }
     }
 
@@ -78,6 +81,10 @@ impl Writer {
                     return Err(io::Error::other(
                         "the keyword index of the space is being built; pack it when that has finished",
                     ));
+                }
+                if is_schema_id(whole.memory.id.as_str()) {
+                    self.schemas += 1;
+                    whole.vector = None;
                 }
                 if let Some((place, vector)) = whole.vector.take() {
                     let key = [&place.to_be_bytes()[..], &whole.memory.id.hash().0].concat();
@@ -135,6 +142,7 @@ impl Writer {
             body,
             directory,
             parts,
+            schemas: self.schemas,
         })
     }
 }
@@ -144,12 +152,13 @@ pub struct Finished {
     body: Body,
     directory: Directory,
     parts: Vec<(&'static str, u64)>,
+    schemas: u64,
 }
 
 impl Finished {
     pub fn write_to(self, output: &mut dyn Write) -> io::Result<Written> {
         Ok(Written {
-            memories: self.directory.totals.memories.into(),
+            memories: u64::from(self.directory.totals.memories) - self.schemas,
             edges: self.directory.totals.edges,
             bytes: self.body.finish(&self.directory, output)?,
             parts: self.parts,

@@ -85,8 +85,37 @@ impl Configured {
         }
     }
 
-    async fn model_within(&self, name: &str, budget: Duration) -> Result<Model, EmbedError> {
-        let loaded = self.seams.timeout(budget, self.model(name)).await;
+    /// The earlier form of the embedder if it has this identity, and otherwise the current one.
+    async fn resolve(
+        &self,
+        name: &str,
+        identity: &str,
+    ) -> Result<(Arc<Embedder>, Model), EmbedError> {
+        if let Some((embedder, model)) = self.earlier(name).await?
+            && model.identity == identity
+        {
+            return Ok((Arc::new(embedder), model));
+        }
+        Ok((self.get(name)?, self.model(name).await?))
+    }
+
+    async fn earlier(&self, name: &str) -> Result<Option<(Embedder, Model)>, EmbedError> {
+        let earlier = self.get(name)?.earlier().await;
+        let Some(embedder) = earlier.map_err(|error| count_failure(name, error))? else {
+            return Ok(None);
+        };
+        let model = model_of(name, &embedder).await?;
+        Ok(Some((embedder, model)))
+    }
+
+    async fn resolve_within(
+        &self,
+        name: &str,
+        identity: &str,
+        budget: Duration,
+    ) -> Result<(Arc<Embedder>, Model), EmbedError> {
+        let resolving = self.resolve(name, identity);
+        let loaded = self.seams.timeout(budget, resolving).await;
         loaded.unwrap_or_else(|_| {
             let error = EmbedError {
                 kind: EmbedErrorKind::Deadline,
@@ -103,12 +132,12 @@ impl Configured {
 #[async_trait]
 impl Embedders for Configured {
     async fn model(&self, name: &str) -> Result<Model, EmbedError> {
-        let model = self.get(name)?.model().await;
-        let model = model.map_err(|error| count_failure(name, error))?;
-        Ok(Model {
-            identity: model.identity,
-            dimension: model.dimension,
-        })
+        let embedder = self.get(name)?;
+        model_of(name, &embedder).await
+    }
+
+    async fn earlier_model(&self, name: &str) -> Result<Option<Model>, EmbedError> {
+        Ok(self.earlier(name).await?.map(|(_, model)| model))
     }
 
     async fn embed(
@@ -120,9 +149,9 @@ impl Embedders for Configured {
         budget: Duration,
     ) -> Result<Vec<Embedded>, EmbedError> {
         let _step = telemetry::step(Step::Embed { texts: texts.len() });
-        let (embedder, begun) = (self.get(name)?, self.seams.clock.monotonic());
+        let begun = self.seams.clock.monotonic();
         let elapsed = || self.seams.clock.monotonic().saturating_sub(begun);
-        let model = self.model_within(name, budget).await?;
+        let (embedder, model) = self.resolve_within(name, identity, budget).await?;
         let checked = model.check_identity(name, identity);
         checked.map_err(|error| count_failure(name, error))?;
         let label = match purpose {
@@ -147,6 +176,21 @@ impl Embedders for Configured {
     async fn exceeds_limit(&self, name: &str, texts: Vec<String>) -> Result<Vec<bool>, EmbedError> {
         let exceeds = self.get(name)?.exceeds_limit(texts).await;
         exceeds.map_err(|error| count_failure(name, error))
+    }
+
+    async fn exceeds_limit_of(
+        &self,
+        name: &str,
+        identity: &str,
+        texts: Vec<String>,
+    ) -> Result<Vec<bool>, EmbedError> {
+        match self.earlier(name).await? {
+            Some((embedder, model)) if model.identity == identity => {
+                let exceeds = embedder.exceeds_limit(texts).await;
+                exceeds.map_err(|error| count_failure(name, error))
+            }
+            _ => self.exceeds_limit(name, texts).await,
+        }
     }
 
     async fn chunk(
@@ -222,6 +266,15 @@ impl Embedders for Configured {
     fn forbidden_to(&self, key: &str) -> Vec<&str> {
         self.allowed_keys.forbidden_to(key)
     }
+}
+
+async fn model_of(name: &str, embedder: &Embedder) -> Result<Model, EmbedError> {
+    let model = embedder.model().await;
+    let model = model.map_err(|error| count_failure(name, error))?;
+    Ok(Model {
+        identity: model.identity,
+        dimension: model.dimension,
+    })
 }
 
 fn purpose_of(purpose: Purpose) -> engram_embed::Purpose {

@@ -24,6 +24,12 @@ pub trait Embedders: Send + Sync + 'static {
     /// configuration, or an allowed model as `OWNER/MODEL`. The first and the last may end in `:int8`.
     async fn model(&self, name: &str) -> Result<Model, EmbedError>;
 
+    /// What the embedder produced in releases up to 0.3, if that differs. [`Self::embed`] accepts this identity too.
+    #[doc(hidden)]
+    async fn earlier_model(&self, _name: &str) -> Result<Option<Model>, EmbedError> {
+        Ok(None)
+    }
+
     /// One result per text, in order. Fails if the embedder's identity on this node is not `identity`.
     async fn embed(
         &self,
@@ -36,6 +42,17 @@ pub trait Embedders: Send + Sync + 'static {
 
     /// Whether each text exceeds the model's limit, without running the model.
     async fn exceeds_limit(&self, name: &str, texts: Vec<String>) -> Result<Vec<bool>, EmbedError>;
+
+    /// As [`Self::exceeds_limit`], for a space of this identity.
+    #[doc(hidden)]
+    async fn exceeds_limit_of(
+        &self,
+        name: &str,
+        _identity: &str,
+        texts: Vec<String>,
+    ) -> Result<Vec<bool>, EmbedError> {
+        self.exceeds_limit(name, texts).await
+    }
 
     /// Splits a document so that each chunk fits the model as `"{title}\n{text}"`, or alone if the
     /// title is empty. `name` is `None` for a space without embedder.

@@ -43,7 +43,7 @@ fn on(pack: &str, command: &str) -> String {
 }
 
 /// Returns the URL.
-async fn serve(router: axum::Router) -> String {
+pub async fn serve(router: axum::Router) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::runtime::Handle::current().spawn(axum::serve(listener, router).into_future());
@@ -58,6 +58,10 @@ fn timeless(mut value: Value) -> Value {
                 !key.ends_with("_millis")
                     && !["version", "cursor", "indexed"].contains(&key.as_str())
             });
+            if fields.contains_key("turn") {
+                // The request and the file that a message came with.
+                fields.retain(|key, _| key != "run" && key != "source");
+            }
             fields.values_mut().for_each(|it| *it = timeless(it.take()));
         }
         Value::Array(items) => items.iter_mut().for_each(|it| *it = timeless(it.take())),

@@ -2,3 +2,4 @@
 
 mod commands;
 mod parity;
+mod transit;

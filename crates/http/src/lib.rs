@@ -1,14 +1,19 @@
-//! What the download and the providers share of HTTP.
+//! The HTTP client of the model download, embedding providers, packs and webhooks, and how they read a refusal.
+//!
+//! What must hold: no message holds the path or query of a URL, which can be secret; an `http://` URL needs no CA
+//! certificates; a request to this machine uses no proxy.
 
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
 use reqwest::header::{HeaderMap, RETRY_AFTER};
-use reqwest::{Client, ClientBuilder, Url};
+use reqwest::{Client, ClientBuilder, StatusCode, Url};
 
 const CONNECT_WAIT: Duration = Duration::from_secs(10);
 
-/// Blocks while it reads the system's certificates. An error names the cause and the next step.
+/// Builds a client for `url`, with the settings that `adjust` adds. Blocks while it reads the system's certificates.
+/// An error names the cause and the next step.
+#[doc(hidden)]
 pub fn client(
     url: &Url,
     adjust: impl Fn(ClientBuilder) -> ClientBuilder,
@@ -38,7 +43,18 @@ fn builder_for(url: &Url) -> ClientBuilder {
     }
 }
 
+/// Whether a repetition of a request that got this status may succeed.
+#[doc(hidden)]
+pub fn is_transient(status: StatusCode) -> bool {
+    matches!(status.as_u16(), 408 | 429 | 500 | 502..=504)
+}
+
 /// The pause that a refusal asks for.
+#[doc(hidden)]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the simulation sends no HTTP request"
+)]
 pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
     let header = |name: &str| headers.get(name)?.to_str().ok();
     let number =
@@ -59,15 +75,41 @@ pub fn retry_after(headers: &HeaderMap) -> Option<Duration> {
 }
 
 /// Scheme, host and port. The rest of a URL can hold a secret.
+#[doc(hidden)]
 pub fn origin(url: &Url) -> String {
     url.origin().ascii_serialization()
 }
 
 /// The error and its causes, without the URL.
+#[doc(hidden)]
 pub fn describe(error: reqwest::Error) -> String {
     let error = error.without_url();
     let first: &dyn std::error::Error = &error;
     let causes = std::iter::successors(Some(first), |error| error.source());
     let causes: Vec<String> = causes.map(ToString::to_string).collect();
     causes.join(": ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn pause(name: &'static str, value: &str) -> Option<Duration> {
+        let mut headers = HeaderMap::new();
+        headers.insert(name, value.parse().unwrap());
+        retry_after(&headers)
+    }
+
+    #[test]
+    fn every_form_of_a_pause_is_read() {
+        let seconds = |it| Some(Duration::from_secs_f64(it));
+        assert_eq!(pause("retry-after", "2"), seconds(2.0));
+        assert_eq!(pause("retry-after", "0.5"), seconds(0.5));
+        assert_eq!(pause("retry-after-ms", "250"), seconds(0.25));
+        assert_eq!(pause("ratelimit", r#""api";r=0;t=55"#), seconds(55.0));
+        assert!(pause("retry-after", "Fri, 31 Dec 9999 23:59:59 GMT") > seconds(1e9));
+        for wrong in ["", "soon", "-1", "inf", "Thu, 01 Jan 1970 00:00:00 GMT"] {
+            assert_eq!(pause("retry-after", wrong), None, "{wrong}");
+        }
+    }
 }
