@@ -5,6 +5,8 @@
 use html5gum::{StartTag, State, Token, Tokenizer};
 
 use crate::markdown::Writer;
+use crate::math::Equation;
+use crate::scripts::{self, SCRIPT_DEPTH_MAX, Script};
 use crate::{Converted, Error, Format, decode};
 
 /// Open elements of an HTML page that `add` tracks. It reads deeper ones as part of their parent.
@@ -32,6 +34,8 @@ pub(crate) fn write(html: &str, writer: &mut Writer) -> String {
         marker: None,
         first_cells: 0,
         title: String::new(),
+        scripts: Vec::new(),
+        equation: None,
     };
     let mut tokens = Tokenizer::new(html);
     while let Some(Ok(token)) = tokens.next() {
@@ -47,6 +51,7 @@ pub(crate) fn write(html: &str, writer: &mut Writer) -> String {
             _ => {}
         }
     }
+    page.end_equation();
     page.close_from(0);
     page.flush();
     page.title
@@ -109,6 +114,29 @@ fn attribute<'a>(tag: &'a StartTag<()>, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
+fn style(tag: &StartTag<()>) -> String {
+    let style = attribute(tag, "style");
+    style.to_ascii_lowercase().replace(' ', "")
+}
+
+fn script(name: &str, tag: &StartTag<()>) -> Option<Script> {
+    let style = style(tag);
+    let mut settings = style.split(';');
+    match (
+        name,
+        settings.find_map(|it| it.strip_prefix("vertical-align:")),
+    ) {
+        ("sup", _) | (_, Some("super")) => Some(Script::Raised),
+        ("sub", _) | (_, Some("sub")) => Some(Script::Lowered),
+        _ => None,
+    }
+}
+
+/// Without the prefix of a namespace, which XHTML may give to MathML.
+fn local(name: &str) -> &str {
+    name.rsplit(':').next().unwrap_or(name)
+}
+
 fn is_hidden(name: &str, tag: &StartTag<()>) -> bool {
     let is_unread = matches!(
         name,
@@ -132,9 +160,11 @@ fn is_hidden(name: &str, tag: &StartTag<()>) -> bool {
             | "rp"
             | "xml"
     );
-    let style = attribute(tag, "style")
-        .to_ascii_lowercase()
-        .replace(' ', "");
+    // Wikipedia hides an equation, and shows an image of it.
+    if attribute(tag, "class").contains("mwe-math-mathml-") {
+        return false;
+    }
+    let style = style(tag);
     let is_permalink = |class| matches!(class, "headerlink" | "anchor-link" | "mw-editsection");
     is_unread
         || (tag.attributes.contains_key(&b"hidden"[..]) && attribute(tag, "hidden") != "until-found")
@@ -171,6 +201,7 @@ struct Element {
     kind: Kind,
     /// The kind that decides how text in it is written: its own, or that of an element around it.
     context: Kind,
+    is_script: bool,
 }
 
 struct Page<'a> {
@@ -183,6 +214,10 @@ struct Page<'a> {
     /// The cells of the current row up to the first one with text.
     first_cells: usize,
     title: String,
+    /// Those of the open elements, the outermost first.
+    scripts: Vec<Script>,
+    /// Its elements are not among the open ones.
+    equation: Option<Equation>,
 }
 
 impl Page<'_> {
@@ -193,6 +228,9 @@ impl Page<'_> {
     fn start(&mut self, tag: &StartTag<()>) {
         let name = String::from_utf8_lossy(&tag.name).into_owned();
         let mut kind = Kind::of(&name, tag);
+        if self.start_in_equation(local(&name), kind, tag) {
+            return;
+        }
         self.close_implied(&name, kind);
         let outer = self.context();
         // The button of a collapsible section holds its heading.
@@ -216,20 +254,54 @@ impl Page<'_> {
                     self.text.push(' ')
                 }
                 (_, "br") => self.text.push('\n'),
-                // Otherwise 10<sup>3</sup> would read as 103.
-                (_, "sup") if self.text.ends_with(|it: char| it.is_ascii_digit()) => {
-                    self.text.push('^')
-                }
                 _ => {}
             }
         }
         let has_room = self.open.len() < OPEN_ELEMENTS_MAX || raw_state(tag).is_some();
         if has_room && !tag.self_closing && !is_void(&name) {
+            let has_room = kind == Kind::Inline && self.scripts.len() < SCRIPT_DEPTH_MAX;
+            let script = script(&name, tag).filter(|_| has_room);
+            self.scripts.extend(script);
             self.open.push(Element {
                 name,
                 kind,
                 context,
+                is_script: script.is_some(),
             });
+        }
+    }
+
+    /// Returns whether the tag begins an equation or is a part of one.
+    fn start_in_equation(&mut self, name: &str, kind: Kind, tag: &StartTag<()>) -> bool {
+        if !matches!(kind, Kind::Inline | Kind::Hidden) {
+            self.end_equation();
+        } else if name == "math" && kind == Kind::Inline && !tag.self_closing {
+            self.equation.get_or_insert_default();
+        }
+        let Some(equation) = &mut self.equation else {
+            return false;
+        };
+        let depth = equation.depth();
+        equation.open(name);
+        for key in ["open", "close", "separators", "linethickness"] {
+            if tag.attributes.contains_key(key.as_bytes()) {
+                equation.open(&format!("@{key}"));
+                equation.text(attribute(tag, key));
+                equation.close_to(depth + 1);
+            }
+        }
+        if tag.self_closing || is_void(name) {
+            equation.close_to(depth);
+        } else if kind == Kind::Hidden {
+            // Like an attribute, its content is not written.
+            equation.open("@hidden");
+        }
+        true
+    }
+
+    fn end_equation(&mut self) {
+        if let Some(equation) = self.equation.take() {
+            self.push(&equation.finish_mathml());
         }
     }
 
@@ -269,11 +341,21 @@ impl Page<'_> {
     }
 
     fn end(&mut self, name: &str) {
+        if let Some(equation) = &mut self.equation
+            && let Some(depth) = equation.depth_of(local(name))
+        {
+            equation.close_to(depth);
+            if depth == 0 {
+                self.end_equation();
+            }
+            return;
+        }
         // Browsers end a heading at the end tag of any level.
         let is_heading = matches!(name.as_bytes(), [b'h', b'1'..=b'6']);
         let is_it =
             |it: &Element| it.name == name || (is_heading && matches!(it.kind, Kind::Heading(_)));
         if let Some(position) = self.open.iter().rposition(is_it) {
+            self.end_equation();
             self.close_from(position);
         }
     }
@@ -288,7 +370,9 @@ impl Page<'_> {
             if kind == Kind::Item {
                 self.marker = None;
             }
-            self.open.pop();
+            if self.open.pop().is_some_and(|it| it.is_script) {
+                self.scripts.pop();
+            }
         }
     }
 
@@ -308,11 +392,17 @@ impl Page<'_> {
     }
 
     fn push(&mut self, text: &str) {
+        if let Some(equation) = &mut self.equation {
+            return equation.text(text);
+        }
         match self.context() {
             Kind::Hidden => {}
             Kind::Title => self.title += text,
-            Kind::Code => self.text += text,
-            _ => self.text += &text.replace(['\n', '\x0c'], " "),
+            Kind::Code => scripts::push(&mut self.text, &self.scripts, text),
+            _ => {
+                let text = text.replace(['\n', '\x0c'], " ");
+                scripts::push(&mut self.text, &self.scripts, &text);
+            }
         }
     }
 

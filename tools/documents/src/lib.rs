@@ -15,9 +15,11 @@ mod error;
 mod format;
 mod html;
 mod markdown;
+mod math;
 mod notebook;
 mod pdf;
 mod rtf;
+mod scripts;
 #[cfg(test)]
 mod tests;
 mod word;

@@ -3,7 +3,7 @@
 //! Text is escaped only where Markdown would find a heading in it or miss a later one, because a
 //! backslash is stored and searched like any other character.
 
-use crate::{CONVERTED_TEXT_BYTES_MAX, Converted, Error};
+use crate::{CONVERTED_TEXT_BYTES_MAX, Converted, Error, scripts};
 
 /// Bytes of the title that `add` takes from a file that it converts.
 const CONVERTED_TITLE_BYTES_MAX: usize = 256;
@@ -175,7 +175,7 @@ pub(crate) fn one_line(text: &str) -> String {
 }
 
 /// Without control characters and their colour sequences, and without the invisible characters that
-/// split a word or reorder a line.
+/// split a word or reorder a line. Superscripts and subscripts get their signs.
 fn printable(text: &str) -> String {
     let (mut kept, mut rest) = (String::with_capacity(text.len()), text.chars().peekable());
     while let Some(character) = rest.next() {
@@ -189,6 +189,8 @@ fn printable(text: &str) -> String {
             '\t' => kept.push('\t'),
             '\u{ad}'
             | '\u{200b}'
+            | '\u{200e}'
+            | '\u{200f}'
             | '\u{feff}'
             | '\u{202a}'..='\u{202e}'
             | '\u{2066}'..='\u{2069}' => {}
@@ -196,5 +198,5 @@ fn printable(text: &str) -> String {
             other => kept.push(other),
         }
     }
-    kept
+    scripts::resolved(kept)
 }

@@ -5,11 +5,15 @@ use std::collections::BTreeMap;
 use encoding_rs::{Encoding, WINDOWS_1252};
 
 use crate::markdown::Writer;
+use crate::math::Equation;
+use crate::scripts::{self, Script};
 use crate::word::level_of_style;
 use crate::{Converted, Error, Format};
 
 /// Nesting of the groups of an RTF file that `add` reads.
 const RTF_DEPTH_MAX: usize = 1_024;
+/// Optional groups that hold text.
+const TEXT_GROUPS: [&[u8]; 3] = [b"\\footnote", b"\\shpinst", b"\\moMath"];
 
 pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
     let bytes = bytes
@@ -26,9 +30,7 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
     };
     reader.read()?;
     reader.end_paragraph();
-    let converted = reader
-        .writer
-        .finish(&String::from_utf16_lossy(&reader.title))?;
+    let converted = reader.writer.finish(&reader.title)?;
     match converted.text.is_empty() && reader.has_images {
         true => Err(Error::Scanned),
         false => Ok(converted),
@@ -60,6 +62,9 @@ struct Group {
     is_in_table: bool,
     is_hidden: bool,
     is_deleted: bool,
+    script: Option<Script>,
+    /// If the group is an element of an equation, the number of elements around it.
+    equation_depth: Option<usize>,
     /// How many characters follow `\u` for readers without Unicode. One, unless it is set.
     fallback_length: Option<i32>,
 }
@@ -79,10 +84,12 @@ struct Reader<'a> {
     /// Not decoded yet, since a character may take several escapes.
     bytes: Vec<u8>,
     fallback_left: i32,
-    /// UTF-16, as `\u` gives it.
-    text: Vec<u16>,
-    title: Vec<u16>,
-    style_name: Vec<u16>,
+    /// The first half of a character that `\u` gives in two.
+    surrogate: Option<u16>,
+    text: String,
+    title: String,
+    style_name: String,
+    equation: Option<Equation>,
     is_item: bool,
     has_images: bool,
 }
@@ -97,6 +104,7 @@ impl<'a> Reader<'a> {
                 b'{' => {
                     self.decode();
                     self.outer.push(self.group);
+                    self.group.equation_depth = None;
                 }
                 b'}' if self.outer.len() == 1 && !self.rest.contains(&b'}') => return Ok(()),
                 b'}' => self.end_group(),
@@ -118,10 +126,16 @@ impl<'a> Reader<'a> {
         self.decode();
         self.fallback_left = 0;
         let (inner, outer) = (self.group, self.outer.last().copied().unwrap_or_default());
+        if let Some((equation, depth)) = self.equation.as_mut().zip(inner.equation_depth) {
+            equation.close_to(depth);
+            if let Some(equation) = self.equation.take_if(|_| depth == 0) {
+                self.push(&equation.finish_omml());
+            }
+        }
         match inner.destination {
             Destination::Note if outer.destination != Destination::Note => self.push("]"),
             Destination::Styles => {
-                let name = String::from_utf16_lossy(&std::mem::take(&mut self.style_name));
+                let name = std::mem::take(&mut self.style_name);
                 let level = level_of_style(name.trim_end_matches(';')).or(inner.outline_level);
                 self.heading_styles
                     .extend(level.map(|it| (inner.style, it)));
@@ -171,9 +185,8 @@ impl<'a> Reader<'a> {
                     self.byte(byte);
                 }
             }
-            // It marks a group that a reader may ignore. These hold text.
-            Some(b'*')
-                if self.rest.starts_with(b"\\footnote") || self.rest.starts_with(b"\\shpinst") => {}
+            // It marks a group that a reader may ignore.
+            Some(b'*') if TEXT_GROUPS.iter().any(|it| self.rest.starts_with(it)) => {}
             Some(b'*') => self.group.destination = Destination::Ignored,
             Some(b'\r' | b'\n') => {
                 self.decode();
@@ -203,27 +216,47 @@ impl<'a> Reader<'a> {
             }
             "intbl" => group.is_in_table = true,
             "pard" => (group.style, group.outline_level, group.is_in_table) = (0, None, false),
-            "plain" => (group.font, group.is_hidden, group.is_deleted) = (None, false, false),
+            "plain" => {
+                (group.font, group.script) = (None, None);
+                (group.is_hidden, group.is_deleted) = (false, false);
+            }
+            "super" => group.script = (value != 0).then_some(Script::Raised),
+            "sub" => group.script = (value != 0).then_some(Script::Lowered),
+            "nosupersub" => group.script = None,
+            "up" => group.script = Script::of_shift(number.unwrap_or(6)),
+            "dn" => group.script = Script::of_shift(-number.unwrap_or(6)),
+            // An element of an equation is a group that begins with "m" and the element's name.
+            _ if (word.starts_with("moMath") || self.equation.is_some())
+                && number.is_none()
+                && group.equation_depth.is_none()
+                && word.starts_with('m') =>
+            {
+                let equation = self.equation.get_or_insert_default();
+                group.equation_depth = Some(equation.depth());
+                equation.open(&word[1..]);
+            }
             "v" => group.is_hidden = value != 0,
             "deleted" => group.is_deleted = value != 0,
             "uc" => group.fallback_length = number,
             "u" => {
                 self.fallback_left = group.fallback_length.unwrap_or(1);
-                self.push_units([value as u16]);
+                match (self.surrogate.take(), value as u16) {
+                    (_, high @ 0xd800..0xdc00) => self.surrogate = Some(high),
+                    (high, unit) => {
+                        let units = Vec::from_iter(high.into_iter().chain([unit]));
+                        self.push(&String::from_utf16_lossy(&units));
+                    }
+                }
             }
             "par" | "sect" | "page" if is_body && !group.is_in_table => self.end_paragraph(),
             "row" | "nestrow" if is_body => {
                 self.is_item = true;
                 self.end_paragraph();
             }
-            "cell" | "nestcell" => self.push(" | "),
-            "super"
-                if self
-                    .text
-                    .last()
-                    .is_some_and(|it| (0x30..=0x39).contains(it)) =>
-            {
-                self.push("^")
+            "cell" | "nestcell" => {
+                let script = group.script.take();
+                self.push(" | ");
+                self.group.script = script;
             }
             "line" => self.push("\n"),
             "par" | "tab" | "emspace" | "enspace" => self.push(" "),
@@ -245,6 +278,7 @@ impl<'a> Reader<'a> {
             "info" => Destination::Information,
             "title" => Destination::Title,
             "footnote" => {
+                self.group.script = None;
                 self.push(" [");
                 Destination::Note
             }
@@ -259,7 +293,7 @@ impl<'a> Reader<'a> {
             "colortbl" | "fldinst" | "listtable" | "listoverridetable" | "revtbl" | "header"
             | "headerf" | "headerl" | "headerr" | "footer" | "footerf" | "footerl" | "footerr"
             | "objdata" | "sp" | "shprslt" | "nonshppict" | "nonesttables" | "xe" | "tc"
-            | "NeXTGraphic" => Destination::Ignored,
+            | "NeXTGraphic" | "mmathPict" => Destination::Ignored,
             _ => return,
         };
     }
@@ -288,22 +322,23 @@ impl<'a> Reader<'a> {
     }
 
     fn push(&mut self, text: &str) {
-        self.push_units(text.encode_utf16());
-    }
-
-    fn push_units(&mut self, units: impl IntoIterator<Item = u16>) {
         match self.group.destination {
             _ if self.group.is_hidden || self.group.is_deleted => {}
-            Destination::Body | Destination::Note | Destination::Marker => self.text.extend(units),
-            Destination::Title => self.title.extend(units),
-            Destination::Styles => self.style_name.extend(units),
+            Destination::Body | Destination::Note | Destination::Marker => {
+                match &mut self.equation {
+                    Some(equation) => equation.text(text),
+                    None => scripts::push(&mut self.text, self.group.script.as_slice(), text),
+                }
+            }
+            Destination::Title => self.title += text,
+            Destination::Styles => self.style_name += text,
             Destination::Fonts | Destination::Information | Destination::Ignored => {}
         }
     }
 
     fn end_paragraph(&mut self) {
         self.decode();
-        let text = String::from_utf16_lossy(&std::mem::take(&mut self.text));
+        let text = std::mem::take(&mut self.text);
         let style_level = self.heading_styles.get(&self.group.style).copied();
         match (
             std::mem::take(&mut self.is_item),

@@ -1,5 +1,8 @@
 //! Small files of each format, built here.
 
+mod equations;
+mod right_to_left;
+
 use std::io::Write as _;
 
 use crate::archive::Archive;
@@ -185,6 +188,7 @@ fn other_encodings_of_a_pdf_stream_are_checked_too() {
 
 fn word(body: &str, pages: u32) -> Vec<u8> {
     let styles = r#"<styles><style styleId="berschrift2"><name val="heading 2"/></style>
+        <style styleId="Power"><rPr><vertAlign val="superscript"/></rPr></style>
         <style styleId="Own"><basedOn val="berschrift2"/></style></styles>"#;
     let numbering = r#"<numbering><abstractNum abstractNumId="0">
         <lvl ilvl="0"><start val="4"/><numFmt val="decimal"/><lvlText val="%1."/></lvl>

@@ -40,6 +40,7 @@ struct State<'a> {
     /// The horizontal scale, less 1.
     stretch: f64,
     leading: f64,
+    rise: f64,
     text_matrix: Affine,
     line_matrix: Affine,
 }
@@ -63,6 +64,16 @@ impl State<'_> {
     }
 }
 
+/// Marked content with an `ActualText`, which stands for all its glyphs.
+struct Replaced {
+    /// The sequences that are open around it.
+    depth: usize,
+    /// The first glyph takes it.
+    text: String,
+    /// Spans the glyphs of the current line.
+    glyph: Option<Glyph>,
+}
+
 pub(super) struct Interpreter<'a> {
     cache: FontCache<'a>,
     font_resolver: FontResolverFn,
@@ -75,8 +86,9 @@ pub(super) struct Interpreter<'a> {
     budget: usize,
     lines: Lines,
     image_area: f64,
-    /// The text that stands for the glyphs of the current marked content. The first glyph takes it.
-    actual_text: Option<String>,
+    /// How many sequences of marked content are open.
+    marked_depth: usize,
+    replaced: Option<Replaced>,
     pub glyphs: usize,
     pub unmapped_glyphs: usize,
 }
@@ -95,7 +107,8 @@ impl<'a> Interpreter<'a> {
             budget: UNPACKED_BYTES_MAX,
             lines: Lines::default(),
             image_area: 0.0,
-            actual_text: None,
+            marked_depth: 0,
+            replaced: None,
             glyphs: 0,
             unmapped_glyphs: 0,
         }
@@ -115,7 +128,9 @@ impl<'a> Interpreter<'a> {
             ..State::default()
         };
         self.run(&content, page.resources(), state.clone(), 0)?;
+        self.end_marked_content(0);
         self.fields(page, &state)?;
+        self.end_marked_content(0);
         let (width, height) = page.render_dimensions();
         Ok(Page {
             lines: std::mem::take(&mut self.lines).finish(),
@@ -184,6 +199,7 @@ impl<'a> Interpreter<'a> {
                 }
                 (b"T*", _) => state.next_line(0.0, -state.leading),
                 (b"TL", _) => state.leading = number(0),
+                (b"Ts", _) => state.rise = number(0),
                 (b"Tc", _) => state.character_spacing = number(0),
                 (b"Tw", _) => state.word_spacing = number(0),
                 (b"Tz", _) => state.stretch = number(0) / 100.0 - 1.0,
@@ -199,12 +215,14 @@ impl<'a> Interpreter<'a> {
                     self.show(text, &mut state);
                 }
                 (b"BDC", [_, Object::Dict(properties)]) => {
-                    let text = properties
-                        .get::<Object<'_>>("ActualText")
-                        .and_then(Object::into_string);
-                    self.actual_text = text.map(|it| text_string(it.as_bytes()));
+                    self.begin_marked_content(Some(properties));
                 }
-                (b"EMC", _) => self.actual_text = None,
+                (b"BDC", [_, Object::Name(name)]) => {
+                    let properties = resources.properties.get::<Dict<'_>>(&name[..]);
+                    self.begin_marked_content(properties.as_ref());
+                }
+                (b"BDC" | b"BMC", _) => self.begin_marked_content(None),
+                (b"EMC", _) => self.end_marked_content(self.marked_depth.saturating_sub(1)),
                 (b"BI", _) => self.image_area += state.transform.determinant().abs(),
                 (b"Do", [Object::Name(name)]) => {
                     if let Some(object) = resources.get_x_object(name) {
@@ -215,6 +233,38 @@ impl<'a> Interpreter<'a> {
             }
         }
         Ok(())
+    }
+
+    fn begin_marked_content(&mut self, properties: Option<&Dict<'_>>) {
+        let text = properties.and_then(|it| it.get::<Object<'_>>("ActualText")?.into_string());
+        if let Some(text) = text.filter(|_| self.replaced.is_none()) {
+            self.replaced = Some(Replaced {
+                depth: self.marked_depth,
+                text: text_string(text.as_bytes()),
+                glyph: None,
+            });
+        }
+        self.marked_depth += 1;
+    }
+
+    /// Leaves `depth` sequences open.
+    fn end_marked_content(&mut self, depth: usize) {
+        self.marked_depth = depth;
+        let ended = self.replaced.take_if(|it| it.depth >= depth);
+        if let Some(glyph) = ended.and_then(|it| it.glyph) {
+            self.lines.push(glyph);
+        }
+    }
+
+    fn place(&mut self, glyph: Glyph) {
+        let Some(replaced) = &mut self.replaced else {
+            return self.lines.push(glyph);
+        };
+        if !replaced.glyph.as_mut().is_some_and(|it| it.absorb(&glyph))
+            && let Some(complete) = replaced.glyph.replace(glyph)
+        {
+            self.lines.push(complete);
+        }
     }
 
     /// Draws a form or an image.
@@ -303,7 +353,10 @@ impl<'a> Interpreter<'a> {
             -up
         }
         .normalize();
-        let position = |state: &State<'_>| state.transform * (state.text_matrix * Point::ZERO);
+        // OCR programs mirror right-to-left words, so that their letters advance to the left.
+        let is_mirrored = direction.x < -0.9 && up.y < 0.0;
+        let origin = Point::new(0.0, state.rise);
+        let position = |state: &State<'_>| state.transform * (state.text_matrix * origin);
         let spread = if bytes.len() >= SPREAD_STRING_BYTES {
             state.character_spacing
         } else {
@@ -313,7 +366,10 @@ impl<'a> Interpreter<'a> {
         while offset < bytes.len() {
             let code = font.font.read_code(bytes, offset);
             offset += usize::from(code.len.max(1));
-            let text = self.actual_text.as_mut().map(std::mem::take);
+            let text = self
+                .replaced
+                .as_mut()
+                .map(|it| std::mem::take(&mut it.text));
             let text = text.or_else(|| unicode(&font.font, code));
             self.glyphs += 1;
             self.unmapped_glyphs += usize::from(text.is_none());
@@ -326,7 +382,11 @@ impl<'a> Interpreter<'a> {
             };
             state.advance(width / f64::from(UNITS_PER_EM) * state.size + spread);
             let (text, end) = (text.unwrap_or_default(), position(state));
-            self.lines.push(Glyph {
+            let (start, end, direction) = match is_mirrored {
+                true => (end, start, -direction),
+                false => (start, end, direction),
+            };
+            self.place(Glyph {
                 text,
                 start,
                 end,

@@ -195,7 +195,11 @@ fn blocks<'a>(
         let (line, next) = (&lines[at - 1], &lines[at]);
         let is_alike =
             (line.size - next.size).abs() < 0.08 * line.size && line.is_bold == next.is_bold;
-        let is_indented = next.start.x > line.start.x + 0.8 * line.size && line.text.ends_with('.');
+        let indent = match line.right_edge.zip(next.right_edge) {
+            Some((edge, next_edge)) => edge - next_edge,
+            None => next.start.x - line.start.x,
+        };
+        let is_indented = indent > 0.8 * line.size && line.text.ends_with('.');
         is_alike
             && !is_indented
             && (0.0..usual + 0.2).contains(&spacing(line, next))

@@ -3,6 +3,7 @@
 use hayro_font::kurbo::{Point, Vec2};
 use unicode_normalization::UnicodeNormalization as _;
 
+use super::bidi::{self, Part};
 use crate::markdown::one_line;
 
 /// A wider gap separates words. Kerning stays below it, and a squeezed space above.
@@ -43,6 +44,8 @@ pub(super) enum Role {
 pub(super) struct Line {
     pub text: String,
     pub start: Point,
+    /// Where it begins, if it is read from the right.
+    pub right_edge: Option<f64>,
     pub width: f64,
     /// That of most of its glyphs.
     pub size: f64,
@@ -51,6 +54,7 @@ pub(super) struct Line {
     pub role: Role,
 }
 
+#[derive(Clone)]
 pub(super) struct Glyph {
     pub text: String,
     pub start: Point,
@@ -61,82 +65,126 @@ pub(super) struct Glyph {
     pub is_bold: bool,
 }
 
+impl Glyph {
+    pub fn has_width(&self) -> bool {
+        self.start.distance(self.end) > 0.01 * self.size
+    }
+
+    /// Printing a glyph twice makes it bold.
+    pub fn repeats(&self, other: &Self) -> bool {
+        self.text == other.text
+            && self.start.distance(other.start) < 0.1 * other.start.distance(other.end)
+    }
+
+    /// How far a point is before or after it on its line.
+    pub fn distance_along(&self, point: Point) -> f64 {
+        let along = |step: Vec2| step.dot(self.direction);
+        along(self.start - point).max(along(point - self.end))
+    }
+
+    fn is_on_line_of(&self, other: &Self) -> bool {
+        let shift = (self.start - other.start).cross(other.direction).abs();
+        !(shift > LINE_SHIFT_EM * self.size.max(other.size)
+            || self.direction.dot(other.direction) < 0.9)
+    }
+
+    /// Widens it over a glyph that shows a part of its text. False if that is on another line.
+    pub fn absorb(&mut self, other: &Self) -> bool {
+        if !other.has_width() {
+            return true;
+        }
+        if !self.has_width() {
+            (self.start, self.end) = (other.start, other.end);
+        } else if !other.is_on_line_of(self) {
+            return false;
+        }
+        if (other.start - self.start).dot(self.direction) < 0.0 {
+            self.start = other.start;
+        }
+        if (other.end - self.end).dot(self.direction) > 0.0 {
+            self.end = other.end;
+        }
+        true
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Lines {
-    lines: Vec<Line>,
+    /// The glyphs of each line, in the order of drawing.
+    lines: Vec<Vec<Glyph>>,
     /// Of the current line.
     glyphs: Vec<Glyph>,
+    /// Marks since the last glyph, which may belong to it or to the next.
+    floating: Vec<Glyph>,
 }
 
 impl Lines {
     pub fn push(&mut self, mut glyph: Glyph) {
-        if let Some(last) = self.glyphs.last_mut() {
-            let (step, size) = (glyph.start - last.start, glyph.size.max(last.size));
-            // Printing a glyph twice makes it bold.
-            if glyph.text == last.text && step.length() < 0.1 * (last.end - last.start).length() {
+        bidi::unshape(&mut glyph.text);
+        if bidi::is_floating(&glyph) {
+            return self.floating.push(glyph);
+        }
+        if let Some(last) = self.glyphs.last() {
+            if glyph.repeats(last) {
                 return;
             }
+            let size = glyph.size.max(last.size);
             let overlaps = (glyph.start - last.end).dot(last.direction) < -0.2 * size;
-            if step.cross(last.direction).abs() > LINE_SHIFT_EM * size
-                || glyph.direction.dot(last.direction) < 0.9
-            {
-                self.end_line();
+            if !glyph.is_on_line_of(last) {
+                let is_before =
+                    |it: &&Glyph| it.start.distance(last.start) < it.start.distance(glyph.start);
+                let count = self.floating.iter().take_while(is_before).count();
+                self.glyphs.extend(self.floating.drain(..count));
+                self.lines.push(std::mem::take(&mut self.glyphs));
             } else if let Some(accent) = combining(&last.text).filter(|_| overlaps) {
                 // TeX draws an accent, and then the letter beneath it.
                 glyph.text = glyph.text.replace('ı', "i") + accent;
                 self.glyphs.pop();
             }
         }
+        self.glyphs.append(&mut self.floating);
         self.glyphs.push(glyph);
     }
 
     pub fn finish(mut self) -> Vec<Line> {
-        self.end_line();
-        self.lines
-    }
-
-    fn end_line(&mut self) {
-        let Some(line) = line_of(&std::mem::take(&mut self.glyphs)) else {
-            return;
-        };
-        let is_shadow =
-            |it: &Line| it.text == line.text && it.start.distance(line.start) < 0.2 * line.size;
-        if !self.lines.last().is_some_and(is_shadow) {
-            self.lines.push(line);
+        self.glyphs.append(&mut self.floating);
+        self.lines.push(self.glyphs);
+        let glyphs = self.lines.iter().flatten();
+        let share = bidi::rtl_share(glyphs.flat_map(|it| it.text.chars()));
+        let read = |share| Vec::from_iter(self.lines.iter().filter_map(|it| line_of(it, share)));
+        let mut lines = read(Some(share).filter(|it| *it > 0.0));
+        if share > 0.0 && bidi::is_backwards(lines.iter().map(|it| it.text.as_str())) {
+            lines = read(None);
         }
+        // A shadow repeats its line.
+        lines.dedup_by(|line, before| {
+            line.text == before.text && line.start.distance(before.start) < 0.2 * line.size
+        });
+        lines
     }
 }
 
-fn line_of(glyphs: &[Glyph]) -> Option<Line> {
-    let visible = Vec::from_iter(glyphs.iter().filter(|it| !it.text.trim().is_empty()));
+/// `rtl_share` is that of the page. Without it, the line is read as it is drawn.
+fn line_of(drawn: &[Glyph], rtl_share: Option<f64>) -> Option<Line> {
+    let rtl_share = rtl_share.filter(|_| drawn.iter().any(|it| it.text.contains(bidi::is_rtl)));
+    let sorted = rtl_share.map(|_| bidi::from_left(drawn));
+    let glyphs = match &sorted {
+        Some(sorted) => Vec::from_iter(sorted.iter().map(|(at, glyph)| (*at, glyph))),
+        None => Vec::from_iter(drawn.iter().enumerate()),
+    };
+    let visible = glyphs.iter().map(|(_, glyph)| *glyph);
+    let visible = Vec::from_iter(visible.filter(|it| !it.text.trim().is_empty()));
     let (first, last) = (visible.first()?, visible.last()?);
     let mut sizes = Vec::from_iter(visible.iter().map(|it| it.size));
     sizes.sort_by(f64::total_cmp);
 
-    let (mut parts, mut has_cells) = (vec![glyphs[0].text.as_str()], false);
-    for (before, glyph) in glyphs.iter().zip(&glyphs[1..]) {
-        let gap =
-            |from: Point, to: Point| (to - from).dot(glyph.direction) / glyph.size.max(before.size);
-        // The second is the gap of text that is drawn from right to left.
-        let gap = gap(before.end, glyph.start).max(gap(glyph.end, before.start));
-        let is_unspaced = before.text.ends_with(is_unspaced) && glyph.text.starts_with(is_unspaced);
-        let is_raised =
-            glyph.size < 0.85 * before.size && glyph.start.y < before.start.y - 0.2 * before.size;
-        let is_digit = |it: &Glyph| it.text.starts_with(|it: char| it.is_ascii_digit());
-        has_cells |= gap > CELL_GAP_EM;
-        if gap > if is_unspaced { 0.8 } else { WORD_GAP_EM } {
-            parts.push(" ");
-        } else if is_raised && is_digit(before) && is_digit(glyph) {
-            parts.push("^");
-        }
-        parts.push(&glyph.text);
-    }
-    if first.start.x < last.start.x {
-        into_reading_order(&mut parts);
-    }
+    let (mut parts, has_cells) = parts_of(&glyphs);
+    let is_rtl = rtl_share.is_some_and(|it| bidi::into_reading_order(&mut parts, it));
+    let text = String::from_iter(parts.iter().map(|it| it.text));
     Some(Line {
-        text: Some(plain(&parts.concat())).filter(|it| !it.is_empty())?,
+        text: Some(plain(&text)).filter(|it| !it.is_empty())?,
         start: first.start,
+        right_edge: is_rtl.then_some(last.end.x),
         width: first.start.distance(last.end),
         size: sizes[sizes.len() / 2],
         is_bold: visible.iter().all(|it| it.is_bold),
@@ -145,36 +193,53 @@ fn line_of(glyphs: &[Glyph]) -> Option<Line> {
     })
 }
 
-/// Turns Hebrew and Arabic around, which are drawn from the left like other text.
-fn into_reading_order(parts: &mut [&str]) {
-    let is_leftward = |part: &str| {
-        part.starts_with(|it: char| {
-            !it.is_numeric() && matches!(it, '\u{590}'..='\u{8ff}' | '\u{fb1d}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}')
-        })
-    };
-    let leftward = parts.iter().filter(|it| is_leftward(it)).count();
-    if leftward == 0 {
-        return;
-    }
-    let is_rightward = |part: &str| !is_leftward(part) && part.starts_with(char::is_alphanumeric);
-    let is_line_leftward = leftward > parts.iter().filter(|it| is_rightward(it)).count();
-    if is_line_leftward {
-        parts.reverse();
-    }
-    let is_main = |part: &&str| {
-        if is_line_leftward {
-            is_leftward(part)
-        } else {
-            is_rightward(part)
+/// The glyphs with the spaces and signs between them, and whether they form several cells. Each
+/// glyph comes with its place in the order of drawing.
+fn parts_of<'a>(glyphs: &[(usize, &'a Glyph)]) -> (Vec<Part<'a>>, bool) {
+    let (mut parts, mut has_cells) = (Vec::<Part<'a>>::new(), false);
+    parts.extend(
+        glyphs
+            .first()
+            .map(|&(at, glyph)| Part::new(&glyph.text, at)),
+    );
+    for (&(before_at, before), &(at, glyph)) in glyphs.iter().zip(glyphs.iter().skip(1)) {
+        let gap =
+            |from: Point, to: Point| (to - from).dot(glyph.direction) / glyph.size.max(before.size);
+        // The second is the gap of text that is drawn from right to left.
+        let gap = gap(before.end, glyph.start).max(gap(glyph.end, before.start));
+        let is_unspaced = before.text.ends_with(is_unspaced) && glyph.text.starts_with(is_unspaced);
+        let is_justified = before.text == " " && at == before_at + 1;
+        has_cells |= gap > CELL_GAP_EM;
+        if gap > CELL_GAP_EM && !is_justified {
+            parts.push(Part::cell_break(at));
+        } else if gap > if is_unspaced { 0.8 } else { WORD_GAP_EM } {
+            parts.push(Part::new(" ", at));
+        } else if let Some(sign) = script_sign(before, glyph).filter(|_| ends_in_number(&parts)) {
+            parts.push(Part::in_number(sign, at));
         }
-    };
-    for run in parts.split_mut(is_main) {
-        let is_word = |part: &&str| is_leftward(part) || is_rightward(part);
-        if let (Some(first), Some(last)) =
-            (run.iter().position(is_word), run.iter().rposition(is_word))
-        {
-            run[first..=last].reverse();
+        parts.push(Part::new(&glyph.text, at));
+    }
+    (parts, has_cells)
+}
+
+/// The sign of a superscript or subscript that would continue a number before it.
+fn script_sign(before: &Glyph, glyph: &Glyph) -> Option<&'static str> {
+    let continues = |it: char| it.is_numeric() || matches!(it, '-' | '−' | '–' | '+');
+    match (before.start.y - glyph.start.y) / before.size {
+        _ if glyph.size >= 0.85 * before.size || !glyph.text.starts_with(continues) => None,
+        rise if rise > 0.2 => Some("^"),
+        rise if rise < -0.05 => Some("_"),
+        _ => None,
+    }
+}
+
+fn ends_in_number(parts: &[Part<'_>]) -> bool {
+    match parts {
+        [.., digit, point] if matches!(point.text, "." | ",") => {
+            digit.text.ends_with(char::is_numeric)
         }
+        [.., digit] => digit.text.ends_with(char::is_numeric),
+        [] => false,
     }
 }
 
@@ -186,9 +251,7 @@ fn plain(text: &str) -> String {
     let mut plain = String::new();
     for character in text.nfc() {
         match character {
-            '\u{2f00}'..='\u{2fdf}' | '\u{fb00}'..='\u{fdff}' | '\u{fe70}'..='\u{fefc}' => {
-                plain.extend(character.nfkc())
-            }
+            '\u{2f00}'..='\u{2fdf}' | '\u{fb00}'..='\u{fb1c}' => plain.extend(character.nfkc()),
             // A soft hyphen that is drawn is visible.
             '\u{ad}' | '\u{2010}' => plain.push('-'),
             // The bullets of Word's symbol fonts.

@@ -1,8 +1,9 @@
 //! PDF: from glyphs to lines (`content`, `lines`), and from lines to headings and paragraphs (`layout`).
 //!
 //! Text is read in the order in which it is drawn. Programs draw columns one after the other, so that
-//! is more often right than an order by position.
+//! is more often right than an order by position. Only right-to-left lines are sorted (`bidi`).
 
+mod bidi;
 mod content;
 mod layout;
 mod lines;

@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 
 use roxmltree::Node;
 
+use self::styles::Styles;
 pub(crate) use self::styles::level_of_style;
-use self::styles::{Styles, value};
 use crate::archive::{Archive, Local as _, parse, resolve};
 use crate::format::COMPOUND_MAGIC;
 use crate::markdown::{Writer, one_line};
-use crate::{Converted, Error, Format};
+use crate::math::Equation;
+use crate::{Converted, Error, Format, scripts};
 
 /// Stands for a page break in a paragraph's text. XML cannot contain it.
 const PAGE_BREAK: char = '\x0c';
@@ -115,6 +116,11 @@ impl<'a> Body<'a> {
         for node in parent.children().filter(|it| is_shown(*it)) {
             match node.tag_name().name() {
                 "p" => self.paragraph(node),
+                "oMath" => {
+                    let mut text = String::new();
+                    self.inline_element(node, &mut text);
+                    self.writer.paragraph(&text);
+                }
                 "tr" => self.row(node),
                 _ => self.blocks(node),
             }
@@ -181,36 +187,75 @@ impl<'a> Body<'a> {
 
     fn inline(&mut self, parent: Node<'a, 'a>, text: &mut String) {
         for node in parent.children().filter(|it| is_shown(*it)) {
+            self.inline_element(node, text);
+        }
+    }
+
+    fn inline_element(&mut self, node: Node<'a, 'a>, text: &mut String) {
+        match node.tag_name().name() {
+            "t" => {
+                self.is_after_manual_break = false;
+                let piece = node.text().unwrap_or_default().replace('\n', " ");
+                self.push(node, &piece, text);
+            }
+            "tab" | "ptab" => text.push(' '),
+            "noBreakHyphen" => self.push(node, "-", text),
+            "br" if node.get("type") == Some("page") => {
+                self.is_after_manual_break = true;
+                text.push(PAGE_BREAK);
+            }
+            "br" | "cr" => text.push('\n'),
+            "lastRenderedPageBreak" => {
+                self.was_laid_out = true;
+                let is_new = !std::mem::take(&mut self.is_after_manual_break);
+                text.extend(is_new.then_some(PAGE_BREAK));
+            }
+            "footnoteReference" => self.note("footnote", node, text),
+            "endnoteReference" => self.note("endnote", node, text),
+            // Of a cell, a note or a text box.
+            "p" => {
+                text.push('\n');
+                self.inline(node, text);
+                text.push('\n');
+            }
+            "oMath" => {
+                let (mut equation, mut after) = (Equation::default(), String::new());
+                self.equation(node, &mut equation, &mut after);
+                // Displayed equations stand on lines of their own.
+                let is_displayed = node.parent().is_some_and(|it| it.has_tag_name("oMathPara"));
+                let end = if is_displayed { "\n" } else { "" };
+                text.extend([end, &equation.finish_omml(), &after, end]);
+            }
+            _ => self.inline(node, text),
+        }
+    }
+
+    /// Appends the text of an element of a run.
+    fn push(&self, node: Node<'a, 'a>, piece: &str, text: &mut String) {
+        let script = node.parent().and_then(|run| self.styles.script(run));
+        scripts::push(text, script.as_slice(), piece);
+    }
+
+    /// The notes and page breaks within the equation go to `after`.
+    fn equation(&mut self, parent: Node<'a, 'a>, equation: &mut Equation, after: &mut String) {
+        for node in parent.children().filter(|it| is_shown(*it)) {
             match node.tag_name().name() {
                 "t" => {
                     self.is_after_manual_break = false;
-                    *text += &node.text().unwrap_or_default().replace('\n', " ");
+                    equation.text(&node.text().unwrap_or_default().replace('\n', " "));
                 }
-                "tab" | "ptab" => text.push(' '),
-                "noBreakHyphen" => text.push('-'),
-                "br" if node.get("type") == Some("page") => {
-                    self.is_after_manual_break = true;
-                    text.push(PAGE_BREAK);
+                "footnoteReference" | "endnoteReference" | "lastRenderedPageBreak" => {
+                    self.inline_element(node, after);
                 }
-                "br" | "cr" => text.push('\n'),
-                "lastRenderedPageBreak" => {
-                    self.was_laid_out = true;
-                    let is_new = !std::mem::take(&mut self.is_after_manual_break);
-                    text.extend(is_new.then_some(PAGE_BREAK));
+                "br" if node.get("type") == Some("page") => self.inline_element(node, after),
+                "br" | "tab" => equation.text(" "),
+                name => {
+                    let depth = equation.depth();
+                    equation.open(name);
+                    equation.text(node.get("val").unwrap_or_default());
+                    self.equation(node, equation, after);
+                    equation.close_to(depth);
                 }
-                "footnoteReference" => self.note("footnote", node, text),
-                "endnoteReference" => self.note("endnote", node, text),
-                // Of a cell, a note or a text box.
-                "p" => {
-                    text.push('\n');
-                    self.inline(node, text);
-                    text.push('\n');
-                }
-                "r" if is_raised(node) && text.ends_with(|it: char| it.is_ascii_digit()) => {
-                    text.extend(node.child("t").map(|_| '^'));
-                    self.inline(node, text);
-                }
-                _ => self.inline(node, text),
             }
         }
     }
@@ -229,19 +274,14 @@ impl<'a> Body<'a> {
     }
 }
 
-fn is_raised(run: Node<'_, '_>) -> bool {
-    run.child("rPr").and_then(|it| value(it, "vertAlign")) == Some("superscript")
-}
-
 fn is_shown(node: Node<'_, '_>) -> bool {
     let is_on = |switch: Node<'_, '_>| !matches!(switch.get("val"), Some("0" | "false" | "off"));
     match node.tag_name().name() {
         // A fallback repeats the choice before it.
         "" | "del" | "moveFrom" | "Fallback" | "pPr" | "rPr" | "rt" => false,
-        "r" => !node
-            .child("rPr")
-            .and_then(|it| it.child("vanish"))
-            .is_some_and(is_on),
+        // A run of an equation has two sets of properties.
+        "r" => !(node.children().filter(|it| it.has_tag_name("rPr")))
+            .any(|it| it.child("vanish").is_some_and(is_on)),
         _ => true,
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use roxmltree::Node;
 
 use crate::archive::Local as _;
+use crate::scripts::Script;
 
 /// Word's lists and outlines have this many levels.
 const LEVELS: usize = 9;
@@ -22,7 +23,7 @@ pub(super) struct Styles<'a> {
 }
 
 /// The value of a setting, which Word writes as `<name val="…"/>`.
-pub(super) fn value<'a>(parent: Node<'a, '_>, name: &str) -> Option<&'a str> {
+fn value<'a>(parent: Node<'a, '_>, name: &str) -> Option<&'a str> {
     parent.child(name)?.get("val")
 }
 
@@ -39,10 +40,21 @@ impl<'a> Styles<'a> {
         }
     }
 
-    /// The paragraph, its style, and the styles that it is based on.
+    /// Whether a run, or its character style, is raised or lowered.
+    pub fn script(&self, run: Node<'a, 'a>) -> Option<Script> {
+        let setting = |name| self.chain(run).find_map(|it| value(it.child("rPr")?, name));
+        match setting("vertAlign") {
+            Some("superscript") => Some(Script::Raised),
+            Some("subscript") => Some(Script::Lowered),
+            _ => Script::of_shift(setting("position")?.parse().ok()?),
+        }
+    }
+
+    /// The paragraph or run, its style, and the styles that it is based on.
     fn chain(&self, paragraph: Node<'a, 'a>) -> impl Iterator<Item = Node<'a, 'a>> {
         let base = |node: &Node<'a, 'a>| {
             let id = value(*node, "basedOn").or_else(|| value(node.child("pPr")?, "pStyle"));
+            let id = id.or_else(|| value(node.child("rPr")?, "rStyle"));
             self.styles.get(id?).copied()
         };
         std::iter::successors(Some(paragraph), base).take(BASE_STYLES_MAX)
