@@ -74,6 +74,15 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
         run: |
-          if [ -s "$RUNNER_TEMP/review.md" ]; then
-            gh pr comment "$NUMBER" --repo "$GITHUB_REPOSITORY" --body-file "$RUNNER_TEMP/review.md" --edit-last --create-if-none
+          [ -s "$RUNNER_TEMP/review.md" ] || exit 0
+          # All workflows comment as the same user, so a marker tells this one's comment from theirs.
+          marker='<!-- engram code review -->'
+          { echo "$marker"; cat "$RUNNER_TEMP/review.md"; } > "$RUNNER_TEMP/comment.md"
+          issues="repos/$GITHUB_REPOSITORY/issues"
+          id=$(gh api --paginate "$issues/$NUMBER/comments" --jq '.[] | [.id, .user.login, .body] | @tsv' |
+            awk -F '\t' -v marker="$marker" '$2 == "github-actions[bot]" && index($3, marker) == 1 { id = $1 } END { print id }')
+          if [ -n "$id" ]; then
+            gh api --silent --method PATCH "$issues/comments/$id" --field "body=@$RUNNER_TEMP/comment.md"
+          else
+            gh api --silent --method POST "$issues/$NUMBER/comments" --field "body=@$RUNNER_TEMP/comment.md"
           fi

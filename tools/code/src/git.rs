@@ -208,6 +208,16 @@ impl Repository {
         Ok(listed.split(|byte| *byte == 0).filter_map(entry).collect())
     }
 
+    /// The paths below the directory that git's index has, and whether each is a submodule.
+    pub(crate) fn tracked(&self) -> Result<Vec<(PathBuf, bool)>, GitError> {
+        let listed = self.output(&["ls-files", "-z", "--stage"])?;
+        let entry = |line: &[u8]| {
+            let path = path_from_bytes(&line[memchr::memchr(b'\t', line)? + 1..]);
+            Some((path, line.starts_with(SUBMODULE_MODE.as_bytes())))
+        };
+        Ok(listed.split(|byte| *byte == 0).filter_map(entry).collect())
+    }
+
     /// The sizes of those blobs that are on this machine. A partial clone fetches none.
     pub(crate) fn sizes(&self, blobs: &[&str]) -> Result<HashMap<String, u64>, GitError> {
         let list = [
@@ -304,6 +314,18 @@ pub(crate) fn command(directory: &Path, settings: &[&str], args: &[&str]) -> Com
     command
 }
 
+/// Runs a line of shell in `directory`, with the arguments that the caller adds. Git starts the shell
+/// as it does for a hook, because on Windows only git knows where `sh` is.
+pub(crate) fn shell(directory: &Path, line: &str) -> Command {
+    // An alias starts at the top of the working tree.
+    let alias = format!(r#"alias.engram-shell=!cd "./$GIT_PREFIX" && {line}"#);
+    let mut command = Command::new("git");
+    forget_location(&mut command);
+    command.args(["-c", &alias, "engram-shell"]);
+    command.current_dir(directory).stdin(Stdio::null());
+    command
+}
+
 /// Keeps the repository of a git hook that started this process from `command`.
 pub(crate) fn forget_location(command: &mut Command) {
     for name in LOCATION_VARIABLES {
@@ -321,7 +343,7 @@ fn answer(args: &[&str], output: &Output) -> Result<Option<String>, GitError> {
     }
 }
 
-fn is_top(directory: &Path) -> bool {
+pub(crate) fn is_top(directory: &Path) -> bool {
     directory.join(".git").is_file() || directory.join(".git/HEAD").exists()
 }
 

@@ -118,3 +118,59 @@ async fn a_submodule_loses_its_symbols_only_when_it_is_removed() {
     assert_eq!(tree.index().await.removed, 6);
     tree.assert_equals_a_first_run("repo").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn files_that_git_tracks_are_indexed_although_its_rules_ignore_them() {
+    let tree = repository().await;
+    let tracked = [
+        "gen_a.py",
+        "build/deep/b.py",
+        "local.py",
+        "vendor/lib/c.py",
+        "clone/gen_d.py",
+    ];
+    let left_out = [
+        "build/untracked.py",
+        "build/.hidden.py",
+        "build/excluded.py",
+    ];
+    for path in tracked.iter().chain(&left_out) {
+        tree.write(path, APP);
+    }
+    tree.write(".gitignore", "gen_*\nbuild/\nvendor/\n");
+    tree.write(".git/info/exclude", "local.py\n");
+    tree.write(".ignore", "excluded.py\n");
+    tree.write("clone/.gitignore", "gen_*\n");
+    for inner in ["vendor/lib", "clone"].map(|it| tree.root.join(it)) {
+        git(&inner, &["init", "--quiet"]);
+        git(&inner, &["add", "--force", "."]);
+        git(&inner, &["commit", "--quiet", "--message", "first"]);
+    }
+    // The first becomes a submodule, and the second stays untracked.
+    tree.git(&[
+        "add",
+        "--force",
+        "vendor/lib",
+        "gen_a.py",
+        "local.py",
+        "build",
+    ]);
+    tree.git(&["rm", "--quiet", "--cached", "build/untracked.py"]);
+
+    let report = tree.index().await;
+    let graph = tree.graph("repo").await;
+    for path in tracked {
+        let call = format!("{path}:main CALLS auth.py:check");
+        assert!(graph.contains_key(&call), "{call}");
+    }
+    assert!(!left_out.iter().any(|it| graph.contains_key(*it)));
+    let unread = Vec::from_iter(report.unread.iter().map(|it| it.path.as_str()));
+    assert_eq!(unread, ["build/.hidden.py"]);
+
+    // The indexed directory may itself be an ignored one.
+    let mut options = without_cache(&tree, &tree.root.join("build"));
+    options.space = "part".to_owned();
+    let state = tree.index_with(options).await.state;
+    assert_eq!(state.git_branch.as_deref(), Some("main"));
+    assert!(tree.memory("part", "deep/b.py").await.is_some());
+}

@@ -4,8 +4,10 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::PathBuf;
 use std::process::{Command, Output};
-use std::sync::mpsc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, mpsc};
 
+use axum::extract::Path;
 use axum::http::StatusCode;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
@@ -64,6 +66,17 @@ impl Office {
             std::future::ready(StatusCode::OK)
         };
         let router = axum::Router::new().route(&format!("/{SECRET}"), axum::routing::post(accept));
+        // Like Slack, it takes no two messages in a row.
+        let calls = Arc::new(AtomicUsize::new(0));
+        let busy = move |Path(seconds): Path<String>| {
+            let status = match calls.fetch_add(1, Ordering::Relaxed) % 2 {
+                0 => StatusCode::OK,
+                _ => StatusCode::TOO_MANY_REQUESTS,
+            };
+            std::future::ready((status, [("retry-after", seconds)]))
+        };
+        let path = format!("/{SECRET}/busy/{{seconds}}");
+        let router = router.route(&path, axum::routing::post(busy));
         runtime.spawn(async { axum::serve(listener, router).await });
         Self {
             webhook,
@@ -266,5 +279,72 @@ fn two_clones_go_from_a_conflict_to_a_notice_a_review_and_a_resolution() {
     assert_eq!(
         fs::read_to_string(own_hook).unwrap(),
         "#!/bin/sh\ntouch .git/ran\nexit 0\n"
+    );
+}
+
+/// As in Git for Windows, only git has `sh` and its tools on its path.
+#[test]
+fn the_hooks_need_no_shell_on_the_path_and_see_tracked_files_that_are_ignored() {
+    let office = Office::new();
+    fs::create_dir_all(office.tree("")).unwrap();
+    office.git("", "init -q -b main one");
+    office.commit("one", &FILES);
+    office.commit("one", &[(".gitignore", "api.py\n")]);
+    let directory_of = |name: &str, programs: &[&str]| {
+        let (directory, path) = (office.tree(name), std::env::var_os("PATH").unwrap());
+        fs::create_dir(&directory).unwrap();
+        for program in programs {
+            let mut places = std::env::split_paths(&path).map(|it| it.join(program));
+            let found = places.find(|it| it.exists()).unwrap();
+            std::os::unix::fs::symlink(found, directory.join(program)).unwrap();
+        }
+        directory
+    };
+    let mut install = office.engram("one", "code hooks install --space shop --no-embeddings");
+    install.env("PATH", directory_of("bin", &["git"]));
+    install.env("GIT_EXEC_PATH", directory_of("tools", &["sh", "nice"]));
+    printed(&install.output().unwrap(), 0);
+    office.settle("one");
+    let callers = office.run("one", "code callers shop check", 0);
+    assert!(callers.contains("api.py"), "{callers}");
+
+    office.git("one", "switch -qc work");
+    office.commit("one", &[("api.py", "def cancel():\n    pass\n")]);
+    office.settle("one");
+    let review = office.json("one", "code review main..HEAD", 0);
+    assert_eq!(
+        column(&review["changes"], "id"),
+        json!(["api.py:cancel", "api.py:order"])
+    );
+}
+
+#[test]
+fn a_check_waits_for_a_webhook_that_limits_its_rate() {
+    let office = Office::new();
+    fs::create_dir_all(office.tree("")).unwrap();
+    office.git("", "init -q -b main one");
+    office.commit("one", &FILES);
+    for branch in ["a", "b"] {
+        office.git("one", &format!("switch -qc {branch} main"));
+        let text = format!("def check({branch}):\n    pass\n");
+        office.commit("one", &[("auth.py", &text)]);
+    }
+    let run = "code hooks run --space shop --no-embeddings --no-check a b";
+    office.run("one", run, 0);
+    office.run("one", "code hooks trust", 0);
+    let check = |seconds: u32| {
+        let mut check = office.engram("one", "code check --space shop -o json");
+        check.env("TEAM_WEBHOOK", format!("{}/busy/{seconds}", office.webhook));
+        let output = check.output().unwrap();
+        serde_json::from_slice::<Value>(&output.stdout).unwrap()["notices"].take()
+    };
+    // A conflict and two escalations are due. A long pause leaves the rest to the next check.
+    let first = check(3_600);
+    assert_eq!(first["sent"], 1, "{first}");
+    assert!(first["failures"].to_string().contains("429"), "{first}");
+    let second = check(0);
+    assert_eq!(
+        [&second["sent"], &second["failures"]],
+        [&json!(2), &json!([])]
     );
 }

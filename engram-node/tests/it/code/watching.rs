@@ -62,6 +62,27 @@ async fn saves_directories_and_ignore_rules_are_followed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_ignored_file_is_followed_while_git_tracks_it() {
+    let tree = repository().await;
+    tree.write(".gitignore", "build/\n");
+    tree.write("build/deep/a.py", APP);
+    tree.commit();
+    let watcher = &mut Watcher::new(tree.indexer(tree.options("repo")).await).unwrap();
+    for _first_run_and_walk in 0..2 {
+        watcher.next().await.unwrap();
+    }
+    tree.git(&["add", "--force", "build"]);
+    until(&tree, watcher, "repo", "build/deep/a.py:main", true).await;
+    for name in ["first", "second"] {
+        tree.write("build/deep/a.py", format!("def {name}(): pass\n"));
+        let id = format!("build/deep/a.py:{name}");
+        until(&tree, watcher, "repo", &id, true).await;
+    }
+    tree.git(&["rm", "--quiet", "--force", "--cached", "build/deep/a.py"]);
+    until(&tree, watcher, "repo", "build/deep/a.py", false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_change_of_git_branch_is_followed() {
     let tree = repository().await;
     tree.commit();

@@ -7,7 +7,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 
 use super::mount::Mount;
-use super::scan::{Scan, Scope, Stamp, ignore_rules};
+use super::scan::{Scan, Scope, Stamp, rules_for_tracked};
 use super::stored::Stored;
 use crate::git::{Entry, GitError, Repository};
 use crate::languages::Language;
@@ -51,7 +51,7 @@ impl Absent {
         mount: &Mount,
         missing: &BTreeSet<String>,
     ) -> Result<Self, GitError> {
-        let (mut absent, mut is_ignored) = (Self::default(), ignore_rules(root, true));
+        let (mut absent, mut is_ignored) = (Self::default(), rules_for_tracked(root));
         let (mut files, mut manifests) = (Vec::new(), Vec::new());
         for entry in repository.entries()? {
             if entry.is_submodule {

@@ -33,6 +33,7 @@ mod source;
 mod state;
 mod stored;
 mod target;
+mod tracked;
 mod tree;
 mod unread;
 mod uses;
@@ -53,7 +54,7 @@ use self::mount::Mount;
 pub use self::origin::{FETCHED_BYTES_MAX, FetchError, Fetched, Unpacker};
 pub(crate) use self::outline::{BANDS, Shape};
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
-pub(crate) use self::scan::ignore_rules;
+pub(crate) use self::scan::rules_for_tracked;
 use self::scan::{Scanner, Scope};
 pub(crate) use self::source::{FILE_BYTES_MAX, SourceFile};
 use self::stored::Stored;
@@ -178,8 +179,9 @@ impl Indexer {
             tree.project.hold_repositories();
         }
         tree.mount = mount.clone();
+        let scanner = Scanner::new(options.root.clone(), repository.is_some(), mount);
         Ok(Self {
-            scanner: Scanner::new(options.root.clone(), repository.is_some(), mount),
+            scanner: scanner.with_git(options.git),
             client,
             seams,
             options,

@@ -41,6 +41,13 @@ impl Indexer {
     pub(super) fn update(&mut self, mut scope: Scope) -> BoxFuture<'_, Result<Report, IndexError>> {
         Box::pin(async move {
             let (began, mut attempts, mut created) = (self.seams.clock.monotonic(), 0, false);
+            if matches!(scope, Scope::Files(_)) {
+                let scanner = self.scanner.clone();
+                let check = move || scanner.has_tracking_changed();
+                if self.seams.blocking(check).await? {
+                    scope = Scope::All;
+                }
+            }
             loop {
                 attempts += 1;
                 let target = self.current_target(&mut scope).await?;

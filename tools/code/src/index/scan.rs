@@ -4,13 +4,17 @@ use std::collections::BTreeSet;
 use std::fs::Metadata;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use engram_platform::files::{version, with_slashes};
 use ignore::WalkBuilder;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::mount::Mount;
+use super::tracked::Tracked;
 use super::{IndexError, hidden, readable_directory, unread};
+use crate::git::{GitError, Repository, is_top};
 use crate::languages::Language;
 
 pub(super) const FILES_MAX: usize = 1_000_000;
@@ -37,7 +41,7 @@ pub(crate) struct Stamp {
 }
 
 impl Stamp {
-    fn of(metadata: &Metadata) -> Self {
+    pub(super) fn of(metadata: &Metadata) -> Self {
         let version = version(metadata);
         Self {
             bytes: metadata.len(),
@@ -74,7 +78,7 @@ pub(super) struct Scan {
     pub unread: Vec<(String, String)>,
     /// How many of the files are JSON, which has a limit of its own.
     json_files: usize,
-    /// Empty unless the scope was [`Scope::All`].
+    /// Those to watch. Empty unless the scope was [`Scope::All`].
     pub directories: Vec<PathBuf>,
 }
 
@@ -82,7 +86,10 @@ pub(super) struct Scan {
 pub(super) struct Scanner {
     root: PathBuf,
     in_repository: bool,
+    uses_git: bool,
     mount: Mount,
+    /// As of the last walk. Clones share it.
+    tracked: Arc<Mutex<Arc<Tracked>>>,
 }
 
 impl Scanner {
@@ -90,8 +97,15 @@ impl Scanner {
         Self {
             root,
             in_repository,
+            uses_git: in_repository,
             mount,
+            tracked: Arc::default(),
         }
+    }
+
+    /// Sets whether git is asked about the repositories in the tree, which need not be in one itself.
+    pub fn with_git(self, uses_git: bool) -> Self {
+        Self { uses_git, ..self }
     }
 
     pub fn scan(&self, scope: &Scope) -> Result<Scan, IndexError> {
@@ -104,23 +118,30 @@ impl Scanner {
 
     fn walk(&self) -> Result<Scan, IndexError> {
         let (mut scan, mut projects) = (Scan::default(), BTreeSet::new());
+        let mut visit = |scan: &mut Scan, file: &Path, is_link: bool| {
+            self.add(scan, file, is_link);
+            let name = file.file_name().and_then(|it| it.to_str());
+            let language = name.and_then(Language::of_path);
+            if matches!(language, Some(Language::PackageJson | Language::TsConfig)) {
+                projects.extend(file.parent().map(Path::to_owned));
+            }
+            match scan.files.len() - scan.json_files > FILES_MAX {
+                true => Err(IndexError::TooManyFiles(FILES_MAX)),
+                false => Ok(()),
+            }
+        };
         for entry in builder(&self.root, self.in_repository).build() {
             match entry {
                 Ok(entry) if entry.file_type().is_some_and(|kind| kind.is_dir()) => {
                     scan.directories.push(entry.into_path());
                 }
-                Ok(entry) => {
-                    self.add(&mut scan, entry.path(), entry.path_is_symlink());
-                    let language = entry.file_name().to_str().and_then(Language::of_path);
-                    if matches!(language, Some(Language::PackageJson | Language::TsConfig)) {
-                        projects.extend(entry.path().parent().map(Path::to_owned));
-                    }
-                }
+                Ok(entry) => visit(&mut scan, entry.path(), entry.path_is_symlink())?,
                 Err(error) => scan.skipped.push(self.unreadable(&error)),
             }
-            if scan.files.len() - scan.json_files > FILES_MAX {
-                return Err(IndexError::TooManyFiles(FILES_MAX));
-            }
+        }
+        let tracked = self.list_tracked(self.repositories(&scan.directories)?)?;
+        for file in self.reach_tracked(&tracked, &mut scan.directories) {
+            visit(&mut scan, &file, file.is_symlink())?;
         }
         let mut is_ignored = self.rules_with_hidden();
         let directories = scan.directories.iter();
@@ -128,31 +149,97 @@ impl Scanner {
         let files = Vec::from_iter(files);
         self.add_hidden_sources(&mut scan, files);
         self.add_hidden_configs(&mut scan, &projects);
+        let git_dirs = tracked.repositories().map(|it| it.git_dir().to_owned());
+        scan.directories.extend(git_dirs);
         Ok(scan)
+    }
+
+    /// The repository around the root, and those whose top is one of `directories`.
+    fn repositories(&self, directories: &[PathBuf]) -> Result<Vec<Repository>, GitError> {
+        let below = (directories.iter()).filter(|it| self.uses_git && **it != self.root);
+        let tops = below.filter(|it| is_top(it));
+        let mut found = Vec::from_iter(tops.filter_map(|it| Repository::open(it).ok()?));
+        if self.in_repository {
+            found.extend(Repository::open(&self.root)?);
+        }
+        Ok(found)
+    }
+
+    /// Asks git which ignored files it tracks, and keeps the answer for later scans.
+    fn list_tracked(&self, repositories: Vec<Repository>) -> Result<Arc<Tracked>, GitError> {
+        let all = || builder(&self.root, self.in_repository);
+        let mut is_ignored = rules(all().hidden(false));
+        let mut is_excluded = rules(without_git(&mut all()).hidden(false));
+        let is_wanted = |path: &Path| is_ignored(path, false) && !is_excluded(path, false);
+        let tracked = Arc::new(Tracked::list(&self.root, repositories, is_wanted)?);
+        *self.tracked.lock() = Arc::clone(&tracked);
+        Ok(tracked)
+    }
+
+    /// Whether git has begun or ceased to track an ignored file. No event of that file shows it.
+    pub fn has_tracking_changed(&self) -> Result<bool, GitError> {
+        let known = Arc::clone(&self.tracked.lock());
+        if known.is_current() {
+            return Ok(false);
+        }
+        let current = self.list_tracked(known.repositories().cloned().collect())?;
+        Ok(current.files != known.files)
+    }
+
+    /// Returns the tracked files that the walk has missed, and adds the directories above them.
+    /// Like the walk, it follows no link.
+    fn reach_tracked(&self, tracked: &Tracked, directories: &mut Vec<PathBuf>) -> Vec<PathBuf> {
+        if tracked.files.is_empty() {
+            return Vec::new();
+        }
+        let mut entered = BTreeSet::from_iter(directories.drain(..));
+        let (mut is_left_out, mut files) = (self.left_out(), Vec::new());
+        for path in tracked.files.iter().filter(|it| !is_left_out(it)) {
+            let file = self.root.join(path);
+            let above = file.ancestors().skip(1);
+            let above = above.take_while(|it| *it != self.root && !entered.contains(*it));
+            let above = Vec::from_iter(above.map(Path::to_owned));
+            let is_reached = above.into_iter().rev().all(|directory| {
+                let is_directory = directory.symlink_metadata().is_ok_and(|it| it.is_dir());
+                entered.extend(is_directory.then_some(directory));
+                is_directory
+            });
+            files.extend(is_reached.then_some(file));
+        }
+        directories.extend(entered);
+        files
+    }
+
+    /// Tells whether the file at a relative path is left out. The file need not exist.
+    fn left_out(&self) -> impl FnMut(&Path) -> bool + use<> {
+        let tracked = Arc::clone(&self.tracked.lock());
+        let mut all = builder(&self.root, self.in_repository);
+        let mut is_ignored = rules(&all);
+        let mut is_excluded = rules(without_git(&mut all));
+        move |path: &Path| {
+            is_ignored(path, false) && (!tracked.files.contains(path) || is_excluded(path, false))
+        }
     }
 
     /// Tells whether git ignores an absolute path, given whether that is a directory.
     fn rules_with_hidden(&self) -> impl FnMut(&Path, bool) -> bool + use<> {
-        let root = self.root.clone();
-        let mut rules = builder(&root, self.in_repository)
-            .hidden(false)
-            .build_matchers();
+        let (root, tracked) = (self.root.clone(), Arc::clone(&self.tracked.lock()));
+        let mut is_ignored = rules(builder(&root, self.in_repository).hidden(false));
         move |path: &Path, is_directory: bool| {
             let path = path.strip_prefix(&root).unwrap_or(path);
-            let mut rules = rules.iter_mut();
-            rules.any(|it| it.matched(path, is_directory).is_ignore())
+            is_ignored(path, is_directory) && !tracked.covers(path)
         }
     }
 
     /// Counts those of `files` that are left out only because they are hidden.
     fn add_hidden_sources(&self, scan: &mut Scan, files: Vec<PathBuf>) {
-        let mut is_left_out = ignore_rules(&self.root, self.in_repository);
+        let mut is_left_out = self.left_out();
         let mut is_ignored = self.rules_with_hidden();
         for file in files {
             let path = file.strip_prefix(&self.root).unwrap_or(&file);
-            let path = with_slashes(path);
-            if is_left_out(&path) && !is_ignored(&file, false) && hidden::may_use_code(&file) {
-                (scan.unread).push((self.mount.outer(&path), hidden::REASON.to_owned()));
+            if is_left_out(path) && !is_ignored(&file, false) && hidden::may_use_code(&file) {
+                let path = self.mount.outer(&with_slashes(path));
+                scan.unread.push((path, hidden::REASON.to_owned()));
             }
         }
     }
@@ -163,7 +250,7 @@ impl Scanner {
             let entries = directory.read_dir().into_iter().flatten().flatten();
             entries.map(|it| (it.path(), it.file_type().is_ok_and(|it| it.is_dir())))
         };
-        let mut is_hidden = ignore_rules(&self.root, self.in_repository);
+        let mut is_hidden = self.left_out();
         let mut is_ignored = self.rules_with_hidden();
         let all = projects.iter().flat_map(|it| entries(it));
         for (entry, is_directory) in all.filter(|(it, _)| {
@@ -176,8 +263,8 @@ impl Scanner {
             };
             let count = scan.files.len();
             for file in files {
-                let path = file.strip_prefix(&self.root).map(with_slashes);
-                if path.is_ok_and(|it| is_hidden_config(&it) && is_hidden(&it))
+                let path = file.strip_prefix(&self.root);
+                if path.is_ok_and(|it| is_hidden_config(&with_slashes(it)) && is_hidden(it))
                     && !is_ignored(&file, false)
                     && file.is_file()
                     && !file.is_symlink()
@@ -191,11 +278,9 @@ impl Scanner {
     }
 
     fn look_at(&self, paths: &BTreeSet<String>) -> Scan {
-        let (mut scan, mut is_ignored) = (
-            Scan::default(),
-            ignore_rules(&self.root, self.in_repository),
-        );
+        let (mut scan, mut is_ignored) = (Scan::default(), self.left_out());
         let inner = paths.iter().filter_map(|path| self.mount.inner(path));
+        let inner = inner.map(Path::new);
         let (left_out, wanted): (Vec<_>, Vec<_>) = inner.partition(|path| is_ignored(path));
         for path in wanted {
             self.add(&mut scan, &self.root.join(path), false);
@@ -288,12 +373,24 @@ fn builder(root: &Path, in_repository: bool) -> WalkBuilder {
     builder
 }
 
-/// Tells whether a walk leaves out the file at a relative path. The file need not exist.
-pub(crate) fn ignore_rules(root: &Path, in_repository: bool) -> impl FnMut(&str) -> bool + use<> {
-    let mut matchers = builder(root, in_repository).build_matchers();
-    move |path: &str| {
-        matchers
-            .iter_mut()
-            .any(|rules| rules.matched(path, false).is_ignore())
+fn without_git(builder: &mut WalkBuilder) -> &mut WalkBuilder {
+    builder.git_ignore(false).git_exclude(false)
+}
+
+/// Tells whether a walk of `builder` leaves out a relative path, given whether that is a directory.
+fn rules(builder: &WalkBuilder) -> impl FnMut(&Path, bool) -> bool + use<> {
+    let mut matchers = builder.build_matchers();
+    move |path: &Path, is_directory: bool| {
+        let mut matchers = matchers.iter_mut();
+        matchers.any(|it| it.matched(path, is_directory).is_ignore())
     }
+}
+
+/// Tells whether a scan leaves out a file that git tracks or does not ignore. The file need not exist.
+pub(crate) fn rules_for_tracked(root: &Path) -> impl FnMut(&str) -> bool + use<> {
+    let mut all = builder(root, true);
+    // Git's rules still matter, because they can include a hidden file.
+    let mut is_ignored = rules(&all);
+    let mut is_excluded = rules(without_git(&mut all));
+    move |path: &str| is_ignored(Path::new(path), false) && is_excluded(Path::new(path), false)
 }

@@ -22,7 +22,7 @@ pub(super) struct Tree {
     pub skipped: BTreeMap<String, String>,
     /// The same for files that may use indexed code, but are in another language or not here.
     pub unread: BTreeMap<String, String>,
-    /// Those that the last walk entered.
+    /// Those that the last walk entered, and the git directories of its repositories.
     pub directories: Vec<PathBuf>,
     /// Some files are not checked out, so a commit can change them without an event.
     pub has_absent_files: bool,

@@ -8,7 +8,7 @@ use std::path::Path;
 use super::Error;
 use super::limits::DIFF_FILES_MAX;
 use crate::git::{Repository, SUBMODULE_MODE};
-use crate::index::ignore_rules;
+use crate::index::rules_for_tracked;
 use crate::languages::Language;
 
 /// Where one version of a file is.
@@ -31,8 +31,8 @@ pub(super) struct ChangedFiles {
 impl ChangedFiles {
     pub fn since(root: &Path, repository: &Repository, base: &str) -> Result<Self, Error> {
         let mut changed = Self::default();
-        // Git also reports hidden files, those of `.ignore`, and ignored ones that it tracks.
-        let mut is_ignored = ignore_rules(root, true);
+        // Git also reports hidden files, and those of `.ignore`.
+        let mut is_ignored = rules_for_tracked(root);
         changed.add(repository, "", Some(base), &mut is_ignored)?;
         match changed.files.len() {
             0..=DIFF_FILES_MAX => Ok(changed),
@@ -81,11 +81,14 @@ impl ChangedFiles {
         });
         let blob = |name| Place::Git(repository.clone(), name);
         for (path, old) in differing {
+            let new = match old {
+                Old::Removed => Place::Nowhere,
+                _ => sparse.remove(&path).map_or(Place::Disk, blob),
+            };
             let old = match (old, base) {
-                (Old::Entry, Some(base)) => blob(format!("{base}:./{path}")),
+                (Old::Entry | Old::Removed, Some(base)) => blob(format!("{base}:./{path}")),
                 _ => Place::Nowhere,
             };
-            let new = sparse.remove(&path).map_or(Place::Disk, blob);
             // A directory that became a submodule has its old files in the outer repository.
             let key = format!("{prefix}{path}");
             self.files.entry(key).or_insert((old, new));
@@ -120,6 +123,8 @@ enum Old {
     Nothing,
     /// A file, or the same submodule as git's index.
     Entry,
+    /// A file that git's index lacks. It is deleted, or else ignored.
+    Removed,
     /// The commit of a submodule, which git's index does not have.
     Submodule(String),
 }
@@ -162,6 +167,7 @@ fn differing(repository: &Repository, base: Option<&str>) -> Result<BTreeMap<Str
         let old = match Vec::from_iter(change.trim_start_matches(':').split(' '))[..] {
             ["000000", ..] => Old::Nothing,
             [SUBMODULE_MODE, _, commit, ..] => Old::Submodule(commit.to_owned()),
+            [_, "000000", ..] if !paths.contains_key(path) => Old::Removed,
             _ => Old::Entry,
         };
         paths.insert(path.clone(), old);

@@ -5,7 +5,7 @@ use engram_platform::files::version;
 use super::checkout::blocking;
 use super::{Caveat, CaveatKind, CodeGraph, Error, Index};
 use crate::git::Repository;
-use crate::index::ignore_rules;
+use crate::index::rules_for_tracked;
 use crate::languages::Language;
 
 /// An uncommitted source file that an index lacks. One that has uncommitted changes has those from
@@ -13,7 +13,7 @@ use crate::languages::Language;
 fn first_edit(repository: &Repository, dirty_at_millis: Option<u64>) -> Option<String> {
     let status = ["status", "--porcelain", "-z", "--no-renames", "-uall"];
     let status = repository.output(&status).ok()?;
-    let mut is_ignored = ignore_rules(repository.directory(), true);
+    let mut is_ignored = rules_for_tracked(repository.directory());
     let is_edit = |path: &&str| {
         // A deleted file uses nothing.
         let Ok(file) = repository.directory().join(path).symlink_metadata() else {
@@ -67,5 +67,15 @@ mod tests {
             edits.each_ref().map(Option::as_deref),
             [Some("new é/c.py"), Some("new é/c.py"), None]
         );
+    }
+
+    #[test]
+    fn an_edit_of_a_tracked_file_counts_although_git_ignores_it() {
+        let sandbox = Sandbox::new();
+        sandbox.commit(&[("gen/a.py", "")]);
+        sandbox.commit(&[(".gitignore", "gen/\n")]);
+        sandbox.write(&[("gen/a.py", "import b"), ("gen/0.py", "")]);
+        let edit = first_edit(&sandbox.open(), None);
+        assert_eq!(edit.as_deref(), Some("gen/a.py"));
     }
 }

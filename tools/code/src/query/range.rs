@@ -8,7 +8,7 @@ use super::limits::{DEPENDENTS_MAX, DIFF_FILES_MAX};
 use super::worktree::{TreeChanges, Version, parse};
 use super::{Change, ChangeKind, CodeGraph, Error, Impact, ImpactOptions, Item};
 use crate::git::{FileChange, Repository};
-use crate::index::{FILE_BYTES_MAX, ignore_rules};
+use crate::index::{FILE_BYTES_MAX, rules_for_tracked};
 use crate::languages::Language;
 use crate::questions::reach::Rules;
 use crate::schema::{self, relation};
@@ -45,7 +45,7 @@ impl Range {
     ) -> Result<Self, Error> {
         let mut range = Self::default();
         (range.tree.merge_base, range.tree.head) = (base.to_owned(), head.to_owned());
-        let mut is_ignored = ignore_rules(repository.directory(), true);
+        let mut is_ignored = rules_for_tracked(repository.directory());
         let mut is_ignored = |path: &str| is_ignored(&path[prefix.len()..]);
         range.add(repository, prefix, [base, head], &mut is_ignored)?;
         Ok(range)

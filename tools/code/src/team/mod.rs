@@ -28,7 +28,7 @@ pub use self::check::{BranchConflict, Check, Party, Resolution, Unchecked};
 pub use self::checkout::Checkout;
 pub use self::follow::{FollowOptions, Followed, Indexed};
 pub use self::hooks::{Activity, Hook, HookState, LastRun, Queue, Settings, Status, Turn};
-pub use self::notices::{Announced, Post};
+pub use self::notices::{Announced, Post, Refusal};
 pub use self::policy::{HOOKS_FILE, Trust};
 pub use self::review::{Document, Owners, Review, ReviewedChange};
 use crate::git::GitError;

@@ -221,6 +221,7 @@ fn destination_line(settings: &Settings) -> String {
 fn hook_line(hook: &Hook) -> String {
     let state = match hook.state {
         HookState::Installed => "installed",
+        HookState::Lfs => "left to Git LFS",
         HookState::Tracked => "tracked by git, and left alone",
         _ => "missing; engram code hooks install repairs it",
     };

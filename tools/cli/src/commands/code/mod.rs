@@ -27,10 +27,10 @@ pub struct CodeArgs {
 enum CodeCommand {
     /// Store the files, symbols and references of a source tree, or bring them up to date
     ///
-    /// Reads Rust, Python, TypeScript, JavaScript, Vue, Svelte, Go and Markdown. Hidden files, symbolic links and
-    /// what .gitignore or .ignore excludes are left out. Creates the space if it does not exist. A git
-    /// branch other than the default one goes to SPACE@BRANCH. Labels, properties and associations
-    /// that you add are kept.
+    /// Reads Rust, Python, TypeScript, JavaScript, Vue, Svelte, Go and Markdown. Hidden files, symbolic links,
+    /// what .ignore excludes and untracked files that .gitignore excludes are left out. Creates the space
+    /// if it does not exist. A git branch other than the default one goes to SPACE@BRANCH. Labels,
+    /// properties and associations that you add are kept.
     Index(index::IndexArgs),
     #[command(flatten)]
     Question(questions::Question),

@@ -3,6 +3,7 @@
 //! A hook gets one line (`scripts`), which is the same in every clone. It runs the file `start` of the
 //! clone's git directory if that exists, and `start` leaves a process in the background (`queue`).
 
+mod log;
 mod queue;
 mod scripts;
 #[cfg(test)]

@@ -5,7 +5,7 @@
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::io::{self, Write as _};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, UNIX_EPOCH};
@@ -14,8 +14,9 @@ use engram_seams::Seams;
 use engram_seams::time::timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Installed;
-use crate::git::forget_location;
+use super::scripts::start_path;
+use super::{Installed, log};
+use crate::git::{forget_location, shell};
 use crate::team::checkout::{read_json, remove_if_present, replace, write_json};
 use crate::team::follow::REMOTE;
 use crate::team::{Checkout, TeamError};
@@ -25,8 +26,6 @@ const SETTLING_TIME: Duration = Duration::from_millis(200);
 /// A run that is due for this long while none runs has lost its process.
 const START_MILLIS_MAX: u64 = 30_000;
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// The log is then renamed to `log.old`.
-const LOG_BYTES_MAX: u64 = 1 << 20;
 /// The exit code of `engram` after which another attempt may succeed.
 const UNAVAILABLE: i32 = 3;
 const ATTEMPTS_MAX: u32 = 3;
@@ -99,10 +98,11 @@ impl Queue {
         self.directory.join(name)
     }
 
-    fn open(&self, name: &str) -> Result<File, TeamError> {
-        let path = self.file(name);
-        let open = || File::options().append(true).create(true).open(&path);
-        let opened = fs::create_dir_all(&self.directory).and_then(|()| open());
+    /// Windows cannot lock a file that is open only for appending.
+    fn open_lock(&self, name: &str) -> Result<File, TeamError> {
+        let (path, mut options) = (self.file(name), File::options());
+        options.read(true).write(true).create(true).truncate(false);
+        let opened = fs::create_dir_all(&self.directory).and_then(|()| options.open(&path));
         opened.map_err(TeamError::at(&path))
     }
 
@@ -111,21 +111,20 @@ impl Queue {
     /// # Errors
     /// When the file system has no locks.
     pub fn turn(&self) -> Result<Turn, TeamError> {
-        let lock = self.open("running.lock")?;
+        let lock = self.open_lock("running.lock")?;
         lock.lock().map_err(TeamError::at(&self.directory))?;
         Ok(Turn { _lock: lock })
     }
 
     /// Does what a hook does.
     pub(super) fn start(&self, directory: &Path) -> Result<(), TeamError> {
-        let script = self.file("start");
-        let mut shell = Command::new("sh");
-        shell
-            .arg(&script)
-            .current_dir(directory)
-            .stdin(Stdio::null());
+        let mut shell = shell(directory, &format!(r#"exec sh "{}""#, start_path()));
         let status = shell.stdout(Stdio::null()).stderr(Stdio::null()).status();
-        status.map(drop).map_err(TeamError::at(&script))
+        let started = status.and_then(|status| match status.success() {
+            true => Ok(()),
+            false => Err(io::Error::other(format!("git's shell ended with {status}"))),
+        });
+        started.map_err(TeamError::at(&self.file("start")))
     }
 
     /// Forgets earlier runs, so that the next one is not skipped.
@@ -170,7 +169,7 @@ impl Queue {
     /// # Errors
     /// When the directory cannot be written. A failed run is only logged.
     pub async fn serve(&self, seams: &Seams, program: &Path) -> Result<(), TeamError> {
-        let waiting = self.open("waiting.lock")?;
+        let waiting = self.open_lock("waiting.lock")?;
         match waiting.try_lock() {
             Err(fs::TryLockError::WouldBlock) => return Ok(()),
             locked => locked.map_err(|it| TeamError::at(&self.directory)(it.into()))?,
@@ -254,15 +253,24 @@ impl Queue {
         run.ended_millis = Some(now_millis);
         write_json(&self.file("last-run.json"), &run)?;
         let path = self.file("log");
-        if fs::metadata(&path).is_ok_and(|it| it.len() > LOG_BYTES_MAX) {
-            fs::rename(&path, self.file("log.old")).map_err(TeamError::at(&path))?;
-        }
-        let (time, mut log) = (timestamp(now_millis), io::BufWriter::new(self.open("log")?));
         let errors = run.error.iter().flat_map(|it| it.lines());
-        let mut lines = run.output.lines().chain(errors);
-        let written = lines.try_for_each(|line| writeln!(log, "{time} {line}"));
-        written
-            .and_then(|()| log.flush())
-            .map_err(TeamError::at(&path))
+        let lines = run.output.lines().chain(errors);
+        log::append(&path, &timestamp(now_millis), lines).map_err(TeamError::at(&path))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Read as _;
+
+    use super::*;
+
+    #[test]
+    fn a_lock_file_has_the_access_that_windows_needs_to_lock_it() {
+        let directory = tempfile::tempdir().unwrap();
+        let queue = Queue::new(directory.path().join("hooks"));
+        let mut turn = queue.turn().unwrap();
+        assert_eq!(turn._lock.read(&mut [0]).unwrap(), 0);
+        assert_eq!(queue.activity(0), Activity::Running);
     }
 }

@@ -3,11 +3,13 @@
 //! Hook managers find their work by their own path. So a shell script stays where it is, and gets the
 //! line before its first command. Any other program moves to a directory beside that of the hooks,
 //! where it keeps its name, its depth and, through links, its neighbours.
+//!
+//! Git LFS refuses to install itself over any hook but its own exact text, so its hooks are left to it.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use engram_platform::files::{self, symlink};
+use engram_platform::files::{self, symlink, with_slashes};
 use memchr::memmem;
 use serde::Serialize;
 
@@ -16,13 +18,18 @@ use crate::team::{Checkout, TeamError};
 
 /// Git has no other hook for a tag, a reset, a fetch or a deleted branch.
 const ANY_REF: &str = "reference-transaction";
-const HOOKS: [&str; 5] = [
-    "post-checkout",
+const CHECKOUT: &str = "post-checkout";
+/// Stands in for a [`CHECKOUT`] of Git LFS: before 2.46, git reports no switch of branch to [`ANY_REF`].
+const ANY_INDEX: &str = "post-index-change";
+const HOOKS: [&str; 6] = [
+    CHECKOUT,
     "post-commit",
     "post-merge",
     "post-rewrite",
     ANY_REF,
+    ANY_INDEX,
 ];
+const LFS_HOOKS: [&str; 3] = [CHECKOUT, "post-commit", "post-merge"];
 /// Ends each line that Engram adds.
 const MARKER: &str = "# engram code hooks";
 const SHELLS: [&str; 6] = ["sh", "bash", "dash", "ash", "ksh", "zsh"];
@@ -45,6 +52,8 @@ pub enum HookState {
     Missing,
     /// Git tracks the file, so it is left alone. The other hooks stand in for it.
     Tracked,
+    /// Git LFS has the file or may want it, so it is left alone. The other hooks stand in for it.
+    Lfs,
 }
 
 pub(super) struct HooksDirectory<'a> {
@@ -52,15 +61,24 @@ pub(super) struct HooksDirectory<'a> {
     path: PathBuf,
     /// Its path in the working tree, if it is there.
     in_tree: Option<PathBuf>,
+    /// Whether this machine has Git LFS.
+    has_lfs: bool,
+}
+
+/// The file `start` of the current clone, as a shell finds it.
+pub(super) fn start_path() -> String {
+    format!("$(git rev-parse --git-common-dir)/{STATE_DIRECTORY}/start")
 }
 
 /// It reads no input, sets no variable, and succeeds, so the rest of the script runs as before.
 fn line(hook: &str) -> String {
     let guard = match hook {
         ANY_REF => r#"test "${1-}" != committed || "#,
+        // Whether the working tree was updated.
+        ANY_INDEX => r#"test "${1-}" != 1 || "#,
         _ => "",
     };
-    let path = format!("$(git rev-parse --git-common-dir)/{STATE_DIRECTORY}/start");
+    let path = start_path();
     let start = format!(r#"(s="{path}" && test -f "$s" && exec sh "$s")"#);
     format!("{guard}{start} </dev/null >/dev/null 2>&1 || : {MARKER}\n")
 }
@@ -76,6 +94,15 @@ fn is_ours(line: &[u8]) -> bool {
 /// Whether Engram created the file, and nothing was added to it.
 fn is_wrapper(text: &[u8]) -> bool {
     lines(text).skip(1).all(is_ours) && memmem::find(text, ASIDE.as_bytes()).is_some()
+}
+
+/// Whether Git LFS wrote the file, and nobody but Engram added to it.
+fn is_of_lfs(text: &[u8], hook: &str) -> bool {
+    let call = format!(r#"git lfs {hook} "$@""#);
+    let commands = lines(text).skip(1).map(<[u8]>::trim_ascii);
+    let commands = commands
+        .filter(|it| !it.is_empty() && !is_ours(it) && !it.starts_with(b"command -v git-lfs "));
+    commands.eq([call.as_bytes()])
 }
 
 /// The length of the first line, if that names a shell.
@@ -106,9 +133,12 @@ impl<'a> HooksDirectory<'a> {
         let path = top.path(&["--git-path", "hooks"])?;
         let in_tree = path.strip_prefix(top.directory()).ok();
         let in_tree = in_tree.filter(|_| !path.starts_with(&checkout.common_dir));
+        // Git could otherwise run a command with a similar name.
+        let lfs = top.output(&["-c", "help.autocorrect=0", "lfs", "version"]);
         Ok(Self {
             checkout,
             in_tree: in_tree.map(Path::to_owned),
+            has_lfs: lfs.is_ok(),
             path,
         })
     }
@@ -128,19 +158,37 @@ impl<'a> HooksDirectory<'a> {
     }
 
     pub fn hooks(&self) -> Result<Vec<Hook>, TeamError> {
-        let hook = |name: &&str| {
+        let hook = |name: &'static str| {
             let path = self.path.join(name);
             let (text, _) = script(&path)?.unwrap_or_default();
             let state = if lines(&text).any(is_ours) {
                 HookState::Installed
             } else if self.is_tracked(name)? {
                 HookState::Tracked
+            } else if self.is_left_to_lfs(name)? {
+                HookState::Lfs
             } else {
                 HookState::Missing
             };
-            Ok(Hook { path, state })
+            Ok::<_, TeamError>(Hook { path, state })
         };
-        HOOKS.iter().map(hook).collect()
+        let needs_stand_in = hook(CHECKOUT)?.state == HookState::Lfs;
+        let names = HOOKS.into_iter();
+        let names = names.filter(|it| *it != ANY_INDEX || needs_stand_in);
+        names.map(hook).collect()
+    }
+
+    /// Whether the hook is that of Git LFS, or `git lfs install` could put its own there.
+    fn is_left_to_lfs(&self, hook: &str) -> Result<bool, TeamError> {
+        if !LFS_HOOKS.contains(&hook) {
+            return Ok(false);
+        }
+        let path = self.path.join(hook);
+        Ok(match script(&path)? {
+            Some((text, _)) if is_wrapper(&text) => self.has_lfs && !self.has_original(hook),
+            Some((text, _)) => is_of_lfs(&text, hook),
+            None => self.has_lfs && path.symlink_metadata().is_err(),
+        })
     }
 
     /// A change to such a file would stand in the way of a rebase, or be committed by accident.
@@ -148,7 +196,7 @@ impl<'a> HooksDirectory<'a> {
         let Some(directory) = &self.in_tree else {
             return Ok(false);
         };
-        let path = format!(":(literal){}", directory.join(hook).display());
+        let path = format!(":(literal){}", with_slashes(&directory.join(hook)));
         let top = self.checkout.repository.top();
         Ok(!top.output(&["ls-files", "--", &path])?.is_empty())
     }
@@ -163,9 +211,15 @@ impl<'a> HooksDirectory<'a> {
                 "git config core.hooksPath .git/hooks",
             ));
         }
-        let mut created = Vec::new();
+        let (mut created, mut needs_stand_in) = (Vec::new(), false);
         for hook in HOOKS {
-            if !self.is_tracked(hook)? && self.add_to(hook)? {
+            if self.is_tracked(hook)? {
+                continue;
+            }
+            if self.is_left_to_lfs(hook)? || (hook == ANY_INDEX && !needs_stand_in) {
+                needs_stand_in |= hook == CHECKOUT;
+                self.remove_from(hook)?;
+            } else if self.add_to(hook)? {
                 created.push(hook);
             }
         }
@@ -205,6 +259,12 @@ impl<'a> HooksDirectory<'a> {
         fs::read_link(link).is_ok_and(|target| target == self.link_target(link))
     }
 
+    /// Whether a program was moved aside to make room for Engram's file.
+    fn has_original(&self, hook: &str) -> bool {
+        let original = self.aside().join(hook);
+        original.symlink_metadata().is_ok() && !self.is_neighbour_link(&original)
+    }
+
     fn link_neighbours(&self) -> Result<(), TeamError> {
         let aside = self.aside();
         if !aside.is_dir() {
@@ -236,31 +296,30 @@ impl<'a> HooksDirectory<'a> {
                 remove_if_present(&entry.path())?;
             }
         }
-        for hook in HOOKS {
-            let (path, original) = (self.path.join(hook), aside.join(hook));
-            let Some((text, mode)) = script(&path)? else {
-                continue;
-            };
-            // With lines that were added to it, Engram's file is the user's, and still calls the original.
-            let (has_original, call) = (
-                original.symlink_metadata().is_ok(),
-                self.call_of_original(hook),
-            );
-            let rest =
-                lines(&text).filter(|it| !is_ours(it) || has_original && *it == call.as_bytes());
-            let rest = Vec::from_iter(rest).concat();
-            if rest == text || self.is_tracked(hook)? {
-                continue;
-            }
-            match (is_wrapper(&text), has_original) {
-                (true, true) => fs::rename(&original, &path).map_err(TeamError::at(&original))?,
-                (true, false) => remove_if_present(&path)?,
-                (false, _) => replace(&path, &rest, mode)?,
-            }
-        }
+        HOOKS.iter().try_for_each(|it| self.remove_from(it))?;
         // It fails unless the directory is there and empty.
         drop(fs::remove_dir(aside));
         self.exclude(&[]).map(|()| None)
+    }
+
+    /// Restores a hook to what it was without Engram.
+    fn remove_from(&self, hook: &str) -> Result<(), TeamError> {
+        let (path, original) = (self.path.join(hook), self.aside().join(hook));
+        let Some((text, mode)) = script(&path)? else {
+            return Ok(());
+        };
+        // With lines that were added to it, Engram's file is the user's, and still calls the original.
+        let (has_original, call) = (self.has_original(hook), self.call_of_original(hook));
+        let rest = lines(&text).filter(|it| !is_ours(it) || has_original && *it == call.as_bytes());
+        let rest = Vec::from_iter(rest).concat();
+        if rest == text || self.is_tracked(hook)? {
+            return Ok(());
+        }
+        match (is_wrapper(&text), has_original) {
+            (true, true) => fs::rename(&original, &path).map_err(TeamError::at(&original)),
+            (true, false) => remove_if_present(&path),
+            (false, _) => replace(&path, &rest, mode),
+        }
     }
 
     /// Keeps Engram's files in a working tree out of `git status`.
@@ -278,11 +337,11 @@ impl<'a> HooksDirectory<'a> {
         }
         let paths = created
             .iter()
-            .map(|it| directory.join(it).display().to_string());
+            .map(|it| with_slashes(&directory.join(it)).into_owned());
         let aside = self
             .aside()
             .is_dir()
-            .then(|| format!("{}{ASIDE}", directory.display()));
+            .then(|| format!("{}{ASIDE}", with_slashes(directory)));
         for mut pattern in paths.chain(aside) {
             for special in ["\\", "*", "?", "["] {
                 pattern = pattern.replace(special, &format!("\\{special}"));

@@ -91,6 +91,57 @@ fn existing_hooks_run_as_before_and_come_back_unchanged() {
     assert_eq!(states(&checkout), [HookState::Missing; 5]);
 }
 
+fn lfs_hook(name: &str) -> String {
+    let check = r#"command -v git-lfs >/dev/null 2>&1 || { echo >&2 "not found"; exit 2; }"#;
+    format!("#!/bin/sh\n{check}\ngit lfs {name} \"$@\"\n")
+}
+
+#[test]
+fn the_hooks_of_git_lfs_keep_their_text() {
+    let tree = Sandbox::new();
+    tree.commit(&[]);
+    let read = |name| fs::read_to_string(tree.top.join(".git/hooks").join(name)).unwrap();
+    tree.hook("post-checkout", &lfs_hook("post-checkout"));
+    // As release 0.3 leaves it.
+    let changed = lfs_hook("post-commit").replacen('\n', "\n: # engram code hooks\n", 1);
+    tree.hook("post-commit", &changed);
+    tree.hook("post-merge", &(lfs_hook("post-merge") + "make\n"));
+    let checkout = install(&tree);
+    for name in ["post-checkout", "post-commit"] {
+        assert_eq!(read(name), lfs_hook(name));
+    }
+    let states = states(&checkout);
+    assert_eq!(states[..2], [HookState::Lfs; 2]);
+    assert_eq!(states[2..], [HookState::Installed; 4]);
+    assert!(starts(&tree, "commit -q --allow-empty -m Work"));
+}
+
+#[test]
+fn hooks_that_git_lfs_may_want_stay_free_and_others_stand_in() {
+    let tree = Sandbox::new();
+    tree.commit(&[]);
+    tree.git("branch work");
+    let hooks = tree.top.join(".git/hooks");
+    fs::create_dir_all(&hooks).unwrap();
+    let before = files(&hooks);
+    install(&tree);
+    // Git LFS arrives on the machine, unless it is there already.
+    tree.git("config alias.lfs !true");
+    let checkout = install(&tree);
+    for name in ["post-checkout", "post-commit", "post-merge"] {
+        assert!(!hooks.join(name).exists(), "{name}");
+    }
+    assert_eq!(states(&checkout)[..3], [HookState::Lfs; 3]);
+    assert!(starts(&tree, "commit -q --allow-empty -m Work"));
+    // An older git does not run this one for a switch.
+    fs::remove_file(hooks.join("reference-transaction")).unwrap();
+    assert!(starts(&tree, "switch -q work"));
+    tree.write(&[("a.py", "")]);
+    assert!(!starts(&tree, "add a.py"));
+    checkout.uninstall().unwrap();
+    assert_eq!(files(&hooks), before);
+}
+
 #[test]
 fn hooks_in_the_working_tree_leave_it_clean() {
     let tree = Sandbox::new();
@@ -101,9 +152,10 @@ fn hooks_in_the_working_tree_leave_it_clean() {
     let before = exclude();
     install(&tree);
     let checkout = install(&tree);
+    let states = states(&checkout);
     assert_eq!(
-        states(&checkout)[..2],
-        [HookState::Installed, HookState::Tracked]
+        [states[1], states[3]],
+        [HookState::Tracked, HookState::Installed]
     );
     assert_eq!(tree.git("status --porcelain"), "");
     assert!(starts(&tree, "commit -q --allow-empty -m Work"));

@@ -8,18 +8,49 @@ use std::time::Duration;
 use engram_platform::process::{kill_group, start_in_own_group};
 use futures::future::BoxFuture;
 
-use crate::git::forget_location;
+use crate::git::{forget_location, shell};
 use crate::team::Team;
 use crate::team::policy::{Channel, Notifier, host_of};
 
 const WEBHOOK_TIME_MAX: Duration = Duration::from_secs(10);
-pub(super) const COMMAND_TIME_MAX: Duration = Duration::from_secs(30);
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long after the first attempt a notice is sent again to a webhook that asks for a pause.
+const WEBHOOK_WAIT_MAX: Duration = Duration::from_secs(32);
+/// A shorter pause is raised to this, which bounds the attempts.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+/// The longest that one notice takes.
+pub(super) const DELIVERY_TIME_MAX: Duration = WEBHOOK_WAIT_MAX.saturating_add(WEBHOOK_TIME_MAX);
 
 /// An HTTP client.
 pub trait Post: Send + Sync {
     /// Sends JSON to a URL without following redirects, and succeeds on a status of 2xx. The error must
     /// not contain the URL.
     fn post<'a>(&'a self, url: &'a str, json: String) -> BoxFuture<'a, Result<(), String>>;
+
+    /// As [`Self::post`], but also tells whether the webhook asks for a pause.
+    #[doc(hidden)]
+    fn attempt<'a>(&'a self, url: &'a str, json: String) -> BoxFuture<'a, Result<(), Refusal>> {
+        Box::pin(async move { Ok(self.post(url, json).await?) })
+    }
+}
+
+/// Why a webhook did not take a notice.
+#[derive(Clone, Debug)]
+#[non_exhaustive]
+#[doc(hidden)]
+pub struct Refusal {
+    pub message: String,
+    /// When it will take the notice, if it is only busy.
+    pub retry_after: Option<Duration>,
+}
+
+impl From<String> for Refusal {
+    fn from(message: String) -> Self {
+        Self {
+            message,
+            retry_after: None,
+        }
+    }
 }
 
 pub(super) enum Target<'a> {
@@ -49,13 +80,7 @@ impl<'a> Target<'a> {
 impl Team {
     pub(super) async fn deliver(&self, target: &Target<'_>, body: String) -> Result<(), String> {
         match target {
-            Target::Webhook(post, url) => {
-                let sent = self
-                    .seams
-                    .timeout(WEBHOOK_TIME_MAX, post.post(url, body))
-                    .await;
-                sent.map_err(|_| format!("no answer within {} s", WEBHOOK_TIME_MAX.as_secs()))?
-            }
+            Target::Webhook(post, url) => self.post_notice(*post, url, &body).await,
             Target::Command(words, digest) => {
                 // The user may have checked out another branch during the check.
                 let digest = (*digest).to_owned();
@@ -72,6 +97,31 @@ impl Team {
             }
         }
     }
+
+    /// Waits when the webhook asks for it: Slack takes about one message a second.
+    async fn post_notice(&self, post: &dyn Post, url: &str, body: &str) -> Result<(), String> {
+        let clock = &self.seams.clock;
+        let began = clock.monotonic();
+        loop {
+            let attempt = post.attempt(url, body.to_owned());
+            let refusal = match self.seams.timeout(WEBHOOK_TIME_MAX, attempt).await {
+                Ok(Ok(())) => return Ok(()),
+                Ok(Err(refusal)) => refusal,
+                Err(_) => return Err(format!("no answer within {} s", WEBHOOK_TIME_MAX.as_secs())),
+            };
+            let Some(pause) = refusal.retry_after.map(|it| it.max(PAUSE_MIN)) else {
+                return Err(refusal.message);
+            };
+            if pause > WEBHOOK_WAIT_MAX.saturating_sub(clock.monotonic() - began) {
+                return Err(format!(
+                    "{}, and would not take the notice within {} s",
+                    refusal.message,
+                    WEBHOOK_WAIT_MAX.as_secs()
+                ));
+            }
+            clock.sleep(pause).await;
+        }
+    }
 }
 
 /// The command reads the notice on its standard input. What it prints is discarded, since it may have a secret.
@@ -84,10 +134,11 @@ pub(super) async fn run(
     let mut input = tempfile::tempfile()?;
     input.write_all(format!("{body}\n").as_bytes())?;
     input.rewind()?;
-    let mut command = tokio::process::Command::new(match words[0].contains('/') {
-        true => directory.join(&words[0]),
-        false => words[0].clone().into(),
-    });
+    let mut command = match words[0].as_str() {
+        "sh" if cfg!(windows) => shell(directory, "exec sh").into(),
+        path if path.contains('/') => tokio::process::Command::new(directory.join(path)),
+        name => tokio::process::Command::new(name),
+    };
     forget_location(command.as_std_mut());
     start_in_own_group(command.as_std_mut());
     command

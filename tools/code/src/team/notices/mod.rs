@@ -14,8 +14,8 @@ use engram_client::ErrorKind;
 use engram_client::types::{ForgetRequest, RememberRequest};
 use serde::Serialize;
 
-pub use self::deliver::Post;
-use self::deliver::{COMMAND_TIME_MAX, Target};
+use self::deliver::{DELIVERY_TIME_MAX, Target};
+pub use self::deliver::{Post, Refusal};
 pub(super) use self::ledger::Ledger;
 use self::ledger::{Entry, LABEL, Update};
 use super::policy::{Notifier, Policy};
@@ -25,7 +25,8 @@ use crate::query::to_memory;
 /// For each notifier. The next check goes on.
 const UPDATES_PER_CHECK_MAX: usize = 50;
 /// Longer than the two notices of an update can take.
-const LEASE_MILLIS: u64 = 3 * COMMAND_TIME_MAX.as_secs() * 1_000;
+const LEASE_MILLIS: u64 = 90_000;
+const _: () = assert!(2 * DELIVERY_TIME_MAX.as_secs() * 1_000 < LEASE_MILLIS);
 
 /// What a check has sent.
 #[derive(Clone, Debug, Default, Serialize)]

@@ -2,6 +2,8 @@
 
 mod markdown;
 mod owners;
+#[cfg(test)]
+mod workflow_tests;
 
 use futures::future::BoxFuture;
 use serde::Serialize;
