@@ -24,6 +24,24 @@ def test_a_longer_transcript_adds_only_its_new_turns_also_across_requests(chat):
     assert chat.messages("s", last=2) == stored[-2:]
 
 
+def test_a_chat_with_a_clock_in_its_prompt_is_stored_once_and_can_forget(chat):
+    turns = [{"role": ("user", "assistant")[n % 2], "content": f"turn {n}"} for n in range(8)]
+    for end in (2, 4, 6, 8):
+        prompt = {"role": "system", "content": f"It is 10:0{end}."}
+        added = chat.add_messages([prompt, *turns[:end]], session="s")
+    chat.forget(added[-1].id)
+    assert chat.add_messages(turns[4:], session="s")[-1].outcome == "skipped"
+    assert [it.text for it in chat.messages("s")] == [it["content"] for it in [prompt, *turns[:7]]]
+
+
+def test_replies_with_the_placeholder_id_of_the_agents_sdk_all_stay(chat):
+    for text in ("one", "two"):
+        content = [{"type": "output_text", "text": text, "annotations": []}]
+        reply = {"id": "__fake_id__", "type": "message", "role": "assistant", "content": content}
+        chat.add_messages([{"role": "user", "content": "next"}, reply], append=True)
+    assert [it.text for it in chat.messages()] == ["next", "one", "next", "two"]
+
+
 def test_a_bad_message_is_named_and_stores_nothing(chat):
     with pytest.raises(InvalidError, match="message 2 of the request"):
         chat.add_messages([{"text": "a"}, {"text": "b", "time": "noon"}])
@@ -40,7 +58,8 @@ def test_a_search_answers_for_the_time_that_is_asked(chat):
         return [hit.id for hit in chat.search(question, **options)]
 
     assert found() == ["new"]
-    assert found(valid_at=date(2022, 1, 1)) == found("Where did I live in May 2023?") == ["old"]
+    assert found(valid_at=date(2022, 1, 1)) == ["old"]
+    assert found("Where did I live in May 2023?") == ["old", "new"]
     assert found(valid_at="any", half_life=timedelta(days=30)) == ["new", "old"]
     assert found("Where do lunar rovers live?", min_relevance=0.25) == []
     assert "superseded on 2024-03-01" in chat.context("Lisbon", valid_at="any").text

@@ -15,7 +15,7 @@ import pytest
 
 import engram_graph
 from engram_graph._client import client
-from engram_graph._client.status import AttemptFailed
+from engram_graph._client.status import AttemptFailed, broken
 from engram_graph._operations import batches, importer
 from mcp_support import call, stdio
 from nodes import PATIENCE, wait_until
@@ -96,8 +96,6 @@ def test_a_pause_may_be_longer_than_the_timeout(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_import: bool
 ) -> None:
     use_up_the_timeout_at_each_refusal(monkeypatch)
-    # A batch that is stored ahead of a refused one is sent again, and a slow node may miss its cached vectors.
-    monkeypatch.setattr(importer, "IN_FLIGHT_MAX", 1)
     with (
         limited(tmp_path, 6) as provider,
         engram_graph.connect(tmp_path, timeout=PATIENCE) as database,
@@ -130,6 +128,66 @@ def test_a_batch_that_was_paid_for_is_stored_although_its_stream_ends(
         with pytest.raises(InterruptedError):
             space.remember_many(memories())
         wait_until(lambda: space.count() == len(provider.billed), "the batch is stored")
+
+
+def test_a_stored_batch_is_not_paid_for_again_when_the_cache_misses(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    memories = [{"id": it[:9], "content": it} for it in TEXTS[:8]]
+
+    def lose_the_acknowledgement(*_: object) -> None:
+        monkeypatch.undo()
+        # Stands for a lookup that is slow, or that reaches a replica which is behind.
+        for memory in memories:
+            space.forget(memory["id"])
+        raise broken("the node", "the acknowledgement was lost")
+
+    monkeypatch.setattr(importer.Importer, "_accept", lose_the_acknowledgement)
+    with (
+        limited(tmp_path, 3600) as provider,
+        engram_graph.connect(tmp_path, timeout=PATIENCE) as database,
+    ):
+        space = database.space("s", create=True, embedder="mock")
+        space.remember_many(memories)
+        assert (space.count(), len(provider.billed)) == (0, len(memories))
+
+
+def test_a_repeated_batch_waits_for_its_earlier_attempt(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    first_arrived, second_arrived = threading.Event(), threading.Event()
+    send, takes = importer.Importer.send, Provider.takes
+    abandoned = []
+
+    async def abandon_the_first_stream(sender: importer.Importer, batch: batches.Batch) -> None:
+        await send(sender, batch)
+        if not abandoned:
+            # The node does not learn that this stream is dead, and goes on with its batch.
+            assert first_arrived.wait(PATIENCE)
+            abandoned.append(sender._stream)
+            sender._stream, sender._sent = None, 0
+
+    def hold_the_first_batch(provider: Provider, texts: list[str]) -> bool:
+        if TEXTS[0] in texts:
+            first_arrived.set()
+            assert second_arrived.wait(PATIENCE)
+        elif TEXTS[8] in texts:
+            second_arrived.set()
+        return takes(provider, texts)
+
+    monkeypatch.setattr(batches, "EMBEDDED_ITEMS_MAX", 8)
+    monkeypatch.setattr(importer.Importer, "send", abandon_the_first_stream)
+    monkeypatch.setattr(Provider, "takes", hold_the_first_batch)
+    with (
+        limited(tmp_path, 3600) as provider,
+        engram_graph.connect(tmp_path, timeout=PATIENCE) as database,
+    ):
+        space = database.space("s", create=True, embedder="mock")
+        space.remember_many({"id": it[:9], "content": it} for it in TEXTS[:16])
+        assert space.count() == len(provider.billed) == 16
+        for stream in abandoned:
+            assert stream is not None
+            stream.cancel()
 
 
 def test_a_pause_that_is_too_long_is_reported(tmp_path: Path) -> None:

@@ -9,6 +9,8 @@ use crate::v1::ChatMessage;
 
 /// A smaller number is a time in seconds, as OpenAI writes it, and a greater one in milliseconds.
 const MILLISECONDS_FROM: f64 = 1e11;
+/// OpenAI's Agents SDK gives this id to every item from a Chat Completions model.
+const PLACEHOLDER_ID: &str = "__fake_id__";
 const TEXT_KEYS: [&str; 6] = [
     "text",
     "content",
@@ -47,6 +49,9 @@ impl ChatMessage {
             text: text.replace("\r\n", "\n"),
             ..Self::default()
         };
+        if message.id == PLACEHOLDER_ID {
+            message.id.clear();
+        }
         if message.role.is_empty() && [USER, "assistant"].contains(&message.speaker.as_str()) {
             message.role.clone_from(&message.speaker);
         }

@@ -82,7 +82,7 @@ from engram_graph.types import (
     Written,
 )
 
-__version__ = "0.3.0"
+__version__ = "0.4.0"
 
 __all__ = [
     "Activated",

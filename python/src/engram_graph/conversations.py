@@ -27,7 +27,7 @@ class Message:
 @dataclass(slots=True)
 class AddedMessage:
     id: str
-    """Empty if the message has no text, and was skipped."""
+    """Empty if the message was skipped, because it has no text or was forgotten."""
     outcome: MessageOutcome
 
 

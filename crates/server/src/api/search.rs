@@ -116,7 +116,7 @@ impl Services {
         let survey = survey.await?;
         options.narrow(&mut request.filter, survey.has_validity);
         let states_times = survey.has_messages || survey.has_validity;
-        let wanted = options.candidates(limit, states_times);
+        let wanted = options.candidates(limit, states_times, survey.has_validity);
         let rounds = Rounds {
             reading: Reading {
                 freshness: &Freshness::Session(positions.clone()),

@@ -98,12 +98,12 @@ fn a_transcript_can_be_added_again_after_it_has_grown_changed_or_lost_a_turn() {
     let (project, mut turns) = (Project::new(), chat());
     project.add_messages("s", &turns[..6], &[]);
     project.json(&["forget", "s", "0:1"]);
-    assert_eq!(project.add_messages("s", &turns[..2], &[]), [1, 0, 1]);
-    assert_eq!(project.position("0:1"), 1);
-    project.json(&["forget", "s", "0:1"]);
+    assert_eq!(project.add_messages("s", &turns[..2], &[]), [0, 0, 1]);
     turns[2]["text"] = "How lovely!".into();
-    assert_eq!(project.add_messages("s", &turns, &[]), [3, 1, 4]);
-    assert_eq!([project.position("0:1"), project.position("1:3")], [1, 3]);
+    assert_eq!(project.add_messages("s", &turns, &[]), [2, 1, 4]);
+    turns[1]["text"] = "Yes, a tortoise".into();
+    assert_eq!(project.add_messages("s", &turns, &[]), [1, 0, 7]);
+    assert_eq!(project.position("1:3"), 3);
     let path = project.json(&["path", "s", "0:0", "0:3"]);
     assert_eq!(list(&path["steps"]).len(), 4, "{path}");
 
@@ -158,4 +158,37 @@ fn an_exported_conversation_goes_on_in_a_scope_beside_documents() {
         ids(&project.hits("s", "heat lamp for a tortoise", &[]))[..2],
         ["care", "0:1"]
     );
+}
+
+#[test]
+fn a_file_with_the_name_and_the_ids_of_another_is_refused() {
+    let project = Project::new();
+    let file = |last: &str| {
+        let turns = (1..).zip(["Hi", "Hello", last]);
+        String::from_iter(turns.map(|(id, text)| format!("{}\n", json!({"id": id, "text": text}))))
+    };
+    project.write("ann/chat.jsonl", file("I am Ann"));
+    project.write("bob/chat.jsonl", file("I am Bob"));
+    project.add(&["--messages", "ann/chat.jsonl"]);
+    let refusal = project.error(&["add", "s", "--messages", "bob/chat.jsonl"], 4);
+    assert!(refusal.contains("came from another file"), "{refusal}");
+    assert_eq!(
+        project.json(&["get", "s", "3"])["memories"][0]["content"],
+        "I am Ann"
+    );
+    assert_eq!(
+        project.add(&["--messages", "bob/chat.jsonl", "--scope", "bob"])["added"],
+        3
+    );
+
+    project.write("ann/chat.jsonl", file("I am Anne"));
+    assert_eq!(project.add(&["--messages", "ann/chat.jsonl"])["changed"], 1);
+
+    // A named session stores no file, like release 0.3.
+    let of = |path| ["add", "s", "--scope", "old", "--messages", path];
+    let named = |path| project.json(&[&of(path)[..], &["--session", "chat"]].concat());
+    named("ann/chat.jsonl");
+    let refusal = project.error(&of("bob/chat.jsonl"), 4);
+    assert!(refusal.contains("an unknown origin"), "{refusal}");
+    assert_eq!(named("bob/chat.jsonl")["changed"], 1);
 }

@@ -10,10 +10,12 @@ mod files;
 mod forgetting;
 mod forms;
 mod model;
+mod model_settings;
 pub mod provider;
 mod rate_limits;
 mod searching;
 mod time;
+mod transcripts;
 
 use std::fs;
 use std::io::Write as _;

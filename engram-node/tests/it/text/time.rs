@@ -41,7 +41,7 @@ fn a_superseded_document_is_found_only_for_its_time_also_after_a_correction() {
     };
     assert_eq!(files("office", &[]), ["new"]);
     assert_eq!(files("office", &["--valid-at", "2024-02-29"]), ["old"]);
-    assert_eq!(files("the office in May 2023", &[]), ["old"]);
+    assert_eq!(files("the office in May 2023", &["--limit", "1"]), ["old"]);
     assert_eq!(
         files("the office last week", &["--now", "2024-02-01"]),
         ["old"]
@@ -113,6 +113,41 @@ fn a_fact_may_return_to_an_earlier_value_and_be_corrected_on_its_day() {
     assert_eq!(current(), [right]);
     let again = say("I live in Lisbon", &["--supersedes", &first]);
     assert!(again != first && current() == [again]);
+}
+
+#[test]
+fn a_date_in_the_question_ranks_and_never_hides_what_holds_now() {
+    let project = Project::new();
+    for (text, options) in [
+        (
+            "My address is Rua Augusta in Lisbon",
+            "--id lisbon --valid-from 2020",
+        ),
+        (
+            "My address is in Oslo",
+            "--id oslo --valid-from 2024-03-05 --supersedes lisbon",
+        ),
+    ] {
+        let words = format!("add s --embedder none {options}");
+        project.json_with(&Vec::from_iter(words.split(' ')), text);
+    }
+    let found = |question| ids(&project.hits("s", question, &["--now", "2024-03-06"]));
+    let lamp = "Send the lamp that I ordered last week to my current address";
+    assert_eq!(found(lamp), ["oslo", "lisbon"]);
+    assert_eq!(
+        found("What was my address in May 2023?"),
+        ["lisbon", "oslo"]
+    );
+    assert_eq!(found("The address for the lamp from before 2019"), ["oslo"]);
+    assert_eq!(
+        ids(&project.hits("s", lamp, &["--valid-at", "2023"])),
+        ["lisbon"]
+    );
+    let context = project.json(&["context", "s", lamp, "--now", "2024-03-06"]);
+    assert!(
+        ids(&context["passages"]).contains(&"oslo".to_owned()),
+        "{context}"
+    );
 }
 
 #[test]

@@ -40,8 +40,8 @@ class Conversations(SpaceBase):
 
         A message is a dictionary with `text` or `content`, and optionally `id`, `session`, `time`,
         `speaker` and `role`; those of the OpenAI and Anthropic libraries are accepted as they are.
-        Messages without an id are a transcript from its beginning, of which only the new turns are
-        stored. With `append` they are all new.
+        They are a transcript, whole or trimmed, of which only the new turns are stored; a forgotten
+        turn is skipped. With `append` they are all new, and none replaces another text.
         """
         if isinstance(messages, str | Mapping):
             raise invalid("`add_messages` takes a list of messages")

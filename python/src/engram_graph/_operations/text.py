@@ -166,7 +166,7 @@ class Text(SpaceBase):
         """Finds the memories that answer a question, by meaning, keywords and associations.
 
         `vector` is the question's embedding, for a space that has no embedder. `valid_at` is a
-        time or "any"; the default is the period that the question names, or else now. `now` is
+        time or "any"; the default is now, and the period that the question names. `now` is
         when, and in which time zone, the question is asked.
         """
         request = retrieval.RetrievalRequest(

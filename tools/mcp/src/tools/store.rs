@@ -61,14 +61,14 @@ struct Note {
     #[serde(default)]
     links: Vec<Link>,
     /// Turns in the order spoken, each with "content" and perhaps "role", "speaker", "time" and "id". Send a
-    /// transcript from its beginning: turns that are stored already are not stored again.
+    /// transcript or its last turns: those that are stored already, or forgotten, are not stored again.
     #[serde(default)]
     #[schemars(length(max = 100))]
     messages: Vec<Map<String, Value>>,
     /// The name of the conversation of the messages.
     #[serde(default)]
     session: String,
-    /// The messages without an id are only the new turns. Repeating such a call stores them again.
+    /// The messages are only the new turns. Repeating such a call stores them again.
     #[serde(default)]
     append: bool,
     /// Another space to use instead of the server's own.
@@ -89,7 +89,7 @@ struct Link {
 struct Remembered {
     /// Of the text, or of the last message.
     id: String,
-    /// The id of each message; empty for one without text.
+    /// The id of each message; empty for one that has no text or was forgotten.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     ids: Vec<String>,
     /// The number of passages into which the text was split, or of messages.
@@ -210,7 +210,7 @@ async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered
         return Err(Error::Invalid(message.to_owned()));
     }
     at_most("messages", note.messages.len(), ITEMS_MAX, "items")?;
-    let mut messages = Vec::new();
+    let (mut messages, mut has_text) = (Vec::new(), false);
     for (number, message) in (1..).zip(note.messages) {
         let invalid = |why| Error::Invalid(format!("message {number}: {why}"));
         let mut message = types::ChatMessage::from_json(message.into()).map_err(invalid)?;
@@ -221,7 +221,11 @@ async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered
                 .map(|(key, it)| (key.clone(), it.clone().into())),
         );
         check_reserved(&message.id, &message.labels)?;
+        has_text |= !message.text.trim().is_empty();
         messages.push(message.into_json().into());
+    }
+    if !has_text {
+        return Err(Error::Invalid("no message has a text".to_owned()));
     }
     let request = types::AddMessagesRequest {
         messages,
@@ -231,11 +235,8 @@ async fn remember_messages(space: &SpaceClient, note: Note) -> Result<Remembered
     };
     let answers = space.add_messages(request).await?.messages;
     let stored = Vec::from_iter(answers.iter().filter(|it| !it.id.is_empty()));
-    let last = stored
-        .last()
-        .ok_or_else(|| Error::Invalid("no message has a text".to_owned()))?;
     Ok(Remembered {
-        id: last.id.clone(),
+        id: stored.last().map(|it| it.id.clone()).unwrap_or_default(),
         ids: answers.iter().map(|it| it.id.clone()).collect(),
         chunks: stored.len() as u32,
         unchanged: stored

@@ -1,15 +1,19 @@
 //! AddMessages and ListMessages (ADR 0049).
 //!
-//! A call reads which of its messages are stored and where their sessions end, gives the new ones their places
-//! ([`plan`]), and writes their links and then the messages. It keeps no state, so any repetition finishes the work.
+//! A call finds which of its messages their sessions have ([`locate`], [`align`]), gives the new ones their places
+//! ([`plan`]), and writes their links and then the messages. Each write is conditional, and the call starts again if
+//! another has come first. It keeps no state, so any repetition finishes the work.
 
+mod align;
+mod batch;
+mod locate;
 mod plan;
-
-use std::collections::BTreeMap;
-use std::ops::RangeInclusive;
+mod traces;
+mod turn;
+mod view;
 
 use engram_cluster::routing::{Deadline, Refusal};
-use engram_core::command::{OpOutcome, Rejection};
+use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::conversation::{MESSAGE_LABEL, MessageMarks, TurnKey};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::Partition;
@@ -20,7 +24,8 @@ use engram_proto::{peer, v1};
 use futures::future::try_join_all;
 use prost::Message as _;
 
-use self::plan::{Batch, End};
+use self::batch::Batch;
+use self::plan::Plan;
 use super::failure::{Failure, InputError};
 use super::history::HistoryFailure;
 use super::partition_read::{FanOut, Named, Part, PartitionRead, check_size};
@@ -33,8 +38,24 @@ use super::{Services, input};
 const MESSAGES_PER_ADD_MAX: usize = 1_024;
 /// Messages of a listing that names no limit.
 const MESSAGES_LISTED_DEFAULT: u32 = 100;
-/// Sessions whose ends are read at once.
+/// Sessions that are read at once.
 const SESSIONS_PER_ROUND: usize = 16;
+/// Turns that one read of a session asks a partition for.
+const TURNS_PER_READ: u32 = 256;
+/// How often a call starts again because others have written the same messages.
+const MESSAGE_ATTEMPTS_MAX: usize = 32;
+
+fn contended() -> Failure {
+    let why = "other calls keep writing the same messages; repeat the call";
+    InputError::Invalid(why.into()).into()
+}
+
+/// What the attempts of one call have done.
+struct Progress {
+    plan: Plan,
+    positions: Positions,
+    has_written: bool,
+}
 
 impl Services {
     pub(crate) async fn add_messages(
@@ -54,99 +75,127 @@ impl Services {
             return Err(HistoryFailure::PastIsReadOnly(request.space).into());
         }
         self.require_nodes_of(Release::THIRD, "a message")?;
-        let (reading, mut positions) = (
-            Reading::new(&space, freshness, deadline),
-            Positions::default(),
-        );
+        let reading = Reading::new(&space, freshness, deadline);
+        let mut progress = Progress {
+            plan: Plan::new(request.messages.len()),
+            positions: Positions::default(),
+            has_written: false,
+        };
         let (requester, scope) = (
             self.requester(request.request.as_ref())?,
             space.scope().cloned(),
         );
-        let read = move || Batch::read(request, requester, scope.as_ref());
+        let read = move || Batch::read(request, requester, scope);
         let batch = self.router().seams().blocking(read).await?;
-        let stored = self
-            .stored(&reading, &batch.ids(), false, &mut positions)
-            .await?;
-        let sessions = batch.growing_sessions(&stored);
-        let ends = Box::pin(self.ends(&reading, &sessions)).await?;
-        let now = self.router().seams().clock.wall_millis() as i64;
-        let (mut response, links, writes) = batch.plan(&stored, ends, now)?;
-        if space.embedder().is_some() && !writes.is_empty() {
-            self.inner.room.admit_embeddings().await?;
-        }
-        let prepared = Box::pin(self.prepare(&space, writes, deadline)).await?;
-        (response.embedded, response.cache_hits) = (prepared.embedded, prepared.cache_hits);
-        let writing = async {
-            // A stored message vouches for its link.
-            self.write_or_fail(&reading, links, &mut positions).await?;
-            let outcomes = self.write_all(&space, prepared.ops, deadline, &mut positions);
-            outcomes
-                .await?
-                .into_iter()
-                .try_for_each(|outcome| match outcome {
-                    OpOutcome::Remembered { .. } => Ok(()),
-                    OpOutcome::OverLimit => Err(over_limit().into()),
-                    OpOutcome::NoSuchMemory
-                    | OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => {
-                        let why = "another call has written one of them meanwhile";
-                        Err(InputError::Invalid(why.into()).into())
-                    }
-                    OpOutcome::Rejected(rejection) => Err(Failure::from(rejection)),
-                    other => Err(super::writes::unfit(&other)),
-                })
-        };
-        Box::pin(writing)
-            .await
-            .map_err(|cause| Failure::Incomplete {
-                what: "the messages may have been stored in part",
-                cause: cause.to_string(),
-            })?;
-        response.token = Some(positions.token());
-        Ok(response)
-    }
-
-    /// For each of the sessions, the message that its new ones follow.
-    async fn ends(
-        &self,
-        reading: &Reading<'_>,
-        sessions: &[(String, Option<RangeInclusive<u32>>)],
-    ) -> Result<BTreeMap<String, End>, Failure> {
-        let mut ends = BTreeMap::new();
-        for part in sessions.chunks(SESSIONS_PER_ROUND) {
-            let mut asked = Vec::new();
-            for (session, wanted) in part {
-                asked.push(self.end(reading, session, wanted.clone()));
-            }
-            let found = part.iter().zip(try_join_all(asked).await?);
-            ends.extend(found.filter_map(|((session, _), end)| Some((session.clone(), end?))));
-        }
-        Ok(ends)
-    }
-
-    /// The last message before the wanted positions if those are free, or else the last of all.
-    async fn end(
-        &self,
-        reading: &Reading<'_>,
-        session: &str,
-        wanted: Option<RangeInclusive<u32>>,
-    ) -> Result<Option<End>, Failure> {
-        let mut end = None;
-        for last in wanted.iter().map(|it| *it.end()).chain([u32::MAX]) {
-            let query = LastMessages::of(reading, session, last, 1);
-            let found = self
-                .gather(reading, query, &mut Positions::default())
-                .await?
-                .pop();
-            end = found.map(|(marks, memory)| (memory.id, marks.turn.position));
-            if end
-                .as_ref()
-                .zip(wanted.as_ref())
-                .is_some_and(|(end, wanted)| end.1 < *wanted.start())
-            {
+        let mut is_done = Ok(false);
+        for _ in 0..MESSAGE_ATTEMPTS_MAX {
+            is_done = Box::pin(self.try_to_add(&reading, &batch, &mut progress)).await;
+            if !matches!(is_done, Ok(false)) {
                 break;
             }
         }
-        Ok(end)
+        let cause = match is_done {
+            Ok(true) => {
+                progress.plan.response.token = Some(progress.positions.token());
+                return Ok(progress.plan.response);
+            }
+            Ok(false) => contended(),
+            Err(failure) if !progress.has_written => return Err(failure),
+            Err(failure) => failure,
+        };
+        Err(Failure::Incomplete {
+            what: "the messages may have been stored in part",
+            cause: cause.to_string(),
+        })
+    }
+
+    /// False if another call has written one of the messages meanwhile.
+    async fn try_to_add(
+        &self,
+        reading: &Reading<'_>,
+        batch: &Batch,
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let (plan, positions) = (&mut progress.plan, &mut progress.positions);
+        let named = self.stored(reading, &batch.ids(), false, positions).await?;
+        for sessions in batch.sessions.chunks(SESSIONS_PER_ROUND) {
+            let mut asked = Vec::new();
+            for session in sessions {
+                asked.push(Box::pin(self.locate_messages(
+                    reading,
+                    (batch, session),
+                    &named,
+                )));
+            }
+            let found = try_join_all(asked).await?;
+            let now = self.router().seams().clock.wall_millis() as i64;
+            for (session, located) in sessions.iter().zip(found) {
+                positions.join(&located.positions);
+                plan.add((batch, session), (&located, &named), now)?;
+            }
+        }
+        let (space, deadline) = (reading.space, reading.deadline);
+        // One partition applies its writes in order.
+        let closing = match space.partitions.len() {
+            1 => 0,
+            _ => plan.closing_writes.len(),
+        };
+        let writes = plan.writes.drain(..).chain(plan.closing_writes.drain(..));
+        let (places, writes): (Vec<usize>, Vec<Op>) = writes.unzip();
+        if space.embedder().is_some() && !writes.is_empty() {
+            self.inner.room.admit_embeddings().await?;
+        }
+        let mut prepared = Box::pin(self.prepare(space, writes, deadline)).await?;
+        plan.response.embedded += prepared.embedded;
+        plan.response.cache_hits += prepared.cache_hits;
+        progress.has_written = true;
+        // A stored message vouches for its link.
+        let links = std::mem::take(&mut plan.links);
+        self.write_or_fail(reading, links, positions).await?;
+        let closing = prepared.ops.split_off(places.len() - closing);
+        let mut places = places.into_iter();
+        for ops in [prepared.ops, closing] {
+            let mut is_done = true;
+            let outcomes = self.write_all(space, ops, deadline, positions).await?;
+            for outcome in outcomes {
+                let place = places.next();
+                match outcome {
+                    OpOutcome::Remembered { .. } => plan.written.extend(place),
+                    OpOutcome::OverLimit => return Err(over_limit().into()),
+                    OpOutcome::NoSuchMemory
+                    | OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => is_done = false,
+                    OpOutcome::Rejected(rejection) => return Err(rejection.into()),
+                    other => return Err(super::writes::unfit(&other)),
+                }
+            }
+            if !is_done {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// About `count` turns of the session of `key` up to a position, and fewer if they are large.
+    async fn page_of_turns(
+        &self,
+        reading: &Reading<'_>,
+        key: &TurnKey,
+        last: u32,
+        count: u32,
+    ) -> Result<Page, Failure> {
+        let partitions = reading.space.partitions.len() as u32;
+        let share = count.div_ceil(partitions).saturating_mul(2);
+        let mut query = LastMessages {
+            last_turn: key.at(last),
+            limit: share.min(count).min(TURNS_PER_READ),
+        };
+        let mut positions = Positions::default();
+        loop {
+            match self.gather(reading, query.clone(), &mut positions).await {
+                Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
+                page => return page,
+            }
+        }
     }
 
     pub(crate) async fn list_messages(
@@ -169,8 +218,11 @@ impl Services {
         let mut found = Vec::new();
         if let Some(last) = request.before.unwrap_or(u32::MAX).checked_sub(1) {
             let query = LastMessages::of(&reading, &request.session, last, limit);
-            found = self.gather(&reading, query, &mut positions).await?;
+            found = self.gather(&reading, query, &mut positions).await?.messages;
         }
+        let first = found.get(found.len().saturating_sub(limit as usize));
+        let first = first.map_or(0, |(marks, _)| marks.turn.position);
+        found.retain(|(marks, _)| marks.turn.position >= first);
         Ok(v1::ListMessagesResponse {
             messages: found
                 .into_iter()
@@ -234,17 +286,31 @@ impl PartitionRead for LastMessages {
     }
 }
 
-impl FanOut for LastMessages {
+/// All messages of a session from a position up to the one that was asked for.
+pub(super) struct Page {
+    from: u32,
     /// The earliest first.
-    type Merged = Vec<(MessageMarks, v1::Memory)>;
+    messages: Vec<(MessageMarks, v1::Memory)>,
+}
 
-    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Self::Merged, Failure> {
-        let memories = parts.into_iter().flat_map(|part| part.answer.memories);
-        let mut all = Vec::from_iter(memories.filter_map(|it| Some((it.message_marks()?, it))));
-        all.sort_by_cached_key(|(marks, it)| (marks.turn.position, marks.millis, it.id.clone()));
-        let first = all.get(all.len().saturating_sub(self.limit as usize));
-        let first = first.map_or(0, |(marks, _)| marks.turn.position);
-        all.retain(|(marks, _)| marks.turn.position >= first);
-        Ok(all)
+impl FanOut for LastMessages {
+    type Merged = Page;
+
+    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Page, Failure> {
+        let (mut from, mut messages) = (0, Vec::new());
+        for part in parts {
+            let memories = part.answer.memories.into_iter();
+            let mut own = Vec::from_iter(memories.filter_map(|it| Some((it.message_marks()?, it))));
+            own.sort_by_key(|(marks, _)| marks.turn.position);
+            // A partition that has reached the limit may have earlier ones.
+            let first = own.len().checked_sub(self.limit as usize);
+            let first = first.and_then(|at| own.get(at));
+            from = from.max(first.map_or(0, |(marks, _)| marks.turn.position));
+            messages.append(&mut own);
+        }
+        messages.retain(|(marks, _)| marks.turn.position >= from);
+        messages
+            .sort_by_cached_key(|(marks, it)| (marks.turn.position, marks.millis, it.id.clone()));
+        Ok(Page { from, messages })
     }
 }

@@ -1,227 +1,264 @@
-//! From the messages of a request and what is stored to the writes. No I/O.
+//! From the messages of a request and their places to the writes. No I/O.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::ops::RangeInclusive;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
-use engram_core::conversation::{MESSAGE_LABEL, MessageMarks, TurnKey};
-use engram_core::derivation::{is_name_id, is_semantic_id};
-use engram_core::limits::INDEXED_TEXT_BYTES_MAX;
-use engram_core::scope::Scope;
-use engram_core::text::document::{PROPERTY, is_blank};
-use engram_core::text::{NAME_LABEL, next_link};
-use engram_core::time::normalise_validity;
-use engram_core::types::{MemoryId, Unit, Values, check_parts_with_values, set_property};
-use engram_proto::convert::values_from_api;
+use engram_core::conversation::MessageMarks;
+use engram_core::scope::split_id;
+use engram_core::text::document::PROPERTY;
+use engram_core::text::next_link;
+use engram_core::types::{MemoryId, Unit, Value, Values, set_property};
 use engram_proto::v1::{self, MessageOutcome};
 
+use super::align::Place;
+use super::batch::{Batch, Message, Session, refusal};
+use super::locate::{Located, Stored};
+use super::turn::{
+    ALIAS, FORGOTTEN, Gist, ID_DERIVED, Kind, RUN, Run, SOURCE, TIME_ASSUMED, fields_of,
+    is_derived_id, text_of,
+};
+use super::view::Cursor;
 use crate::api::failure::InputError;
-use crate::api::input::{self, Requester};
+use crate::api::input;
 
-/// The id and the position of a message that another one follows.
-pub(super) type End = (String, u32);
-type Stored = HashMap<String, v1::Memory>;
+/// A shorter id may be a counter, which other conversations have too.
+const UNIQUE_ID_BYTES: usize = 20;
 
-/// A checked message.
-struct Message {
-    /// Its index in the request.
-    place: usize,
-    id: MemoryId,
-    /// Without the position, and without the time unless `has_time`.
-    marks: MessageMarks,
-    has_time: bool,
-    content: String,
-    labels: BTreeSet<String>,
-    properties: Values,
+/// The message that is stored under an id.
+type Known<'a> = Option<(&'a v1::Memory, MessageMarks)>;
+
+/// What the attempts of a call have decided, and what the present one has to write.
+#[derive(Default)]
+pub(super) struct Plan {
+    pub response: v1::AddMessagesResponse,
+    /// The messages that an attempt has written, by their indexes in the request.
+    pub written: BTreeSet<usize>,
+    pub links: Vec<Op>,
+    /// Each with the index of its message.
+    pub writes: Vec<(usize, Op)>,
+    /// The last turn of each [`Run`] with several.
+    pub closing_writes: Vec<(usize, Op)>,
 }
 
-pub(super) struct Batch {
-    sessions: BTreeMap<String, Vec<Message>>,
-    /// With the continuations, and every message as skipped.
-    response: v1::AddMessagesResponse,
-}
-
-fn digest(parts: &[&str]) -> String {
-    let mut hasher = blake3::Hasher::new();
-    for part in parts {
-        hasher
-            .update(&(part.len() as u64).to_le_bytes())
-            .update(part.as_bytes());
-    }
-    hasher.finalize().to_hex()[..24].to_owned()
-}
-
-fn refusal(place: usize, why: impl std::fmt::Display) -> InputError {
-    InputError::Invalid(format!("message {} of the request: {why}", place + 1))
-}
-
-impl Batch {
-    pub fn read(
-        mut request: v1::AddMessagesRequest,
-        requester: Requester,
-        scope: Option<&Scope>,
-    ) -> Result<Self, InputError> {
-        let mut response = v1::AddMessagesResponse::default();
-        let (mut sessions, mut seen) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let seed = match request.append {
-            true => format!(
-                "{:x}-{}",
-                u128::from_be_bytes(requester.client.0),
-                requester.counter
-            ),
-            false => String::new(),
+impl Plan {
+    pub fn new(messages: usize) -> Self {
+        let skipped = v1::AddedMessage {
+            id: String::new(),
+            outcome: MessageOutcome::Skipped.into(),
         };
-        for (place, given) in request.messages.into_iter().enumerate() {
-            response.messages.push(v1::AddedMessage {
-                id: String::new(),
-                outcome: MessageOutcome::Skipped.into(),
-            });
-            let given = v1::ChatMessage::from_json(given.to_json());
-            let mut given = given.map_err(|why| refusal(place, why))?;
-            if given.session.is_empty() {
-                given.session.clone_from(&request.session);
-            }
-            if is_blank(&given.text) {
+        let mut plan = Self::default();
+        plan.response.messages = vec![skipped; messages];
+        plan
+    }
+
+    pub fn add(
+        &mut self,
+        (batch, session): (&Batch, &Session),
+        (located, named): (&Located, &Stored),
+        now: i64,
+    ) -> Result<(), InputError> {
+        let mut known = Vec::new();
+        for (at, (message, id)) in session.messages.iter().zip(&located.ids).enumerate() {
+            let memory = located.stored.get(id).or_else(|| named.get(id));
+            let memory = memory.filter(|_| !matches!(located.places[at], Place::Forgotten(_)));
+            known.push(message.known(memory)?);
+        }
+        check_replacements((batch, session), &known)?;
+        let positions = positions(&located.places, located.cursor.as_ref(), located.view.end());
+        let is_new = |at: &usize| matches!(located.places[*at], Place::New(_));
+        let new = Vec::from_iter((0..positions.len()).filter(is_new));
+        let run = new.first().zip(new.last()).map(|(first, last)| Run {
+            first: positions[*first],
+            last: positions[*last],
+            request: batch.request.clone(),
+        });
+        let run = run.filter(|_| !session.is_alone());
+        self.add_links(located, named, &positions)?;
+        let mut delay = 0;
+        for (at, (message, known)) in session.messages.iter().zip(known).enumerate() {
+            if self.written.contains(&message.place) {
                 continue;
             }
-            // Each digest covers the one before, so a text that is said twice has two ids.
-            let chain = response.continuation.entry(given.session.clone());
-            let chain =
-                chain.or_insert_with_key(|it| request.continuation.remove(it).unwrap_or_default());
-            *chain = digest(&[
-                chain,
-                &seed,
-                &given.session,
-                &given.role,
-                &given.speaker,
-                &given.text,
-            ]);
-            if given.id.is_empty() {
-                given.id.clone_from(chain);
+            // Turns that share a position are ordered by their times.
+            let is_shared = at > 0 && positions[at - 1] == positions[at];
+            delay = if is_shared { delay + 1 } else { 0 };
+            let mut marks = message.marks.clone();
+            marks.turn.position = positions[at];
+            if !message.has_time {
+                marks.millis = known.as_ref().map_or(now + delay, |it| it.1.millis);
+            } else if let Some((memory, stored)) = &known
+                && message.id.as_ref() != Some(&memory.id)
+                && !fields_of(memory).contains_key(TIME_ASSUMED)
+            {
+                // Only an id is proof enough to correct a time.
+                marks.millis = stored.millis;
             }
-            if !seen.insert(given.id.clone()) {
-                return Err(refusal(
-                    place,
-                    format!("an earlier message has its id, {:?}", given.id),
-                ));
-            }
-            let message = Message::checked(place, given, scope);
-            let message = message.map_err(|why| refusal(place, why))?;
-            sessions
-                .entry(message.marks.session.clone())
-                .or_default()
-                .push(message);
+            let id = input::memory_id("the id", &located.ids[at])?;
+            let (outcome, write) = match known {
+                None if !is_new(&at) => (MessageOutcome::Skipped, None),
+                None => (
+                    MessageOutcome::Added,
+                    Some(message.remember(id, &marks, run.as_ref())),
+                ),
+                Some((memory, stored)) if message.is_stored_as(&marks, memory, &stored) => {
+                    (MessageOutcome::Unchanged, None)
+                }
+                Some((memory, _)) => (
+                    MessageOutcome::Changed,
+                    Some(message.update(id, &marks, memory)),
+                ),
+            };
+            self.response.messages[message.place] = v1::AddedMessage {
+                id: match outcome {
+                    MessageOutcome::Skipped => String::new(),
+                    _ => located.ids[at].clone(),
+                },
+                outcome: outcome.into(),
+            };
+            let writes = match new.len() > 1 && new.last() == Some(&at) {
+                true => &mut self.closing_writes,
+                false => &mut self.writes,
+            };
+            writes.extend(write.map(|it| (message.place, it)));
         }
-        Ok(Self { sessions, response })
-    }
-
-    pub fn ids(&self) -> Vec<String> {
-        self.sessions
-            .values()
-            .flatten()
-            .map(|it| it.id.to_string())
-            .collect()
-    }
-
-    /// The sessions whose last message is new, each with the positions that the new ones would take after the last stored
-    /// one of the request.
-    pub fn growing_sessions(&self, stored: &Stored) -> Vec<(String, Option<RangeInclusive<u32>>)> {
-        let growth = |(session, messages): (&String, &Vec<Message>)| {
-            let mut backwards = (0_u32..).zip(messages.iter().rev());
-            let known = backwards.find_map(|(new, it)| {
-                Some((
-                    new,
-                    stored.get(it.id.as_str())?.message_marks()?.turn.position,
-                ))
-            });
-            let wanted = known.map(|(new, last)| last.saturating_add(1)..=last.saturating_add(new));
-            known
-                .is_none_or(|(new, _)| new > 0)
-                .then(|| (session.clone(), wanted))
+        let last = positions.len() - 1;
+        let id = batch.plain_id(&located.ids[last]);
+        // A node of 0.3 understands a derived id, and may get the next request.
+        let continuation = match located.places[last] {
+            Place::New(_) | Place::Stored(..) if is_derived_id(id) => id.to_owned(),
+            _ => format!("{}:{id}", positions[last]),
         };
-        self.sessions.iter().filter_map(growth).collect()
+        (self.response.continuation).insert(session.name.clone(), continuation);
+        Ok(())
     }
 
-    /// The response, the links, and the writes of the messages.
-    pub fn plan(
-        mut self,
-        stored: &Stored,
-        mut ends: BTreeMap<String, End>,
-        now: i64,
-    ) -> Result<(v1::AddMessagesResponse, Vec<Op>, Vec<Op>), InputError> {
-        let (mut links, mut writes) = (Vec::new(), Vec::new());
-        for (session, messages) in self.sessions {
-            let known = messages.iter().map(|it| it.known(stored));
-            let known: Vec<_> = known.collect::<Result<_, _>>()?;
-            let position =
-                |it: &Option<(&v1::Memory, MessageMarks)>| Some(it.as_ref()?.1.turn.position);
-            let end = ends.remove(&session);
-            let kept = Vec::from_iter(known.iter().map(position));
-            let positions = positions(&kept, end.as_ref().map(|it| it.1));
-            let first_appended = kept
-                .iter()
-                .rposition(Option::is_some)
-                .map_or(0, |at| at + 1);
-            let (mut previous, mut is_previous_new) = (None, false);
-            for (at, (mut message, known)) in messages.into_iter().zip(known).enumerate() {
-                if let Some((id, _)) = end.as_ref().filter(|_| at == first_appended) {
-                    previous = Some(input::memory_id("id", id)?);
-                }
-                let from = previous.replace(message.id.clone());
-                let is_linked =
-                    !std::mem::replace(&mut is_previous_new, known.is_none()) && known.is_some();
-                links.extend(
-                    from.filter(|_| !is_linked)
-                        .map(|from| link(from, &message.id)),
-                );
-                message.marks.turn.position = positions[at];
-                if !message.has_time {
-                    message.marks.millis = known.as_ref().map_or(now, |it| it.1.millis);
-                }
-                let added = &mut self.response.messages[message.place];
-                added.id = message.id.to_string();
-                let (outcome, write) = match known {
-                    None => (MessageOutcome::Added, Some(message.remember())),
-                    Some((memory, marks)) if message.is_stored_as(memory, &marks) => {
-                        (MessageOutcome::Unchanged, None)
-                    }
-                    Some((memory, _)) => (MessageOutcome::Changed, Some(message.update(memory))),
-                };
-                added.set_outcome(outcome);
-                writes.extend(write);
+    /// Links each new turn with the one before and the one after.
+    fn add_links(
+        &mut self,
+        located: &Located,
+        named: &Stored,
+        positions: &[u32],
+    ) -> Result<(), InputError> {
+        let cursor = located.cursor.as_ref();
+        let cursor = cursor.filter(|it| named.contains_key(&it.id));
+        let mut previous = cursor.map(|it| (it.id.as_str(), it.position));
+        let end = located.view.before(u32::MAX);
+        let end = end.and_then(|it| Some((it.id.as_deref()?, it.position)));
+        let mut is_previous_new = false;
+        for ((id, place), position) in located.ids.iter().zip(&located.places).zip(positions) {
+            let is_new = match place {
+                Place::New(_) => true,
+                Place::Stored(..) => false,
+                Place::Forgotten(_) => continue,
+            };
+            let is_between = |end: &(&str, u32)| {
+                end.1 < *position && previous.is_none_or(|previous| previous.1 < end.1)
+            };
+            let from = end.filter(is_between).or(previous);
+            if let Some((from, _)) = from.filter(|_| is_new || is_previous_new) {
+                let [from, to] = [from, id.as_str()].map(|it| input::memory_id("the id", it));
+                self.links.push(link(from?, to?));
             }
+            (previous, is_previous_new) = (Some((id.as_str(), *position)), is_new);
         }
-        Ok((self.response, links, writes))
+        Ok(())
     }
 }
 
-/// The positions of a session's messages, of which the stored ones keep theirs. A new one goes to the end of the session,
-/// unless a stored one follows it: then it fills the gap that a removal or a failed call has left.
-fn positions(kept: &[Option<u32>], mut last: Option<u32>) -> Vec<u32> {
-    let mut following = vec![None; kept.len() + 1];
-    for (at, position) in kept.iter().enumerate().rev() {
-        following[at] = position.map(|it| (at, it)).or(following[at + 1]);
+/// Transcripts often number their turns alike. So a known id replaces a text only if the request looks like a correction.
+fn check_replacements(
+    (batch, session): (&Batch, &Session),
+    known: &[Known<'_>],
+) -> Result<(), InputError> {
+    let (mut replaced, mut kept, mut has_opening) = (Vec::new(), 0, false);
+    for (message, known) in session.messages.iter().zip(known) {
+        let (Some(id), Some((memory, marks))) = (&message.id, known) else {
+            continue;
+        };
+        has_opening |= marks.turn.position <= 1;
+        let is_prompt = message.gist.kind == Kind::System;
+        // Alignment has found a turn without an id by its text.
+        if message.late_id(memory).is_some()
+            || marks.text(&memory.content).trim() == message.marks.text(&message.content).trim()
+        {
+            kept += usize::from(!is_prompt);
+            continue;
+        }
+        let fields = fields_of(memory);
+        let is_short = batch.plain_id(id).len() < UNIQUE_ID_BYTES;
+        let finding = match (fields.get(SOURCE).and_then(text_of), &message.source) {
+            (Some(stored), Some(sent)) if stored != sent.as_str() => Some("came from another file"),
+            (None, Some(_)) if is_short => Some("has another text and an unknown origin"),
+            _ => None,
+        };
+        if let Some(finding) = finding {
+            let hint = "name the session if this file corrects that one";
+            return Err(clash(batch, message, finding, hint));
+        }
+        if is_short {
+            if (&marks.role, marks.name()) != (&message.marks.role, message.marks.name()) {
+                let hint = "forget that message to replace it";
+                return Err(clash(batch, message, "has another speaker and text", hint));
+            }
+            replaced.extend((!is_prompt).then_some(message));
+        }
     }
-    let mut positions: Vec<u32> = Vec::new();
-    for (at, following) in following[..kept.len()].iter().enumerate() {
+    match replaced[..] {
+        [first, _, ..] if has_opening && replaced.len() >= kept => {
+            let hint = "send each correction alone";
+            Err(clash(
+                batch,
+                first,
+                "has another text, as do most others",
+                hint,
+            ))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn clash(batch: &Batch, message: &Message, finding: &str, hint: &str) -> InputError {
+    let id = batch.plain_id(message.id.as_deref().unwrap_or_default());
+    let session = &message.marks.session;
+    let why = format!(
+        "the stored message {id:?} of the session {session:?} {finding}, so this seems to be another \
+         conversation; give each conversation a scope, or a session and ids of its own, or {hint}"
+    );
+    refusal(message.place, why)
+}
+
+/// The positions of a session's messages, of which the placed ones keep theirs. A new one goes after `last`, unless a
+/// placed one follows it: then it fills the gap before that, or shares the position of the turn before.
+pub(super) fn positions(
+    places: &[Place],
+    cursor: Option<&Cursor>,
+    mut last: Option<u32>,
+) -> Vec<u32> {
+    let mut following = vec![None; places.len() + 1];
+    for (at, place) in places.iter().enumerate().rev() {
+        following[at] = place.position().map(|it| (at, it)).or(following[at + 1]);
+    }
+    let (mut positions, mut previous) = (Vec::new(), cursor.map(|it| it.position));
+    for (at, following) in following[..places.len()].iter().enumerate() {
         let position = match *following {
-            Some((stored_at, position)) if stored_at == at => position,
-            Some((stored_at, position)) => {
-                let earliest = positions.last().map_or(0, |it| it.saturating_add(1));
-                (position.saturating_sub((stored_at - at) as u32)).max(earliest.min(position))
+            Some((placed_at, position)) if placed_at == at => position,
+            Some((placed_at, position)) => {
+                let before = position.saturating_sub(1);
+                let earliest = previous.map_or(0, |it| it.saturating_add(1).min(before).max(it));
+                (position.saturating_sub((placed_at - at) as u32)).max(earliest.min(position))
             }
             None => last.map_or(0, |it| it.saturating_add(1)),
         };
-        last = last.max(Some(position));
+        (last, previous) = (last.max(Some(position)), Some(position));
         positions.push(position);
     }
     positions
 }
 
-fn link(from: MemoryId, to: &MemoryId) -> Op {
+fn link(from: MemoryId, to: MemoryId) -> Op {
     let (relation, weight) = next_link();
     let edge = OutEdge {
-        to: to.clone(),
+        to,
         relation,
         weight,
         confidence: Unit::ONE,
@@ -235,61 +272,9 @@ fn link(from: MemoryId, to: &MemoryId) -> Op {
 }
 
 impl Message {
-    fn checked(
-        place: usize,
-        given: v1::ChatMessage,
-        scope: Option<&Scope>,
-    ) -> Result<Self, InputError> {
-        for (what, name) in [
-            ("the session", &given.session),
-            ("the speaker", &given.speaker),
-            ("the role", &given.role),
-        ] {
-            input::at_most(what, "bytes", name.len(), INDEXED_TEXT_BYTES_MAX)?;
-        }
-        let mut properties = values_from_api(given.properties)?;
-        normalise_validity(&mut BTreeMap::new(), &mut properties).map_err(InputError::Invalid)?;
-        input::check_values(&properties)?;
-        let labels =
-            BTreeSet::from_iter(given.labels.into_iter().chain([MESSAGE_LABEL.to_owned()]));
-        if properties.contains_key(PROPERTY) {
-            return Err(InputError::Reserved(format!("the property {PROPERTY:?}")));
-        }
-        if labels.contains(NAME_LABEL) {
-            return Err(InputError::Reserved(format!("the label {NAME_LABEL:?}")));
-        }
-        if is_name_id(&given.id) || is_semantic_id(&given.id) {
-            return Err(InputError::Reserved(format!("the id {:?}", given.id)));
-        }
-        let id = scope.map_or(given.id.clone(), |it| it.stored_id(&given.id));
-        let id = input::memory_id("the id", &id)?;
-        let marks = MessageMarks {
-            turn: TurnKey::new(scope, &given.session, 0),
-            session: given.session,
-            speaker: given.speaker,
-            role: given.role,
-            millis: given.time_millis.unwrap_or_default(),
-        };
-        let (content, mut all) = (marks.content(&given.text), properties.clone());
-        all.insert(PROPERTY.to_owned(), marks.to_value());
-        check_parts_with_values(&content, &labels, &BTreeMap::new(), &all)?;
-        Ok(Self {
-            place,
-            id,
-            marks,
-            has_time: given.time_millis.is_some(),
-            content,
-            labels,
-            properties,
-        })
-    }
-
-    /// The message that is stored under its id. Transcripts often number their turns alike, so nothing else is replaced.
-    fn known<'a>(
-        &self,
-        stored: &'a Stored,
-    ) -> Result<Option<(&'a v1::Memory, MessageMarks)>, InputError> {
-        let Some(memory) = stored.get(self.id.as_str()) else {
+    /// Only a message of the same session is ever replaced.
+    fn known<'a>(&self, memory: Option<&'a v1::Memory>) -> Result<Known<'a>, InputError> {
+        let Some(memory) = memory else {
             return Ok(None);
         };
         let holder = match memory.message_marks() {
@@ -301,44 +286,87 @@ impl Message {
         Err(refusal(self.place, why))
     }
 
-    fn is_stored_as(&self, memory: &v1::Memory, marks: &MessageMarks) -> bool {
+    /// The message's id, if its turn was stored without one and has no alias yet.
+    fn late_id(&self, memory: &v1::Memory) -> Option<&str> {
+        let id = self.id.as_ref().filter(|it| **it != memory.id)?;
+        fields_of(memory)
+            .contains_key(ID_DERIVED)
+            .then(|| split_id(id).1)
+    }
+
+    fn is_stored_as(
+        &self,
+        marks: &MessageMarks,
+        memory: &v1::Memory,
+        stored: &MessageMarks,
+    ) -> bool {
         let has = |(key, value): (&String, _)| memory.exact_property(key).as_ref() == Some(value);
-        memory.content == self.content
-            && *marks == self.marks
+        if memory.content != self.content {
+            // The application has dropped the calls of tools from this turn.
+            let stored = Gist::of(stored, stored.text(&memory.content));
+            return stored.core != stored.digest && stored.core == self.gist.digest;
+        }
+        marks == stored
+            && self.late_id(memory).is_none()
             && self.labels.iter().all(|it| memory.labels.contains(it))
             && self.properties.iter().all(has)
     }
 
-    fn remember(self) -> Op {
+    /// The property `engram`, with the other fields that it has.
+    fn marks_beside(&self, marks: &MessageMarks, mut others: Values) -> Value {
+        let source = self.source.clone().map(Value::Text);
+        others.extend(source.map(|it| (SOURCE.to_owned(), it)));
+        if let Value::Object(fields) = marks.to_value() {
+            others.extend(fields);
+        }
+        Value::Object(others)
+    }
+
+    fn remember(&self, id: MemoryId, marks: &MessageMarks, run: Option<&Run>) -> Op {
         let (mut properties, mut values) = (BTreeMap::new(), Values::new());
-        for (key, value) in self.properties {
+        for (key, value) in self.properties.clone() {
             set_property(&mut properties, &mut values, key, value);
         }
-        values.insert(PROPERTY.to_owned(), self.marks.to_value());
+        let mut others = Values::from_iter(run.map(|it| (RUN.to_owned(), it.to_value())));
+        if !self.has_time {
+            others.insert(TIME_ASSUMED.to_owned(), Value::Boolean(true));
+        }
+        if self.id.is_none() {
+            others.insert(ID_DERIVED.to_owned(), Value::Boolean(true));
+        }
+        values.insert(PROPERTY.to_owned(), self.marks_beside(marks, others));
         Op::Remember(Remember {
-            id: self.id,
-            content: self.content,
+            id,
+            content: self.content.clone(),
             embedding: None,
             embedding_model: String::new(),
-            labels: self.labels,
+            labels: self.labels.clone(),
             properties,
             confidence: Unit::ONE,
             edges: Vec::new(),
-            expected: Expected::Anything,
+            expected: Expected::Absent,
             values,
             expires_at_millis: None,
         })
     }
 
     /// Keeps what others have added to the memory, such as the end of its validity.
-    fn update(mut self, stored: &v1::Memory) -> Op {
-        self.properties
-            .insert(PROPERTY.to_owned(), self.marks.to_value());
-        let mut update = Update::new(self.id);
+    fn update(&self, id: MemoryId, marks: &MessageMarks, stored: &v1::Memory) -> Op {
+        let mut others = fields_of(stored);
+        others.retain(|key, _| {
+            [RUN, SOURCE, FORGOTTEN, ID_DERIVED, ALIAS].contains(&key.as_str())
+                || key == TIME_ASSUMED && !self.has_time
+        });
+        if let Some(alias) = self.late_id(stored) {
+            others.remove(ID_DERIVED);
+            others.insert(ALIAS.to_owned(), Value::Text(alias.to_owned()));
+        }
+        let mut update = Update::new(id);
         update.expected = input::expected(Some(stored.version));
-        update.content = Some(self.content);
-        update.add_labels = self.labels;
-        update.set_properties = self.properties;
+        update.content = Some(self.content.clone());
+        update.add_labels.clone_from(&self.labels);
+        update.set_properties.clone_from(&self.properties);
+        (update.set_properties).insert(PROPERTY.to_owned(), self.marks_beside(marks, others));
         Op::Update(update)
     }
 }
@@ -349,15 +377,19 @@ mod tests {
 
     #[test]
     fn new_messages_fill_gaps_or_go_to_the_end() {
-        assert_eq!(positions(&[None, None], None), [0, 1]);
-        assert_eq!(positions(&[Some(3), None, None], Some(9)), [3, 10, 11]);
+        let of = |kept: &[Option<u32>], last| {
+            positions(
+                &Vec::from_iter(kept.iter().copied().map(Place::New)),
+                None,
+                last,
+            )
+        };
+        assert_eq!(of(&[None, None], None), [0, 1]);
+        assert_eq!(of(&[Some(3), None, None], Some(9)), [3, 10, 11]);
+        assert_eq!(of(&[None, Some(5), None, Some(7)], None), [4, 5, 6, 7]);
         assert_eq!(
-            positions(&[None, Some(5), None, Some(7)], None),
-            [4, 5, 6, 7]
-        );
-        assert_eq!(
-            positions(&[Some(0), None, None, Some(1), None], Some(1)),
-            [0, 1, 1, 1, 2]
+            of(&[Some(0), None, None, Some(1), None], Some(1)),
+            [0, 0, 0, 1, 2]
         );
     }
 }

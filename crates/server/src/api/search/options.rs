@@ -10,7 +10,7 @@ use crate::api::input;
 const ANY_TIME: &str = "any";
 /// A fact that another node has just superseded counts as superseded here, although this clock may be behind.
 const CLOCK_SLACK_MILLIS: i64 = 250;
-/// The least hits among which recency or the reranker chooses.
+/// The least hits among which recency, the reranker or a date chooses.
 const REORDERED_HITS: usize = 32;
 /// Hits beyond the limit, among which a later version of the last hit may be.
 const SPARE_VERSIONS: usize = 4;
@@ -22,6 +22,8 @@ pub(super) struct Options {
     pub period: Option<NamedPeriod>,
     /// `None`: any time.
     valid_in: Option<Period>,
+    /// The period that the question names, if it is not the present. It is a guess, so it finds more and hides nothing.
+    pub also_valid_in: Option<Period>,
     since: Option<i64>,
     before: Option<i64>,
     pub half_life_millis: Option<u64>,
@@ -54,10 +56,11 @@ impl Options {
         );
         let valid_in = match given.valid_at.as_str() {
             ANY_TIME => None,
-            "now" => Some(present),
-            "" => Some(period.map_or(present, |it| validity_asked(it, present))),
+            "" | "now" => Some(present),
             text => period_of("valid_at", text)?.map(|it| Period::instant(it.start)),
         };
+        let named = period.filter(|_| given.valid_at.is_empty());
+        let also_valid_in = named.and_then(|it| validity_asked(it, present));
         let since = period_of("since", &given.since)?.map(|it| it.start);
         let before = period_of("until", &given.until)?.map(|it| it.end);
         if since
@@ -76,6 +79,7 @@ impl Options {
             now: now.millis,
             period,
             valid_in,
+            also_valid_in,
             since,
             before,
             half_life_millis: Some(given.half_life_millis).filter(|it| *it > 0),
@@ -90,6 +94,10 @@ impl Options {
         let bounds =
             bounds.filter_map(|(how, it)| Some(format!("time {how} {:?}", time::format(it?))));
         let validity = self.valid_in.filter(|_| has_validity).map(Validity::filter);
+        let validity = validity.map(|valid| match self.also_valid_in {
+            Some(named) => format!("({valid} or {})", Validity::filter(named)),
+            None => valid,
+        });
         let conditions = Vec::from_iter(bounds.chain(validity));
         if !conditions.is_empty() {
             *filter = both(filter, &conditions.join(" and "));
@@ -110,23 +118,27 @@ impl Options {
     }
 
     /// How many hits to rank for an answer with `limit`.
-    pub fn candidates(&self, limit: usize, states_times: bool) -> usize {
+    pub fn candidates(&self, limit: usize, states_times: bool, has_validity: bool) -> usize {
         let spare = if states_times { SPARE_VERSIONS } else { 0 };
-        (limit + spare).max(if self.reorders() { REORDERED_HITS } else { 0 })
+        let reorders = self.reorders() || has_validity && self.also_valid_in.is_some();
+        (limit + spare).max(if reorders { REORDERED_HITS } else { 0 })
     }
 }
 
-/// Without a year, "5 December" may be the one to come, so what holds now is found too.
-fn validity_asked(NamedPeriod { period, is_yearly }: NamedPeriod, present: Period) -> Period {
+/// `None` for today. Without a year, "5 December" lasts until now.
+fn validity_asked(
+    NamedPeriod { period, is_yearly }: NamedPeriod,
+    present: Period,
+) -> Option<Period> {
     let is_today = period.contains(present.start)
         && period.end.saturating_sub(period.start) <= time::DAY_MILLIS;
     match (is_today, is_yearly) {
-        (true, _) => present,
-        (false, true) => Period {
+        (true, _) => None,
+        (false, true) => Some(Period {
             end: period.end.max(present.end),
             ..period
-        },
-        (false, false) => period,
+        }),
+        (false, false) => Some(period),
     }
 }
 

@@ -6,6 +6,7 @@ use engram_core::search::Hit;
 use engram_core::search::relevance::{
     ACTIVATION_MIN, PATH_SHARE, SESSION_SHARE, Statement, recency,
 };
+use engram_core::time::Period;
 use engram_core::types::{MemoryHash, Metric};
 use engram_proto::peer::ScoredMemory;
 use engram_proto::v1;
@@ -14,6 +15,11 @@ use super::{Ranked, Rounds};
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::recall::score;
+
+/// Words with which a question asks for the present, whatever dates it names.
+const PRESENT_WORDS: [&str; 5] = ["current", "currently", "now", "nowadays", "latest"];
+/// A hit with this share of another's relevance may be a version of the same fact.
+const VERSION_RELEVANCE_SHARE: f64 = 0.4;
 
 pub(super) fn signal(name: &str, value: f64) -> v1::Signal {
     let name = name.to_owned();
@@ -103,6 +109,11 @@ impl Services {
         if options.prefers_later() && (rounds.survey.has_messages || rounds.survey.has_validity) {
             put_later_versions_first(hits);
         }
+        if let Some(named) = options.period.filter(|_| options.also_valid_in.is_some())
+            && !asks_for_the_present(&request.query)
+        {
+            put_versions_of_the_period_first(hits, named.period);
+        }
         hits.truncate(limit);
         if !request.with_content {
             hits.iter_mut().for_each(|hit| hit.memory = None);
@@ -117,6 +128,40 @@ fn content(hit: &v1::RetrievalHit) -> &str {
 
 fn stated_time(hit: &v1::RetrievalHit) -> Option<i64> {
     hit.memory.as_ref()?.stated_millis()
+}
+
+fn asks_for_the_present(question: &str) -> bool {
+    let mut words = question.split(|it: char| !it.is_alphanumeric());
+    words.any(|word| PRESENT_WORDS.iter().any(|it| it.eq_ignore_ascii_case(word)))
+}
+
+/// A hit that was not valid in the period yields its place to the best one below it that states a validity in the period.
+/// So what holds now stays near the place that its text has earned.
+fn put_versions_of_the_period_first(hits: &mut [v1::RetrievalHit], period: Period) {
+    let held_then = |hit: &v1::RetrievalHit| {
+        let validity = hit.memory.as_ref()?.validity();
+        validity.from.or(validity.to)?;
+        let has_begun = validity.from.is_none_or(|it| it < period.end);
+        Some(has_begun && validity.to.is_none_or(|it| it > period.start))
+    };
+    let mut held = Vec::from_iter(hits.iter().map(held_then));
+    let scores = Vec::from_iter(hits.iter().map(|it| it.score));
+    let mut at = 0;
+    while at < hits.len() {
+        let least = hits[at].relevance() * VERSION_RELEVANCE_SHARE;
+        let is_version = |it: &usize| held[*it] == Some(true) && hits[*it].relevance() >= least;
+        if held[at] == Some(false)
+            && let Some(version) = (at + 1..hits.len()).find(is_version)
+        {
+            hits[at..=version].rotate_right(1);
+            held[at..=version].rotate_right(1);
+            at += 1;
+        }
+        at += 1;
+    }
+    for (hit, score) in hits.iter_mut().zip(scores) {
+        hit.score = score;
+    }
 }
 
 /// Neighbours in the ranking that state their times and say nearly the same exchange their places and scores.

@@ -21,6 +21,8 @@ use crate::terminal::progress::{Progress, thousands};
 
 /// Size of a file of messages, in bytes.
 const TRANSCRIPT_BYTES_MAX: usize = 256 << 20;
+/// Tells the server which file a message is from, because files in different directories may have one name.
+const SOURCE_KEY: &str = "engram_source";
 
 pub(super) async fn run(
     args: &AddArgs,
@@ -39,11 +41,22 @@ pub(super) async fn run(
             .session
             .clone()
             .unwrap_or_else(|| name.to_string_lossy().into_owned());
+        let is_named_after_file = args.session.is_none() && !is_stdin(path);
+        let source = path.canonicalize().ok().filter(|_| is_named_after_file);
+        let source = source.map(|it| blake3::hash(it.as_os_str().as_encoded_bytes()).to_string());
         let found = read(path).and_then(|text| transcript(&text, &session));
         for (line, mut message) in found.map_err(|problem| unreadable(path, &problem))? {
-            if !message.id.is_empty() && !ids.insert(message.id.clone()) {
+            if !args.append && !message.id.is_empty() && !ids.insert(message.id.clone()) {
                 let reason = format!("an earlier message has its id, {:?}", message.id);
                 return Err(unreadable(path, &Problem::new(Some(line), reason)));
+            }
+            let rest = message.session.strip_prefix(&session);
+            if !message.id.is_empty() && rest.is_some_and(|it| it.is_empty() || it.starts_with('#'))
+            {
+                let source = source
+                    .as_deref()
+                    .map(|it| (SOURCE_KEY.to_owned(), json!(it).into()));
+                message.properties.extend(source);
             }
             message.labels.extend(args.labels.iter().cloned());
             (message.properties).extend(
@@ -110,7 +123,7 @@ pub(super) async fn run(
         let [added, changed, unchanged, skipped] = counts.map(thousands);
         let created = summary.created.then(|| format!("created space {}\n", args.space));
         format!(
-            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} without text, in {seconds:.1} s",
+            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} empty or forgotten, in {seconds:.1} s",
             created.unwrap_or_default()
         )
     })?;

@@ -56,7 +56,7 @@ pub struct AddArgs {
     /// Session of the messages that name none [default: the file's name]
     #[arg(long, value_name = "NAME", requires = "messages")]
     session: Option<String>,
-    /// The messages without an id are new turns, not a transcript from its beginning
+    /// The messages are new turns, not a transcript that may repeat stored ones; none replaces another text
     #[arg(long, requires = "messages")]
     append: bool,
     /// From when the texts hold, such as 2026-05-01 or 2026-05-01T12:00:00Z
