@@ -97,7 +97,7 @@ impl Test {
             let simple = parts.properties.get(path).and_then(simple_scalar);
             simple.is_some_and(holds)
                 || any_in(parts.values, path, &|held| {
-                    Scalar::of(held).is_some_and(holds)
+                    comparison.holds(order(held, value))
                 })
         };
         match self {
@@ -105,7 +105,7 @@ impl Test {
             Self::Exists(key) => {
                 parts.properties.contains_key(key) || any_in(parts.values, key, &|_| true)
             }
-            Self::Has { key, item } => has(parts, key, item.scalar()),
+            Self::Has { key, item } => has(parts, key, item),
             Self::In { key, values } => {
                 (values.iter()).any(|value| compares(key, Comparison::Equal, value))
             }
@@ -139,11 +139,19 @@ impl Test {
     }
 }
 
-fn has(parts: Parts<'_>, path: &str, item: Scalar<'_>) -> bool {
-    let is_item = |held: Scalar<'_>| held.order(item) == Some(Ordering::Equal);
+/// How a stored value compares with a literal; `None` between types.
+fn order(held: &Value, literal: &Literal) -> Option<Ordering> {
+    match Scalar::of(held) {
+        Some(scalar) => scalar.order(literal.scalar()),
+        None => literal.temporal_order(held),
+    }
+}
+
+fn has(parts: Parts<'_>, path: &str, item: &Literal) -> bool {
+    let is_item = |held: &Value| order(held, item) == Some(Ordering::Equal);
     let in_texts = matches!(parts.properties.get(path), Some(PropertyValue::List(texts))
-        if texts.iter().any(|text| is_item(Scalar::Text(text))));
-    let in_list = |held: &Value| matches!(held, Value::List(items) if items.iter().filter_map(Scalar::of).any(is_item));
+        if texts.iter().any(|text| Scalar::Text(text).order(item.scalar()) == Some(Ordering::Equal)));
+    let in_list = |held: &Value| matches!(held, Value::List(items) if items.iter().any(is_item));
     in_texts || any_in(parts.values, path, &in_list)
 }
 

@@ -11,10 +11,13 @@ mod parser;
 mod render;
 mod scalar;
 mod scoped;
+mod temporal;
 mod times;
 
 #[doc(hidden)]
 pub use scalar::{Number, Scalar};
+#[doc(hidden)]
+pub use temporal::TaggedTexts;
 #[doc(hidden)]
 pub use times::TimeTest;
 
@@ -113,12 +116,16 @@ pub struct EdgeTest {
 #[derive(Clone, Debug, PartialEq)]
 #[doc(hidden)]
 pub enum Literal {
+    /// It also compares with temporal values, if it is written as one.
     Text(String),
     Number(f64),
     /// A number written without a fraction or an exponent that fits in 64 bits.
     Integer(i128),
     Boolean(bool),
     Null,
+    /// A text of a lookup. Replicas of different releases repeat lookups to validate a commit, and must find the same
+    /// memories, so it compares only with texts.
+    OnlyText(String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

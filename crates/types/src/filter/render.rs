@@ -103,7 +103,7 @@ impl Display for Test {
 impl Display for Literal {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Text(text) => quoted(f, text),
+            Self::Text(text) | Self::OnlyText(text) => quoted(f, text),
             Self::Number(number) => write!(f, "{number:?}"),
             Self::Integer(integer) => integer.fmt(f),
             Self::Null => f.write_str("null"),

@@ -109,7 +109,7 @@ impl Literal {
             Self::Boolean(boolean) => Scalar::Boolean(*boolean),
             Self::Integer(integer) => Scalar::Number(Number::integer(*integer)),
             Self::Number(float) => Scalar::Number(Number::float(*float)),
-            Self::Text(text) => Scalar::Text(text),
+            Self::Text(text) | Self::OnlyText(text) => Scalar::Text(text),
         }
     }
 }

@@ -6,7 +6,7 @@ use super::properties::{ANY_KEY, Path};
 use super::rows::{Row, RowSet};
 use super::sorted::{Place, Sorted};
 use super::{Attributes, Steps};
-use crate::filter::{Comparison, Expression, Filter, Literal, Scalar, Test};
+use crate::filter::{Comparison, Expression, Filter, Literal, Scalar, TaggedTexts, Test};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
 use crate::types::{MemoryHash, MemoryId, Relation};
@@ -102,7 +102,7 @@ enum PerRow {
 }
 
 impl Attributes {
-    /// The rows that pass the filter and have not expired.
+    /// The memories that pass the filter and have not expired. Schemas pass no filter.
     pub fn matches(
         &self,
         filter: Option<&Filter>,
@@ -171,7 +171,12 @@ impl Compiler<'_> {
             Some(filter) => self.expression(&filter.expression)?,
             None => Matches::exactly(self.index.live.clone()),
         };
-        for row in self.steps.limit(self.index.expired(now_millis)) {
+        let scope = filter.and_then(Filter::scope);
+        let of_scope = scope.and_then(|it| self.index.schema_of(it.name()));
+        let of_all = scope.is_none().then(|| self.index.schemas());
+        let schemas = of_all.into_iter().flatten().chain(of_scope);
+        let hidden = self.index.expired(now_millis).chain(schemas);
+        for row in self.steps.limit(hidden) {
             matches.possible.remove(row);
             (matches.undecided.iter_mut()).for_each(|undecided| undecided.remove(row));
         }
@@ -225,7 +230,7 @@ impl Compiler<'_> {
             .filter(|path| name == other_name && !path.is_nested)?
             .values;
         let mut found = Matches::exactly(self.index.live.emptied());
-        match (value, other_value) {
+        match (value.scalar(), other_value.scalar()) {
             (Scalar::Number(key), Scalar::Number(other_key)) => {
                 let both = overlap(
                     range(numbers, how, &key),
@@ -237,6 +242,13 @@ impl Compiler<'_> {
                 let both = overlap(range(texts, how, key), range(texts, other_how, other_key));
                 self.add_range(&mut found.possible, texts, PerRow::One, both);
                 self.doubt(&mut found, rows_of(others, &Unvalued::LongText));
+                if others.len() > 0 {
+                    let both = TaggedTexts::intersection(
+                        &value.temporal_candidates(name, how),
+                        &other_value.temporal_candidates(name, other_how),
+                    );
+                    self.doubt_tagged(&mut found, &both);
+                }
             }
             _ => return None,
         }
@@ -362,11 +374,29 @@ impl Compiler<'_> {
                     }
                 }
             }
+            // A temporal value is an object.
+            if path.values.others.len() > 0 {
+                for literal in literals {
+                    self.doubt_tagged(&mut found, &literal.temporal_candidates(name, how));
+                }
+            }
             if long_text_may_pass {
                 self.doubt(&mut found, rows_of(&column.others, &Unvalued::LongText));
             }
         }
         self.with_unindexed(found, name)
+    }
+
+    /// Adds the doubt about memories whose temporal values are among the candidates.
+    fn doubt_tagged(&self, found: &mut Matches, candidates: &[TaggedTexts]) {
+        for TaggedTexts { path, texts: range } in candidates {
+            if let Some(path) = self.index.properties.paths.get(path.as_str()) {
+                let Column { texts, others, .. } = &path.values;
+                let (from, to) = (texts.before(&range.start), texts.before(&range.end));
+                self.doubt(found, texts.rows(from, to).flatten().copied());
+                self.doubt(found, rows_of(others, &Unvalued::LongText));
+            }
+        }
     }
 
     /// Adds the doubt about memories that may have unindexed values at a path.
@@ -445,13 +475,13 @@ fn overlap(one: (Place, Place), other: (Place, Place)) -> (Place, Place) {
 }
 
 /// The path, the comparison and the value of a test that is one range of entries.
-fn bound(expression: &Expression) -> Option<(&str, Comparison, Scalar<'_>)> {
+fn bound(expression: &Expression) -> Option<(&str, Comparison, &Literal)> {
     match expression {
         Expression::Test(Test::Compare {
             key,
             comparison,
             value,
-        }) if *comparison != Comparison::NotEqual => Some((key, *comparison, value.scalar())),
+        }) if *comparison != Comparison::NotEqual => Some((key, *comparison, value)),
         _ => None,
     }
 }

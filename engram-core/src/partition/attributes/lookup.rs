@@ -10,7 +10,7 @@ use super::sorted::Sorted;
 use crate::filter::Scalar;
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
-use crate::transaction::{Lookup, ValueTest};
+use crate::transaction::{Lookup, SCHEMA_LABEL, ValueTest, is_schema_id, schema_hash};
 use crate::types::Value;
 
 /// The rows that have one key of an index, as the index holds them.
@@ -53,6 +53,32 @@ impl Attributes {
 
     pub fn labelled(&self, label: &str) -> impl Iterator<Item = Row> + use<'_> {
         rows_of(&self.labels, label)
+    }
+
+    /// The rows that hold schemas, in all scopes.
+    pub fn schemas(&self) -> impl Iterator<Item = Row> + '_ {
+        (self.labelled(SCHEMA_LABEL)).filter(|row| self.has_schema_id(*row))
+    }
+
+    pub fn is_schema(&self, row: Row) -> bool {
+        self.has_label(SCHEMA_LABEL, row) && self.has_schema_id(row)
+    }
+
+    fn has_schema_id(&self, row: Row) -> bool {
+        let id = self.table.id_and_confidence(row);
+        id.is_some_and(|(id, _)| is_schema_id(id))
+    }
+
+    /// The row that holds the schema of a scope.
+    pub fn schema_of(&self, scope: &str) -> Option<Row> {
+        self.labelled(SCHEMA_LABEL).next()?;
+        let row = self.row_of(schema_hash(Some(scope)));
+        row.filter(|row| self.has_label(SCHEMA_LABEL, *row))
+    }
+
+    /// Whether the vector index may hold a schema. Release 0.3 let an update give it an embedding.
+    pub fn has_embedded_schema(&self) -> bool {
+        (self.labelled(SCHEMA_LABEL)).any(|row| self.vector(row).is_some())
     }
 
     pub fn label_names(&self) -> Vec<String> {

@@ -11,9 +11,10 @@ use super::key::Key;
 use super::key_list::{KeyList, make_room};
 use super::rows::Row;
 use crate::checkpoint::{Block, Reader, Writer, scaled};
+use crate::planted::Limit;
 
 /// A chunk with more pairs is split.
-const CHUNK_PAIRS_MAX: usize = scaled(512, 8);
+const CHUNK_PAIRS_MAX: Limit = scaled(512, 8);
 
 #[derive(Clone)]
 struct Pairs<K: Key> {
@@ -273,10 +274,10 @@ impl<K: Key> Sorted<K> {
         pairs.keys.insert(at, key);
         make_room(&mut pairs.rows, 1);
         pairs.rows.insert(at, row);
-        if pairs.rows.len() > CHUNK_PAIRS_MAX {
+        if pairs.rows.len() > CHUNK_PAIRS_MAX.get() {
             let upper = Pairs {
-                keys: pairs.keys.split_off(CHUNK_PAIRS_MAX / 2),
-                rows: pairs.rows.split_off(CHUNK_PAIRS_MAX / 2),
+                keys: pairs.keys.split_off(CHUNK_PAIRS_MAX.get() / 2),
+                rows: pairs.rows.split_off(CHUNK_PAIRS_MAX.get() / 2),
             };
             pairs.shrink();
             self.chunks[number].update_fence();

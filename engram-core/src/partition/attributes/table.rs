@@ -8,9 +8,10 @@ use bytemuck::{Pod, Zeroable};
 
 use super::rows::Row;
 use crate::checkpoint::{Block, Reader, Writer, scaled};
+use crate::planted::Limit;
 use crate::types::Unit;
 
-const BLOCK_ROWS: usize = scaled(512, 16);
+const BLOCK_ROWS: Limit = scaled(512, 16);
 
 /// That of a free row is all zeros.
 #[derive(Clone, Copy, Default, Pod, Zeroable)]
@@ -98,8 +99,8 @@ impl Table {
     /// That of a free row if it is damaged.
     #[inline]
     pub fn get(&self, row: Row) -> Entry {
-        let at = row as usize % BLOCK_ROWS;
-        match &self.blocks[row as usize / BLOCK_ROWS] {
+        let at = row as usize % BLOCK_ROWS.get();
+        match &self.blocks[row as usize / BLOCK_ROWS.get()] {
             Home::Memory(rows) => rows.entries[at],
             Home::Checkpoint([entries, ..]) => entries.item(at).unwrap_or_default(),
         }
@@ -107,8 +108,8 @@ impl Table {
 
     /// `None` if it is damaged.
     pub fn id_and_confidence(&self, row: Row) -> Option<(&str, Unit)> {
-        let at = row as usize % BLOCK_ROWS;
-        let (detail, id) = match &self.blocks[row as usize / BLOCK_ROWS] {
+        let at = row as usize % BLOCK_ROWS.get();
+        let (detail, id) = match &self.blocks[row as usize / BLOCK_ROWS.get()] {
             Home::Memory(rows) => (rows.details[at], rows.ids.get(rows.details[at].id())?),
             Home::Checkpoint([_, details, ids]) => {
                 let detail: Detail = details.item(at)?;
@@ -123,7 +124,10 @@ impl Table {
 
     /// `row` may be the next one.
     pub fn set(&mut self, row: Row, entry: Entry, id_and_confidence: (&str, Unit)) {
-        let (number, at) = (row as usize / BLOCK_ROWS, row as usize % BLOCK_ROWS);
+        let (number, at) = (
+            row as usize / BLOCK_ROWS.get(),
+            row as usize % BLOCK_ROWS.get(),
+        );
         self.len = self.len.max(row as usize + 1);
         if number == self.blocks.len() {
             self.blocks.push(Home::Memory(Arc::default()));
@@ -139,7 +143,7 @@ impl Table {
         if let Home::Memory(rows) = home {
             let (rows, len) = (
                 Arc::make_mut(rows),
-                BLOCK_ROWS.min(self.len - number * BLOCK_ROWS),
+                BLOCK_ROWS.get().min(self.len - number * BLOCK_ROWS.get()),
             );
             rows.entries.resize(len, Entry::default());
             rows.details.resize(len, Detail::default());
@@ -176,7 +180,7 @@ impl Table {
                 reader.block()?,
             ]))
         };
-        let blocks = (0..len.div_ceil(BLOCK_ROWS)).map(|_| home());
+        let blocks = (0..len.div_ceil(BLOCK_ROWS.get())).map(|_| home());
         let blocks = blocks.collect::<io::Result<_>>()?;
         Ok(Self { blocks, len })
     }
