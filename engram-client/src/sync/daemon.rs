@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use engram_proto::v1;
+use engram_types::history::Cursor;
 use futures::future::{pending, select};
 
 use super::{DeviceSync, SyncReport};
@@ -40,7 +41,12 @@ async fn next_change(feed: Option<WatchStream>) {
     let Some(mut feed) = feed else {
         return pending().await;
     };
-    while feed.next().await.is_ok_and(|news| news.changes.is_empty()) {}
+    // A change of the schema is not listed, but it advances the cursor's time.
+    let time_of = |cursor: &str| Cursor::parse(cursor).map(|it| it.millis);
+    let opened = time_of(feed.cursor());
+    let is_quiet =
+        |news: v1::WatchResponse| news.changes.is_empty() && time_of(&news.cursor) <= opened;
+    while feed.next().await.is_ok_and(is_quiet) {}
 }
 
 fn may_pass(error: &Error) -> bool {

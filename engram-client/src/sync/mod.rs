@@ -133,7 +133,7 @@ impl DeviceSync {
     pub async fn push(&self, hub: &Client) -> Result<SyncReport, Error> {
         let mut round = Round::begin(self, hub).await?;
         round.push().await?;
-        if Box::pin(round.settle_documents()).await? {
+        if Box::pin(round.settle_documents()).await? || round.has_pending_edges() {
             Box::pin(round.push()).await?;
         }
         round.finish().await
@@ -158,7 +158,7 @@ impl DeviceSync {
         let mut round = Round::begin(self, hub).await?;
         round.push().await?;
         let has_merged = round.pull().await?;
-        if Box::pin(round.settle_documents()).await? || has_merged {
+        if Box::pin(round.settle_documents()).await? || has_merged || round.has_pending_edges() {
             round.push().await?;
         }
         round.finish().await

@@ -9,10 +9,10 @@ use std::sync::Mutex;
 
 use engram_proto::v1;
 use engram_types::device_sync::{
-    DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, Receive, Received,
-    SyncCommand, SyncOutcome, Tick, Ticks, Verdict,
+    DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, PushedMemory, Receive,
+    Received, SyncCommand, SyncOutcome, Tick, Ticks, Verdict, VersionVector,
 };
-use engram_types::limits::{LIST_LIMIT_MAX, SYNC_PAGE_ITEMS_MAX};
+use engram_types::limits::{LIST_LIMIT_MAX, sync_page_items_max};
 use engram_types::model::{EdgeKey, MemoryHash};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
@@ -368,7 +368,7 @@ impl<'a> Round<'a> {
         let mut found = Page::default();
         while !wanted.is_empty() {
             let mut fetch = Fetch::default();
-            let rest = |all: usize| all.saturating_sub(SYNC_PAGE_ITEMS_MAX / 2);
+            let rest = |all: usize| all.saturating_sub(sync_page_items_max() / 2);
             fetch.memories = wanted.memories.split_off(rest(wanted.memories.len()));
             fetch.edges = wanted.edges.split_off(rest(wanted.edges.len()));
             let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
@@ -440,6 +440,9 @@ impl<'a> Round<'a> {
             .read_hub(HubRead::Pull(pull.clone(), link.places.clone()))
             .await?;
         let (mut done, mut has_merged) = (0, false);
+        if next.2 {
+            has_merged = Box::pin(self.pull_forgets()).await?;
+        }
         loop {
             let (page, places, has_more) = next;
             done += (page.memories.len() + page.edges.len()) as u64;
@@ -471,6 +474,39 @@ impl<'a> Round<'a> {
             self.linked.change(&self.sync.space, advance).await?;
             next = ahead;
         }
+    }
+
+    /// Applies the hub's forgets of memories that the device has changed. In a pull of several pages, the removal of
+    /// the associations to such a memory could otherwise come first. Says whether the device has merged any.
+    async fn pull_forgets(&mut self) -> Result<bool, Error> {
+        let (mut has_merged, mut edited, mut ticks) = (false, Vec::new(), Some(Ticks::new()));
+        while let Some(after) = ticks {
+            let (page, next) = self.pending(&after).await?;
+            for PushedMemory { state, base } in page.memories {
+                if state.image.is_some() && base != VersionVector::default() {
+                    edited.push((state.hash, state.slot));
+                }
+            }
+            ticks = page.has_more.then_some(next);
+        }
+        for part in edited.chunks(sync_page_items_max()) {
+            let fetch = Fetch {
+                memories: part.to_vec(),
+                ..Fetch::default()
+            };
+            let mut answered = Answered::default();
+            answered.receive.memories = self.fetch(fetch).await?.memories;
+            (answered.receive.memories).retain(|it| it.image.is_none() && it.purge().is_none());
+            self.seal(&answered).await?;
+            let received = Box::pin(self.apply(answered)).await?;
+            has_merged |= self.note(&received);
+        }
+        Ok(has_merged)
+    }
+
+    /// As of [`Self::settle_documents`]. The associations to a memory that has won against a forget wait for a further push.
+    pub fn has_pending_edges(&self) -> bool {
+        self.linked.stored.pending_edges > 0
     }
 
     pub async fn finish(mut self) -> Result<SyncReport, Error> {

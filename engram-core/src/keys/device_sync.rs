@@ -6,6 +6,7 @@
 //! p 0d h(from) h(to) relation     the hub's state of an edge
 //! p 0e tick                       hub: the subject that last changed then; device: a pending change
 //! p 0f edge(16) tick              device: an edge has this pending operation
+//! p 0f 0(16) h(to) tick           device: this pending operation waits for a decision on its target
 //! p 10 stream(16)                 hub: the last applied tick of a stream
 //! p 11 h                          device: the hub's side of a conflict
 //! p 12 device(16)                 hub: a registered device
@@ -84,6 +85,29 @@ pub fn edge_op(partition: PartitionId, key: &EdgeKey, tick: Tick) -> Vec<u8> {
 
 pub fn edge_ops(partition: PartitionId, key: &EdgeKey) -> KeyRange {
     KeyRange::of_prefix(edge_ops_prefix(partition, key))
+}
+
+/// No edge's name has this hash, so the section of pending operations has room for a second index.
+const BY_TARGET: [u8; 16] = [0; 16];
+
+pub fn incoming_op(partition: PartitionId, to: MemoryHash, tick: Tick) -> Vec<u8> {
+    edges(
+        partition,
+        EDGE_OP,
+        &[&BY_TARGET, &to.0, &tick.to_be_bytes()],
+    )
+}
+
+pub fn incoming_ops(partition: PartitionId, to: MemoryHash) -> KeyRange {
+    KeyRange::of_prefix(edges(partition, EDGE_OP, &[&BY_TARGET, &to.0]))
+}
+
+pub fn incoming_ops_after(partition: PartitionId, after: Option<MemoryHash>) -> KeyRange {
+    let all = KeyRange::of_prefix(edges(partition, EDGE_OP, &[&BY_TARGET]));
+    match after {
+        Some(to) => all.after(&incoming_op(partition, to, Tick::MAX)),
+        None => all,
+    }
 }
 
 pub fn watermark(partition: PartitionId, stream: Stream) -> Vec<u8> {

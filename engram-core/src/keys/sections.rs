@@ -69,7 +69,9 @@ impl Section {
         match kind {
             StateKind::Memory => &[Self::Memories],
             // They are stored as memories.
-            StateKind::Chunk | StateKind::Name | StateKind::SemanticMemory => &[],
+            StateKind::Chunk | StateKind::Name | StateKind::SemanticMemory | StateKind::Schema => {
+                &[]
+            }
             StateKind::Vector => &[
                 Self::Vectors,
                 Self::Generations,

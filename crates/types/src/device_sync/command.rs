@@ -70,6 +70,9 @@ pub enum SyncCommand {
     Rejoin(super::Rejoin),
     /// Gives a hub that was restored from a backup its records.
     Restore(super::SyncRecords),
+    /// For each partition of a device, since release 0.4. The outcome is `Resolved`, with the associations that it settled.
+    #[doc(hidden)]
+    Incoming(Vec<(MemoryHash, super::Ruling)>),
 }
 
 impl SyncCommand {

@@ -36,6 +36,9 @@ impl Stream {
     /// Of the operations that a device does not push until a memory's existence is decided.
     #[doc(hidden)]
     pub const DEFERRED: Self = Self([0; 16]);
+    /// The same if that memory is the association's target.
+    #[doc(hidden)]
+    pub const INCOMING: Self = Self([0xfd; 16]);
     /// Its watermark is the time at which the backup began from which a hub was restored.
     #[doc(hidden)]
     pub const BACKUP: Self = Self([0xff; 16]);

@@ -6,6 +6,7 @@
 mod call;
 mod command;
 mod edge;
+mod incoming;
 mod memory;
 mod question;
 mod reconcile;
@@ -19,6 +20,8 @@ pub use command::{
     SyncOutcome, SyncRefusal,
 };
 pub use edge::{Addition, EdgeOp, OpId, Seen, SharedEdge, Stream};
+#[doc(hidden)]
+pub use incoming::{Fate, Fates, Ruling, Undecided};
 pub use memory::{Image, MemoryState};
 pub use question::{
     Conflict, DeviceStatus, Fetch, NewPurge, Page, Pending, Place, Pull, Purge, Sourced,

@@ -186,4 +186,10 @@ pub enum SyncQuestion {
     Records(Vec<u8>),
     /// `Tick`: when the backup began from which the hub was restored, or 0.
     BackupTick,
+    /// `Vec<Undecided>`, behind a memory. An empty page is the last.
+    #[doc(hidden)]
+    Undecided(Option<MemoryHash>),
+    /// `Vec<Fates>`: those of the operations that depend on each of the partition's own memories.
+    #[doc(hidden)]
+    Fates(Vec<MemoryHash>),
 }

@@ -3,6 +3,7 @@
 use super::Version;
 use crate::history::{MemoryImage, Policy, Side, merge_memory};
 use crate::model::MemoryHash;
+use crate::transaction::is_schema;
 
 /// The versions differ, and what each side changed is not known.
 const WHOLE: &str = "*";
@@ -67,7 +68,24 @@ pub fn reconcile(
         ((gone, None), (_, Some(live))) | ((_, Some(live)), (gone, None)) => Some((live, gone)),
         _ => None,
     };
+    let merge = |base: Option<&MemoryImage>| {
+        let merged = merge_memory(hash, base, (&sides.0, &sides.1), policy);
+        match merged.is_resolved {
+            true => Reconciled::Merged {
+                image: merged.image,
+                was_conflict: !merged.conflicts.is_empty(),
+            },
+            false => Reconciled::Open(merged.conflicts),
+        }
+    };
+    let are_schemas = (ours.1.iter().chain(&theirs.1)).all(|it| is_schema(&it.memory));
     match (ancestor, survivor) {
+        // Without a base, the definitions of both sides stay: losing a constraint is worse than dropping one twice.
+        (Ancestor::Known(None) | Ancestor::Unknown, _)
+            if are_schemas && policy.combines_schemas() =>
+        {
+            merge(None)
+        }
         // The sweep removed it, not a person.
         (Ancestor::Known(Some(base)), Some((live, gone)))
             if base.memory.is_expired(gone.millis) && !live.same_as(base) =>
@@ -82,16 +100,7 @@ pub fn reconcile(
         // What one side forgot may be what the other has: it pushed before it was copied.
         (Ancestor::Known(None) | Ancestor::Unknown, Some(_)) => whole(EXISTENCE),
         (Ancestor::Unknown, None) => whole(WHOLE),
-        (Ancestor::Known(base), _) => {
-            let merged = merge_memory(hash, base, (&sides.0, &sides.1), policy);
-            match merged.is_resolved {
-                true => Reconciled::Merged {
-                    image: merged.image,
-                    was_conflict: !merged.conflicts.is_empty(),
-                },
-                false => Reconciled::Open(merged.conflicts),
-            }
-        }
+        (Ancestor::Known(base), _) => merge(base),
     }
 }
 

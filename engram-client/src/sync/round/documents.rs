@@ -7,7 +7,7 @@ use std::sync::{MutexGuard, PoisonError};
 use engram_types::derivation::{Derivation, is_name_id};
 use engram_types::device_sync::{Fetch, HubRead, MemoryState, Page, Pending, SyncCommand};
 use engram_types::history::Policy;
-use engram_types::limits::SYNC_PAGE_ITEMS_MAX;
+use engram_types::limits::sync_page_items_max;
 use engram_types::model::MemoryHash;
 
 use super::{Link, Linked, Method, Round};
@@ -45,7 +45,7 @@ pub(in crate::sync) async fn settle(
     documents: &BTreeSet<MemoryHash>,
 ) -> Result<(BTreeSet<MemoryHash>, Vec<String>), Error> {
     let (mut open, mut incomplete) = (BTreeSet::new(), Vec::new());
-    for part in Vec::from_iter(documents.iter().copied()).chunks(SYNC_PAGE_ITEMS_MAX) {
+    for part in Vec::from_iter(documents.iter().copied()).chunks(sync_page_items_max()) {
         let (policy, after) = (Policy::default(), None);
         let call = (SyncCommand::Resolve { policy, after }, part);
         let answer: (Vec<MemoryHash>, Vec<String>) =
@@ -105,9 +105,11 @@ impl Round<'_> {
         let mut fetch = Fetch::default();
         fetch.filter.clone_from(&self.linked.link.filter);
         (fetch.memories).extend(names.iter().map(|id| (id.hash(), id.hash_slot())));
-        page.rest
-            .memories
-            .extend(fetch.memories.drain(names.len().min(SYNC_PAGE_ITEMS_MAX)..));
+        page.rest.memories.extend(
+            fetch
+                .memories
+                .drain(names.len().min(sync_page_items_max())..),
+        );
         if !fetch.is_empty() {
             let (names, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
             page.memories.extend(names.memories);

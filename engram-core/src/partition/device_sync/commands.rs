@@ -87,9 +87,16 @@ impl Syncing<'_, '_> {
                 self.restore(records)?;
                 SyncOutcome::Done
             }
-            (Command::Receive(..) | Command::Resolve { .. } | Command::Rejoin(_), _) => {
-                refused(SyncRefusal::NotRegistered)
+            (Command::Incoming(rulings), Role::Device { .. }) => {
+                SyncOutcome::Resolved(self.follow_rulings(rulings)?, None)
             }
+            (
+                Command::Receive(..)
+                | Command::Resolve { .. }
+                | Command::Rejoin(_)
+                | Command::Incoming(_),
+                _,
+            ) => refused(SyncRefusal::NotRegistered),
             (Command::Unregister, _) => {
                 self.leave()?;
                 SyncOutcome::Done

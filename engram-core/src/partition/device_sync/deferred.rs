@@ -8,22 +8,27 @@ use super::records::{EdgeRecord, VersionRecord, decode};
 use super::syncing::Syncing;
 use super::tracking::derivation;
 use crate::derivation::Derivation;
-use crate::device_sync::{EdgeOp, Reconciled, Seen, Stream, VersionVector};
+use crate::device_sync::{EdgeOp, Fate, Fates, Reconciled, Seen, Stream, VersionVector};
 use crate::keys::device_sync as keys;
 use crate::partition::read;
 use crate::storage::{Family, StorageError};
 use crate::types::{MemoryHash, Release};
 
 pub fn is_deferred(op: &EdgeOp) -> bool {
-    op.id.stream == Stream::DEFERRED
+    defers(op.id.stream)
 }
 
-/// What becomes of deferred operations.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
-    Waits,
-    Released,
-    Dropped,
+pub fn defers(stream: Stream) -> bool {
+    stream == Stream::DEFERRED || stream == Stream::INCOMING
+}
+
+/// The operations of other streams wait.
+pub fn fate_in(stream: Stream, fates: Fates, op: &EdgeOp) -> Fate {
+    match (op.id.stream == stream, &op.addition) {
+        (false, _) => Fate::Waits,
+        (true, None) => fates.removals,
+        (true, Some(_)) => fates.copies,
+    }
 }
 
 impl Syncing<'_, '_> {
@@ -73,14 +78,16 @@ impl Syncing<'_, '_> {
             (Some(true), false) => self.settle_deferred(hash, Fate::Dropped, Fate::Dropped),
             (_, true) => {
                 self.settle_deferred(hash, Fate::Released, Fate::Waits)?;
-                self.defer_copies(hash)?;
+                for record in self.out_edge_records(hash)? {
+                    self.defer_copies(record, Stream::DEFERRED)?;
+                }
                 let copies = edit_wins.map_or(Fate::Waits, |_| Fate::Released);
                 self.settle_deferred(hash, Fate::Released, copies)
             }
         }
     }
 
-    fn out_edge_records(&mut self, hash: MemoryHash) -> Result<Vec<EdgeRecord>, StorageError> {
+    pub fn out_edge_records(&mut self, hash: MemoryHash) -> Result<Vec<EdgeRecord>, StorageError> {
         let (reader, range) = (self.step.reader, keys::out_edges(self.partition, hash));
         let mut records = Vec::new();
         for entry in read::range(reader, Family::Edges, &range) {
@@ -91,26 +98,33 @@ impl Syncing<'_, '_> {
         Ok(records)
     }
 
-    /// Replaces what the device has pulled of each out-edge with a copy. That has the same result whether
-    /// the forget's removal reaches the hub before or after it.
-    fn defer_copies(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
-        for mut record in self.out_edge_records(hash)? {
-            let mut copies = record.shared.copies();
-            let (Some(last), Some(shown)) = (copies.last_mut(), self.edge(&record.shared.key)?)
-            else {
-                continue;
+    /// Replaces what the device has pulled of an edge with a copy. That has the same result whether the
+    /// forget's removal reaches the hub before or after it.
+    pub fn defer_copies(
+        &mut self,
+        mut record: EdgeRecord,
+        stream: Stream,
+    ) -> Result<(), StorageError> {
+        let mut copies = record.shared.copies();
+        let (Some(last), Some(shown)) = (copies.last_mut(), self.edge(&record.shared.key)?) else {
+            return Ok(());
+        };
+        // Each end defers copies of its own, but none may follow a deferred removal.
+        let is_covered =
+            |op: &EdgeOp| op.id.stream == stream || is_deferred(op) && op.addition.is_none();
+        if self.pending_ops(&record)?.iter().any(is_covered) {
+            return Ok(());
+        }
+        (last.0, last.1.properties) = (record.shared.tick, shown.properties);
+        // Each removes only the part that it gives back, since a push can end after any of them.
+        for (pulled, copy) in copies {
+            let removal = Seen {
+                pulled,
+                ..Seen::default()
             };
-            if self.pending_ops(&record)?.iter().any(is_deferred) {
-                continue;
-            }
-            (last.0, last.1.properties) = (record.shared.tick, shown.properties);
-            // Each removes only the part that it gives back, since a push can end after any of them.
-            for (pulled, copy) in copies {
-                let removal = Seen {
-                    pulled,
-                    ..Seen::default()
-                };
-                self.append_op(&mut record, Stream::DEFERRED, (Some(removal), Some(copy)))?;
+            self.append_op(&mut record, stream, (Some(removal), Some(copy)))?;
+            if stream == Stream::INCOMING {
+                self.index_by_target(&shown.to, false);
             }
         }
         Ok(())
@@ -125,27 +139,32 @@ impl Syncing<'_, '_> {
         if self.settings.pending_edges == 0 {
             return Ok(());
         }
-        let fate = |op: &EdgeOp| match (is_deferred(op), &op.addition) {
-            (false, _) => Fate::Waits,
-            (true, None) => removals,
-            (true, Some(_)) => copies,
-        };
-        for mut record in self.out_edge_records(hash)? {
-            let mut ops = self.pending_ops(&record)?;
-            let settled = Vec::from_iter(ops.extract_if(.., |op| fate(op) != Fate::Waits));
-            if settled.is_empty() {
-                continue;
-            }
-            for op in settled {
-                self.dequeue_op(&mut record, op.id.tick)?;
-                if fate(&op) == Fate::Released {
-                    self.release(&mut record, op, &mut ops)?;
-                }
-            }
-            self.put(keys::edge(self.partition, &record.shared.key), &record)?;
-            self.receive_edge(&record.shared, 0)?;
+        let fates = Fates { removals, copies };
+        for record in self.out_edge_records(hash)? {
+            self.settle_ops(record, |op| fate_in(Stream::DEFERRED, fates, op))?;
         }
         Ok(())
+    }
+
+    /// Says whether any of the edge's pending operations has stopped waiting.
+    pub fn settle_ops(
+        &mut self,
+        mut record: EdgeRecord,
+        fate: impl Fn(&EdgeOp) -> Fate,
+    ) -> Result<bool, StorageError> {
+        let mut ops = self.pending_ops(&record)?;
+        let settled = Vec::from_iter(ops.extract_if(.., |op| fate(op) != Fate::Waits));
+        if settled.is_empty() {
+            return Ok(false);
+        }
+        for op in settled {
+            self.dequeue_op(&mut record, op.id.tick)?;
+            if fate(&op) == Fate::Released {
+                self.release(&mut record, op, &mut ops)?;
+            }
+        }
+        self.put(keys::edge(self.partition, &record.shared.key), &record)?;
+        self.receive_edge(&record.shared, 0).map(|_| true)
     }
 
     /// Like any removal, a released one takes the place of the operations that it has seen.

@@ -14,6 +14,7 @@ use crate::keys::{self as all_keys, device_sync as keys};
 use crate::partition::history::edge_image;
 use crate::partition::{Partition, read};
 use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::is_in_feed;
 use crate::types::{EdgeKey, HashSlot, MemoryHash, PartitionId};
 
 /// Fills one page from one view.
@@ -46,7 +47,7 @@ impl Pager<'_> {
         let slot = image.as_ref().map_or(slot, |it| it.memory.id.hash_slot());
         let record = record.unwrap_or_else(|| VersionRecord::initial(slot, image.as_ref()));
         let is_outside = (self.filter.zip(image.as_ref()))
-            .is_some_and(|(filter, it)| !filter.matches(&it.memory));
+            .is_some_and(|(filter, it)| !is_in_feed(&it.memory, filter));
         let mut state = record.state(hash, image.map(|image| Image::to_send(image, has_body)));
         state.is_outside = is_outside;
         Ok(state)

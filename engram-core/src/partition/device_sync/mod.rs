@@ -2,7 +2,7 @@
 //!
 //! `tracking` records ordinary writes in the command's own batch. `hub` applies pushes and `feed`
 //! answers pulls. On a device, `queue` holds what is to be pushed and `receive` applies what comes back.
-//! `deferred` holds back what depends on a conflict, and `rejoin` follows a restore of the hub.
+//! `deferred` and `incoming` hold back what depends on a conflict, and `rejoin` follows a restore of the hub.
 //!
 //! What must hold: the hub's version of a memory only grows; each operation on an association is
 //! applied once; a device changes an unpushed memory only by a merge that keeps its changes, a
@@ -12,6 +12,7 @@ mod commands;
 mod deferred;
 mod feed;
 mod hub;
+mod incoming;
 mod marks;
 mod queue;
 mod receive;

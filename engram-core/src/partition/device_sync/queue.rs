@@ -1,6 +1,6 @@
 //! A device's changes that the hub has not acknowledged, and what it reports about them.
 
-use super::deferred::is_deferred;
+use super::deferred::{defers, is_deferred};
 use super::records::{
     ConflictRecord, EdgeRecord, LinkRecord, Queued, Role, Room, Settings, VersionRecord, decode,
     memory_image, missing, stored, subjects_after, tick_of,
@@ -13,7 +13,7 @@ use crate::device_sync::{
 };
 use crate::history::{EdgeImage, Subject};
 use crate::keys::device_sync as keys;
-use crate::limits::SYNC_PAGE_ITEMS_MAX;
+use crate::limits::sync_page_items_max;
 use crate::partition::{Partition, read};
 use crate::storage::{Family, StorageError};
 use crate::types::{MemoryHash, MemoryId};
@@ -75,7 +75,7 @@ impl Syncing<'_, '_> {
         stream: Stream,
         (is_reset, addition): (bool, Option<Addition>),
     ) -> Result<(), StorageError> {
-        let (waits, mut removal) = (stream == Stream::DEFERRED, None);
+        let (waits, mut removal) = (defers(stream), None);
         if is_reset {
             let seen = removal.insert(pulled(record));
             for op in self.pending_ops(record)? {
@@ -159,7 +159,9 @@ impl Syncing<'_, '_> {
     pub fn dequeue_op(&mut self, record: &mut EdgeRecord, tick: Tick) -> Result<(), StorageError> {
         record.ops -= 1;
         self.settings.pending_edges -= 1;
-        self.delete(keys::edge_op(self.partition, &record.shared.key, tick))?;
+        let key = &record.shared.key;
+        self.delete(keys::edge_op(self.partition, key, tick))?;
+        self.delete(keys::incoming_op(self.partition, key.to, tick))?;
         self.delete(keys::queued(self.partition, tick))
     }
 
@@ -177,7 +179,7 @@ impl Syncing<'_, '_> {
     pub fn backfill(&mut self) -> Result<bool, StorageError> {
         let mut subjects =
             subjects_after(self.step.reader, self.partition, &self.settings.backfill);
-        for subject in subjects.by_ref().take(SYNC_PAGE_ITEMS_MAX) {
+        for subject in subjects.by_ref().take(sync_page_items_max()) {
             let (subject, place) = subject?;
             self.settings.backfill = place;
             match subject {

@@ -1,5 +1,7 @@
 //! A device applies what the hub has told it: acknowledgements, and the hub's states.
 
+use std::borrow::Cow;
+
 use super::deferred::is_deferred;
 use super::records::{ConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing};
 use super::syncing::Syncing;
@@ -13,7 +15,8 @@ use crate::history::{MemoryImage, Policy};
 use crate::keys::device_sync as keys;
 use crate::partition::read;
 use crate::storage::{Family, StorageError};
-use crate::types::MemoryHash;
+use crate::transaction::is_schema;
+use crate::types::{MemoryHash, Release};
 
 /// The hub's version of a memory, with its whole image.
 struct Theirs {
@@ -189,7 +192,12 @@ impl Syncing<'_, '_> {
         let is_name = |it: &MemoryImage| {
             self.is_derived(it) && derivation(&it.memory) == Some(Derivation::Name)
         };
-        let reconciled = match reconcile(hash, ancestor, sides, policy) {
+        let mut policy = Cow::Borrowed(policy);
+        let image = ours.or(theirs.image.as_ref());
+        if self.step.release >= Release::FOURTH && image.is_some_and(|it| is_schema(&it.memory)) {
+            policy.to_mut().combine_schemas();
+        }
+        let reconciled = match reconcile(hash, ancestor, sides, &policy) {
             // The device keeps no base of a name that it no longer uses. The hub has used it anew.
             Reconciled::Open(_) if ours.is_none() && theirs.image.as_ref().is_some_and(is_name) => {
                 Reconciled::Merged {
@@ -239,8 +247,11 @@ impl Syncing<'_, '_> {
         received.memories += u64::from(!MemoryImage::are_same(ours, image.as_ref()));
         if is_outside {
             self.evict_out_edges(hash)?;
-        } else if is_purged && image.is_none() {
-            self.remove_out_edges(hash)?;
+        } else if image.is_none() {
+            self.follow_lost_source(hash)?;
+            if is_purged {
+                self.remove_out_edges(hash)?;
+            }
         }
         self.write_memory(hash, image)?;
         self.dequeue(&mut record)?;

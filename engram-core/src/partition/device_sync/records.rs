@@ -8,7 +8,7 @@ use crate::device_sync::{
 };
 use crate::history::{MemoryImage, Subject};
 use crate::keys::{self, KeyRange};
-use crate::limits::{SYNC_PAGE_BYTES, SYNC_PAGE_ITEMS_MAX};
+use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
 use crate::partition::read;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
@@ -155,7 +155,7 @@ impl Room {
     pub fn of_share(shares: usize) -> Self {
         let share = |whole: usize| whole.div_ceil(shares.max(1));
         Self {
-            items: share(SYNC_PAGE_ITEMS_MAX),
+            items: share(sync_page_items_max()),
             bytes: share(SYNC_PAGE_BYTES),
         }
     }

@@ -1,6 +1,6 @@
 //! One command's access to the records of sync, and its writes of memories and edges.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -32,6 +32,8 @@ pub struct Syncing<'s, 'a> {
     pub stamp: Hlc,
     pub settings: Settings,
     stored_settings: Option<Settings>,
+    /// The memories whose incoming edges the command removes, without a purge.
+    pub detached: BTreeSet<MemoryHash>,
     records: BTreeMap<Vec<u8>, Held>,
     /// The stored records are deleted, although the reader still shows them.
     is_emptied: bool,
@@ -47,6 +49,7 @@ impl<'s, 'a> Syncing<'s, 'a> {
             stamp,
             settings: stored_settings.clone().unwrap_or_default(),
             stored_settings,
+            detached: BTreeSet::new(),
             records: BTreeMap::new(),
             is_emptied: false,
         })

@@ -64,6 +64,7 @@ impl Step<'_> {
                 sync.track_memory(*hash, purged.get(hash).copied())?;
             }
         }
+        sync.detached = detached_by(command, false);
         for key in edges.into_iter().filter(|key| !expired.contains(&key.from)) {
             let change = sync.edge_change(&key, writers.get(&key).copied().unwrap_or(writer))?;
             sync.track_edge(&key, change)?;
@@ -71,11 +72,15 @@ impl Step<'_> {
         for hash in memories {
             if sync.step.recording.purged_memories.contains_key(&hash) {
                 sync.release_deferred(hash)?;
+                sync.follow_lost_source(hash)?;
             }
             let touched = sync.step.memories.get(&hash);
             if touched.is_some_and(|it| !it.existed() && it.now().is_some()) {
                 sync.track_dangling_edges(hash)?;
             }
+        }
+        for target in detached_by(command, true) {
+            sync.follow_purged_target(target)?;
         }
         sync.finish();
         Ok(())
@@ -95,6 +100,16 @@ fn named_purges(command: &PartitionCommand) -> BTreeMap<MemoryHash, HashSlot> {
         _ => None,
     });
     purges.collect()
+}
+
+/// The memories that a command detaches, with a purge or without one.
+fn detached_by(command: &PartitionCommand, purge: bool) -> BTreeSet<MemoryHash> {
+    let ops = command.write().into_iter().flat_map(|write| &write.ops);
+    let targets = ops.filter_map(|(_, op)| match op {
+        Op::Detach(it) if it.purge == purge => Some(&it.targets),
+        _ => None,
+    });
+    targets.flatten().copied().collect()
 }
 
 pub fn derivation(memory: &Memory) -> Option<Derivation> {
@@ -277,12 +292,20 @@ impl Syncing<'_, '_> {
             return Ok(());
         }
         if let Role::Device { lineage, .. } = self.settings.role {
-            let stream = match addition.is_none() && self.defers_removals(key.from)? {
-                true => Stream::DEFERRED,
-                false => Stream::of(lineage, self.partition, change.writer),
+            let is_removal = is_reset && addition.is_none();
+            let detached = (change.before).filter(|it| is_removal && self.is_detached(key, &it.to));
+            let stream = if addition.is_none() && self.defers_removals(key.from)? {
+                Stream::DEFERRED
+            } else if detached.is_some() {
+                Stream::INCOMING
+            } else {
+                Stream::of(lineage, self.partition, change.writer)
             };
             if is_changed {
                 self.queue_edge(&mut record, stream, (is_reset, addition))?;
+            }
+            if let Some(edge) = detached.filter(|_| stream == Stream::INCOMING) {
+                self.index_by_target(&edge.to, true);
             }
             return match rest {
                 Some(rest) => self.queue_lost_properties(&mut record, stream, (from, &rest)),

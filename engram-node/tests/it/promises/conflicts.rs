@@ -1,6 +1,7 @@
 //! One side forgets a memory and the other edits it: the winner's associations come with it.
 
 mod documents;
+mod incoming;
 
 use serde_json::json;
 
@@ -78,41 +79,6 @@ fn the_hub_forgets(hub: &Db) {
 async fn an_edit_that_wins_in_a_sync_keeps_its_associations() {
     let rig = rig::rig(1, 1, &[]).await;
     run_cases!(Db::of(&rig), the_device_forgets, the_hub_forgets);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_edit_that_wins_in_a_merge_keeps_its_associations() {
-    let rig = rig::rig(1, 1, &[]).await;
-    let db = Db::of(&rig);
-    for (space, forgets, edits, choice) in [
-        ("a", "a", "a@b", "--theirs"),
-        ("b", "b@b", "b", "--theirs"),
-        ("c", "c@b", "c", "--ours"),
-    ] {
-        create(&db, space);
-        db.run(&format!(
-            "branch create {space} b\n forget {forgets} m\n {}",
-            edit(edits)
-        ));
-        let (source, target) = if choice == "--ours" {
-            (forgets, edits)
-        } else {
-            (edits, forgets)
-        };
-        db.run(&format!(
-            "merge {source} --into {target} {choice}
-             merge {target} --into {source}
-             merge {source} --into {target}"
-        ));
-        for side in [forgets, edits] {
-            assert_eq!(
-                evidence(&db, side),
-                json!({"m>n": 3.0, "n>m": 1.0}),
-                "{side}"
-            );
-        }
-    }
-    db.run("verify a --deep");
 }
 
 #[test]

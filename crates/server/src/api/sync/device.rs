@@ -10,11 +10,12 @@ use engram_core::device_sync::{
     Receive, Received, SyncCommand, SyncOutcome, SyncQuestion, Ticks,
 };
 use engram_core::history::Policy;
-use engram_core::limits::{SYNC_PAGE_BYTES, SYNC_PAGE_ITEMS_MAX};
+use engram_core::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
+use super::incoming::Copies;
 use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
@@ -24,6 +25,13 @@ use crate::api::{Services, input};
 
 /// Longest registration of a device, in bytes.
 const LINK_BYTES_MAX: usize = 256 << 10;
+
+fn not_reattached(cause: impl std::fmt::Display) -> Failure {
+    Failure::Incomplete {
+        what: "the conflicts are decided, but their incoming associations follow with the next sync",
+        cause: cause.to_string(),
+    }
+}
 
 fn check_policy(policy: &Policy) -> Result<(), Failure> {
     check_items(policy.rules.len() + policy.by_memory.len())
@@ -139,10 +147,13 @@ impl Services {
         reading: &Reading<'_>,
         mut ticks: Ticks,
     ) -> Result<(Pending, Ticks), Failure> {
-        let (mut page, mut bytes) = (Pending::default(), 0);
+        let (mut page, mut bytes, is_first) = (Pending::default(), 0, ticks.is_empty());
+        if is_first {
+            Box::pin(self.settle_incoming(reading, Copies::MayGo)).await?;
+        }
         for place in &reading.space.partitions {
             let items = page.memories.len() + page.edges.len();
-            page.has_more |= items >= SYNC_PAGE_ITEMS_MAX || bytes >= SYNC_PAGE_BYTES / 4;
+            page.has_more |= items >= sync_page_items_max() || bytes >= SYNC_PAGE_BYTES / 4;
             if page.has_more {
                 break;
             }
@@ -154,6 +165,10 @@ impl Services {
             (page.next, page.has_more) = (part.next, part.has_more);
             page.memories.extend(part.memories);
             page.edges.extend(part.edges);
+        }
+        // The hub may have accepted forgets since the first page.
+        if !is_first && !page.has_more {
+            page.has_more = Box::pin(self.settle_incoming(reading, Copies::Wait)).await?;
         }
         Ok((page, ticks))
     }
@@ -191,6 +206,7 @@ impl Services {
         check_policy(&receive.policy)?;
         let reading = linearizable(space, deadline);
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
+        Box::pin(self.contest_incoming(&reading, &memories)).await?;
         let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
         let (opposed, targets) = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
         let documents = memories.iter().filter_map(|state| state.document());
@@ -229,6 +245,8 @@ impl Services {
         let restored = Box::pin(self.restore_links(&reading, links)).await;
         restored.map_err(not_relinked)?;
         if received.resolved > 0 {
+            let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
+            settled.map_err(not_reattached)?;
             let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
             relinked.map_err(not_relinked)?;
             Box::pin(self.relink_decided(&reading, &opposed, &targets)).await?;
@@ -284,6 +302,8 @@ impl Services {
         let hashes = Vec::from_iter(before.iter().map(|id| MemoryHash::of(id)));
         let targets = self.targets_of(&reading, &hashes).await?;
         let resolved = self.resolve_conflicts(space, policy, deadline).await?;
+        let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
+        settled.map_err(not_reattached)?;
         if !before.is_empty() {
             let open = self.documents_in_conflict(&reading).await;
             let decided = Vec::from_iter(before.difference(&open.map_err(not_relinked)?).cloned());

@@ -3,6 +3,7 @@
 mod branches;
 mod device;
 mod hub;
+mod incoming;
 mod names;
 mod purges;
 mod restore;
