@@ -1,9 +1,11 @@
 //! A quota bounds all that a tenant stores, and what is removed makes room again.
 
+mod racing;
+
 use engram_client::{Error, SpaceClient, types as v1};
 use serde_json::Value;
 
-use super::derivation::{add_document, new_section};
+use super::derivation::{add_document, add_episodes, new_section};
 use crate::db::Db;
 use crate::rig::{LIMIT, Rig, command, rig};
 use crate::sync::device;
@@ -164,6 +166,33 @@ async fn the_kept_usage_equals_a_count_and_takes_no_scan() {
     rig.cluster.stop(0).await.expect("it stops");
     rig.cluster.restart(0).await.expect("it starts");
     assert_eq!(bytes(&rig), kept);
+}
+
+#[test]
+fn what_a_write_derives_must_fit_too() {
+    let db = Db::local();
+    let used = |space: &str| db.json(&format!("quota {space}"))["memories"]["used"].take();
+    db.write("doc.md", "one short line");
+    db.run(
+        "space create s --keywords\n add s doc.md --id doc --embedder none\n quota s --memories 2",
+    );
+    let update = format!(
+        "update s doc --content \"{}\"",
+        "plain words go on. ".repeat(600)
+    );
+    assert_eq!(db.error(&update, 4)["code"], "QUOTA_EXCEEDED");
+    assert_eq!(used("s"), 1);
+    db.run(&format!("quota s --memories 100\n {update}"));
+    assert!(used("s").as_u64() > Some(2));
+
+    // Two groups of episodes, and room for one semantic memory.
+    add_episodes(&db, "t", "tea");
+    let coffee = |id| format!(r#"{{"id": "{id}", "content": "coffee", "embedding": [0, 1, 0]}}"#);
+    db.write("more.jsonl", ["e", "f", "g", "h"].map(coffee).join("\n"));
+    db.run("import t --memories more.jsonl\n quota t --memories 9");
+    assert_eq!(db.error("consolidate t", 4)["code"], "QUOTA_EXCEEDED");
+    db.run("quota t --memories 10\n consolidate t");
+    assert_eq!(used("t"), 10);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -18,10 +18,10 @@ use tokio::sync::Notify;
 use tonic::Status;
 
 use super::limiter::Bucket;
-use super::meter::Reservation;
 use super::principal::{Identity, Principal};
 use super::quoted;
 use super::rules::{Effect, Need};
+use super::steward::Reservation;
 
 /// Refusals of one kind that are recorded per second.
 const AUDIT_REFUSALS_PER_SECOND_MAX: u32 = 100;

@@ -38,13 +38,14 @@ impl Services {
         ))
     }
 
-    /// The first part names the space of the load.
+    /// The first part names the space of the load. The stream holds the load's room in its quota until it is dropped.
     pub(crate) fn authorized_parts(
         &self,
         principal: Principal,
         parts: Streaming<v1::BulkLoadPart>,
     ) -> Answers<v1::BulkLoadPart> {
-        let start = (self.clone(), principal, parts, None::<(String, u64, u64)>);
+        let so_far = None::<(String, u64, u64, Option<Reservation>)>;
+        let start = (self.clone(), principal, parts, so_far);
         Box::pin(stream::try_unfold(
             start,
             |(services, principal, mut parts, so_far)| async move {
@@ -54,20 +55,24 @@ impl Services {
                 if so_far.is_some() {
                     services.pace(&principal).await;
                 }
-                let (space, memories, bytes) = so_far.unwrap_or_else(|| (part.space.clone(), 0, 0));
+                let (space, memories, bytes, _) =
+                    so_far.unwrap_or_else(|| (part.space.clone(), 0, 0, None));
                 if split_space(&space).1.is_some() {
                     return Err(services.status(&scopes::takes_no_scope().into()));
                 }
                 let memories = memories + part.memories.len() as u64;
                 let records = part.memories.len() + part.edges.len();
                 let bytes = bytes + rules::stored_bytes(records, part.encoded_len());
-                services
-                    .authorize(&principal, rules::bulk_load(&space, memories, bytes))
-                    .await?
-                    .admitted();
+                let need = rules::bulk_load(&space, (memories, bytes), part.last);
+                let room = services.authorize(&principal, need).await?.admitted();
                 Ok(Some((
                     part,
-                    (services, principal, parts, Some((space, memories, bytes))),
+                    (
+                        services,
+                        principal,
+                        parts,
+                        Some((space, memories, bytes, room)),
+                    ),
                 )))
             },
         ))

@@ -1,4 +1,4 @@
-//! What one node knows of the usage of one space, and whether that is enough to decide on a write.
+//! What the [steward](super::steward) of a space knows of its usage, and whether that is enough to decide on a write.
 //!
 //! What must hold: an admitted write counts until a measurement that began after its end has succeeded.
 
@@ -6,16 +6,17 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::Quota;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// No write is admitted by an older measurement, which misses what other nodes have admitted.
+/// No write is admitted by an older measurement, which misses what another steward has admitted, and what needs no admission.
 const MEASUREMENT_LIFETIME: Duration = Duration::from_secs(1);
 /// How long a write waits for measurements and for earlier writes.
 pub(super) const QUOTA_WAIT: Duration = Duration::from_secs(3);
 pub(super) const MEASURE_PAUSE: Duration = Duration::from_millis(2);
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Amount {
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Amount {
     pub memories: u64,
     pub bytes: u64,
 }
@@ -38,8 +39,13 @@ impl Amount {
     /// The limit that this usage would pass by growing.
     fn excess(self, quota: Quota, growth: Self) -> Option<Excess> {
         let limits = [
-            (self.memories, growth.memories, quota.memories, "memories"),
-            (self.bytes, growth.bytes, quota.bytes, "bytes"),
+            (
+                self.memories,
+                growth.memories,
+                quota.memories,
+                Unit::Memories,
+            ),
+            (self.bytes, growth.bytes, quota.bytes, Unit::Bytes),
         ];
         limits.into_iter().find(|&(used, more, limit, _)| {
             limit > 0 && more > 0 && used.saturating_add(more) > limit
@@ -48,10 +54,16 @@ impl Amount {
 }
 
 /// The usage, the growth, the limit and the unit.
-pub(super) type Excess = (u64, u64, u64, &'static str);
+pub(super) type Excess = (u64, u64, u64, Unit);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Unit {
+    Memories,
+    Bytes,
+}
 
 /// What writes add. Only a measurement tells exactly.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Estimate {
     /// A write is refused if this does not fit.
     pub likely: Amount,
@@ -68,7 +80,7 @@ impl Estimate {
     }
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Verdict {
     Admit,
     Refuse(Excess),
@@ -89,6 +101,8 @@ pub(super) struct Meter {
     open: Estimate,
     /// Writes that ended before the running measurement began, and since then.
     ended: [Estimate; 2],
+    /// When a write was last admitted by its estimate alone, because it had waited too long.
+    admitted_late_at: Option<Duration>,
     pub next_begins: Duration,
     pub is_wanted: bool,
     pub has_task: bool,
@@ -110,16 +124,35 @@ impl Meter {
         if is_recent && excess(pending.possible).is_none() {
             return Verdict::Admit;
         }
-        let waits_since = self.running_since.map_or(arrived, |at| at.min(arrived));
-        let cannot_wait = self.has_failed
+        let cannot_measure = self.has_failed
             || self.next_begins > now + MEASURE_PAUSE
-            || now >= waits_since + QUOTA_WAIT;
+            || self.running_since.is_some_and(|at| now >= at + QUOTA_WAIT);
+        let is_late = now >= arrived + QUOTA_WAIT;
+        // Of the writes that have waited together, only one gets in without knowing what the others add.
+        let may_pass = is_late && self.admitted_late_at <= Some(arrived);
         let is_fresh = self.measured_at >= Some(arrived);
         match (excess(Amount::default()), excess(pending.likely)) {
-            (Some(excess), _) if is_fresh || cannot_wait => Verdict::Refuse(excess),
+            (Some(excess), _) if is_fresh || cannot_measure || is_late => Verdict::Refuse(excess),
             (_, Some(excess)) if self.has_failed => Verdict::Refuse(excess),
-            (_, None) if cannot_wait => Verdict::Admit,
+            (_, None) if cannot_measure || may_pass => Verdict::Admit,
             _ => Verdict::Undecided,
+        }
+    }
+
+    /// On more growth of a write that is open itself, so it cannot wait for the open ones to end.
+    pub fn verdict_on_more(
+        &self,
+        quota: Quota,
+        growth: Amount,
+        arrived: Duration,
+        now: Duration,
+    ) -> Verdict {
+        let pending = (self.ended.iter()).fold(self.open.likely, |sum, it| sum.plus(it.likely));
+        let is_final = self.measured_at >= Some(arrived) || now >= arrived + QUOTA_WAIT;
+        match self.measured.plus(pending).excess(quota, growth) {
+            None => Verdict::Admit,
+            Some(excess) if is_final => Verdict::Refuse(excess),
+            Some(_) => Verdict::Undecided,
         }
     }
 
@@ -149,6 +182,13 @@ impl Meter {
         }
     }
 
+    pub fn admit(&mut self, write: Estimate, arrived: Duration, now: Duration) {
+        if now >= arrived + QUOTA_WAIT {
+            self.admitted_late_at = Some(now);
+        }
+        self.open(write);
+    }
+
     pub fn open(&mut self, write: Estimate) {
         self.open = self.open.combine(write, Amount::plus);
     }
@@ -166,13 +206,13 @@ pub(super) struct SharedMeter {
     pub turn: tokio::sync::Mutex<()>,
 }
 
-/// The room that an admitted write holds until it ends, however it ends.
-pub(crate) struct Reservation {
-    pub(super) shared: Arc<SharedMeter>,
-    pub(super) write: Estimate,
+/// A write that is open in a meter until this is dropped.
+pub(super) struct Room {
+    pub shared: Arc<SharedMeter>,
+    pub write: Estimate,
 }
 
-impl Drop for Reservation {
+impl Drop for Room {
     fn drop(&mut self) {
         self.shared.meter.send_modify(|it| it.close(self.write));
     }
@@ -219,8 +259,27 @@ mod tests {
         assert!(meter.needs_measurement(Verdict::Undecided, AT));
         measure(&mut meter, Some(6), AT);
         assert_eq!(verdict(&meter, 4, (AT, AT)), Verdict::Admit);
-        let refusal = Verdict::Refuse((6, 5, 10, "memories"));
+        let refusal = Verdict::Refuse((6, 5, 10, Unit::Memories));
         assert_eq!(verdict(&meter, 5, (AT, AT)), refusal);
+    }
+
+    #[test]
+    fn of_the_writes_that_wait_too_long_only_one_is_admitted() {
+        let (mut meter, late) = (Meter::default(), AT + QUOTA_WAIT);
+        let uncertain = Estimate {
+            likely: memories(1),
+            possible: memories(10),
+        };
+        measure(&mut meter, Some(0), AT);
+        meter.admit(uncertain, AT, AT);
+        assert_eq!(verdict(&meter, 1, (AT, AT)), Verdict::Undecided);
+        assert_eq!(verdict(&meter, 1, (AT, late)), Verdict::Admit);
+        meter.admit(uncertain, AT, late);
+        assert_eq!(verdict(&meter, 1, (AT, late)), Verdict::Undecided);
+        assert_eq!(
+            verdict(&meter, 1, (late, late + QUOTA_WAIT)),
+            Verdict::Admit
+        );
     }
 
     #[test]

@@ -19,6 +19,7 @@ mod meter;
 mod principal;
 mod quotas;
 pub(crate) mod rules;
+mod steward;
 mod stored_keys;
 
 use std::net::SocketAddr;
@@ -34,11 +35,13 @@ pub(crate) use self::audit::Receipt;
 use self::audit::{AuditLog, Kind};
 use self::lease::Lease;
 use self::limiter::Limiter;
-pub(crate) use self::meter::Reservation;
+pub(crate) use self::meter::Amount;
 use self::principal::Identity;
 pub(crate) use self::principal::Principal;
 use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
+use self::steward::Loans;
+pub(crate) use self::steward::{Reservation, StewardService};
 use super::Services;
 use super::auth::{Authenticator, bearer_token, method_name, required_role};
 use super::failure::Failure;
@@ -108,6 +111,7 @@ pub struct Access {
     lease: Lease,
     limiter: Mutex<Limiter>,
     meters: Meters,
+    loans: Mutex<Loans>,
     audit: Arc<AuditLog>,
 }
 
@@ -119,6 +123,7 @@ impl Access {
             lease: Lease::default(),
             limiter: Mutex::default(),
             meters: Meters::default(),
+            loans: Mutex::default(),
             audit: Arc::new(AuditLog::new(audit, data_dir)),
         }
     }

@@ -1,16 +1,17 @@
 //! Quotas: setting them, measuring what spaces use, and refusing writes that would exceed them.
 //!
-//! Partitions keep their usage as it changes, so a measurement only asks them. A node adds the writes that it has
-//! admitted since (`meter`), and measures again whenever the answer could depend on what those have really added.
+//! Partitions keep their usage as it changes, so a measurement only asks them. One node (`steward`) adds the writes that
+//! it has admitted since (`meter`), and measures again whenever the answer could depend on what those have really added.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
 use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
 use engram_core::command::Op;
-use engram_core::device_sync::{Model, Push};
+use engram_core::device_sync::{Model, Push, SyncCommand};
 use engram_core::limits::CONTENT_BYTES_MAX;
 use engram_core::types::Release;
 use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
@@ -18,14 +19,14 @@ use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::v1;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 
 use super::AccessFailure;
 use super::keys::{can_begin_space_name, invalid};
-use super::meter::{
-    Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Reservation, SharedMeter, Verdict,
-};
+use super::meter::{Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Room, SharedMeter, Unit, Verdict};
 use super::rules::{Growth, Need, stored_bytes};
+use super::steward::{Claim, Reservation};
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
@@ -39,6 +40,8 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 const SCAN_PAUSE_FACTOR: u32 = 20;
 /// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
 const GROWTH_FACTOR: u64 = 16;
+/// The same for a write whose records and vectors have been counted.
+const PLANNED_GROWTH_FACTOR: u64 = 4;
 /// Forgets in branches add to history, but should work over quota. They end at this many times the limit of bytes.
 const BRANCH_FORGETS_FACTOR: u64 = 2;
 /// A text may become a chunk or a name for so many of its bytes.
@@ -75,6 +78,16 @@ fn growth_of_push(record: &[u8]) -> Amount {
             bytes: record.len() as u64,
         },
         false => Amount::default(),
+    }
+}
+
+/// A record that does not decode is refused later, with its cause.
+fn growth_of_device(record: &[u8]) -> Amount {
+    let command = decode_record::<SyncCommand>(record).ok();
+    let states = command.iter().flat_map(SyncCommand::states);
+    Amount {
+        memories: states.filter(|it| it.image.is_some()).count() as u64,
+        bytes: record.len() as u64,
     }
 }
 
@@ -159,10 +172,11 @@ impl Services {
         let likely = match growth {
             _ if quota == Quota::default() => return Ok(None),
             Growth::None => Amount::default(),
-            Growth::Known { memories, bytes } | Growth::Load { memories, bytes } => {
+            Growth::Known { memories, bytes } | Growth::Preview { memories, bytes } => {
                 Amount { memories, bytes }
             }
             Growth::Push(record) => growth_of_push(record),
+            Growth::Device(record) => growth_of_device(record),
             Growth::Chunk(chunk) => Box::pin(self.growth_of_chunk(revision, chunk)).await,
             Growth::Inherited => Amount {
                 memories: 0,
@@ -172,36 +186,111 @@ impl Services {
         if likely == Amount::default() {
             return Ok(None);
         }
-        let mut write = self.estimate(revision, need, likely);
-        let checked = write.likely;
-        if matches!(growth, Growth::Load { .. }) {
-            // The total so far, which the next part repeats.
-            write = Estimate::default();
-        }
-        let meters = &self.inner.access.meters;
-        let shared = meters.of(space, quota, &self.router().map().tenancy.quotas);
-        let factor = match growth {
-            Growth::Inherited => BRANCH_FORGETS_FACTOR,
-            _ => 1,
+        let estimate = self.estimate(revision, need, likely);
+        let (held, factor) = match growth {
+            Growth::Preview { .. } => (Estimate::default(), 1),
+            Growth::Inherited => (estimate, BRANCH_FORGETS_FACTOR),
+            _ => (estimate, 1),
         };
-        let mut allowed = quota;
-        allowed.bytes = quota.bytes.saturating_mul(factor);
-        match Box::pin(self.decide(&shared, (space, allowed), checked, write)).await {
-            Verdict::Admit => Ok(Some(Reservation { shared, write })),
-            Verdict::Refuse((used, more, limit, unit)) => Err(AccessFailure::Quota {
-                space: space.to_owned(),
+        let reserved = self.reserve(Claim::new(space, quota, estimate.likely, held), factor);
+        Box::pin(reserved).await.map(Some)
+    }
+
+    /// Whether an operation has to work out what it adds, for [`Self::reserve_planned`].
+    pub(in crate::api) fn has_quota(&self, space: &SpaceRecord) -> bool {
+        self.quota_of(space.root_name()) != Quota::default()
+    }
+
+    /// Holds room for an operation whose request does not tell what it adds. It also removes `freed` memories, but
+    /// maybe only afterwards. The call must hold no other room, or it would wait for itself.
+    pub(in crate::api) async fn reserve_planned(
+        &self,
+        space: &SpaceRecord,
+        added: Amount,
+        freed: u64,
+    ) -> Result<Option<Reservation>, Failure> {
+        let (name, quota) = (space.root_name(), self.quota_of(space.root_name()));
+        if quota == Quota::default() || added == Amount::default() {
+            return Ok(None);
+        }
+        let checked = Amount {
+            memories: added.memories.saturating_sub(freed),
+            ..added
+        };
+        let held = Estimate {
+            likely: added,
+            possible: Amount {
+                bytes: added.bytes.saturating_mul(PLANNED_GROWTH_FACTOR),
+                ..added
+            },
+        };
+        let reserved = self.reserve(Claim::new(name, quota, checked, held), 1);
+        Box::pin(reserved).await.map(Some)
+    }
+
+    /// Holds room for the memories that an admitted write derives.
+    pub(in crate::api) async fn reserve_more(
+        &self,
+        space: &SpaceRecord,
+        memories: u64,
+    ) -> Result<Reservation, Failure> {
+        let (name, likely) = (space.root_name(), Amount { memories, bytes: 0 });
+        let possible = likely;
+        let claim = Claim {
+            is_more: true,
+            ..Claim::new(
+                name,
+                self.quota_of(name),
+                likely,
+                Estimate { likely, possible },
+            )
+        };
+        Box::pin(self.reserve(claim, 1)).await
+    }
+
+    /// `factor` raises the limit of bytes.
+    async fn reserve(&self, mut claim: Claim, factor: u64) -> Result<Reservation, Failure> {
+        claim.quota.bytes = claim.quota.bytes.saturating_mul(factor);
+        let space = claim.space.clone();
+        self.claim(claim).await.map_err(|verdict| match verdict {
+            Verdict::Refuse((used, more, limit, unit)) => AccessFailure::Quota {
+                space,
                 used,
                 more,
                 limit: limit / factor,
-                unit,
+                unit: match unit {
+                    Unit::Memories => "memories",
+                    Unit::Bytes => "bytes",
+                },
                 wait: RETRY_PAUSE,
             }
-            .into()),
-            Verdict::Undecided => Err(Failure::Busy {
+            .into(),
+            Verdict::Admit | Verdict::Undecided => Failure::Busy {
                 what: "writes to a space that is close to its quota",
                 limit: 1,
-            }),
+            },
+        })
+    }
+
+    fn meter_of(&self, claim: &Claim) -> Arc<SharedMeter> {
+        let (meters, map) = (&self.inner.access.meters, self.router().map());
+        meters.of(&claim.space, claim.quota, &map.tenancy.quotas)
+    }
+
+    /// Decides as the steward.
+    pub(super) async fn claim_here(&self, claim: &Claim) -> Result<Room, Verdict> {
+        let (shared, write) = (self.meter_of(claim), claim.held);
+        match Box::pin(self.decide(&shared, claim)).await {
+            Verdict::Admit => Ok(Room { shared, write }),
+            other => Err(other),
         }
+    }
+
+    /// For a write that another steward has admitted.
+    pub(super) fn take_over(&self, claim: &Claim) -> Room {
+        let (shared, write) = (self.meter_of(claim), claim.held);
+        shared.meter.send_modify(|meter| meter.open(write));
+        Room { shared, write }
     }
 
     /// A restore leaves the memories alone that exist, and may send them again. A chunk that does not decode is
@@ -250,24 +339,22 @@ impl Services {
         Estimate { likely, possible }
     }
 
-    /// Waits until it is known whether `growth` fits, but no longer than [`QUOTA_WAIT`]. If it is admitted,
-    /// `write` is open in the meter.
-    async fn decide(
-        &self,
-        shared: &Arc<SharedMeter>,
-        (space, quota): (&str, Quota),
-        growth: Amount,
-        write: Estimate,
-    ) -> Verdict {
+    /// Waits until it is known whether a claim fits, but no longer than [`QUOTA_WAIT`]. If it is admitted,
+    /// what it holds is open in the meter.
+    async fn decide(&self, shared: &Arc<SharedMeter>, claim: &Claim) -> Verdict {
+        let (space, quota, growth) = (claim.space.as_str(), claim.quota, claim.checked);
         let seams = self.router().seams();
         let arrived = seams.clock.monotonic();
         let attempt = || {
             let (now, mut verdict, mut needs_task) =
                 (seams.clock.monotonic(), Verdict::Undecided, false);
             shared.meter.send_if_modified(|meter| {
-                verdict = meter.verdict(quota, growth, arrived, now);
+                verdict = match claim.is_more {
+                    true => meter.verdict_on_more(quota, growth, arrived, now),
+                    false => meter.verdict(quota, growth, arrived, now),
+                };
                 if verdict == Verdict::Admit {
-                    meter.open(write);
+                    meter.admit(claim.held, arrived, now);
                 }
                 if meter.needs_measurement(verdict, arrived) {
                     meter.is_wanted = true;
@@ -290,7 +377,8 @@ impl Services {
             return first;
         }
         let waiting = async {
-            let _turn = shared.turn.lock().await;
+            // Those in the queue may be waiting for this very write.
+            let _turn = OptionFuture::from((!claim.is_more).then(|| shared.turn.lock())).await;
             loop {
                 let verdict = attempt();
                 if verdict != Verdict::Undecided || changes.changed().await.is_err() {

@@ -59,8 +59,8 @@ pub(super) enum Growth<'a> {
         memories: u64,
         bytes: u64,
     },
-    /// The total of a bulk load so far.
-    Load {
+    /// Only checked. The operation reserves its room once it knows all that it adds.
+    Preview {
         memories: u64,
         bytes: u64,
     },
@@ -68,6 +68,8 @@ pub(super) enum Growth<'a> {
     Inherited,
     /// The record of a device's push, decoded only if the space has a quota.
     Push(&'a [u8]),
+    /// The same for a command to a device's own space.
+    Device(&'a [u8]),
     /// The same for a chunk of restored records.
     Chunk(&'a [u8]),
 }
@@ -97,10 +99,12 @@ impl<'a> Need<'a> {
     /// The bytes that the request brings, if it makes its space larger.
     pub(super) fn added_bytes(&self) -> Option<u64> {
         match self.effect {
-            Effect::Write(Growth::Known { bytes, .. } | Growth::Load { bytes, .. }) => Some(bytes),
-            Effect::Write(Growth::Push(record) | Growth::Chunk(record)) => {
-                Some(record.len() as u64)
+            Effect::Write(Growth::Known { bytes, .. } | Growth::Preview { bytes, .. }) => {
+                Some(bytes)
             }
+            Effect::Write(
+                Growth::Push(record) | Growth::Device(record) | Growth::Chunk(record),
+            ) => Some(record.len() as u64),
             Effect::Administer => self.builds.then_some(0),
             Effect::Write(Growth::None | Growth::Inherited) | Effect::Read => None,
         }
@@ -109,6 +113,14 @@ impl<'a> Need<'a> {
     /// An administrative change that needs disk space.
     fn building(self, builds: bool) -> Self {
         Self { builds, ..self }
+    }
+
+    /// See [`Growth::Preview`].
+    fn reserving_later(mut self) -> Self {
+        if let Effect::Write(Growth::Known { memories, bytes }) = self.effect {
+            self.effect = Effect::Write(Growth::Preview { memories, bytes });
+        }
+        self
     }
 
     pub(super) fn role(&self) -> Role {
@@ -236,7 +248,7 @@ fn forgets(space: &str, purge: bool, most: u64) -> Need<'_> {
 /// What a memory or an association takes at least beyond its bytes in a request: keys, times and index entries.
 const RECORD_OVERHEAD_BYTES: usize = 96;
 
-pub(super) fn stored_bytes(records: usize, request_bytes: usize) -> u64 {
+pub(crate) fn stored_bytes(records: usize, request_bytes: usize) -> u64 {
     (request_bytes + records * RECORD_OVERHEAD_BYTES) as u64
 }
 
@@ -341,6 +353,7 @@ pub(crate) fn commits<'a, 'o>(
     let mut texts = Texts::default();
     for op in ops {
         match op {
+            Op::Remember(it) if engram_core::transaction::is_schema_id(it.id.as_str()) => {}
             Op::Remember(it) => {
                 memories += 1;
                 texts = texts.with(&it.content, it.embedding.is_none());
@@ -391,10 +404,13 @@ pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
     need.named("import")
 }
 
-/// A load stores nothing before its last part, so each part is checked with the totals so far.
-pub(super) fn bulk_load(space: &str, memories: u64, bytes: u64) -> Need<'_> {
-    let effect = Effect::Write(Growth::Load { memories, bytes });
-    Need::new(Reach::Space(space), effect)
+/// A load stores nothing before its last part, so each part is checked with the totals so far, and the last holds them.
+pub(super) fn bulk_load(space: &str, (memories, bytes): (u64, u64), is_last: bool) -> Need<'_> {
+    let growth = match is_last {
+        true => Growth::Known { memories, bytes },
+        false => Growth::Preview { memories, bytes },
+    };
+    Need::new(Reach::Space(space), Effect::Write(growth))
         .storing_texts()
         .named("bulk_load")
 }

@@ -1,0 +1,297 @@
+//! The steward of a space is the one node that decides on its quota, so that calls through different nodes do not
+//! share out the same room. The others borrow room from its meter, renew the loan while they write, and return it.
+//!
+//! It is the first node that lives, in an order that follows from the name of the space. It stores nothing: a new
+//! steward measures, and hears of the writes under way when their loans are renewed.
+//!
+//! What must hold: room is returned only to a steward whose cluster map shows what the write has changed in it.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use engram_cluster::control::tenancy::Quota;
+use engram_cluster::membership::Liveness;
+use engram_cluster::seams::BoxFuture;
+use engram_core::planted;
+use engram_core::types::{MemoryHash, NodeId, Release};
+use engram_proto::convert::{decode_record, encode_record};
+use http::uri::PathAndQuery;
+use serde::{Deserialize, Serialize};
+use tokio::sync::oneshot;
+use tonic::body::Body;
+use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
+
+use super::meter::{Amount, Estimate, Room, Verdict};
+use crate::api::Services;
+
+/// It takes a record of [`Message`] and returns one of [`Verdict`], each as a `google.protobuf.BytesValue`.
+const METHOD: &str = "/engram.peer.v1.Quota/Tell";
+/// How long a steward waits for its cluster map to be as new as the sender's.
+const STEWARD_MAP_WAIT: Duration = Duration::from_secs(1);
+/// How long it may take to answer. That covers the waits for its map and for its meter.
+const STEWARD_WAIT: Duration = Duration::from_secs(6);
+const RENEWAL_PERIOD: Duration = Duration::from_secs(1);
+/// A loan that is not renewed ends after this time, since its node may have died.
+const LOAN_LIFETIME: Duration = Duration::from_secs(10);
+
+type LoanId = [u8; 16];
+
+/// What a write asks of a quota.
+#[derive(Clone, Serialize, Deserialize)]
+pub(super) struct Claim {
+    pub space: String,
+    pub quota: Quota,
+    /// It is refused unless this fits.
+    pub checked: Amount,
+    /// What other writes must reckon with until it has ended.
+    pub held: Estimate,
+    /// The write holds room already, and has found that it adds more.
+    pub is_more: bool,
+}
+
+impl Claim {
+    pub fn new(space: &str, quota: Quota, checked: Amount, held: Estimate) -> Self {
+        Self {
+            space: space.to_owned(),
+            quota,
+            checked,
+            held,
+            is_more: false,
+        }
+    }
+}
+
+/// Field and variant order is the wire format, here and in all that it contains.
+#[derive(Serialize, Deserialize)]
+struct Message {
+    loan: LoanId,
+    map_index: u64,
+    step: Step,
+}
+
+#[derive(Clone, Serialize, Deserialize)]
+enum Step {
+    Borrow(Claim),
+    /// A steward that does not know the loan takes it over, whatever the quota.
+    Renew(Claim),
+    Return,
+}
+
+/// The room that an admitted write holds until it ends, however it ends.
+pub(crate) struct Reservation {
+    _here: Option<Room>,
+    /// Dropping it returns the loan.
+    _borrowed: Option<oneshot::Sender<()>>,
+}
+
+/// The room that this node has lent.
+#[derive(Default)]
+pub(super) struct Loans {
+    /// Each with the time of its last renewal.
+    open: BTreeMap<LoanId, (Room, Duration)>,
+    is_swept: bool,
+}
+
+enum Silence {
+    Unreachable,
+    /// It may be deciding still, so no other node may.
+    Slow,
+}
+
+impl Services {
+    /// The error is a verdict other than [`Verdict::Admit`].
+    pub(super) async fn claim(&self, claim: Claim) -> Result<Reservation, Verdict> {
+        if self.stewards_before_this(&claim.space).is_empty() {
+            return Ok(Reservation {
+                _here: Some(self.claim_here(&claim).await?),
+                _borrowed: None,
+            });
+        }
+        let ((told, verdict), (ends, ended)) = (oneshot::channel(), oneshot::channel());
+        // A task, so that a call that is cancelled while it waits returns its loan too.
+        let borrowing = self.clone().borrow_room(claim, told, ended);
+        self.router().seams().spawn("quota-loan", borrowing);
+        match verdict.await.unwrap_or(Verdict::Undecided) {
+            Verdict::Admit => Ok(Reservation {
+                _here: None,
+                _borrowed: Some(ends),
+            }),
+            other => Err(other),
+        }
+    }
+
+    /// The nodes to try, in order, before this one decides by itself.
+    fn stewards_before_this(&self, space: &str) -> Vec<NodeId> {
+        if self.require_nodes_of(Release::FOURTH, "").is_err() {
+            return Vec::new();
+        }
+        let (map, local) = (self.router().map(), self.router().local());
+        let count = map.nodes.len();
+        let first = u128::from_be_bytes(MemoryHash::of(space).0) % count.max(1) as u128;
+        let order = map.nodes.keys().cycle().skip(first as usize).take(count);
+        // A short silence is no reason for a second steward, so both detectors must miss a node.
+        let lives = |node: &NodeId| {
+            self.inner.beats.is_alive(*node)
+                || self.inner.membership.liveness(*node) == Liveness::Alive
+        };
+        let before = order.copied().take_while(|node| *node != local);
+        before.filter(lives).collect()
+    }
+
+    async fn borrow_room(
+        self,
+        claim: Claim,
+        told: oneshot::Sender<Verdict>,
+        mut ended: oneshot::Receiver<()>,
+    ) {
+        let (seams, space) = (self.router().seams(), claim.space.clone());
+        let (loan, holds) = (seams.random_id(), claim.held != Estimate::default());
+        let borrow = Step::Borrow(claim.clone());
+        let (mut steward, verdict) = self.tell_steward(&space, loan, &borrow).await;
+        if told.send(verdict).is_ok() && verdict == Verdict::Admit && holds {
+            let renew = Step::Renew(claim);
+            while seams.timeout(RENEWAL_PERIOD, &mut ended).await.is_err() {
+                steward = self.tell_steward(&space, loan, &renew).await.0;
+            }
+        }
+        if holds && !matches!(verdict, Verdict::Refuse(_)) {
+            let message = self.loan_message(loan, Step::Return);
+            // If this is lost, the loan expires.
+            match steward {
+                Some(node) => _ = self.tell_node(node, &message).await,
+                None => _ = self.hear_loan(message).await,
+            }
+        }
+    }
+
+    fn loan_message(&self, loan: LoanId, step: Step) -> Message {
+        Message {
+            loan,
+            map_index: self.router().map().index,
+            step,
+        }
+    }
+
+    /// Returns the steward, unless that is this node, and its answer.
+    async fn tell_steward(
+        &self,
+        space: &str,
+        loan: LoanId,
+        step: &Step,
+    ) -> (Option<NodeId>, Verdict) {
+        let message = self.loan_message(loan, step.clone());
+        for node in self.stewards_before_this(space) {
+            match self.tell_node(node, &message).await {
+                Ok(verdict) => return (Some(node), verdict),
+                Err(Silence::Slow) => return (Some(node), Verdict::Undecided),
+                Err(Silence::Unreachable) => {}
+            }
+        }
+        (None, self.hear_loan(message).await)
+    }
+
+    async fn tell_node(&self, node: NodeId, message: &Message) -> Result<Verdict, Silence> {
+        let channel = self.inner.links.channel(node);
+        let mut client = tonic::client::Grpc::new(channel.ok_or(Silence::Unreachable)?);
+        let request = Request::new(encode_record(message).to_vec());
+        let asked = Box::pin(async {
+            client.ready().await.ok()?;
+            let (path, codec) = (PathAndQuery::from_static(METHOD), ProstCodec::default());
+            let answer: Response<Vec<u8>> = client.unary(request, path, codec).await.ok()?;
+            decode_record::<Verdict>(answer.get_ref()).ok()
+        });
+        let answer = self.router().seams().timeout(STEWARD_WAIT, asked).await;
+        answer
+            .map_err(|_| Silence::Slow)?
+            .ok_or(Silence::Unreachable)
+    }
+
+    async fn hear_loan(&self, message: Message) -> Verdict {
+        let (loans, loan, index) = (&self.inner.access.loans, message.loan, message.map_index);
+        // Branches and splits decide which partitions a measurement asks.
+        let deadline = self.router().deadline(STEWARD_MAP_WAIT);
+        self.wait_for_map(deadline, |map| map.index >= index).await;
+        match message.step {
+            Step::Borrow(claim) => match Box::pin(self.claim_here(&claim)).await {
+                Ok(room)
+                    if room.write == Estimate::default() || planted!("quota-loan-not-held") => {}
+                Ok(room) => self.lend(loan, || room),
+                Err(verdict) => return verdict,
+            },
+            Step::Renew(claim) => self.lend(loan, || self.take_over(&claim)),
+            Step::Return => drop(loans.lock().open.remove(&loan)),
+        }
+        Verdict::Admit
+    }
+
+    /// Begins a loan, or renews it.
+    fn lend(&self, loan: LoanId, room: impl FnOnce() -> Room) {
+        let seams = self.router().seams();
+        let (mut loans, now) = (self.inner.access.loans.lock(), seams.clock.monotonic());
+        loans.open.entry(loan).or_insert_with(|| (room(), now)).1 = now;
+        if !std::mem::replace(&mut loans.is_swept, true) {
+            seams.spawn("quota-loan-sweep", self.clone().sweep_loans());
+        }
+    }
+
+    /// Ends when nothing is lent, so that an idle node has no timer.
+    async fn sweep_loans(self) {
+        let clock = &self.router().seams().clock;
+        loop {
+            clock.sleep(RENEWAL_PERIOD).await;
+            let (mut loans, now) = (self.inner.access.loans.lock(), clock.monotonic());
+            (loans.open).retain(|_, (_, renewed)| {
+                now < *renewed + LOAN_LIFETIME || planted!("quota-loan-never-expires")
+            });
+            loans.is_swept = !loans.open.is_empty();
+            if !loans.is_swept {
+                return;
+            }
+        }
+    }
+}
+
+/// Answers [`METHOD`] on the peer port.
+#[derive(Clone)]
+pub(crate) struct StewardService(pub Services);
+
+impl tonic::server::NamedService for StewardService {
+    const NAME: &'static str = "engram.peer.v1.Quota";
+}
+
+impl tower::Service<http::Request<Body>> for StewardService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let services = self.0.clone();
+        Box::pin(async move {
+            if request.uri().path() != METHOD {
+                return Ok(Status::unimplemented("").into_http());
+            }
+            let answer = tower::service_fn(move |it| answer(services.clone(), it));
+            let mut server = tonic::server::Grpc::new(ProstCodec::<Vec<u8>, Vec<u8>>::default());
+            Ok(server.unary(answer, request).await)
+        })
+    }
+}
+
+fn answer(
+    services: Services,
+    request: Request<Vec<u8>>,
+) -> BoxFuture<Result<Response<Vec<u8>>, Status>> {
+    Box::pin(async move {
+        let message = decode_record::<Message>(request.get_ref());
+        let message = message.map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let verdict = services.hear_loan(message).await;
+        Ok(Response::new(encode_record(&verdict).to_vec()))
+    })
+}

@@ -1,0 +1,116 @@
+//! The room that a branch, a merge or a revert takes in a quota, which its request does not tell.
+
+use std::sync::Arc;
+
+use engram_cluster::control::{PartitionRecord, Point, SpaceRecord};
+use engram_cluster::routing::{Deadline, Refusal};
+use engram_core::history::{Cursor, MergeSpec, Position};
+use engram_core::partition::{MergeGrowth, Partition};
+use engram_core::types::Release;
+use engram_proto::convert::{decode_record, encode_record};
+use engram_proto::peer::CountQuery;
+use futures::future::try_join_all;
+use tokio::sync::oneshot;
+
+use super::linearizable;
+use crate::api::Services;
+use crate::api::access::rules::stored_bytes;
+use crate::api::access::{Amount, Reservation};
+use crate::api::failure::Failure;
+use crate::api::partition_read::{Named, PartitionRead};
+use crate::api::reads::{Reading, unfit};
+use crate::api::token::Positions;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::api) struct MergeGrowthQuery {
+    /// A record of the partition's part of the merge, and of the position at which the page begins.
+    #[prost(bytes = "vec", tag = "1")]
+    page: Vec<u8>,
+}
+
+impl Named for MergeGrowthQuery {
+    const NAME: &'static str = "merge-growth";
+    type Reply = Vec<u8>;
+}
+
+impl PartitionRead for MergeGrowthQuery {
+    fn answer(&self, partition: &Partition) -> Result<Vec<u8>, Refusal> {
+        let (spec, from): (MergeSpec, Position) = decode_record(&self.page)?;
+        Ok(encode_record(&partition.merge_growth(&spec, from)?).to_vec())
+    }
+}
+
+impl Services {
+    /// The state must be pinned already: writes that are under way could otherwise add to what the branch inherits.
+    pub(super) async fn reserve_branch(
+        &self,
+        parent: &SpaceRecord,
+        fork: &Cursor,
+        deadline: Deadline,
+    ) -> Result<Option<Reservation>, Failure> {
+        if !self.has_quota(parent) {
+            return Ok(None);
+        }
+        let (mut forked, cursor) = (parent.clone(), fork.clone());
+        forked.as_of = Some(Arc::new(Point { cursor, pin: None }));
+        let (reading, mut positions) = (linearizable(&forked, deadline), Positions::default());
+        let counted = self.gather(&reading, CountQuery::default(), &mut positions);
+        let memories = counted.await?.count;
+        self.reserve_planned(parent, Amount { memories, bytes: 0 }, 0)
+            .await
+    }
+
+    /// A job may go on without its call. So the room stays reserved until the result of this is dropped, and the job
+    /// with this nonce is not in the cluster map. `specs` are in slot order.
+    pub(super) async fn reserve_merge(
+        &self,
+        target: &Reading<'_>,
+        specs: &[MergeSpec],
+        nonce: [u8; 16],
+    ) -> Result<Option<oneshot::Sender<()>>, Failure> {
+        if !self.has_quota(target.space) || self.require_nodes_of(Release::FOURTH, "").is_err() {
+            return Ok(None);
+        }
+        let places = target.space.partitions.iter().zip(specs);
+        let parts = places.map(|(place, spec)| self.growth_of_part(target, *place, spec));
+        let (mut added, mut freed) = (Amount::default(), 0);
+        for (more, forgotten) in try_join_all(parts).await? {
+            (added, freed) = (added.plus(more), freed + forgotten);
+        }
+        let room = self.reserve_planned(target.space, added, freed).await?;
+        let ((ends, ended), mut maps) = (oneshot::channel(), self.router().watch_map());
+        let space = target.space.config.space;
+        self.router().seams().spawn("merge-room", async move {
+            _ = ended.await;
+            let is_over = maps.wait_for(|map| {
+                let job = map.spaces.get(&space).and_then(SpaceRecord::merge_job);
+                job.is_none_or(|it| it.nonce != nonce)
+            });
+            drop(is_over.await);
+            drop(room);
+        });
+        Ok(Some(ends))
+    }
+
+    /// With the memories that it forgets.
+    async fn growth_of_part(
+        &self,
+        target: &Reading<'_>,
+        place: PartitionRecord,
+        spec: &MergeSpec,
+    ) -> Result<(Amount, u64), Failure> {
+        let (mut added, mut freed, mut next) = (Amount::default(), 0, Some(Position::default()));
+        while let Some(from) = next {
+            let page = encode_record(&(spec, from)).to_vec();
+            let read = self.read_one(target, place, MergeGrowthQuery { page });
+            let page = decode_record::<MergeGrowth>(&read.await?.answer);
+            let page = page.map_err(|_| unfit("the growth of a merge"))?;
+            added = added.plus(Amount {
+                memories: page.created,
+                bytes: stored_bytes(page.records, page.bytes),
+            });
+            (freed, next) = (freed + page.forgotten, page.next);
+        }
+        Ok((added, freed))
+    }
+}
