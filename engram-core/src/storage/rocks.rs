@@ -5,6 +5,7 @@
 
 mod files;
 mod garbage;
+mod headroom;
 mod reclaim;
 mod recovery;
 mod reserve;
@@ -90,6 +91,10 @@ struct Shared {
     torn_bytes: u64,
     reserve: Reserve,
     tidiness: Tidiness,
+    /// RocksDB starts no compaction by itself.
+    is_paused: AtomicBool,
+    /// Held while that changes.
+    pausing: Mutex<()>,
     /// The write that poisoned the store found the disk full.
     ran_out_of_space: AtomicBool,
     /// Declared last, so that it is released after the database has closed.
@@ -120,6 +125,7 @@ impl RocksStorage {
         let disk = DiskPlan {
             rewrite_bytes: reserve.part_max(),
             flushes_wal: reserve.lend(logged + OPENING_BYTES),
+            pauses_compactions: reserve.is_down_to_ballast(),
         };
         reserve.release(OPENING_BYTES);
         let options = settings.sizes;
@@ -153,6 +159,8 @@ impl RocksStorage {
                 torn_bytes,
                 reserve,
                 tidiness: Tidiness::default(),
+                is_paused: AtomicBool::new(disk.pauses_compactions),
+                pausing: Mutex::new(()),
                 ran_out_of_space: AtomicBool::new(false),
                 _lock: lock,
             }),
@@ -173,6 +181,8 @@ struct DiskPlan {
     rewrite_bytes: u64,
     /// Whether there is room to turn the write-ahead log into tables while opening.
     flushes_wal: bool,
+    /// RocksDB starts its due compactions while it opens, and they would take the room of the first writes.
+    pauses_compactions: bool,
 }
 
 impl DiskPlan {
@@ -192,6 +202,7 @@ impl DiskPlan {
         options.set_target_file_size_base(file_bytes.min(TABLE_BYTES_MAX));
         options.set_max_bytes_for_level_base(self.rewrite_bytes / 2);
         options.set_max_compaction_bytes(self.rewrite_bytes);
+        options.set_disable_auto_compactions(self.pauses_compactions);
         options
     }
 }
@@ -445,7 +456,11 @@ impl Storage for RocksStorage {
         self.shared.check()?;
         let bytes = batch.bytes() + batch.ops().len() * OP_FRAME_BYTES;
         let (is_synced, shared) = (durability == Durability::Sync, &self.shared);
-        (shared.reserve).before_write(bytes as u64, is_synced, || shared.unflushed_bytes());
+        let is_tight =
+            (shared.reserve).before_write(bytes as u64, is_synced, || shared.unflushed_bytes());
+        if is_tight || shared.is_paused.load(Ordering::Relaxed) {
+            shared.pause_or_resume_compactions();
+        }
         shared.tidiness.note_write(bytes as u64);
         let mut writes = self.shared.stamped_batch(bytes);
         let (mut deletes, mut deletes_range) = (false, false);
@@ -515,8 +530,7 @@ impl Storage for RocksStorage {
     }
 
     fn room(&self) -> Option<DiskRoom> {
-        let reserve = &self.shared.reserve;
-        let mut room = reserve.room();
+        let mut room = self.shared.room();
         room.wants_reopening = self.shared.ran_out_of_space.load(Ordering::Acquire)
             && room.available_bytes >= 2 * OPENING_BYTES;
         Some(room)

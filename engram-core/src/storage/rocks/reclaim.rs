@@ -21,6 +21,13 @@ const FUTILE_DIVISOR: u64 = 8;
 /// Most rounds that a family is left alone after a futile compaction.
 const ROUNDS_SKIPPED_MAX: u32 = 128;
 
+/// Whether a compaction is known to free space. Such a compaction is the way out of a full disk, so it is always tried.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Gain {
+    Certain,
+    Unknown,
+}
+
 /// Small records that come and go count as many deletions, though they take little room. While writes go on, each
 /// futile compaction of a whole family doubles the time until the next.
 #[derive(Clone, Copy, Default)]
@@ -139,7 +146,7 @@ impl Shared {
         let earlier = numbered(self.db.path(), "", TABLE_SUFFIX).map_err(|error| failed(&error))?;
         // One family may make the room that another needs, so a failure ends nothing.
         for family in Family::ALL {
-            match self.compact(family, ranges)? {
+            match self.compact(family, ranges, Gain::Unknown)? {
                 Reclaimed::Done => {}
                 unfinished => outcome = unfinished,
             }
@@ -161,6 +168,7 @@ impl Shared {
         if !self.reserve.lend(self.unflushed_bytes()) {
             return Ok(Reclaimed::NoRoom);
         }
+        self.pause_or_resume_compactions();
         self.tidiness.is_flushed.store(true, Ordering::Relaxed);
         let logs = numbered(self.db.path(), "", WAL_SUFFIX).map_err(|error| failed(&error))?;
         let has_records = |path: &PathBuf| path.metadata().is_ok_and(|it| it.len() > 0);
@@ -227,31 +235,46 @@ impl Shared {
     }
 
     /// Rewrites the tables of one family that overlap the ranges, down to the last level.
-    fn compact(&self, family: Family, ranges: &[StoredRange]) -> Result<Reclaimed, StorageError> {
+    fn compact(
+        &self,
+        family: Family,
+        ranges: &[StoredRange],
+        gain: Gain,
+    ) -> Result<Reclaimed, StorageError> {
         let ranges = joined(family, ranges, |start, end| {
             self.bytes_in(family, start, end)
         });
         if ranges.is_empty() {
             return Ok(Reclaimed::Done);
         }
+        if gain == Gain::Unknown && !self.can_rewrite(family, &ranges)? {
+            return Ok(Reclaimed::NoRoom);
+        }
         // A compaction that began under a view writes old records into new tables, which the faster way skips.
-        let mut options = CompactOptions::default();
-        options.set_bottommost_level_compaction(
-            match self.property(family, "rocksdb.num-running-compactions") {
-                0 => BottommostLevelCompaction::ForceOptimized,
-                _ => BottommostLevelCompaction::Force,
-            },
-        );
+        let skips_new_tables = self.property(family, "rocksdb.num-running-compactions") == 0;
         let before = self.tables_in(family, &ranges)?;
         let failures = self.failures();
         self.reserve.lend_most();
-        for (start, end) in &ranges {
-            let handle = self.family(family);
-            (self.db).compact_range_cf_opt(handle, Some(start), Some(end), &options);
-        }
-        self.check()?;
+        let rewrite = |skips_new_tables| {
+            let mut options = CompactOptions::default();
+            options.set_bottommost_level_compaction(match skips_new_tables {
+                true => BottommostLevelCompaction::ForceOptimized,
+                false => BottommostLevelCompaction::Force,
+            });
+            for (start, end) in &ranges {
+                let handle = self.family(family);
+                (self.db).compact_range_cf_opt(handle, Some(start), Some(end), &options);
+            }
+            self.check()?;
+            self.tables_in(family, &ranges)
+        };
         // The call reports no failure, so the files have to show it. One that only spans a range may stay.
-        let after = self.tables_in(family, &ranges)?;
+        let mut after = rewrite(skips_new_tables)?;
+        // The faster way ends at the first step that has only new tables, even if old ones follow.
+        let is_left = |(path, has_key): (&PathBuf, &bool)| *has_key && after.contains_key(path);
+        if skips_new_tables && self.failures() == failures && before.iter().any(is_left) {
+            after = rewrite(false)?;
+        }
         let (stayed, replaced): (BTreeMap<_, _>, BTreeMap<_, _>) =
             (before.into_iter()).partition(|(path, _)| after.contains_key(path));
         let is_full = self.reserve.room().fullness != Fullness::Roomy;
@@ -326,12 +349,21 @@ impl Shared {
         if is_whole && !is_idle && backoff.skips_round() {
             return Ok(());
         }
-        // The compaction flushes the family first.
+        let gain = if is_whole {
+            Gain::Unknown
+        } else {
+            Gain::Certain
+        };
+        // The compaction flushes the family first. That alone frees no write-ahead log, and takes the room to do so.
+        let is_full = self.reserve.room().fullness != Fullness::Roomy;
+        if is_full && self.flush()? == Reclaimed::NoRoom && gain == Gain::Unknown {
+            return Ok(());
+        }
         let memtables = self.property(family, "rocksdb.cur-size-all-mem-tables");
         if self.reserve.lend(memtables.min(self.unflushed_bytes())) {
             let bytes = || self.property(family, "rocksdb.live-sst-files-size");
             let before = bytes();
-            self.compact(family, &garbage)?;
+            self.compact(family, &garbage, gain)?;
             if is_whole {
                 backoff.note(before, bytes());
             }

@@ -26,6 +26,8 @@ const MARGIN_BYTES: u64 = 256 << 10;
 pub const OPENING_BYTES: u64 = 512 << 10;
 /// Of the ballast, for the next start. Only a write that would fail without it gets it.
 const KEPT_BYTES: u64 = OPENING_BYTES + 2 * MARGIN_BYTES;
+/// A compaction leaves this share of the room to writes.
+const WRITES_DIVISOR: u64 = 8;
 /// The ballast grows in steps of this size.
 const STEP_BYTES: u64 = 1 << 20;
 
@@ -104,6 +106,23 @@ impl Reserve {
         room
     }
 
+    /// Whether work of this size fits beside the next writes.
+    pub fn covers(&self, bytes: u64) -> bool {
+        self.available() >= bytes.saturating_add(KEPT_BYTES)
+    }
+
+    /// Whether most of the part that stays free is used.
+    pub fn is_down_to_ballast(&self) -> bool {
+        self.available() < self.part() + self.part() / 4
+    }
+
+    /// What a compaction may write, unless there is room for its largest step.
+    pub fn rewrite_limit(&self) -> Option<u64> {
+        let available = self.available();
+        let limit = available.saturating_sub((available / WRITES_DIVISOR).max(KEPT_BYTES));
+        (available < self.part_max - self.part_max / WRITES_DIVISOR).then_some(limit)
+    }
+
     /// Notes the size of the store, and brings the ballast to the size that goes with it.
     pub fn measure(&self, stored: u64) {
         self.stored.store(stored, Ordering::Relaxed);
@@ -176,21 +195,28 @@ impl Reserve {
     pub fn lend_most(&self) {
         if self.room().fullness != Fullness::Roomy {
             let mut ballast = self.ballast.lock();
-            let kept = (*ballast / 8).max(KEPT_BYTES);
+            let kept = (*ballast / WRITES_DIVISOR).max(KEPT_BYTES);
             self.shrink(&mut ballast, kept);
         }
     }
 
     /// Makes room for a write. `unflushed` tells the bytes of the flush that any write may start.
-    pub fn before_write(&self, bytes: u64, is_synced: bool, unflushed: impl FnOnce() -> u64) {
+    /// Returns whether it has found the disk full.
+    pub fn before_write(
+        &self,
+        bytes: u64,
+        is_synced: bool,
+        unflushed: impl FnOnce() -> u64,
+    ) -> bool {
         let stored = self.stored.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let unchecked = self.unchecked.fetch_add(bytes, Ordering::Relaxed) + bytes;
         // Buffered writes reach the file with the next sync, or when the buffer is full.
         if !is_synced && unchecked < MARGIN_BYTES {
-            return;
+            return false;
         }
         self.unchecked.store(0, Ordering::Relaxed);
-        if self.free() < self.part().saturating_add(unchecked) {
+        let is_tight = self.free() < self.part().saturating_add(unchecked);
+        if is_tight {
             if !self.release_above(KEPT_BYTES, unchecked + unflushed()) {
                 self.release(unchecked);
             }
@@ -198,5 +224,6 @@ impl Reserve {
             // Any write since the last look may have crossed the step.
             self.refill();
         }
+        is_tight
     }
 }

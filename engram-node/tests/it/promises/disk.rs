@@ -5,7 +5,7 @@ use std::process::Command;
 
 use engram_client::{Error, Outcome, types as v1};
 use engram_core::storage::{
-    Batch, Durability, Family, Order, Reader as _, Reclaimed, RocksOptions, RocksStorage,
+    Batch, Durability, Family, Fullness, Order, Reader as _, Reclaimed, RocksOptions, RocksStorage,
     Storage as _, StoredRange,
 };
 use serde_json::Value;
@@ -248,6 +248,54 @@ fn reclaiming_waits_for_a_scan_that_keeps_a_replaced_table() {
     assert_eq!(files::search(directory.path(), &[secret]), []);
 }
 
+#[test]
+#[ignore = "needs the right to mount: make test runs it where it has that right"]
+fn a_compaction_that_cannot_fit_is_not_begun() {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let disk = SmallDisk::mount(directory.path());
+    let path = directory.path().join("store");
+    let store = RocksStorage::open(&path, RocksOptions::default()).expect("opened");
+    let ranges = [StoredRange::whole(Family::Memories)];
+    let reclaim = || {
+        store
+            .reclaim(&ranges, store.write_position())
+            .expect("no failure")
+    };
+    let fullness = || store.room().expect("it has a disk").fullness;
+    let put = |number| {
+        let (mut batch, content) = (Batch::new(), large(number).content);
+        batch.put(Family::Memories, &content[..16], content.as_str());
+        store.write(batch, Durability::Sync).expect("written");
+    };
+    (0..3 * MANY).for_each(put);
+    reclaim();
+    disk.fill();
+    (3 * MANY..)
+        .take_while(|_| fullness() != Fullness::Exhausted)
+        .for_each(put);
+    assert_eq!(reclaim(), Reclaimed::NoRoom);
+
+    // RocksDB would refuse this compaction if that one had run out of space.
+    let mut batch = Batch::new();
+    batch.delete_range(Family::Memories, " ", "~");
+    store.write(batch, Durability::Sync).expect("written");
+    assert_ne!(reclaim(), Reclaimed::NoRoom);
+    assert!(store.bytes_on_disk() < MEMORY_BYTES as u64);
+
+    // With room, the next write resumes the routine compactions.
+    disk.make_room();
+    put(0);
+    let files = std::fs::read_dir(&path).expect("a directory").flatten();
+    let options = files.filter(|it| it.file_name().to_string_lossy().starts_with("OPTIONS-"));
+    let newest = options
+        .map(|it| it.path())
+        .max()
+        .expect("RocksDB's options");
+    let newest = std::fs::read_to_string(newest).expect("readable");
+    assert!(newest.contains("disable_auto_compactions=false"));
+    assert!(!newest.contains("disable_auto_compactions=true"));
+}
+
 fn assert_refused<T: std::fmt::Debug>(result: Result<T, Error>) {
     let error = result.expect_err("refused");
     assert_eq!(error.code, "DISK_FULL", "{error}");
@@ -292,6 +340,8 @@ async fn a_disk_that_another_program_fills_is_survived() {
     rig.kill(0);
     disk.fill();
     rig.cluster.restart(0).await.expect("it starts when full");
+    let log = std::fs::read(rig.cluster.data_dir(0).join("store/LOG")).expect("RocksDB's log");
+    assert!(String::from_utf8_lossy(&log).contains("Options.disable_auto_compactions: 1"));
     rig.client = rig.cluster.client().expect("endpoints are known");
     let client = rig.client.with_deadline(LIMIT);
     assert_readable(&rig, DROPPED, MANY - 1).await;
