@@ -43,7 +43,7 @@ def test_every_type_comes_back_as_a_parameter_and_as_a_property(session):
 def test_the_node_reads_times_as_the_driver_means_them(session):
     given = [PARIS.localize(DateTime(2024, 7, 1, 12, 0)), datetime.datetime(1969, 1, 2, 3, 4)]
     texts = session.run("UNWIND $all AS it RETURN toString(it)", all=given).value()
-    assert texts == ["2024-07-01T12:00+02:00[Europe/Paris]", "1969-01-02T03:04"]
+    assert texts == ["2024-07-01T12:00:00+02:00[Europe/Paris]", "1969-01-02T03:04:00"]
 
 
 def test_a_map_stays_a_map_whatever_its_keys(session):

@@ -9,6 +9,9 @@ use crate::limits::{BOLT_GREETING_BYTES_MAX, BOLT_MESSAGE_BYTES_MAX};
 use crate::request::RESET_MESSAGE;
 
 const HEADER_BYTES: usize = 2;
+/// An empty chunk. Between two messages, it only shows that the sender is alive.
+#[doc(hidden)]
+pub const KEEP_ALIVE: &[u8] = &[0; HEADER_BYTES];
 const CHUNK_BYTES: usize = u16::MAX as usize;
 /// Records up to this size are copied, so that they leave in one write with their summary.
 const COPIED_BYTES: usize = 64 << 10;

@@ -28,10 +28,11 @@ pub enum StatementKind {
 }
 
 impl StatementKind {
+    /// `EXPLAIN` does not change it. Clients explain a statement to learn whether it is safe to run.
     pub fn of(statement: &Prepared) -> Self {
-        match statement.writes() {
+        match statement.would_write() {
             false => Self::Read,
-            true if statement.changes_schema() || statement.changes_databases() => Self::Schema,
+            true if statement.is_command() => Self::Schema,
             true => Self::Write,
         }
     }

@@ -17,7 +17,7 @@ mod request;
 mod routing;
 mod session;
 
-pub use chunks::{Inbox, Outbox};
+pub use chunks::{Inbox, KEEP_ALIVE, Outbox};
 pub use cursor::{Cursor, Room, StatementKind};
 pub use failure::Failure;
 pub use request::{Portion, Request, Secret, Settings, Statement};

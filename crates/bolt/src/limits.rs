@@ -16,3 +16,7 @@ pub const BOLT_RESULT_BYTES_MAX: usize = 256 << 20;
 pub const BOLT_OPEN_RESULTS_MAX: usize = 64;
 /// How long unread records, or the start of a message, are kept for a silent client.
 pub const BOLT_SILENCE_MAX: Duration = Duration::from_secs(600);
+/// How long drivers are told to wait for the next byte of an answer before they give the node up.
+pub const BOLT_RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often a client that waits for an answer gets an empty chunk, so that it keeps waiting.
+pub const BOLT_KEEP_ALIVE_PERIOD: Duration = Duration::from_secs(2);

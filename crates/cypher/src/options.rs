@@ -26,8 +26,9 @@ pub struct Options<'a> {
     /// Carries out the procedures whose signatures were given to [`prepare`](crate::prepare).
     pub procedures: Option<&'a dyn Procedures>,
     /// Commits one batch of `CALL { .. } IN TRANSACTIONS`, which is refused without it. When it returns, the store must
-    /// show the batch, and its handles and tokens must keep their meaning. An error of the kind `Conflict` says that the
-    /// store shows a later state without the batch, which then runs again.
+    /// show the batch, and its handles and tokens must keep their meaning: what the batch has deleted gets a new handle if
+    /// it is created again. An error of the kind `Conflict` says that the store shows a later state without the batch,
+    /// which then runs again.
     pub commit_batch: Option<&'a dyn Fn(Changes) -> Result<()>>,
     /// Serves `SHOW DATABASES`, `CREATE DATABASE` and `DROP DATABASE`, which are refused without it.
     pub databases: Option<&'a dyn Databases>,

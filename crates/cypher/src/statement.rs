@@ -57,11 +57,21 @@ impl Prepared {
         self.checked.writes && self.statement.mode != Mode::Explain
     }
 
+    /// As [`Self::writes`], but under `EXPLAIN` it describes the statement that is explained.
+    #[doc(hidden)]
+    pub fn would_write(&self) -> bool {
+        self.checked.writes
+    }
+
+    /// Whether it creates or drops an index, a constraint or a database, or would do so without `EXPLAIN`.
+    #[doc(hidden)]
+    pub fn is_command(&self) -> bool {
+        matches!(self.statement.body, Body::Command(_))
+    }
+
     /// Whether it creates or drops an index or a constraint.
     pub fn changes_schema(&self) -> bool {
-        self.writes()
-            && matches!(self.statement.body, Body::Command(_))
-            && !self.changes_databases()
+        self.writes() && self.is_command() && !self.changes_databases()
     }
 
     /// Whether it creates or drops an index, or drops a constraint. It then reads and writes nothing but the schema.

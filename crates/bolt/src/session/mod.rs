@@ -17,7 +17,7 @@ use crate::chunks::Outbox;
 use crate::cursor::Cursor;
 use crate::failure::Failure;
 use crate::handshake::Version;
-use crate::limits::{BOLT_OPEN_RESULTS_MAX, BOLT_SILENCE_MAX};
+use crate::limits::{BOLT_OPEN_RESULTS_MAX, BOLT_RECEIVE_TIMEOUT, BOLT_SILENCE_MAX};
 use crate::packstream::Write as _;
 use crate::request::{Portion, Request, Secret, Settings, Statement};
 use crate::routing::RoutingTable;
@@ -253,7 +253,9 @@ impl Session {
         success(out, |it| {
             it.map(3).string("server").string(&self.agent);
             it.string("connection_id").string(&self.connection_id);
-            it.string("hints").map(0);
+            it.string("hints").map(1);
+            it.string("connection.recv_timeout_seconds");
+            it.int(BOLT_RECEIVE_TIMEOUT.as_secs().cast_signed());
         })
     }
 

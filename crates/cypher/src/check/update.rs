@@ -55,7 +55,7 @@ impl<'a> Checker<'a> {
 
     fn merge(&mut self, merge: &'a Merge) -> Result<()> {
         self.new_path(&merge.pattern, Creator::Merge)?;
-        let mut items = merge.on_create.iter().chain(&merge.on_match);
+        let mut items = merge.on_create.iter().chain(&merge.on_match).flatten();
         items.try_for_each(|item| self.set_item(item))
     }
 

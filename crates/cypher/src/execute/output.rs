@@ -16,6 +16,8 @@ use crate::value::{NodeId, RelationshipId, Value};
 
 /// A node or a relationship, apart from its properties.
 const ENTITY_BYTES: usize = 192;
+/// The first node of a `BTreeMap`, which has room for eleven entries.
+const MAP_BYTES: usize = 640;
 
 pub(super) fn materialize(graph: &Graph<'_>, table: &Table<'_>) -> Result<Vec<Vec<Output>>> {
     let mut loader = Loader {
@@ -31,13 +33,7 @@ pub(super) fn materialize(graph: &Graph<'_>, table: &Table<'_>) -> Result<Vec<Ve
             prefetch(graph, batch.flat_map(|it| table.row(it)))?;
         }
         loader.held.grow(size_of::<Vec<Output>>())?;
-        rows.push(
-            table
-                .row(at)
-                .iter()
-                .map(|it| loader.output(it))
-                .collect::<Result<_>>()?,
-        );
+        rows.push(loader.outputs(table.row(at))?);
     }
     Ok(rows)
 }
@@ -77,6 +73,15 @@ impl Loader<'_, '_> {
         self.held.grow(bytes)
     }
 
+    /// Without spare capacity, which would not be counted.
+    fn outputs(&mut self, values: &[Value]) -> Result<Vec<Output>> {
+        let mut outputs = Vec::with_capacity(values.len());
+        for value in values {
+            outputs.push(self.output(value)?);
+        }
+        Ok(outputs)
+    }
+
     fn output(&mut self, value: &Value) -> Result<Output> {
         if !has_entity(value) {
             self.charge(value.size_bytes())?;
@@ -94,13 +99,9 @@ impl Loader<'_, '_> {
                 relationships: (path.relationships.iter().map(|&it| self.relationship(it)))
                     .collect::<Result<_>>()?,
             })),
-            Value::List(items) => Output::List(
-                items
-                    .iter()
-                    .map(|it| self.output(it))
-                    .collect::<Result<_>>()?,
-            ),
+            Value::List(items) => Output::List(self.outputs(items)?),
             Value::Map(map) => {
+                self.charge(MAP_BYTES + map.len() * ENTRY_BYTES)?;
                 let entries = map
                     .iter()
                     .map(|(key, it)| Ok((key.clone(), self.output(it)?)));
@@ -110,11 +111,14 @@ impl Loader<'_, '_> {
         })
     }
 
-    fn properties(&self, entity: Entity) -> Result<(BTreeMap<Arc<str>, Value>, usize)> {
+    fn properties(&mut self, entity: Entity) -> Result<(BTreeMap<Arc<str>, Value>, usize)> {
         let properties = match self.graph.is_deleted(entity) {
             true => BTreeMap::new(),
             false => self.graph.named_entries(entity)?,
         };
+        if !properties.is_empty() {
+            self.held.grow(MAP_BYTES)?;
+        }
         let bytes: usize = properties
             .values()
             .map(|it| ENTRY_BYTES + it.size_bytes())

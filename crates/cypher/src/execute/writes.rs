@@ -137,20 +137,28 @@ impl<'a> Executor<'a> {
         Ok(())
     }
 
+    fn assignments(&mut self, exprs: &[(Name, Expr)]) -> Result<Vec<(Token, Value)>> {
+        let (mut entries, mut held) = (Vec::with_capacity(exprs.len()), self.budget.reserve());
+        for (key, expr) in exprs {
+            let key = match key {
+                Name::Static(key) => *key,
+                Name::Dynamic(key) => {
+                    let key = self.evaluate(key)?;
+                    self.graph.token(checked_name(&key)?)?
+                }
+            };
+            let value = self.evaluate(expr)?;
+            self.weigh(&value)?;
+            held.grow(expr.new_bytes(&value))?;
+            entries.push((key, value));
+        }
+        Ok(entries)
+    }
+
     fn change(&mut self, entity: Entity, change: &Change) -> Result<()> {
         match change {
-            Change::Property(key, value) => {
-                let key = match key {
-                    Name::Static(key) => *key,
-                    Name::Dynamic(key) => {
-                        let key = self.evaluate(key)?;
-                        self.graph.token(checked_name(&key)?)?
-                    }
-                };
-                let value = self.evaluate(value)?;
-                self.weigh(&value)?;
-                self.graph.set_property(entity, key, value)
-            }
+            Change::Properties(exprs) => (self.assignments(exprs)?.into_iter())
+                .try_for_each(|(key, it)| self.graph.set_property(entity, key, it)),
             Change::Replace(map) | Change::Extend(map) => {
                 let mut entries = self.entries_of(map)?;
                 if matches!(change, Change::Replace(_)) {

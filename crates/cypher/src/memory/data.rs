@@ -113,7 +113,7 @@ impl Data {
         for change in &changes.schema {
             Arc::make_mut(&mut self.schema).apply(change);
         }
-        // A batch may delete what an earlier batch has deleted.
+        // A batch may delete what another transaction has deleted since an earlier batch.
         let deleted = changes.deleted_relationships.iter();
         let deleted: FxHashSet<_> = deleted
             .filter_map(|it| self.relationship_handles.remove(&it.identity.element_id))

@@ -359,7 +359,8 @@ pub(crate) struct Update {
 }
 
 pub(crate) enum Change {
-    Property(Name, Expr),
+    /// All keys and values are evaluated before any is written.
+    Properties(Vec<(Name, Expr)>),
     Replace(Expr),
     Extend(Expr),
     AddLabels(Vec<Name>),

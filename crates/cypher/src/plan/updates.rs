@@ -7,7 +7,7 @@ use super::operator::{Change, Creation, Merge, Op, PathParts, Properties, Update
 use super::pattern::Pattern;
 use super::{Planner, analysis, unsupported};
 use crate::error::Result;
-use crate::syntax::ast::{self, Clause, ClauseKind, ExprKind, Link, RemoveItem, SetItem};
+use crate::syntax::ast::{self, Clause, ClauseKind, ExprKind, Link, Literal, RemoveItem, SetItem};
 use crate::value::Value;
 
 impl<'q> Planner<'q> {
@@ -148,8 +148,8 @@ impl<'q> Planner<'q> {
             search,
             slots,
             create,
-            on_create: self.set_items(&merge.on_create)?,
-            on_match: self.set_items(&merge.on_match)?,
+            on_create: self.set_clauses(&merge.on_create)?,
+            on_match: self.set_clauses(&merge.on_match)?,
         }));
         self.scale_rows(rows.max(1.0));
         self.push(op, |it| it.source(merge.pattern.span));
@@ -188,16 +188,34 @@ impl<'q> Planner<'q> {
         Ok(())
     }
 
-    fn set_items(&mut self, items: &'q [SetItem]) -> Result<Vec<Update>> {
-        items.iter().map(|it| self.set_item(it)).collect()
+    fn set_clauses(&mut self, clauses: &'q [Vec<SetItem>]) -> Result<Vec<Update>> {
+        let mut updates = Vec::new();
+        for items in clauses {
+            updates.extend(self.set_items(items)?);
+        }
+        Ok(updates)
     }
 
-    fn set_item(&mut self, item: &'q SetItem) -> Result<Update> {
-        let (target, change) = match item {
-            SetItem::Property { target, key, value } => (
-                target,
-                Change::Property(self.name(key)?, self.expression(value)?),
-            ),
+    /// As in Neo4j, adjacent items that set named properties of one target are one update, so they read the values from
+    /// before it. Every other item sees the writes of the items before it.
+    fn set_items(&mut self, items: &'q [SetItem]) -> Result<Vec<Update>> {
+        let runs = items.chunk_by(|one, next| {
+            named_property_target(one).is_some_and(|it| named_property_target(next) == Some(it))
+        });
+        runs.map(|run| self.set_run(run)).collect()
+    }
+
+    fn set_run(&mut self, run: &'q [SetItem]) -> Result<Update> {
+        let (target, change) = match &run[0] {
+            SetItem::Property { target, .. } => {
+                let mut entries = Vec::new();
+                for item in run {
+                    if let SetItem::Property { key, value, .. } = item {
+                        entries.push((self.name(key)?, self.expression(value)?));
+                    }
+                }
+                (target, Change::Properties(entries))
+            }
             SetItem::Replace { target, value } => {
                 (target, Change::Replace(self.expression(value)?))
             }
@@ -219,7 +237,7 @@ impl<'q> Planner<'q> {
             let (target, change) = match item {
                 RemoveItem::Property { target, key } => (
                     target,
-                    Change::Property(self.name(key)?, Expr::Constant(Value::Null)),
+                    Change::Properties(vec![(self.name(key)?, Expr::Constant(Value::Null))]),
                 ),
                 RemoveItem::Labels { target, labels } => {
                     (target, Change::RemoveLabels(self.names(labels)?))
@@ -257,5 +275,15 @@ impl<'q> Planner<'q> {
         self.scope = outer;
         self.push(Op::Run(plan), |_| "FOREACH".to_owned());
         Ok(())
+    }
+}
+
+/// The target of `target.key = value` or `target['key'] = value`.
+fn named_property_target(item: &SetItem) -> Option<&ast::Expr> {
+    match item {
+        SetItem::Property { target, key, .. } => {
+            matches!(key.kind, ExprKind::Literal(Literal::String(_))).then_some(target)
+        }
+        _ => None,
     }
 }

@@ -62,12 +62,18 @@ impl LocalTime {
     }
 }
 
+/// The plain form is stored, and unique constraints compare its bytes, so it never changes. The alternate form, `{:#}`,
+/// is that of `toString()`: it always has seconds, and its fraction has no trailing zeros.
 impl fmt::Display for LocalTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:02}:{:02}", self.hour(), self.minute())?;
         match (self.second(), self.nanosecond()) {
-            (0, 0) => Ok(()),
+            (0, 0) if !f.alternate() => Ok(()),
             (second, 0) => write!(f, ":{second:02}"),
+            (second, nanos) if f.alternate() => {
+                let fraction = format!("{nanos:09}");
+                write!(f, ":{second:02}.{}", fraction.trim_end_matches('0'))
+            }
             (second, nanos) if nanos % 1_000_000 == 0 => {
                 write!(f, ":{second:02}.{:03}", nanos / 1_000_000)
             }
@@ -138,7 +144,8 @@ impl PartialOrd for Time {
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.local, Offset(self.offset_seconds))
+        self.local.fmt(f)?;
+        Offset(self.offset_seconds).fmt(f)
     }
 }
 
@@ -182,7 +189,8 @@ impl LocalDateTime {
 
 impl fmt::Display for LocalDateTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}T{}", self.date, self.time)
+        write!(f, "{}T", self.date)?;
+        self.time.fmt(f)
     }
 }
 
@@ -278,7 +286,8 @@ impl Hash for DateTime {
 
 impl fmt::Display for DateTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}{}", self.local, Offset(self.offset_seconds))?;
+        self.local.fmt(f)?;
+        Offset(self.offset_seconds).fmt(f)?;
         self.zone
             .name()
             .map_or(Ok(()), |name| write!(f, "[{name}]"))

@@ -81,7 +81,9 @@ impl Graph<'_> {
         self.check_writes()?;
         let changes = self.changes()?;
         if !changes.is_empty() {
+            let deleted = self.deleted_nodes()?;
             commit(changes)?;
+            self.note_commit(deleted)?;
         }
         for value in values.iter_mut().filter(|it| super::has_entity(it)) {
             *value = self.committed(value)?;

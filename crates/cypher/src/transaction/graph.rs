@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::batches::Committed;
 use super::records::{Record, Records, is_created};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
@@ -76,6 +77,7 @@ pub(crate) struct Graph<'a> {
     pub(crate) budget: &'a Budget<'a>,
     pub(crate) counters: Counters,
     pub(super) limits: Limits,
+    pub(super) batches: Committed,
 }
 
 #[cold]
@@ -83,7 +85,7 @@ pub(super) fn deleted_error() -> Error {
     Error::new(
         ErrorKind::EntityNotFound,
         "DeletedEntityAccess",
-        "the node or relationship was deleted in this transaction; use it before the DELETE",
+        "the node or relationship was deleted by this statement or its transaction; use it before the DELETE",
     )
 }
 
@@ -101,6 +103,7 @@ impl<'a> Graph<'a> {
             budget,
             counters: Counters::default(),
             limits,
+            batches: Committed::default(),
         })
     }
 
@@ -122,13 +125,14 @@ impl<'a> Graph<'a> {
     pub(super) fn live_record(&self, entity: Entity) -> Result<Option<&Record>> {
         match self.record(entity) {
             Some(record) if record.deleted => Err(deleted_error()),
+            None if self.batches.has_deleted(entity) => Err(deleted_error()),
             record => Ok(record),
         }
     }
 
     #[inline]
     pub fn is_deleted(&self, entity: Entity) -> bool {
-        self.records(entity).is_deleted(entity.handle())
+        self.records(entity).is_deleted(entity.handle()) || self.batches.has_deleted(entity)
     }
 
     pub fn is_written(&self, entity: Entity) -> bool {

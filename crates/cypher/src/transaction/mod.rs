@@ -1,5 +1,6 @@
 //! A transaction: writes buffered over a store, across statements.
 
+mod batches;
 mod changes;
 mod constraints;
 mod export;

@@ -77,6 +77,12 @@ impl Records {
         self.get(handle).is_some_and(|it| it.deleted)
     }
 
+    /// The handles of the deleted entities that are in the store.
+    pub fn deleted_stored(&self) -> impl Iterator<Item = u64> {
+        let deleted = self.list.iter().filter(|it| it.deleted);
+        deleted.map(|it| it.handle).filter(|it| !is_created(*it))
+    }
+
     /// Adds a record that has no properties yet.
     pub fn push(&mut self, record: Record) -> usize {
         debug_assert!(record.properties.is_empty());

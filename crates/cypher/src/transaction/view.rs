@@ -34,8 +34,13 @@ impl Graph<'_> {
             .for_each(drop);
     }
 
-    fn stored_only(nodes: &[NodeId]) -> Vec<NodeId> {
-        let stored = nodes.iter().filter(|it| !is_created(it.0));
+    #[inline]
+    fn is_stored(&self, node: NodeId) -> bool {
+        !is_created(node.0) && !self.batches.has_deleted(Entity::Node(node))
+    }
+
+    fn stored_only(&self, nodes: &[NodeId]) -> Vec<NodeId> {
+        let stored = nodes.iter().filter(|it| self.is_stored(**it));
         stored.copied().collect()
     }
 
@@ -119,6 +124,7 @@ impl Store for Graph<'_> {
     fn has_label(&self, node: NodeId, label: Token) -> Result<bool> {
         match self.buffer.nodes.get(node.0) {
             Some(record) => Ok(record.labels.contains(&label)),
+            None if self.batches.has_deleted(Entity::Node(node)) => Ok(false),
             None => self.store.has_label(node, label),
         }
     }
@@ -141,7 +147,10 @@ impl Store for Graph<'_> {
     fn element_id(&self, node: NodeId) -> Result<Arc<str>> {
         match self.created_identity(Entity::Node(node)) {
             Some(identity) => Ok(identity.element_id.clone()),
-            None => self.store.element_id(node),
+            None => match self.batches.element_id(node) {
+                Some(element_id) => Ok(element_id.clone()),
+                None => self.store.element_id(node),
+            },
         }
     }
 
@@ -161,7 +170,7 @@ impl Store for Graph<'_> {
         found: &mut Vec<Neighbor>,
     ) -> Result<()> {
         let start = found.len();
-        if !is_created(node.0) {
+        if self.is_stored(node) {
             self.store.relationships(node, direction, types, found)?;
         }
         if !self.buffer.relationships.all().is_empty() {
@@ -181,7 +190,7 @@ impl Store for Graph<'_> {
         found: &mut Vec<Neighbor>,
     ) -> Result<()> {
         let start = found.len();
-        if !is_created(node.0) && !is_created(other.0) {
+        if self.is_stored(node) && self.is_stored(other) {
             (self.store).relationships_between(node, other, direction, types, found)?;
         }
         if !self.buffer.relationships.all().is_empty() {
@@ -252,7 +261,7 @@ impl Store for Graph<'_> {
     }
 
     fn prefetch_nodes(&self, nodes: &[NodeId]) -> Result<()> {
-        self.store.prefetch_nodes(&Self::stored_only(nodes))
+        self.store.prefetch_nodes(&self.stored_only(nodes))
     }
 
     fn prefetch_relationships(
@@ -261,7 +270,7 @@ impl Store for Graph<'_> {
         direction: Direction,
         types: &[Token],
     ) -> Result<()> {
-        (self.store).prefetch_relationships(&Self::stored_only(nodes), direction, types)
+        (self.store).prefetch_relationships(&self.stored_only(nodes), direction, types)
     }
 
     fn new_node(&self, element_id: Option<&str>) -> Result<Identity> {

@@ -76,12 +76,11 @@ impl Graph<'_> {
 
     /// The position of the entity's record. The first write to a stored entity copies it into the buffer.
     fn load(&mut self, entity: Entity) -> Result<usize> {
+        if self.is_deleted(entity) {
+            return Err(deleted_error());
+        }
         if let Some(at) = self.records(entity).position(entity.handle()) {
-            return if self.is_deleted(entity) {
-                Err(deleted_error())
-            } else {
-                Ok(at)
-            };
+            return Ok(at);
         }
         let mut record = Record::default();
         match entity {
@@ -253,7 +252,7 @@ impl Graph<'_> {
 
     /// Deleting twice does nothing. A node may keep its relationships until the end of the statement.
     pub fn delete(&mut self, entity: Entity) -> Result<()> {
-        if self.is_deleted(entity) {
+        if self.is_deleted(entity) || self.has_vanished(entity)? {
             return Ok(());
         }
         let at = match self.records(entity).position(entity.handle()) {

@@ -129,6 +129,10 @@ impl Value {
             Self::Bool(_) | Self::Int(_) | Self::Float(_) | Self::Point(_) => {
                 Some(self.to_string().into())
             }
+            Self::LocalTime(value) => Some(format!("{value:#}").into()),
+            Self::Time(value) => Some(format!("{value:#}").into()),
+            Self::LocalDateTime(value) => Some(format!("{value:#}").into()),
+            Self::DateTime(value) => Some(format!("{value:#}").into()),
             Self::Bytes(_) => None,
             _ => self.to_tagged_text().map(|(_, text)| text.into()),
         }

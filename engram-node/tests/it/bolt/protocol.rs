@@ -5,11 +5,7 @@ use std::io::Write as _;
 use engram_bolt::packstream::encode;
 use engram_cypher::{Map, Value};
 
-use super::wire::{BEGIN, CLOSED, COMMIT, HELLO, Node, PULL_ALL, PULL_ONE, RESET, run};
-
-/// It would run until its deadline.
-const ENDLESS: &str = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b \
-                       WITH a + b AS sum WHERE sum < 0 RETURN sum";
+use super::wire::{BEGIN, CLOSED, COMMIT, ENDLESS, HELLO, Node, PULL_ALL, PULL_ONE, RESET, run};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_breaks_the_protocol_is_closed() {

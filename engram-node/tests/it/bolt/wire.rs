@@ -21,6 +21,9 @@ pub const LOGON: &[u8] = &[0xB1, 0x6A, 0xA0];
 pub const PULL_ALL: &[u8] = &[0xB1, 0x3F, 0xA1, 0x81, b'n', 0xFF];
 pub const PULL_ONE: &[u8] = &[0xB1, 0x3F, 0xA1, 0x81, b'n', 0x01];
 pub const CLOSED: &str = "CLOSED";
+/// It would run until its deadline.
+pub const ENDLESS: &str = "UNWIND range(1, 100000) AS a UNWIND range(1, 100000) AS b \
+                           WITH a + b AS sum WHERE sum < 0 RETURN sum";
 
 pub struct Node {
     pub cluster: LocalCluster,
@@ -121,13 +124,15 @@ impl Wire {
         let mut message = Vec::new();
         loop {
             match u16::from_be_bytes(self.read(2)?.try_into().unwrap()) {
+                // The node is alive, and still at work.
+                0 if message.is_empty() => {}
                 0 => return Some(message),
                 size => message.extend(self.read(size.into())?),
             }
         }
     }
 
-    fn read(&mut self, count: usize) -> Option<Vec<u8>> {
+    pub fn read(&mut self, count: usize) -> Option<Vec<u8>> {
         let mut bytes = vec![0; count];
         match self.0.read_exact(&mut bytes).map_err(|it| it.kind()) {
             Ok(()) => Some(bytes),

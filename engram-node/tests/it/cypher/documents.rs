@@ -57,6 +57,22 @@ async fn a_deleted_document_takes_its_chunks_and_names_along() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_batch_may_delete_the_chunks_and_names_that_an_earlier_batch_took_along() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    for rows in [
+        "MATCH (n) WITH n, null AS r ORDER BY n._id",
+        "MATCH (n) OPTIONAL MATCH (n)-[r]-() WITH n, r ORDER BY n._id",
+    ] {
+        add(&space, "long", &["Lisbon", "Porto", "Faro"]).await;
+        let text = format!("{rows} CALL (n, r) {{ DETACH DELETE r, n }} IN TRANSACTIONS OF 1 ROW");
+        space.run(&text).await;
+        assert_eq!(space.column(IDS).await, json!([]));
+    }
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_write_reaches_all_chunks_of_a_document_or_is_refused() {
     let node = Node::open().await;
     let space = node.create("s").await;

@@ -178,7 +178,7 @@ async fn a_sync_tells_of_duplicates_and_so_does_whatever_copies_them() {
 
     hub.create("loaded").await;
     for line in [
-        "import loaded --bulk out/memories-without-embedding.jsonl",
+        "import loaded --bulk out/memories-without-embedding.jsonl out/schemas.jsonl",
         &format!("revert s --to {cursor}"),
     ] {
         let error = tokio::task::block_in_place(|| hub.db.error(line, 1));

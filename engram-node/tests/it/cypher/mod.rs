@@ -1,5 +1,6 @@
 //! Cypher on real nodes, through the command line, its shell and the Rust client.
 
+mod batches;
 mod both_sides;
 mod client;
 mod cluster;
@@ -14,10 +15,13 @@ mod layouts;
 mod limits;
 mod older_names;
 mod reading;
+mod schema;
 mod shell;
 mod support;
 mod tck;
+mod times;
 mod transactions;
+mod validation;
 mod writing;
 
 use serde_json::Value;

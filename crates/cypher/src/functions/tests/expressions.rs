@@ -54,6 +54,10 @@ fn conversions() {
         toFloatList(['inf', '-Infinity', '1e2', '', true]) => [null, -Infinity, 100.0, null, null]
         toBooleanList([0, 2, 'TRUE', 'yes', 1.0]) => [false, true, true, null, null]
         toStringList([1.0, date('2024-01-02'), {}]) => ['1.0', '2024-01-02', null]
+        toString(datetime('2031-03-04T10:00:00Z')), toString(localdatetime('2031-03-04')) => '2031-03-04T10:00:00Z', '2031-03-04T00:00:00'
+        toStringOrNull(time('10:00+01:00')), toStringList([localtime('10:00')]) => '10:00:00+01:00', ['10:00:00']
+        'at ' + datetime('2031-03-04T10:00[Europe/Oslo]'), localtime('10:00') + '!' => 'at 2031-03-04T10:00:00+01:00[Europe/Oslo]', '10:00:00!'
+        toString(localtime('10:00:00.500')), toString(time('10:00:07.00012Z')) => '10:00:00.5', '10:00:07.00012Z'
         valueType(1), valueType(null), valueType([]) => 'INTEGER NOT NULL', 'NULL', 'LIST<NOTHING> NOT NULL'
         valueType(['a', null, [1]]) => 'LIST<STRING | LIST<INTEGER NOT NULL>> NOT NULL'
         nullIf(1, 1.0), nullIf(1, null), isEmpty(''), isEmpty({a: null}) => null, 1, true, false

@@ -75,8 +75,9 @@ pub struct SortItem {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Merge {
     pub pattern: PathPattern,
-    pub on_create: Vec<SetItem>,
-    pub on_match: Vec<SetItem>,
+    /// The items of each `ON CREATE SET`.
+    pub on_create: Vec<Vec<SetItem>>,
+    pub on_match: Vec<Vec<SetItem>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -109,7 +109,7 @@ impl Clause {
             }
             ClauseKind::Merge(merge) => {
                 merge.pattern.chain.for_each_expr(visit);
-                for item in merge.on_create.iter().chain(&merge.on_match) {
+                for item in merge.on_create.iter().chain(&merge.on_match).flatten() {
                     item.for_each_expr(visit);
                 }
             }

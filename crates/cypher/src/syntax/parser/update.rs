@@ -34,14 +34,14 @@ impl Parser<'_> {
             on_match: Vec::new(),
         });
         while self.skip("ON") {
-            let items = if self.eat("CREATE") {
+            let actions = if self.eat("CREATE") {
                 &mut merge.on_create
             } else {
                 self.expect("MATCH")?;
                 &mut merge.on_match
             };
             self.expect("SET")?;
-            items.extend(self.separated(Self::set_item)?);
+            actions.push(self.separated(Self::set_item)?);
         }
         Ok(ClauseKind::Merge(merge))
     }

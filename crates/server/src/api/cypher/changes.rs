@@ -177,9 +177,10 @@ impl Builder<'_> {
         let mut schema = Arc::unwrap_or_clone(self.store.schema()?);
         changes.iter().for_each(|change| schema.apply(change));
         let space = &self.draft.space;
+        let adds_constraint = |change: &SchemaChange| matches!(change, SchemaChange::Create(it) if it.is_constraint());
         if space.scope().is_none()
             && space.target_partitions() > 1
-            && schema.definitions.iter().any(|it| it.is_constraint())
+            && changes.iter().any(adds_constraint)
         {
             return Err(self.store.link.fail(QueryFailure::SpansPartitions {
                 space: self.store.link.space.clone(),

@@ -30,6 +30,9 @@ impl Link {
         let need = rules::commits(&self.space, ops, &draft.edges);
         let receipt = services.authorize_step(&self.caller, need).await?;
         let committed = Box::pin(services.commit_draft(draft, self.deadline)).await;
+        if matches!(committed, Err(Failure::Query(QueryFailure::Conflict))) {
+            self.set_first_attempt(false);
+        }
         receipt.finish(
             committed
                 .as_ref()

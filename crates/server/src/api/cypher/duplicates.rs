@@ -4,17 +4,20 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::history::MergeSpec;
 use engram_core::partition::{Duplicate, GraphAnswer, GraphQuestion};
+use engram_core::transaction::DUPLICATES_STATEMENT;
 use engram_core::types::{Release, Value as Stored};
 use engram_cypher::procedures::{FieldType, Rows, Signature};
-use engram_cypher::{Error, ErrorKind, Store as _, Value};
+use engram_cypher::{Error, ErrorKind, Outcome, Store as _, Value};
+use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::QueryFailure;
 use super::store::EngineStore;
 use super::values::from_stored;
+use super::{QueryFailure, Reply};
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::history::linearizable;
+use crate::api::token::Freshness;
 
 pub const PROCEDURE: &str = "engram.duplicates";
 /// Duplicates that an error names. Its message travels in a header.
@@ -34,6 +37,7 @@ pub fn signature() -> Signature {
 }
 
 pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
+    store.observe_everything();
     let mut rows = unenforced(store)?;
     for answer in store.ask_all(&GraphQuestion::Duplicates)? {
         let GraphAnswer::Duplicates(found) = answer else {
@@ -112,6 +116,31 @@ impl Services {
         let reading = linearizable(space, deadline);
         let asked = self.ask_all_history::<bool>(&reading, &HistoryQuestion::HasSchema);
         Ok(asked.await?.contains(&true))
+    }
+
+    /// Answers the check that follows each sync and restore, if the space has no schema. Running it would pin each
+    /// partition and have its arrays built.
+    pub(super) async fn without_duplicates<R: Reply>(
+        &self,
+        request: &v1::QueryRequest,
+        deadline: Deadline,
+    ) -> Result<Option<R>, Failure> {
+        if request.text != DUPLICATES_STATEMENT || self.pack().is_some() {
+            return Ok(None);
+        }
+        let has_schema = || {
+            Box::pin(async {
+                let space = self.space_for(&request.space, &Freshness::Linearizable, deadline);
+                self.has_schema(&space.await?, deadline).await
+            })
+        };
+        if self.across_splits(has_schema).await? {
+            return Ok(None);
+        }
+        let statement = self.prepared(request.text.clone()).await?;
+        let mut outcome = Outcome::default();
+        outcome.columns.push("description".to_owned());
+        Ok(Some(R::of(outcome, &statement, self)?))
     }
 
     /// Refuses a merge after which a unique constraint would not hold. `specs` are in slot order.

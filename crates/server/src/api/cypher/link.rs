@@ -27,6 +27,7 @@ pub struct Call {
     pub deadline: Deadline,
     is_cancelled: AtomicBool,
     has_committed: AtomicBool,
+    is_first_attempt: AtomicBool,
     /// The executor carries only its own errors, so the cause of one waits here.
     failure: Mutex<Option<Failure>>,
 }
@@ -63,6 +64,7 @@ impl Link {
             deadline,
             is_cancelled: AtomicBool::new(false),
             has_committed: AtomicBool::new(false),
+            is_first_attempt: AtomicBool::new(false),
             failure: Mutex::default(),
         }));
         (link.clone(), Cancel(link))
@@ -79,6 +81,15 @@ impl Link {
 
     pub fn note_committed_batch(&self) {
         self.has_committed.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node would repeat the statement after a conflict, and has not had to.
+    pub fn is_first_attempt(&self) -> bool {
+        self.is_first_attempt.load(Ordering::Relaxed)
+    }
+
+    pub fn set_first_attempt(&self, is_first: bool) {
+        self.is_first_attempt.store(is_first, Ordering::Relaxed);
     }
 
     pub fn check_interrupt(&self) -> Result<(), Error> {

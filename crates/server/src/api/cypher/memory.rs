@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use engram_cluster::memory::MemoryBudget;
 use engram_cypher::{Error, ErrorKind};
+use parking_lot::Mutex;
 
 use super::QueryFailure;
 use crate::api::Services;
@@ -119,8 +120,36 @@ impl Memory {
         self.cover(bytes.next_multiple_of(STEP_BYTES))
     }
 
+    /// Fails if one statement may not have a reply of so many bytes, however free the pool is.
+    pub fn check_reply(&self, bytes: usize) -> Result<(), Error> {
+        let max = self.grant.pool.statement_bytes_max();
+        if bytes > max {
+            let message = format!(
+                "the reply needs more than the statement's {max} bytes of memory; return less, or page with ORDER BY \
+                 and LIMIT"
+            );
+            return Err(Error::new(ErrorKind::Limit, "MemoryLimit", message));
+        }
+        Ok(())
+    }
+
     pub fn shrink(&self, bytes: usize) {
         self.grant.shrink(bytes);
+    }
+
+    /// `None` if it holds nothing of the pool.
+    pub fn for_reply(self) -> Option<ReplyMemory> {
+        (self.grant.bytes.get() > 0).then(|| ReplyMemory(Arc::new(Mutex::new(self.grant))))
+    }
+}
+
+/// What a reply holds of the pool. It travels as an extension of the response, and returns with its last clone.
+#[derive(Clone)]
+pub(crate) struct ReplyMemory(Arc<Mutex<Grant>>);
+
+impl ReplyMemory {
+    pub fn shrink(&self, bytes: usize) {
+        self.0.lock().shrink(bytes);
     }
 }
 

@@ -49,8 +49,8 @@ pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::failure::QueryFailure;
 pub use self::installed::install_procedures;
 use self::link::Link;
-pub(crate) use self::memory::Memory;
-pub(crate) use self::reply::Reply;
+pub(crate) use self::memory::{Memory, ReplyMemory};
+pub(crate) use self::reply::{QueryReply, Reply};
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
 pub(super) use self::snapshot::Remote;
@@ -109,10 +109,13 @@ impl Services {
         mut request: v1::QueryRequest,
         deadline: Deadline,
         caller: &Principal,
-    ) -> Result<v1::QueryResponse, Failure> {
+    ) -> Result<QueryReply, Failure> {
         self.require_nodes_of(Release::THIRD, "Cypher")?;
         if !request.transaction.is_empty() {
             return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
+        }
+        if let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await? {
+            return Ok(none);
         }
         let statement = self.statement(&mut request, caller).await?;
         let freshness = match statement.prepared.writes() {
@@ -167,6 +170,7 @@ impl Services {
     ) -> Result<R, Failure> {
         let (seams, deadline) = (self.router().seams(), link.deadline);
         let (mut pauses, mut conflicts) = (Pauses::default(), 0);
+        link.set_first_attempt(true);
         loop {
             let space = self.space_for(&link.space, &link.freshness, deadline);
             let mut space = space.await?;

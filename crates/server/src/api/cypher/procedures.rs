@@ -1,10 +1,12 @@
 //! Search, recall and spreading activation as procedures. They answer from the space as it is, and yield those memories
-//! that the statement's snapshot has.
+//! that the statement's snapshot has. A transaction commits only if all that they depend on is still as in the snapshot.
 
 use std::sync::LazyLock;
 
+use engram_core::filter::Filter;
 use engram_core::scope::split_space;
 use engram_cypher::procedures::{Context, FieldType, Procedures, Rows, Signature};
+use engram_cypher::store::Direction as Way;
 use engram_cypher::{Error, ErrorKind, Map, Value};
 use engram_proto::v1::neighbors_request::Direction;
 use engram_proto::v1::{self, recall_request, spread_event};
@@ -14,10 +16,11 @@ use super::changes::vector_of;
 use super::duplicates;
 use super::indexes;
 use super::link::Link;
-use super::store::EngineStore;
+use super::store::{EngineStore, Region};
 use crate::api::access::rules;
 use crate::api::failure::Failure;
 use crate::api::scopes::ScopedRequest;
+use crate::api::spread::HOPS_DEFAULT;
 
 const SEARCH: &str = "engram.search";
 const RECALL: &str = "engram.recall";
@@ -67,7 +70,7 @@ impl Procedures for Retrieval<'_> {
         if let Some(rows) = indexes::call(self.0, &signature.name, arguments, context) {
             return rows;
         }
-        let ([subject, options], link) = (arguments, &self.0.link) else {
+        let ([subject, options], store) = (arguments, self.0) else {
             unreachable!("each of these procedures has two inputs");
         };
         if subject.is_null() {
@@ -75,15 +78,15 @@ impl Procedures for Retrieval<'_> {
         }
         let options = Settings::new(&signature.name, options);
         let hits = match (signature.name.as_str(), subject) {
-            (SEARCH, _) => search(link, question(subject, &options)?)?,
+            (SEARCH, _) => search(store, question(subject, &options)?)?,
             (RECALL, Value::String(_)) => {
                 options.allow(&["limit", "filter"])?;
                 let mut request = question(subject, &options)?;
                 request.set_mode(v1::SearchMode::Vector);
-                search(link, request)?
+                search(store, request)?
             }
-            (RECALL, _) => recall(link, subject, &options, context)?,
-            _ => spread(link, subject, &options, context)?,
+            (RECALL, _) => recall(store, subject, &options, context)?,
+            _ => spread(store, subject, &options, context)?,
         };
         let ids = Vec::from_iter(hits.iter().map(|(id, _)| id.as_str()));
         let nodes = self.0.nodes_by_stored_id(&ids)?;
@@ -210,8 +213,14 @@ fn question(text: &Value, options: &Settings<'_>) -> Result<v1::RetrievalRequest
     })
 }
 
-fn search(link: &Link, request: v1::RetrievalRequest) -> Result<Hits, Error> {
-    let found = link.wait(|link| async move {
+/// Such a filter can make any relationship count.
+fn tests_edges(filter: &str) -> bool {
+    !filter.is_empty() && Filter::parse_extended(filter).is_ok_and(|it| it.tests_edges())
+}
+
+fn search(store: &EngineStore, request: v1::RetrievalRequest) -> Result<Hits, Error> {
+    store.observe_search(|| Region::WholeGraph);
+    let found = store.link.wait(|link| async move {
         let (request, services) = (addressed!(link, request), &link.services);
         services
             .permit(&link.caller, &rules::retrieve(&request))
@@ -230,7 +239,7 @@ fn id_of(value: &Value, context: &Context<'_, '_>) -> Result<Option<String>, Err
 }
 
 fn recall(
-    link: &Link,
+    store: &EngineStore,
     near: &Value,
     options: &Settings<'_>,
     context: &Context<'_, '_>,
@@ -247,7 +256,11 @@ fn recall(
         effort: options.count("effort")?,
         ..Default::default()
     };
-    let found = link.wait(|link| async move {
+    store.observe_search(|| match tests_edges(&request.filter) {
+        true => Region::WholeGraph,
+        false => Region::AllNodes,
+    });
+    let found = store.link.wait(|link| async move {
         let space = link
             .services
             .space_for(&link.space, &link.freshness, link.deadline);
@@ -280,8 +293,31 @@ fn seeds(given: &Value, context: &Context<'_, '_>) -> Result<Option<Vec<v1::Seed
         .collect())
 }
 
+fn reach_of(request: &v1::SpreadRequest) -> Region {
+    if tests_edges(&request.filter) {
+        return Region::WholeGraph;
+    }
+    Region::Around {
+        seeds: request.seeds.iter().map(|it| it.id.clone()).collect(),
+        hops: match request.hops {
+            0 => HOPS_DEFAULT,
+            hops => hops,
+        },
+        direction: match request.direction() {
+            Direction::Unspecified | Direction::Out => Way::Outgoing,
+            Direction::In => Way::Incoming,
+            Direction::Both => Way::Both,
+        },
+        types: request
+            .relations
+            .iter()
+            .map(|it| it.as_str().into())
+            .collect(),
+    }
+}
+
 fn spread(
-    link: &Link,
+    store: &EngineStore,
     from: &Value,
     options: &Settings<'_>,
     context: &Context<'_, '_>,
@@ -321,7 +357,8 @@ fn spread(
     if request.seeds.is_empty() {
         return Ok(Vec::new());
     }
-    let events: Vec<v1::SpreadEvent> = link.wait(|link| async move {
+    store.observe_search(|| reach_of(&request));
+    let events: Vec<v1::SpreadEvent> = store.link.wait(|link| async move {
         let events = link
             .services
             .spread(addressed!(link, request), link.deadline);

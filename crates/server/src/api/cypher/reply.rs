@@ -1,5 +1,8 @@
 //! The result of a statement as a message.
+//!
+//! A message can take twenty times the memory of its result, so each part is counted before it is allocated.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -9,6 +12,7 @@ use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
 use prost::Message as _;
 
+use super::memory::{Memory, ReplyMemory};
 use super::values::{MAP_TAG, TAG_MARK, looks_tagged};
 use crate::api::Services;
 
@@ -16,6 +20,16 @@ use crate::api::Services;
 const RESULT_DEPTH_MAX: usize = 26;
 /// Of a message, the rows may take all but this.
 const RESERVED_BYTES: usize = 256 << 10;
+
+/// A value in its list or row, and as protobuf or JSON, apart from its text or its members.
+const VALUE_BYTES: usize = size_of::<v1::Value>() + 24;
+/// What a text takes beside its characters: the allocator's rounding, and its length or its quotes.
+const TEXT_BYTES: usize = 16;
+/// What JSON adds to a character that it escapes.
+const ESCAPE_BYTES: usize = 5;
+/// A node of a `BTreeMap`, and the fields that it has room for. A map of several nodes leaves each half empty.
+const TREE_NODE_BYTES: usize = 640;
+const TREE_NODE_FIELDS: usize = 11;
 
 /// The form in which a door wants a result.
 pub(crate) trait Reply: Send + Sized + 'static {
@@ -25,41 +39,27 @@ pub(crate) trait Reply: Send + Sized + 'static {
     fn set_token(&mut self, token: v1::SessionToken);
 }
 
-impl Reply for v1::QueryResponse {
-    fn of(outcome: Outcome, _: &Prepared, _: &Services) -> Result<Self, Error> {
-        response(outcome)
+pub(crate) struct QueryReply {
+    pub message: v1::QueryResponse,
+    /// Covers the message and its encoding as protobuf or JSON. The door keeps it until the reply is sent.
+    pub memory: Option<ReplyMemory>,
+}
+
+impl Reply for QueryReply {
+    fn of(outcome: Outcome, _: &Prepared, on: &Services) -> Result<Self, Error> {
+        let builder = Builder {
+            memory: Memory::new(on),
+            bytes: Cell::new(0),
+        };
+        Ok(Self {
+            message: builder.response(outcome)?,
+            memory: builder.memory.for_reply(),
+        })
     }
 
     fn set_token(&mut self, token: v1::SessionToken) {
-        self.token = Some(token);
+        self.message.token = Some(token);
     }
-}
-
-fn response(outcome: Outcome) -> Result<v1::QueryResponse, Error> {
-    let mut response = v1::QueryResponse {
-        columns: outcome.columns,
-        changes: changes(&outcome.counters),
-        ..Default::default()
-    };
-    if let Some(plan) = &outcome.plan {
-        flatten(plan, 0, &mut response.plan);
-    }
-    let mut bytes = response.encoded_len() + RESERVED_BYTES;
-    for row in outcome.rows {
-        let values = row.iter().map(|it| output(it, RESULT_DEPTH_MAX));
-        let row = v1::QueryRow {
-            values: values.collect::<Result<_, _>>()?,
-        };
-        bytes += prost::encoding::message::encoded_len(2, &row);
-        if bytes > MESSAGE_BYTES_MAX {
-            let message = format!(
-                "the result has more than {MESSAGE_BYTES_MAX} bytes; return fewer columns, or page with ORDER BY and LIMIT"
-            );
-            return Err(Error::new(ErrorKind::Limit, "ResultTooLarge", message));
-        }
-        response.rows.push(row);
-    }
-    Ok(response)
 }
 
 fn changes(it: &Counters) -> BTreeMap<String, u64> {
@@ -80,38 +80,8 @@ fn changes(it: &Counters) -> BTreeMap<String, u64> {
     counts.map(|(name, it)| (name.to_owned(), it)).collect()
 }
 
-fn flatten(plan: &Plan, depth: u32, operators: &mut Vec<v1::PlanOperator>) {
-    for step in plan {
-        operators.push(v1::PlanOperator {
-            depth,
-            name: step.operator.to_owned(),
-            details: step.details.clone(),
-            estimated_rows: step.estimated_rows,
-            rows: step.rows,
-        });
-        for child in &step.children {
-            flatten(child, depth + 1, operators);
-        }
-    }
-}
-
 fn of(kind: Kind) -> v1::Value {
     v1::Value { kind: Some(kind) }
-}
-
-fn text(text: &str) -> v1::Value {
-    of(Kind::Text(text.to_owned()))
-}
-
-fn list(items: Vec<v1::Value>) -> v1::Value {
-    of(Kind::List(v1::ValueList { items }))
-}
-
-fn object<'a>(fields: impl IntoIterator<Item = (&'a str, v1::Value)>) -> v1::Value {
-    let fields = fields.into_iter().map(|(key, it)| (key.to_owned(), it));
-    of(Kind::Object(v1::ValueObject {
-        fields: fields.collect(),
-    }))
 }
 
 fn below(levels: usize) -> Result<usize, Error> {
@@ -122,103 +92,209 @@ fn below(levels: usize) -> Result<usize, Error> {
     })
 }
 
-/// A map of the user's, or with `is_plain` one whose place in the result says that it is a map.
-fn map<'a, T: 'a>(
-    entries: impl ExactSizeIterator<Item = (&'a Arc<str>, &'a T)> + Clone,
-    (levels, is_plain): (usize, bool),
-    encode: impl Fn(&T, usize) -> Result<v1::Value, Error>,
-) -> Result<v1::Value, Error> {
-    let needs_tag = !is_plain && looks_tagged(entries.clone().map(|(key, _)| key));
-    let levels = below(if needs_tag { below(levels)? } else { levels })?;
-    let fields = entries.map(|(key, it)| Ok((&**key, encode(it, levels)?)));
-    let fields = object(fields.collect::<Result<Vec<_>, Error>>()?);
-    Ok(match needs_tag {
-        true => object([(MAP_TAG, fields)]),
-        false => fields,
-    })
+type Built = Result<v1::Value, Error>;
+
+struct Builder {
+    memory: Memory,
+    bytes: Cell<usize>,
 }
 
-fn value(given: &Value, levels: usize) -> Result<v1::Value, Error> {
-    if let Some((tag, tagged)) = given.to_tagged_text() {
-        return Ok(object([(&*format!("{TAG_MARK}{tag}"), text(&tagged))]));
+impl Builder {
+    fn charge(&self, bytes: usize) -> Result<(), Error> {
+        let total = self.bytes.get().saturating_add(bytes);
+        self.bytes.set(total);
+        self.memory.check_reply(total)?;
+        self.memory.cover(total)
     }
-    Ok(match given {
-        Value::Bool(boolean) => of(Kind::Boolean(*boolean)),
-        Value::Int(integer) => of(Kind::Integer(*integer)),
-        Value::Float(float) => of(Kind::Float(*float)),
-        Value::String(string) => text(string),
-        Value::List(items) => {
-            let levels = below(levels)?;
-            list((items.iter().map(|it| value(it, levels))).collect::<Result<_, _>>()?)
-        }
-        Value::Map(entries) => map(
-            entries.iter().map(|(key, it)| (key, it)),
-            (levels, false),
-            value,
-        )?,
-        _ => of(Kind::Null(true)),
-    })
-}
 
-fn output(given: &Output, levels: usize) -> Result<v1::Value, Error> {
-    match given {
-        Output::Value(plain) => value(plain, levels),
-        Output::List(items) => {
-            let levels = below(levels)?;
-            let items = items.iter().map(|it| output(it, levels));
-            Ok(list(items.collect::<Result<_, _>>()?))
+    /// Counts the text twice, for the message and for its encoding.
+    fn charge_text(&self, text: &str) -> Result<(), Error> {
+        let is_escaped = |byte: &u8| matches!(byte, ..b' ' | b'"' | b'\\');
+        let escapes = text.bytes().filter(is_escaped).count();
+        self.charge(TEXT_BYTES + 2 * text.len() + ESCAPE_BYTES * escapes)
+    }
+
+    fn response(&self, outcome: Outcome) -> Result<v1::QueryResponse, Error> {
+        outcome
+            .columns
+            .iter()
+            .try_for_each(|it| self.charge_text(it))?;
+        self.charge(outcome.rows.len() * VALUE_BYTES)?;
+        let mut response = v1::QueryResponse {
+            columns: outcome.columns,
+            rows: Vec::with_capacity(outcome.rows.len()),
+            changes: changes(&outcome.counters),
+            ..Default::default()
+        };
+        if let Some(plan) = &outcome.plan {
+            self.flatten(plan, 0, &mut response.plan)?;
         }
-        Output::Map(entries) => map(entries.iter(), (levels, false), output),
-        Output::Node(it) => node(it, levels),
-        Output::Relationship(it) => relationship(it, levels),
-        Output::Path(path) => {
-            let levels = below(below(below(levels)?)?)?;
-            let nodes = path.nodes.iter().map(|it| node(it, levels));
-            let steps = path.relationships.iter().map(|it| relationship(it, levels));
-            let parts = [
-                ("nodes", list(nodes.collect::<Result<_, _>>()?)),
-                ("relationships", list(steps.collect::<Result<_, _>>()?)),
-            ];
-            Ok(object([("$path", object(parts))]))
+        let mut bytes = response.encoded_len() + RESERVED_BYTES;
+        check_length(bytes)?;
+        for row in outcome.rows {
+            let row = v1::QueryRow {
+                values: self.values(&row, |it| self.output(it, RESULT_DEPTH_MAX))?,
+            };
+            bytes += prost::encoding::message::encoded_len(2, &row);
+            check_length(bytes)?;
+            response.rows.push(row);
         }
+        Ok(response)
+    }
+
+    fn flatten(
+        &self,
+        plan: &Plan,
+        depth: u32,
+        operators: &mut Vec<v1::PlanOperator>,
+    ) -> Result<(), Error> {
+        for step in plan {
+            self.charge(TREE_NODE_BYTES)?;
+            self.charge_text(&step.details)?;
+            operators.push(v1::PlanOperator {
+                depth,
+                name: step.operator.to_owned(),
+                details: step.details.clone(),
+                estimated_rows: step.estimated_rows,
+                rows: step.rows,
+            });
+            for child in &step.children {
+                self.flatten(child, depth + 1, operators)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn text(&self, text: &str) -> Built {
+        self.charge_text(text)?;
+        Ok(of(Kind::Text(text.to_owned())))
+    }
+
+    fn values<T>(&self, items: &[T], build: impl Fn(&T) -> Built) -> Result<Vec<v1::Value>, Error> {
+        self.charge(items.len() * VALUE_BYTES)?;
+        let mut values = Vec::with_capacity(items.len());
+        for item in items {
+            values.push(build(item)?);
+        }
+        Ok(values)
+    }
+
+    fn list<T>(&self, items: &[T], build: impl Fn(&T) -> Built) -> Built {
+        let items = self.values(items, build)?;
+        Ok(of(Kind::List(v1::ValueList { items })))
+    }
+
+    fn object<'a>(&self, given: impl IntoIterator<Item = (&'a str, Built)>) -> Built {
+        let mut fields = BTreeMap::new();
+        for (key, value) in given {
+            self.charge(match fields.len() {
+                0 => TREE_NODE_BYTES,
+                1..TREE_NODE_FIELDS => 0,
+                _ => 2 * TREE_NODE_BYTES / TREE_NODE_FIELDS,
+            })?;
+            self.charge_text(key)?;
+            fields.insert(key.to_owned(), value?);
+        }
+        Ok(of(Kind::Object(v1::ValueObject { fields })))
+    }
+
+    fn tagged(&self, tag: &str, value: Built) -> Built {
+        self.object([(tag, value)])
+    }
+
+    /// A map of the user's, or with `is_plain` one whose place in the result says that it is a map.
+    fn map<'a, T: 'a>(
+        &self,
+        entries: impl ExactSizeIterator<Item = (&'a Arc<str>, &'a T)> + Clone,
+        (levels, is_plain): (usize, bool),
+        build: fn(&Self, &T, usize) -> Built,
+    ) -> Built {
+        let needs_tag = !is_plain && looks_tagged(entries.clone().map(|(key, _)| key));
+        let levels = below(if needs_tag { below(levels)? } else { levels })?;
+        let fields = self.object(entries.map(|(key, it)| (&**key, build(self, it, levels))));
+        match needs_tag {
+            true => self.tagged(MAP_TAG, fields),
+            false => fields,
+        }
+    }
+
+    fn value(&self, given: &Value, levels: usize) -> Built {
+        if let Some((tag, text)) = given.to_tagged_text() {
+            return self.tagged(&format!("{TAG_MARK}{tag}"), self.text(&text));
+        }
+        match given {
+            Value::Bool(boolean) => Ok(of(Kind::Boolean(*boolean))),
+            Value::Int(integer) => Ok(of(Kind::Integer(*integer))),
+            Value::Float(float) => Ok(of(Kind::Float(*float))),
+            Value::String(text) => self.text(text),
+            Value::List(items) => {
+                let levels = below(levels)?;
+                self.list(&items[..], |it| self.value(it, levels))
+            }
+            Value::Map(entries) => {
+                let entries = entries.iter().map(|(key, it)| (key, it));
+                self.map(entries, (levels, false), Self::value)
+            }
+            _ => Ok(of(Kind::Null(true))),
+        }
+    }
+
+    fn output(&self, given: &Output, levels: usize) -> Built {
+        match given {
+            Output::Value(plain) => self.value(plain, levels),
+            Output::List(items) => {
+                let levels = below(levels)?;
+                self.list(items, |it| self.output(it, levels))
+            }
+            Output::Map(entries) => self.map(entries.iter(), (levels, false), Self::output),
+            Output::Node(it) => self.node(it, levels),
+            Output::Relationship(it) => self.relationship(it, levels),
+            Output::Path(path) => {
+                let levels = below(below(below(levels)?)?)?;
+                let nodes = self.list(&path.nodes, |it| self.node(it, levels));
+                let steps = self.list(&path.relationships, |it| self.relationship(it, levels));
+                let parts = [("nodes", nodes), ("relationships", steps)];
+                self.tagged("$path", self.object(parts))
+            }
+        }
+    }
+
+    fn node(&self, node: &Node, levels: usize) -> Built {
+        let levels = below(below(levels)?)?;
+        let properties = self.map(node.properties.iter(), (levels, true), Self::value);
+        let parts = [
+            ("id", self.text(&node.identity.element_id)),
+            ("number", Ok(of(Kind::Integer(node.identity.id)))),
+            ("labels", self.list(&node.labels, |it| self.text(it))),
+            ("properties", properties),
+        ];
+        let content = node.content.as_deref().map(|it| ("content", self.text(it)));
+        self.tagged("$node", self.object(parts.into_iter().chain(content)))
+    }
+
+    fn relationship(&self, it: &Relationship, levels: usize) -> Built {
+        let levels = below(below(levels)?)?;
+        let properties = self.map(it.properties.iter(), (levels, true), Self::value);
+        let parts = [
+            ("id", self.text(&it.identity.element_id)),
+            ("number", Ok(of(Kind::Integer(it.identity.id)))),
+            ("type", self.text(&it.kind)),
+            ("start", self.text(&it.start.element_id)),
+            ("start_number", Ok(of(Kind::Integer(it.start.id)))),
+            ("end", self.text(&it.end.element_id)),
+            ("end_number", Ok(of(Kind::Integer(it.end.id)))),
+            ("properties", properties),
+        ];
+        self.tagged("$relationship", self.object(parts))
     }
 }
 
-fn node(node: &Node, levels: usize) -> Result<v1::Value, Error> {
-    let (id, levels) = (&node.identity.element_id, below(below(levels)?)?);
-    let parts = [
-        ("id", text(id)),
-        ("number", of(Kind::Integer(node.identity.id))),
-        (
-            "labels",
-            list(node.labels.iter().map(|it| text(it)).collect()),
-        ),
-        (
-            "properties",
-            map(node.properties.iter(), (levels, true), value)?,
-        ),
-    ];
-    let content = node.content.as_deref().map(|it| ("content", text(it)));
-    Ok(object([(
-        "$node",
-        object(parts.into_iter().chain(content)),
-    )]))
-}
-
-fn relationship(it: &Relationship, levels: usize) -> Result<v1::Value, Error> {
-    let levels = below(below(levels)?)?;
-    let parts = [
-        ("id", text(&it.identity.element_id)),
-        ("number", of(Kind::Integer(it.identity.id))),
-        ("type", text(&it.kind)),
-        ("start", text(&it.start.element_id)),
-        ("start_number", of(Kind::Integer(it.start.id))),
-        ("end", text(&it.end.element_id)),
-        ("end_number", of(Kind::Integer(it.end.id))),
-        (
-            "properties",
-            map(it.properties.iter(), (levels, true), value)?,
-        ),
-    ];
-    Ok(object([("$relationship", object(parts))]))
+fn check_length(encoded_bytes: usize) -> Result<(), Error> {
+    if encoded_bytes > MESSAGE_BYTES_MAX {
+        let message = format!(
+            "the result has more than {MESSAGE_BYTES_MAX} bytes; return fewer columns, or page with ORDER BY and LIMIT"
+        );
+        return Err(Error::new(ErrorKind::Limit, "ResultTooLarge", message));
+    }
+    Ok(())
 }

@@ -216,5 +216,5 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
         return Err(Error::new(ErrorKind::Conflict, "BatchConflict", message));
     }
     *pauses = Pauses::default();
-    Ok(())
+    store.retire_deleted(changes)
 }

@@ -1,10 +1,10 @@
-//! Indexes and constraints as the properties of one memory.
+//! Indexes and constraints as the properties of one record.
 
 use std::sync::Arc;
 
 use engram_cluster::control::{ControlRefusal, SpaceRecord};
 use engram_cluster::routing::Deadline;
-use engram_core::transaction::{SCHEMA_ID, UNIQUE_PROPERTY, UniqueKey};
+use engram_core::transaction::{DEFINITIONS_PROPERTY, SCHEMA_ID, UNIQUE_PROPERTY, UniqueKey};
 use engram_core::types::{Value as Stored, Values};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema};
 use engram_cypher::{Error, Value};
@@ -14,9 +14,7 @@ use super::values::{from_stored, to_stored};
 use crate::api::Services;
 use crate::api::failure::Failure;
 use crate::api::reads::Reading;
-use crate::api::token::{Freshness, Positions};
-
-const DEFINITIONS_PROPERTY: &str = "definitions";
+use crate::api::token::Freshness;
 
 /// The names are stored.
 const KINDS: [(DefinitionKind, &str); 7] = [
@@ -132,8 +130,8 @@ impl Services {
         deadline: Deadline,
     ) -> Result<(), Failure> {
         let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let (ids, mut positions) = ([SCHEMA_ID.to_owned()], Positions::default());
-        let stored = self.stored(&reading, &ids, false, &mut positions).await?;
+        let ids = [SCHEMA_ID.to_owned()];
+        let stored = self.stored_schemas(&reading, &ids).await?;
         let unique = stored
             .values()
             .filter_map(|it| it.values.get(UNIQUE_PROPERTY));

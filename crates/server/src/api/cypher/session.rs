@@ -163,13 +163,23 @@ fn is_for_catalog(target: &Target, statement: &Statement) -> bool {
 }
 
 impl Services {
+    /// Fails unless the name is that of a space, or of one of its branches, points or scopes.
+    pub(crate) async fn require_database(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let space = self.space_for(name, &Freshness::Linearizable, deadline);
+        Box::pin(space).await.map(drop)
+    }
+
     pub(crate) async fn begin_session_transaction(
         &self,
         target: Target,
         deadline: Deadline,
     ) -> Result<SessionTransaction, Failure> {
         if target.database != SYSTEM_DATABASE {
-            Box::pin(self.space_for(&target.database, &Freshness::Linearizable, deadline)).await?;
+            self.require_database(&target.database, deadline).await?;
         }
         Ok(SessionTransaction {
             services: self.clone(),

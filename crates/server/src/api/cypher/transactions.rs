@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use super::link::Link;
 use super::running::Running;
 use super::{
-    QueryFailure, Reply, Statement, check_one_partition, check_writable, narrow_to_schema,
+    QueryFailure, QueryReply, Reply, Statement, check_one_partition, check_writable,
+    narrow_to_schema,
 };
 use crate::api::Services;
 use crate::api::access::Principal;
@@ -161,7 +162,7 @@ impl Services {
         mut request: v1::QueryRequest,
         deadline: Deadline,
         caller: &Principal,
-    ) -> Result<v1::QueryResponse, Failure> {
+    ) -> Result<QueryReply, Failure> {
         let id = std::mem::take(&mut request.transaction);
         let borrowed = self.borrow_transaction(&id, &request.space)?;
         let statement = self.statement(&mut request, caller).await?;

@@ -76,6 +76,7 @@ impl Allowance {
 
 impl Room for Memory {
     fn cover(&self, bytes: usize) -> engram_cypher::Result<()> {
+        self.check_reply(bytes)?;
         self.cover_all(bytes)
     }
 }
@@ -349,12 +350,25 @@ impl Caller {
         let (services, config) = (&self.door.services, &self.door.config);
         let database = database.unwrap_or_else(|| config.database.clone());
         let name = &*database;
+        // The default database is created at its first use, which needs a table.
+        let is_built_in = name == SYSTEM_DATABASE
+            || name == config.database
+            || split_space(name).0 == root_space(split_space(&config.database).0);
+        let required = Some(name).filter(|_| !is_built_in);
         let routes = self.call(
-            (ROUTE, rules::in_session("route", None)),
+            (ROUTE, rules::in_session("route", required)),
             self.allowance(WAIT_DEFAULT, None),
-            |_, who| async move { Ok(services.bolt_routes(name, &who).await) }.boxed(),
+            |deadline, who| {
+                async move {
+                    if let Some(name) = required {
+                        services.require_database(name, deadline).await?;
+                    }
+                    Ok(services.bolt_routes(name, &who).await)
+                }
+                .boxed()
+            },
         );
-        let routes = routes.await?;
+        let routes = routes.await.map_err(errors::unroutable)?;
         let mut table = RoutingTable {
             database,
             lifetime: TABLE_LIFETIME,

@@ -5,9 +5,11 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use engram_bolt::handshake::{MAGIC, NO_VERSION, Version};
-use engram_bolt::limits::BOLT_SILENCE_MAX;
-use engram_bolt::{Answer, Call, Failure, Inbox, Outbox, Request, Session, Step};
+use engram_bolt::limits::{BOLT_KEEP_ALIVE_PERIOD, BOLT_SILENCE_MAX};
+use engram_bolt::{Answer, Call, Failure, Inbox, KEEP_ALIVE, Outbox, Request, Session, Step};
+use engram_cluster::seams::Seams;
 use engram_cluster::transport::connections::{InUse, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -95,8 +97,41 @@ async fn until_reset(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
     Ok(())
 }
 
+/// Sends empty chunks while a call runs. With an `inbox`, it returns when a `RESET` has arrived. If it is dropped,
+/// `unsent` is the rest of the chunk that it was writing.
+async fn keep_alive(
+    seams: &Seams,
+    socket: &mut Socket,
+    mut inbox: Option<&mut Inbox>,
+    unsent: &mut &'static [u8],
+) -> io::Result<()> {
+    loop {
+        let pause = seams.clock.sleep(BOLT_KEEP_ALIVE_PERIOD);
+        match inbox.as_deref_mut() {
+            Some(inbox) => tokio::select! {
+                biased;
+                reset = until_reset(socket, inbox) => return reset,
+                () = pause => {}
+            },
+            None => pause.await,
+        }
+        *unsent = KEEP_ALIVE;
+        socket.write_all_buf(unsent).await?;
+        socket.flush().await?;
+    }
+}
+
 fn short_of_memory(error: &engram_cypher::Error) -> Failure {
     Failure::new("Neo.ClientError.Engram.QueryLimit", error.to_string())
+}
+
+fn terminated(consequence: &str) -> Failure {
+    let message = format!("a RESET has ended the statement; {consequence}");
+    Failure::new("Neo.ClientError.Transaction.Terminated", message)
+}
+
+fn stalled(late: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, late)
 }
 
 impl Connection {
@@ -182,32 +217,46 @@ impl Connection {
     /// A statement ends early with a `RESET` or with its connection. A commit always runs to its end.
     async fn call(&mut self, call: Call) -> io::Result<Result<Answer, Failure>> {
         let consequence = match call {
-            Call::Run(..) => "if it writes, it may have committed",
-            Call::RunInTransaction(_) => "its transaction was rolled back",
-            _ => return Ok(self.client.call(call).await),
+            Call::Run(..) => Some("if it writes, it may have committed"),
+            Call::RunInTransaction(_) => Some("its transaction was rolled back"),
+            _ => None,
         };
-        tokio::select! {
+        let inbox = consequence.is_some().then_some(&mut self.inbox);
+        let mut answer = self.client.call(call);
+        let mut unsent: &[u8] = &[];
+        let result = tokio::select! {
             biased;
-            result = self.client.call(call) => Ok(result),
-            reset = until_reset(&mut self.socket, &mut self.inbox) => reset.map(|()| {
-                let message = format!("a RESET has ended the statement; {consequence}");
-                Err(Failure::new("Neo.ClientError.Transaction.Terminated", message))
-            }),
-        }
+            result = &mut answer => result,
+            ended = keep_alive(self.door.seams(), &mut self.socket, inbox, &mut unsent) => match consequence {
+                Some(consequence) => ended.map(|()| Err(terminated(consequence)))?,
+                None => {
+                    let result = (&mut answer).await;
+                    ended.map(|()| result)?
+                }
+            },
+        };
+        drop(answer);
+        self.write(Bytes::from_static(unsent)).await?;
+        Ok(result)
     }
 
     /// Fails if the client takes no bytes for too long.
-    async fn flush(&mut self) -> io::Result<()> {
+    async fn write(&mut self, mut bytes: Bytes) -> io::Result<()> {
         let (seams, limit) = (self.door.seams(), self.door.request_timeout);
-        let stalled = |late| io::Error::new(io::ErrorKind::TimedOut, late);
-        for mut part in self.outbox.take() {
-            while !part.is_empty() {
-                let write = seams.timeout(limit, self.socket.write_buf(&mut part));
-                if write.await.map_err(stalled)?? == 0 {
-                    return Err(io::ErrorKind::WriteZero.into());
-                }
+        while !bytes.is_empty() {
+            let write = seams.timeout(limit, self.socket.write_buf(&mut bytes));
+            if write.await.map_err(stalled)?? == 0 {
+                return Err(io::ErrorKind::WriteZero.into());
             }
         }
+        Ok(())
+    }
+
+    async fn flush(&mut self) -> io::Result<()> {
+        for part in self.outbox.take() {
+            self.write(part).await?;
+        }
+        let (seams, limit) = (self.door.seams(), self.door.request_timeout);
         let flushed = seams.timeout(limit, self.socket.flush());
         flushed.await.map_err(stalled)?
     }

@@ -68,6 +68,15 @@ pub fn interruption(status: &Status) -> Failure {
     }
 }
 
+/// For a failed `ROUTE`. Drivers take a code of Engram's own, such as that of an unknown tag, for a fault of the router,
+/// and hide it.
+pub fn unroutable(failure: Failure) -> Failure {
+    match failure.code.starts_with("Neo.ClientError.Engram.") {
+        true => Failure::new("Neo.ClientError.Database.DatabaseNotFound", failure.message),
+        false => failure,
+    }
+}
+
 fn by_cause(cause: &str) -> Option<&'static str> {
     Some(match cause {
         "ProcedureNotFound" => "Neo.ClientError.Procedure.ProcedureNotFound",

@@ -17,7 +17,7 @@ use super::following::Corrections;
 use super::vectors::needs_linking;
 use crate::api::cypher::QueryFailure;
 use crate::api::cypher::procedures::Settings;
-use crate::api::cypher::store::EngineStore;
+use crate::api::cypher::store::{EngineStore, Region};
 use crate::api::cypher::values::from_stored;
 
 const VECTORS: [&str; 2] = [
@@ -121,6 +121,15 @@ fn definition(
             procedure,
             &format!("the index {name} needs {right}"),
         )),
+    }
+}
+
+/// Any entry can change the hits of a search, or their scores.
+fn region_of(shape: &Shape) -> Region {
+    let (labels, keys) = (shape.labels.clone(), shape.keys.clone());
+    match shape.entity {
+        EntityKind::Node => Region::Indexed { labels, keys },
+        EntityKind::Relationship => Region::Relationships(labels),
     }
 }
 
@@ -239,6 +248,7 @@ fn nearest(
         return Err(invalid(procedure, &why));
     }
     let shape = Shape::of(&definition, Method::Vectors(settings, dimension));
+    store.observe_search(|| region_of(&shape));
     let key = store.token(&shape.keys[0])?;
     let score = |value: &Value| {
         let other = value
@@ -315,6 +325,7 @@ fn matching(
     })?;
     let of_query = of_query.transpose()?.unwrap_or(analyser);
     let shape = Shape::of(&definition, Method::Texts(analyser));
+    store.observe_search(|| region_of(&shape));
     store.with_index(&shape, |index, corrections| {
         let Contents::Texts(texts) = &index.contents else {
             return Err(store.unfit());

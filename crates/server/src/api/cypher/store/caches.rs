@@ -140,6 +140,19 @@ impl Handles {
         NodeId((*number).into())
     }
 
+    /// Gives the memory a new handle if it is found again.
+    pub fn retire_node(&mut self, hash: MemoryHash) {
+        self.nodes_by_hash.remove(&u128::from_le_bytes(hash.0));
+    }
+
+    /// As [`Self::retire_node`]. Its ends must not be retired yet.
+    pub fn retire_relationship(&mut self, key: &EdgeKey) {
+        let relation = self.token(key.relation.as_str());
+        if let (Some(start), Some(end)) = (self.known_node(key.from), self.known_node(key.to)) {
+            (self.relationships_by_ends).remove(&(start.0 as u32, end.0 as u32, relation));
+        }
+    }
+
     pub fn known_node(&self, hash: MemoryHash) -> Option<NodeId> {
         let number = self.nodes_by_hash.get(&u128::from_le_bytes(hash.0));
         number.map(|it| NodeId((*it).into()))

@@ -8,6 +8,7 @@ mod estimates;
 mod lookups;
 mod nodes;
 mod observed;
+mod regions;
 mod relationships;
 mod subjects;
 mod topology;
@@ -23,10 +24,11 @@ use engram_cypher::store::{
     Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token, Topology,
     scan_names,
 };
-use engram_cypher::{Error, NodeId, RelationshipId, Result, Store, Value};
+use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 
 use self::caches::{Caches, Handles};
 use self::observed::Observed;
+pub use self::regions::Region;
 pub use self::warm::WarmCaches;
 use self::warm::{Key, Warm};
 use super::link::Link;
@@ -112,6 +114,19 @@ impl EngineStore {
     pub fn move_to(&self, snapshot: Snapshot) {
         self.snapshot.replace(snapshot);
         self.forget_reads();
+    }
+
+    /// After a batch has committed. The handles of what it has deleted must not name what is later created in its place.
+    pub fn retire_deleted(&self, changes: &Changes) -> Result<()> {
+        for it in &changes.deleted_relationships {
+            let key = self.edge_key(&it.identity)?;
+            self.handles.borrow_mut().retire_relationship(&key);
+        }
+        for it in &changes.deleted_nodes {
+            let hash = self.stored_id(&it.element_id)?.hash();
+            self.handles.borrow_mut().retire_node(hash);
+        }
+        Ok(())
     }
 
     pub fn forget_reads(&self) {

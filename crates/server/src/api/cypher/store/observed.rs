@@ -6,12 +6,14 @@ use engram_core::transaction::{Lookup, Observation, Premises, ValueTest};
 use engram_cypher::Result;
 use rustc_hash::FxHashSet;
 
-use super::EngineStore;
+use super::{EngineStore, Region};
 
 /// The reads that one commit lists, in bytes. A transaction that reads more conflicts with any change of its partition.
 const OBSERVED_BYTES_MAX: usize = 1 << 20;
 /// What the digest of a read takes.
 const DIGEST_BYTES: usize = 19;
+/// What the read of one memory takes at least, and what a region counts as until the commit.
+const MEMORY_READ_BYTES: usize = 17 + DIGEST_BYTES;
 /// Each replica repeats the reads while its log waits, so their work counts too. That of an edge, which it reads from the
 /// store, and of a lookup that costs a bit for each memory.
 const EDGE_WORK_BYTES: usize = 8;
@@ -22,6 +24,9 @@ pub struct Observed {
     /// In the order in which they were made.
     reads: Vec<Observation>,
     known: FxHashSet<Vec<u8>>,
+    /// They become reads at the commit, so a transaction that writes nothing pays nothing for them.
+    regions: Vec<Region>,
+    known_regions: FxHashSet<Region>,
     bytes: usize,
 }
 
@@ -51,6 +56,7 @@ impl Observed {
         self.bytes += bytes;
         if self.is_full() {
             (self.reads, self.known) = Default::default();
+            (self.regions, self.known_regions) = Default::default();
         }
     }
 }
@@ -64,8 +70,38 @@ impl EngineStore {
         }
     }
 
+    /// For a search, which depends on all of a region.
+    pub fn observe_search(&self, region: impl FnOnce() -> Region) {
+        let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) else {
+            return;
+        };
+        let (region, mut observed) = (region(), observed.borrow_mut());
+        if observed.known_regions.insert(region.clone()) {
+            let seeds = match &region {
+                Region::Around { seeds, .. } => seeds.len(),
+                _ => 0,
+            };
+            observed.regions.push(region);
+            observed.grow((1 + seeds) * MEMORY_READ_BYTES);
+        }
+    }
+
+    /// Whether further reads are listed.
+    pub(super) fn is_observing(&self) -> bool {
+        self.can_observe(0)
+    }
+
+    /// Whether the reads of so many memories could be listed.
+    pub(super) fn can_observe(&self, memories: u64) -> bool {
+        memories <= (OBSERVED_BYTES_MAX / MEMORY_READ_BYTES) as u64
+            && self
+                .observed
+                .as_ref()
+                .is_some_and(|it| !it.borrow().is_full())
+    }
+
     /// For a read that no observation describes. Any change of the partition then conflicts with the commit.
-    pub(super) fn observe_everything(&self) {
+    pub fn observe_everything(&self) {
         if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
             observed.borrow_mut().grow(OBSERVED_BYTES_MAX + 1);
         }
@@ -81,6 +117,11 @@ impl EngineStore {
 
     /// Of the only partition.
     pub fn premises(&self) -> Result<Premises> {
+        let regions = self.observed.as_ref();
+        let regions = regions.map(|it| std::mem::take(&mut it.borrow_mut().regions));
+        for region in regions.unwrap_or_default() {
+            self.observe_region(&region)?;
+        }
         let observed = self.observed.as_ref().map(|it| it.take());
         let observed = match observed.filter(|it| !it.is_full()) {
             Some(Observed { reads, .. }) => {
