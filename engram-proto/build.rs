@@ -1,5 +1,6 @@
 //! Generates the code from the `.proto` files without a system `protoc`.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 const FILES: &[&str] = &[
@@ -50,6 +51,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     tonic_prost_build::configure()
         .build_client(has_grpc)
         .build_server(has_grpc)
+        .codec_path("crate::rpc::Codec")
         .bytes(".")
         .btree_map(".engram.log.v1")
         .btree_map(".engram.v1.ValueObject")
@@ -61,6 +63,56 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .boxed(".engram.v1.Activated.memory")
         .boxed(".engram.peer.v1.Call.request.read")
         .boxed(".engram.peer.v1.CallAnswer.response.read")
-        .compile_fds(descriptors)?;
+        .compile_fds(descriptors.clone())?;
+    if !has_grpc {
+        return Ok(());
+    }
+
+    let (mut messages, mut unary_methods) = (BTreeSet::new(), BTreeMap::new());
+    for file in &descriptors.file {
+        for method in file.service.iter().flat_map(|service| &service.method) {
+            messages.extend([method.input_type(), method.output_type()]);
+            let is_unary = !method.client_streaming() && !method.server_streaming();
+            *unary_methods.entry(file.package()).or_default() += usize::from(is_unary);
+        }
+    }
+    std::fs::write(
+        out.join("wire.rs"),
+        messages.into_iter().map(wire_impl).collect::<String>(),
+    )?;
+    for (package, count) in unary_methods {
+        let path = out.join(format!("{package}.rs"));
+        std::fs::write(&path, erase_unary(&std::fs::read_to_string(&path)?, count)?)?;
+    }
     Ok(())
+}
+
+fn wire_impl(message: &str) -> String {
+    let path = message.replacen(".engram", "crate", 1).replace('.', "::");
+    match message.starts_with(".engram.v1.") {
+        true => format!("wire!({path});\n"),
+        false => format!("#[cfg(feature = \"peer\")]\nwire!({path});\n"),
+    }
+}
+
+/// Makes the `count` unary methods of a package share tonic's code (see `src/rpc.rs`). tonic's generator has no option
+/// for that, so this edits one statement of each client method and adds one to each server method.
+fn erase_unary(code: &str, count: usize) -> Result<String, &'static str> {
+    const CALL: &str = "self.inner.unary(req, path, codec).await";
+    const ERASED_CALL: &str = "Ok(codec.restore_response(\
+        self.inner.unary(codec.erase_request(req), path, codec.erased()).await?))";
+    const SERVER: &str = "let mut grpc = ";
+    const SERVE: &str = "grpc.unary(method, req)";
+    const ERASE: &str = "let (method, codec) = (codec.erase_method(method), codec.erased());";
+
+    if [CALL, SERVE].map(|text| code.matches(text).count()) != [count; 2] {
+        return Err("tonic generates other code for unary methods now: adapt `erase_unary`");
+    }
+    let code = code.replace(CALL, ERASED_CALL);
+    let mut parts = code.split(SERVER);
+    let mut edited = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        edited.extend([if part.contains(SERVE) { ERASE } else { "" }, SERVER, part]);
+    }
+    Ok(edited)
 }

@@ -1,5 +1,6 @@
 //! One call: attempts at one node after another until an answer, a final refusal or the deadline.
 
+use std::any::Any;
 use std::future::Future;
 use std::time::Duration;
 
@@ -14,6 +15,7 @@ use engram_proto::v1::scaling_client::ScalingClient;
 use engram_proto::v1::spaces_client::SpacesClient;
 use engram_types::model::HashSlot;
 use engram_types::scope::split_space;
+use futures::future::BoxFuture;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use tracing::debug;
@@ -194,38 +196,60 @@ struct History {
     tls_failures: usize,
 }
 
+type AnyAnswer = Box<dyn Any + Send>;
+type Attempt<'a> =
+    Box<dyn Fn(Target, Duration, bool) -> BoxFuture<'a, Result<AnyAnswer, Status>> + Send + 'a>;
+
+fn restore<R: 'static>(answer: AnyAnswer) -> R {
+    match answer.downcast() {
+        Ok(answer) => *answer,
+        Err(_) => unreachable!("a call gets the answer of its own attempt"),
+    }
+}
+
 impl Client {
     /// Runs a call. `request` makes the message of an attempt; its argument says whether it is a
     /// repetition.
     ///
     /// # Cancel safety
     /// Dropping the future leaves the outcome of a mutation unknown.
-    pub(crate) async fn call<Q, R, F>(
+    pub(crate) async fn call<Q, R: Send + 'static, F>(
         &self,
         call: Call<'_>,
-        request: impl Fn(bool) -> Q,
-        send: impl Fn(Channel, Request<Q>) -> F,
+        request: impl Fn(bool) -> Q + Sync,
+        send: impl Fn(Channel, Request<Q>) -> F + Sync,
     ) -> Result<R, Error>
     where
-        F: Future<Output = Result<Response<R>, Status>>,
+        F: Future<Output = Result<Response<R>, Status>> + Send,
     {
-        self.attempts(call, |target, limit, retried| {
-            let request = self.inner.envelope(request(retried), limit);
-            let sent = send(target.channel, request);
-            async move { sent.await.map(Response::into_inner) }
-        })
-        .await
+        let answer = self.erased_attempts(
+            call,
+            Box::new(|target, limit, retried| {
+                let request = self.inner.envelope(request(retried), limit);
+                let sent = send(target.channel, request);
+                Box::pin(async move { Ok(Box::new(sent.await?.into_inner()) as AnyAnswer) })
+            }),
+        );
+        Ok(restore(answer.await?))
     }
 
     /// As [`Self::call`], for the calls that may share a stream.
-    pub(crate) async fn short_call(
-        &self,
-        call: Call<'_>,
-        request: impl Fn(bool) -> Asked,
-    ) -> Result<Answered, Error> {
+    pub(crate) fn short_call<'a>(
+        &'a self,
+        call: Call<'a>,
+        request: impl Fn(bool) -> Asked + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Answered, Error>> {
+        self.erased_short_call(call, Box::new(request))
+    }
+
+    fn erased_short_call<'a>(
+        &'a self,
+        call: Call<'a>,
+        request: Box<dyn Fn(bool) -> Asked + Send + Sync + 'a>,
+    ) -> BoxFuture<'a, Result<Answered, Error>> {
         let inner = &*self.inner;
         let pipelined = self.settings.pipelined;
-        self.attempts(call, |target, limit, retried| {
+        Box::pin(self.attempts(call, move |target, limit, retried| {
             let request = request(retried);
             async move {
                 let authorization = inner.authorization.as_ref();
@@ -239,19 +263,38 @@ impl Client {
                 let envelope = |message| inner.envelope(message, limit);
                 Box::pin(alone(target.channel, request, envelope)).await
             }
-        })
-        .await
+        }))
     }
 
     /// Attempts at one node after another. Each is told its limit, and whether it is a repetition.
-    pub(crate) async fn attempts<R, F>(
+    pub(crate) async fn attempts<R: Send + 'static, F>(
         &self,
         call: Call<'_>,
-        attempt: impl Fn(Target, Duration, bool) -> F,
+        attempt: impl Fn(Target, Duration, bool) -> F + Sync,
     ) -> Result<R, Error>
     where
-        F: Future<Output = Result<R, Status>>,
+        F: Future<Output = Result<R, Status>> + Send,
     {
+        let answer = self.erased_attempts(
+            call,
+            Box::new(|target, limit, retried| {
+                let attempted = attempt(target, limit, retried);
+                Box::pin(async move { Ok(Box::new(attempted.await?) as AnyAnswer) })
+            }),
+        );
+        Ok(restore(answer.await?))
+    }
+
+    /// Neither generic nor `async`, so that the loop is compiled once, and not for each call in each crate.
+    fn erased_attempts<'a>(
+        &'a self,
+        call: Call<'a>,
+        attempt: Attempt<'a>,
+    ) -> BoxFuture<'a, Result<AnyAnswer, Error>> {
+        Box::pin(self.repeat(call, attempt))
+    }
+
+    async fn repeat(&self, call: Call<'_>, attempt: Attempt<'_>) -> Result<AnyAnswer, Error> {
         let mut deadline = Deadline::after(self.settings.deadline);
         let mut history = History::default();
         self.inner.contact.begin();
@@ -260,8 +303,7 @@ impl Client {
             let target = self.target(call, history.hint.take(), deadline).await?;
             let usual = self.settings.attempt;
             let limit = call.patience.limit(usual, deadline.remaining());
-            // Boxed, or every call would be as large as all that an attempt holds, several times over.
-            let attempted = Box::pin(attempt(target.clone(), limit, history.attempts > 0));
+            let attempted = attempt(target.clone(), limit, history.attempts > 0);
             let error = match machine::within(limit, attempted).await {
                 Some(Ok(answer)) => {
                     self.inner.pool.answered(&target.address);

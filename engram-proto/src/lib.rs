@@ -14,6 +14,8 @@
 pub mod convert;
 #[cfg(not(target_family = "wasm"))]
 pub mod errors;
+#[cfg(not(target_family = "wasm"))]
+mod rpc;
 
 /// The public API.
 pub mod v1 {

@@ -158,7 +158,7 @@ fn usage_error(error: clap::Error) -> u8 {
 
 async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Exit, Failure> {
     match command {
-        Command::Demo(args) => Box::pin(demo::run(&args, seams)).await,
+        Command::Demo(args) => demo::boxed_run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
         Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,

@@ -11,9 +11,7 @@ pub async fn run(args: PackArgs, matches: &ArgMatches, seams: &Seams) -> Result<
     let running = args.run(
         matches,
         super::local::open,
-        async |space, path, progress| match Box::pin(pack::write(space, path, seams, progress))
-            .await
-        {
+        async |space, path, progress| match pack::write(space, path, seams, progress).await {
             Ok(it) => Ok(Packed {
                 memories: it.memories,
                 edges: it.edges,

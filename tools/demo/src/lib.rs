@@ -38,6 +38,12 @@ pub struct DemoArgs {
     pub data: Option<PathBuf>,
 }
 
+/// [`run`], compiled in this crate and not in the caller's.
+#[doc(hidden)]
+pub fn boxed_run<'a>(args: &'a DemoArgs, seams: &'a Seams) -> engram_cli::Running<'a> {
+    Box::pin(run(args, seams))
+}
+
 pub async fn run(args: &DemoArgs, seams: &Seams) -> Result<Exit, Failure> {
     let interrupted = signals()?;
     let directory = Directory::make(args, seams)?;

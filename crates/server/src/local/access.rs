@@ -9,6 +9,7 @@ use engram_client::{Connecting, Connection, Direct, Machine};
 use engram_cluster::os;
 use engram_cluster::seams::{Seams, Stream};
 use engram_core::storage::RocksOptions;
+use futures::future::BoxFuture;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot};
 
@@ -70,19 +71,21 @@ impl Access {
         matches!(*self.role.lock().await, Role::Holder(_))
     }
 
-    pub async fn connect(&self, create: bool) -> Result<Box<dyn Stream>, OpenError> {
-        let clock = &self.seams.clock;
-        let began = clock.monotonic();
-        loop {
-            if let Some(stream) = self.try_connect(create).await? {
-                return Ok(stream);
+    pub fn connect(&self, create: bool) -> BoxFuture<'_, Result<Box<dyn Stream>, OpenError>> {
+        Box::pin(async move {
+            let clock = &self.seams.clock;
+            let began = clock.monotonic();
+            loop {
+                if let Some(stream) = self.try_connect(create).await? {
+                    return Ok(stream);
+                }
+                if clock.monotonic().saturating_sub(began) >= self.wait {
+                    let (path, waited) = (self.path.clone(), self.wait);
+                    return Err(OpenError::Busy { path, waited });
+                }
+                clock.sleep(RETRY_PAUSE).await;
             }
-            if clock.monotonic().saturating_sub(began) >= self.wait {
-                let (path, waited) = (self.path.clone(), self.wait);
-                return Err(OpenError::Busy { path, waited });
-            }
-            clock.sleep(RETRY_PAUSE).await;
-        }
+        })
     }
 
     /// `None` while another process has the lock and does not serve.
@@ -110,12 +113,14 @@ impl Access {
         Ok(Some(stream))
     }
 
-    pub async fn close(&self) {
-        let mut role = self.role.lock().await;
-        *self.direct.lock() = None;
-        if let Role::Holder(node) = std::mem::replace(&mut *role, Role::Closed) {
-            Box::pin(node.stop()).await;
-        }
+    pub fn close(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let mut role = self.role.lock().await;
+            *self.direct.lock() = None;
+            if let Role::Holder(node) = std::mem::replace(&mut *role, Role::Closed) {
+                Box::pin(node.stop()).await;
+            }
+        })
     }
 }
 
@@ -149,7 +154,7 @@ impl Machine for Connector {
         let (done, connected) = oneshot::channel();
         // In a task, so that a node's start goes on when this attempt is given up.
         self.0.runtime.spawn(async move {
-            drop(done.send(Box::pin(access.connect(false)).await));
+            drop(done.send(access.connect(false).await));
         });
         Box::pin(async move {
             match seams.timeout(CONNECT_WAIT, connected).await {

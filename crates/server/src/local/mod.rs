@@ -108,7 +108,7 @@ impl OpenOptions {
         // The working directory may change before this process has to take over.
         let path = std::path::absolute(&path).map_err(OpenError::io(path.as_ref()))?;
         let access = Arc::new(Access::new(path, self.wait));
-        Box::pin(access.connect(self.create)).await?;
+        access.connect(self.create).await?;
         let client = client_builder(&access).build().map_err(Box::new)?;
         Ok(Local { client, access })
     }
@@ -147,13 +147,13 @@ impl Local {
     /// A new connection to the node's client port.
     #[doc(hidden)]
     pub async fn connect_stream(&self) -> Result<Box<dyn Stream>, OpenError> {
-        Box::pin(self.access.connect(false)).await
+        self.access.connect(false).await
     }
 
     /// Stops the node if this process runs it, after the calls of other processes have finished, and releases the
     /// directory. The clients of this handle open no further connection.
     pub async fn close(self) {
-        Box::pin(self.access.close()).await;
+        self.access.close().await;
     }
 }
 

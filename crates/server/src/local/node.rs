@@ -1,6 +1,6 @@
 //! The node that a holder runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -265,7 +265,6 @@ fn is_alone(map: &ClusterMap, node: NodeId) -> bool {
 /// names its version. False if the log turns out to know other nodes: after a crash the stored map can be behind.
 async fn lead_all_groups(server: &Server, seams: &Seams) -> bool {
     let (node, consensus) = (server.node(), server.consensus());
-    let mut elected = BTreeSet::new();
     let mut all_running_since = seams.clock.monotonic();
     loop {
         let (running, now) = (consensus.status(), seams.clock.monotonic());
@@ -288,9 +287,6 @@ async fn lead_all_groups(server: &Server, seams: &Seams) -> bool {
                 continue;
             };
             is_ready &= status.leads && status.applied_index >= status.last_log_index;
-            if !status.leads && status.voters == [node] && elected.insert(group) {
-                consensus.elect_sole_voter(group).await;
-            }
         }
         if is_ready || now.saturating_sub(all_running_since) > READY_WAIT {
             return true;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use engram_pack::source::{FileSource, HttpSource};
 use engram_pack::{CACHE_BYTES_DEFAULT, Pack, Source};
+use futures::future::BoxFuture;
 
 use super::access::Access;
 use super::node::Node;
@@ -16,7 +17,14 @@ use super::{Local, OpenError, WAIT_DEFAULT, client_builder};
 /// # Errors
 /// [`OpenError::Pack`] when it cannot be read, is no pack, or is cut off.
 pub async fn open_pack(place: impl AsRef<Path>) -> Result<Local, OpenError> {
-    let place = place.as_ref();
+    boxed_open(place.as_ref()).await
+}
+
+fn boxed_open(place: &Path) -> BoxFuture<'_, Result<Local, OpenError>> {
+    Box::pin(open(place))
+}
+
+async fn open(place: &Path) -> Result<Local, OpenError> {
     let url = place
         .to_str()
         .filter(|it| it.starts_with("http://") || it.starts_with("https://"));

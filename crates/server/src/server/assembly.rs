@@ -33,6 +33,7 @@ use engram_cluster::transport::connections::Port;
 use engram_core::storage::Storage;
 use engram_core::types::{GroupId, PartitionId};
 use futures::FutureExt as _;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -59,7 +60,18 @@ const MAP_WAIT: Duration = Duration::from_secs(10);
 /// Between two questions for a leader of the control group whose replica here is damaged.
 const REPAIR_PAUSE: Duration = Duration::from_secs(1);
 
-pub(super) async fn assemble(
+/// An `async fn` is compiled in every crate that polls it, with all that it awaits or spawns: here, the whole server.
+/// Behind a trait object it is compiled once (ADR 0056).
+pub(super) fn assemble(
+    config: Config,
+    seams: Seams,
+    embedders: Arc<dyn Embedders>,
+    attached: Option<Attached>,
+) -> BoxFuture<'static, Result<Server, ServerError>> {
+    Box::pin(start_parts(config, seams, embedders, attached))
+}
+
+async fn start_parts(
     config: Config,
     mut seams: Seams,
     embedders: Arc<dyn Embedders>,
@@ -340,7 +352,7 @@ impl Parts {
             &health,
             &stops,
             &background,
-        )?;
+        );
         if !self.is_local {
             self.write_addresses(&ports.advertised, bolt_address.clone())
                 .await?;

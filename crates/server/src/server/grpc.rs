@@ -19,13 +19,14 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
-use tower::util::BoxCloneSyncService;
+use tower::util::{BoxCloneSyncService, MapResponse};
 use tower::{Layer as _, Service};
 
 use super::errors::ClientErrors;
 use super::timeout::Timeout;
 use super::together::Together;
 use super::tracked::Tracked;
+use super::unsent::count_until_sent;
 use crate::api::Services;
 use crate::doors::grpc::guard::Guard;
 #[cfg(feature = "rocksdb")]
@@ -87,7 +88,7 @@ pub fn client_port(
     let service = guarded(seams, routes, services, config);
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
-    let service = Together.layer(service);
+    let service = Together.layer(MapResponse::new(service, count_until_sent));
     serve(
         seams.clone(),
         gate,

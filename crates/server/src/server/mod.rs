@@ -18,6 +18,7 @@ mod grpc;
 pub mod logging;
 mod machines;
 pub mod ports;
+mod reflection;
 #[cfg(feature = "rocksdb")]
 #[doc(hidden)]
 pub mod resources;
@@ -26,6 +27,7 @@ mod serving;
 mod timeout;
 mod together;
 mod tracked;
+mod unsent;
 mod waiting;
 mod watchers;
 
@@ -41,6 +43,7 @@ use engram_cluster::replica::Replicas;
 use engram_cluster::seams::Seams;
 use engram_core::storage::{Batch, Durability, Storage, StorageError};
 use engram_core::types::NodeId;
+use futures::future::BoxFuture;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -247,7 +250,15 @@ impl Server {
 
     /// Stops in order: no new requests, a while for those in flight, leadership handed over, the
     /// replicas stopped, and last the port to the other nodes.
-    pub async fn stop(mut self) {
+    pub async fn stop(self) {
+        self.boxed_stop().await;
+    }
+
+    fn boxed_stop(self) -> BoxFuture<'static, ()> {
+        Box::pin(self.stop_parts())
+    }
+
+    async fn stop_parts(mut self) {
         tracing::info!(node = self.node().0, "stopping");
         self.client.accepting.cancel();
         if self

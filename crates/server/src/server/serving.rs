@@ -1,6 +1,6 @@
 //! What the node's two gRPC ports and its Bolt port offer.
 
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use engram_client::Direct;
 use engram_cluster::bootstrap::service::BootstrapService;
@@ -13,22 +13,15 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::service::Routes;
 
-use super::ServerError;
 use super::assembly::{Core, Parts};
 use super::grpc::{self, Stops};
 use super::ports::BoltPort;
+use super::reflection;
 use super::watchers::{self, NodeHealth};
 use crate::api::{Services, peer_services};
 use crate::doors::bolt::BoltDoor;
 use crate::doors::direct::DirectDoor;
-use crate::doors::grpc::{API_SERVICES, client_services};
-
-/// The standard services that reflection lists as well.
-const STANDARD_SERVICES: [&str; 3] = [
-    "grpc.health.v1.Health",
-    "grpc.reflection.v1.ServerReflection",
-    "grpc.reflection.v1alpha.ServerReflection",
-];
+use crate::doors::grpc::client_services;
 
 impl Parts {
     pub(super) fn gate(&self, listener: Box<dyn Listener>, port: Port) -> Gate {
@@ -63,7 +56,7 @@ impl Parts {
         health: &Arc<NodeHealth>,
         stops: &Stops,
         background: &CancellationToken,
-    ) -> Result<(Arc<dyn Direct>, mpsc::Receiver<()>), ServerError> {
+    ) -> (Arc<dyn Direct>, mpsc::Receiver<()>) {
         let (reporter, health_service) = tonic_health::server::health_reporter();
         let report = watchers::report_health(
             self.seams.clone(),
@@ -72,7 +65,7 @@ impl Parts {
             background.clone(),
         );
         self.seams.spawn("health", report);
-        let routes = client_services(reflection()?.add_service(health_service), services);
+        let routes = client_services(reflection::routes().add_service(health_service), services);
         let routes = Observed::new(routes.prepare(), services.telemetry());
         let config = &self.config;
         let gate = self.gate(listener, Port::Client);
@@ -90,7 +83,7 @@ impl Parts {
             services.advertise_bolt(bolt.address);
         }
         self.spawn_port("client-port", port, running);
-        Ok((Arc::new(direct), done))
+        (Arc::new(direct), done)
     }
 
     /// Drops `running` when the port has stopped.
@@ -105,28 +98,4 @@ impl Parts {
             drop(running);
         });
     }
-}
-
-/// The reflection services. They are the same for all nodes of a process, and decode every message type
-/// of the API when they are made.
-fn reflection() -> Result<Routes, ServerError> {
-    static MADE: OnceLock<Routes> = OnceLock::new();
-    if let Some(made) = MADE.get() {
-        return Ok(made.clone());
-    }
-    let builder = || {
-        let builder = tonic_reflection::server::Builder::configure()
-            .register_encoded_file_descriptor_set(engram_proto::DESCRIPTORS)
-            .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
-            .register_encoded_file_descriptor_set(tonic_reflection::pb::v1::FILE_DESCRIPTOR_SET)
-            .register_encoded_file_descriptor_set(
-                tonic_reflection::pb::v1alpha::FILE_DESCRIPTOR_SET,
-            );
-        let services = API_SERVICES.iter().copied().chain(STANDARD_SERVICES);
-        services.fold(builder, |builder, service| {
-            builder.with_service_name(service)
-        })
-    };
-    let made = Routes::new(builder().build_v1()?).add_service(builder().build_v1alpha()?);
-    Ok(MADE.get_or_init(|| made).clone())
 }

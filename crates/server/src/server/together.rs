@@ -17,8 +17,10 @@ use tower::{Layer, Service};
 
 /// Bytes of a frame that are still gathered. `h2` draws the line at 1,024.
 const PIECE_BYTES: usize = 1_000;
-/// Longer frames are sent as they are: `h2` gathers 16 KiB at most.
+/// Longer frames are not gathered: `h2` gathers 16 KiB at most.
 const TOGETHER_BYTES_MAX: usize = 12 << 10;
+/// HTTP/1 copies each frame into a buffer that no memory limit counts, so a long answer leaves in such pieces.
+const LONG_PIECE_BYTES: usize = 256 << 10;
 
 /// The layer of a server whose answers leave together.
 #[derive(Clone, Copy, Debug)]
@@ -86,12 +88,12 @@ impl http_body::Body for Pieces {
                 Some(Err(error)) => return Poll::Ready(Some(Err(error))),
                 None => return Poll::Ready(None),
             };
-            if !(PIECE_BYTES + 1..=TOGETHER_BYTES_MAX).contains(&data.len()) {
-                return Poll::Ready(Some(Ok(Frame::data(data))));
-            }
             self.rest = data;
         }
-        let length = self.rest.len().min(PIECE_BYTES);
+        let length = match self.rest.len() {
+            short @ ..=TOGETHER_BYTES_MAX => short.min(PIECE_BYTES),
+            long => long.min(LONG_PIECE_BYTES),
+        };
         let piece = self.rest.split_to(length);
         Poll::Ready(Some(Ok(Frame::data(piece))))
     }
