@@ -16,6 +16,7 @@
 //! What must hold: a seed run twice gives the same trace, on any machine.
 
 pub mod bootstrap;
+mod detaches;
 pub mod edit;
 pub mod gossip;
 pub mod history;
@@ -31,10 +32,12 @@ pub mod overlays;
 pub mod plan;
 mod probes;
 pub mod pushes;
+mod quotas;
 pub mod replicas;
 pub mod revision;
 pub mod run;
 pub mod scale;
+pub mod scenario;
 pub mod scopes;
 pub mod shrink;
 pub mod split;

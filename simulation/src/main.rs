@@ -10,5 +10,12 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    engram_core::planted::enable();
+    if !engram_core::planted::is_enabled() {
+        eprintln!(
+            "a release build has neither shrunken limits nor planted bugs: use `make simulate`"
+        );
+        return ExitCode::from(2);
+    }
     cli::main()
 }

@@ -124,7 +124,11 @@ pub fn run(plan: &Plan, options: Options) -> Report {
         let mut run = Run::new(&plan, options.trace, options.history);
         let (over, planted_met, sites_met) = {
             let _planted = options.planted.as_deref().map(plant);
-            (run.phases(), planted_met(), sites_met())
+            (
+                run.phases(),
+                engram_core::planted::reached(),
+                engram_core::planted::sites_met(),
+            )
         };
         // Without the bug: some judges ask the engine's own code what is right.
         if over.is_ok() {
@@ -155,34 +159,8 @@ pub fn warm_up() {
     });
 }
 
-#[cfg(feature = "planted")]
-fn planted_met() -> u64 {
-    engram_core::planted::reached()
-}
-
-#[cfg(not(feature = "planted"))]
-fn planted_met() -> u64 {
-    0
-}
-
-#[cfg(feature = "planted")]
-fn sites_met() -> BTreeSet<&'static str> {
-    engram_core::planted::sites_met()
-}
-
-#[cfg(not(feature = "planted"))]
-fn sites_met() -> BTreeSet<&'static str> {
-    BTreeSet::new()
-}
-
-#[cfg(feature = "planted")]
 fn plant(name: &str) -> engram_core::planted::Active {
     engram_core::planted::activate(name).unwrap_or_else(|error| panic!("{error}"))
-}
-
-#[cfg(not(feature = "planted"))]
-fn plant(name: &str) {
-    panic!("{name} cannot be planted: this binary was built without the feature `planted`");
 }
 
 /// Reads logs through the world.

@@ -1,12 +1,15 @@
 //! Bugs that can be planted, to prove that the simulation would find them.
 //!
-//! A site in production code asks `planted!("name")`. Without the feature `planted` that is the
-//! constant `false`: normal and release builds hold none of this. With it, it is true in the thread
-//! that [`activate`]d the name: a simulated cluster runs on one thread, several run side by side.
+//! A site in production code asks `planted!("name")`. In a release build that is the constant `false`, and a `Limit`
+//! is its usual value. A development build behaves alike until the simulation calls `enable`, so one build serves
+//! tests and simulation. A bug is then active in the thread that activated it: a simulated cluster runs on one thread.
+//! The feature `planted` enables all this from the start, for real nodes.
 //!
 //! What must hold: each name of [`REGISTRY`] has exactly one site, and no site has another name;
 //! a planted bug is one change, of the kind that a review may miss. How to plant one is told in
 //! simulation/README.md.
+
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// A bug that can be planted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -234,6 +237,11 @@ pub const REGISTRY: &[Bug] = &[
         "one cluster: after a restart it also pledges to a founder that lost its data directory",
     ),
     bug(
+        "get-reads-twice",
+        "a get reads each memory from the store twice",
+        "counted costs: the store reads of a get",
+    ),
+    bug(
         "given-up-call-goes-on",
         "a node carries out calls of a stream although their client has given them up",
         "given-up calls end; seldom edges: a removal takes what has come since",
@@ -252,6 +260,11 @@ pub const REGISTRY: &[Bug] = &[
         "in-edges-of-one-partition",
         "edges towards a memory are looked for in one partition only",
         "edges: the strongest ones at a memory",
+    ),
+    bug(
+        "incoming-contested-in-one-partition",
+        "only the first partition of a device keeps copies of the associations to a contested memory",
+        "detaches: an edit that wins lacks incoming associations",
     ),
     bug(
         "installed-too-early",
@@ -432,6 +445,16 @@ pub const REGISTRY: &[Bug] = &[
         "purge-one-too-many",
         "purging takes the first entry with it that must stay",
         "liveness, log matching: a follower that needs this entry never gets it",
+    ),
+    bug(
+        "quota-loan-never-expires",
+        "the steward of a quota keeps the room of a node that has died",
+        "quotas: room that cannot be used after the faults",
+    ),
+    bug(
+        "quota-loan-not-held",
+        "the steward of a quota admits the write of another node without holding its room",
+        "quotas: more memories than the limit",
     ),
     bug(
         "rank-without-its-partition",
@@ -765,7 +788,7 @@ pub const REGISTRY: &[Bug] = &[
 #[macro_export]
 macro_rules! planted {
     ($name:literal) => {
-        $crate::planted::is_active($name)
+        $crate::planted::is_planted($name)
     };
 }
 
@@ -774,30 +797,71 @@ compile_error!(
     "the feature `planted` is for tests: it shrinks limits and compiles bugs in. Build releases without it"
 );
 
-/// Whether this build can plant bugs at all.
+/// Whether this build has the feature `planted`.
 pub const COMPILED_IN: bool = cfg!(feature = "planted");
 
-/// A bound that a simulated run must meet although it is small: `usual`, or `small` where bugs can be
-/// planted.
+static ENABLED: AtomicBool = AtomicBool::new(COMPILED_IN);
+
+/// Shrinks every [`Limit`] of this process and lets bugs be activated. Some limits shape stored data, so this must
+/// precede any use of the engine. It has no effect in a release build.
+#[doc(hidden)]
+pub fn enable() {
+    ENABLED.store(true, Ordering::Relaxed);
+}
+
+#[doc(hidden)]
+#[must_use]
+#[inline(always)]
+pub fn is_enabled() -> bool {
+    cfg!(debug_assertions) && ENABLED.load(Ordering::Relaxed)
+}
+
+/// See [`crate::planted!`].
+#[doc(hidden)]
+#[must_use]
+#[inline(always)]
+pub fn is_planted(name: &'static str) -> bool {
+    is_enabled() && active::is_active(name)
+}
+
+/// A limit that the simulation shrinks, so that its short runs reach it.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+pub struct Limit<T = usize> {
+    usual: T,
+    small: T,
+}
+
+#[doc(hidden)]
+pub const fn limit<T>(usual: T, small: T) -> Limit<T> {
+    Limit { usual, small }
+}
+
+impl<T> Limit<T> {
+    #[inline(always)]
+    pub fn get(self) -> T {
+        if is_enabled() { self.small } else { self.usual }
+    }
+}
+
+/// `usual`, or `small` with the feature `planted`.
 #[must_use]
 pub const fn bound(usual: usize, small: usize) -> usize {
     if COMPILED_IN { small } else { usual }
 }
 
-/// Always false: the compiler removes whatever hangs on it.
+/// Always false without the feature `planted`.
 #[cfg(not(feature = "planted"))]
 #[must_use]
-#[inline(always)]
 pub const fn is_active(_name: &'static str) -> bool {
     false
 }
 
 #[cfg(feature = "planted")]
-pub use active::{
-    Active, UnknownBug, activate, activate_in_process, is_active, reached, sites_met,
-};
+pub use active::is_active;
+#[doc(hidden)]
+pub use active::{Active, UnknownBug, activate, activate_in_process, reached, sites_met};
 
-#[cfg(feature = "planted")]
 mod active {
     use std::cell::{Cell, RefCell};
     use std::collections::BTreeSet;
@@ -939,8 +1003,10 @@ mod tests {
 
     #[cfg(not(feature = "planted"))]
     #[test]
-    fn nothing_is_planted_in_a_normal_build() {
-        const { assert!(!COMPILED_IN && !is_active("ack-before-fsync")) }
+    fn nothing_is_planted_or_shrunk_unless_it_is_enabled() {
+        let _active = activate("ack-before-fsync").expect("known");
+        assert!(!planted!("ack-before-fsync"));
+        assert_eq!(limit(1_024, 5).get(), 1_024);
     }
 
     #[cfg(feature = "planted")]

@@ -5,6 +5,7 @@ mod mutants;
 mod pool;
 mod replay;
 mod scale;
+mod scenario;
 mod seeds;
 mod summary;
 
@@ -36,6 +37,8 @@ enum Command {
     Run(Run),
     /// Run one seed, or a part of its plan, and tell what happened
     Replay(Replay),
+    /// Run many seeds of one scenario; exit code 1 when one fails
+    Scenario(scenario::Arguments),
     /// Run each seed twice; exit code 1 when the two differ in anything
     Determinism(Determinism),
     /// Plant bugs, one at a time; exit code 1 unless every one is found
@@ -208,6 +211,7 @@ pub fn main() -> ExitCode {
         Command::Run(arguments) => seeds::run(&arguments),
         Command::Replay(arguments) => replay::run(&arguments),
         Command::Determinism(arguments) => determinism::run(&arguments),
+        Command::Scenario(arguments) => scenario::run(&arguments),
         Command::Scale(arguments) => scale::run(&arguments),
         Command::Mutants(arguments) => {
             let limit = Duration::from_secs(arguments.time_limit);

@@ -6,22 +6,17 @@
 //! each seed is the seed of `simulate run`. It is run without any bug first: that tells whether it
 //! passes, and which bugs' sites it meets. With any other bug it would be the same run again.
 
-#[cfg(feature = "planted")]
 use std::collections::{BTreeMap, BTreeSet};
-#[cfg(feature = "planted")]
 use std::fmt::Write as _;
-#[cfg(feature = "planted")]
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use super::Mutants;
 
 /// Runs between two words about what is not found yet.
-#[cfg(feature = "planted")]
 const PROGRESS_EVERY: usize = 50;
 
 /// What came of one bug.
-#[cfg(feature = "planted")]
 struct Hunt {
     name: &'static str,
     breaks: &'static str,
@@ -40,7 +35,6 @@ struct Hunt {
     took: Duration,
 }
 
-#[cfg(feature = "planted")]
 struct Catch {
     seed: u64,
     invariant: String,
@@ -48,7 +42,6 @@ struct Catch {
 }
 
 /// One run that is to be made: the bug's place in the list, and the seed.
-#[cfg(feature = "planted")]
 #[derive(Clone, Copy)]
 struct Try {
     bug: usize,
@@ -56,7 +49,6 @@ struct Try {
 }
 
 /// What came of it.
-#[cfg(feature = "planted")]
 struct Tried {
     met: bool,
     /// The invariant that broke, and in which words.
@@ -66,13 +58,6 @@ struct Tried {
     took: Duration,
 }
 
-#[cfg(not(feature = "planted"))]
-pub fn run(_arguments: &Mutants, _time_limit: Duration) -> bool {
-    eprintln!("this binary cannot plant bugs: build it with --features planted");
-    false
-}
-
-#[cfg(feature = "planted")]
 pub fn run(arguments: &Mutants, time_limit: Duration) -> bool {
     use engram_core::planted::REGISTRY;
 
@@ -133,7 +118,6 @@ pub fn run(arguments: &Mutants, time_limit: Duration) -> bool {
 }
 
 /// Those that are not found, each with the seeds that it was met in and those that it was tried in.
-#[cfg(feature = "planted")]
 fn open_hunts(hunts: &[Hunt]) -> String {
     let open = hunts.iter().filter(|hunt| hunt.caught.is_none());
     let open: Vec<String> = open
@@ -142,12 +126,10 @@ fn open_hunts(hunts: &[Hunt]) -> String {
     open.join(", ")
 }
 
-#[cfg(feature = "planted")]
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(|held| held.into_inner())
 }
 
-#[cfg(feature = "planted")]
 impl Hunt {
     fn new(bug: &engram_core::planted::Bug, first: u64) -> Self {
         Self {
@@ -198,7 +180,6 @@ impl Hunt {
 }
 
 /// The runs to be made, bug after bug and seed after seed, until a bug is caught or given up.
-#[cfg(feature = "planted")]
 struct Queue<'a> {
     hunts: &'a Mutex<Vec<Hunt>>,
     turn: usize,
@@ -207,7 +188,6 @@ struct Queue<'a> {
     time_limit: Duration,
 }
 
-#[cfg(feature = "planted")]
 impl Iterator for Queue<'_> {
     type Item = Try;
 
@@ -221,7 +201,6 @@ impl Iterator for Queue<'_> {
     }
 }
 
-#[cfg(feature = "planted")]
 impl Queue<'_> {
     fn in_turn(&mut self) -> Option<Try> {
         let mut hunts = lock(self.hunts);
@@ -245,14 +224,11 @@ impl Queue<'_> {
 }
 
 /// How seeds go without any bug: each is run once, when somebody asks.
-#[cfg(feature = "planted")]
 #[derive(Default)]
 struct Clean(Mutex<BTreeMap<(Where, u64), RanOnce>>);
 
-#[cfg(feature = "planted")]
 type RanOnce = Arc<OnceLock<Ran>>;
 
-#[cfg(feature = "planted")]
 impl Clean {
     fn run(&self, world: Where, seed: u64) -> RanOnce {
         let ran_once = Arc::clone(lock(&self.0).entry((world, seed)).or_default());
@@ -262,7 +238,6 @@ impl Clean {
 }
 
 /// Where a seed is run.
-#[cfg(feature = "planted")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Where {
     Logs,
@@ -270,14 +245,12 @@ enum Where {
     Overlays,
     Pushes,
     Bootstrap,
-    Keys,
-    Scopes,
-    Transactions,
+    /// An index into `scenario::ALL`.
+    Scenario(usize),
     Cluster,
 }
 
 /// A run as far as a hunt is concerned.
-#[cfg(feature = "planted")]
 struct Ran {
     /// The site of the planted bug, or all that were met where none was planted.
     met: BTreeSet<&'static str>,
@@ -285,12 +258,9 @@ struct Ran {
     broken: Option<(String, String)>,
 }
 
-#[cfg(feature = "planted")]
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
     use engram_simulation::thread::on_own_thread;
-    use engram_simulation::{
-        bootstrap, keys, logs, overlays, pushes, replicas, scopes, transactions,
-    };
+    use engram_simulation::{bootstrap, logs, overlays, pushes, replicas, scenario};
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -306,26 +276,11 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
             pushes::run(pushes::Setup::of(seed)).violations
         }),
         Where::Bootstrap => small(planted, "one cluster", || bootstrap::run(seed).violations),
-        Where::Keys => {
+        Where::Scenario(index) => {
+            let scenario = &scenario::ALL[index];
             engram_simulation::run::warm_up();
             on_own_thread(seed, move || {
-                small(planted, "revoked keys are refused", || {
-                    keys::run(seed).violations
-                })
-            })
-        }
-        Where::Scopes => {
-            engram_simulation::run::warm_up();
-            on_own_thread(seed, move || {
-                small(planted, "scopes", || scopes::run(seed).violations)
-            })
-        }
-        Where::Transactions => {
-            engram_simulation::run::warm_up();
-            on_own_thread(seed, move || {
-                small(planted, "transactions", || {
-                    transactions::run(seed).violations
-                })
+                small(planted, scenario.name, || (scenario.run)(seed))
             })
         }
         Where::Cluster => cluster(seed, planted),
@@ -333,7 +288,6 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
 }
 
 /// Runs a world of one partition, on this thread.
-#[cfg(feature = "planted")]
 fn small(planted: Option<&'static str>, invariant: &str, run: impl FnOnce() -> Vec<String>) -> Ran {
     use engram_core::planted::{activate, reached, sites_met};
 
@@ -355,7 +309,6 @@ fn small(planted: Option<&'static str>, invariant: &str, run: impl FnOnce() -> V
     }
 }
 
-#[cfg(feature = "planted")]
 fn cluster(seed: u64, planted: Option<&'static str>) -> Ran {
     use engram_simulation::shrink::Reduction;
 
@@ -377,7 +330,6 @@ fn cluster(seed: u64, planted: Option<&'static str>) -> Ran {
     }
 }
 
-#[cfg(feature = "planted")]
 fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
     let began = super::pool::Began::now();
     let mut tried = Tried {
@@ -386,25 +338,21 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         spoiled: false,
         took: Duration::ZERO,
     };
-    for world in [
+    // A scenario is a whole cluster, too, and would double the time of every other hunt.
+    let mut scenarios = engram_simulation::scenario::ALL.iter();
+    let own = scenarios.position(|it| it.bugs.iter().any(|bug| name.starts_with(bug)));
+    let small = [
         Where::Logs,
         Where::Replicas,
         Where::Overlays,
         Where::Pushes,
         Where::Bootstrap,
-        Where::Keys,
-        Where::Scopes,
-        Where::Transactions,
-        Where::Cluster,
-    ] {
-        // These are whole clusters, too, and would double the time of every other hunt.
-        let is_of_scopes = name.starts_with("scope-") || name.starts_with("confirmation-shared");
-        if world == Where::Keys && name != "revocation-by-old-map"
-            || world == Where::Scopes && !is_of_scopes
-            || world == Where::Transactions && !name.starts_with("commit-ignores-")
-        {
-            continue;
-        }
+    ];
+    for world in small
+        .into_iter()
+        .chain(own.map(Where::Scenario))
+        .chain([Where::Cluster])
+    {
         let without = clean.run(world, seed);
         let Some(without) = without.get().filter(|ran| ran.met.contains(name)) else {
             continue;
@@ -425,7 +373,6 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
     tried
 }
 
-#[cfg(feature = "planted")]
 fn verdict(hunt: &Hunt, time_limit: Duration) -> String {
     match &hunt.caught {
         Some(catch) => format!("{} (seed {})", catch.invariant, catch.seed),
@@ -434,7 +381,6 @@ fn verdict(hunt: &Hunt, time_limit: Duration) -> String {
     }
 }
 
-#[cfg(feature = "planted")]
 fn table(hunts: &[Hunt], time_limit: Duration) -> String {
     let mut text = String::new();
     let width = hunts.iter().map(|hunt| hunt.name.len()).max().unwrap_or(0);
@@ -471,7 +417,6 @@ fn table(hunts: &[Hunt], time_limit: Duration) -> String {
     text
 }
 
-#[cfg(feature = "planted")]
 fn json(hunts: &[Hunt], time_limit: Duration) -> serde_json::Value {
     let hunts = hunts.iter().map(|hunt| {
         let catch = hunt.caught.as_ref();

@@ -4,6 +4,7 @@
 //! is one write to a connection or one datagram, the client's included. What the idle cluster sends
 //! in the same time is subtracted.
 
+pub(crate) mod costs;
 pub mod spreads;
 mod workload;
 

@@ -21,6 +21,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
+use crate::scenario::draw_fault;
 use crate::split::{Split, draw_ambush};
 use crate::swarm;
 use crate::world::{ClientContext, World};
@@ -54,37 +55,6 @@ struct State {
 }
 
 type Shared = Arc<Mutex<State>>;
-
-fn draw_fault(rng: &mut StdRng, nodes: usize) -> Fault {
-    let host = Host(rng.random_range(0..nodes));
-    let length = Duration::from_millis(rng.random_range(500..3_000));
-    match rng.random_range(0..6) {
-        0 => Fault::Pause { host, length },
-        1 => Fault::Crash { host, down: length },
-        2 => Fault::CrashAtWrite {
-            host,
-            writes: rng.random_range(1..20),
-            after: rng.random(),
-            down: length,
-        },
-        3 => Fault::Reset {
-            host,
-            times: 10,
-            every: length / 10,
-        },
-        4 => Fault::Transfer {
-            choice: rng.random(),
-            times: 4,
-            every: length / 4,
-        },
-        _ => Fault::Cut {
-            from: vec![host],
-            to: (0..nodes).map(Host).filter(|it| *it != host).collect(),
-            both: rng.random(),
-            length,
-        },
-    }
-}
 
 fn plan(seed: u64) -> Plan {
     let rng = &mut StdRng::seed_from_u64(seed);

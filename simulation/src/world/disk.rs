@@ -21,6 +21,7 @@ use parking_lot::Mutex;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
+use super::reads::{self, CountedView};
 use super::seams::{Ledger, Life};
 use super::trace::digest;
 use crate::observe::DiskEntry;
@@ -550,11 +551,15 @@ impl Reader for SimStore {
         family: Family,
         key: &[u8],
     ) -> std::result::Result<Option<Vec<u8>>, StorageError> {
+        reads::count(&self.disk.ledger);
         self.store.get(family, key)
     }
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
-        self.store.scan(family, start, end, order)
+        reads::counted(
+            &self.disk.ledger,
+            self.store.scan(family, start, end, order),
+        )
     }
 }
 
@@ -579,7 +584,10 @@ impl SimStore {
 
 impl Storage for SimStore {
     fn view(&self) -> Arc<dyn Reader> {
-        self.store.view()
+        Arc::new(CountedView {
+            view: self.store.view(),
+            ledger: Arc::clone(&self.disk.ledger),
+        })
     }
 
     fn write(&self, batch: Batch, durability: Durability) -> std::result::Result<(), StorageError> {
@@ -592,6 +600,7 @@ impl Storage for SimStore {
             batch_digest(&batch)
         ));
         ledger.count("disk writes", 1);
+        ledger.count("store bytes written", batch.bytes() as u64);
         if durability == Durability::Sync {
             ledger.count("disk syncs", 1);
         }

@@ -25,6 +25,7 @@ mod network;
 mod node;
 mod observe;
 mod process;
+mod reads;
 mod seams;
 mod splits;
 mod trace;
