@@ -123,7 +123,14 @@ pub const DEVICES_MAX: usize = 4_096;
 /// Longest name of a device, in bytes of UTF-8.
 pub const DEVICE_NAME_BYTES_MAX: usize = 128;
 /// Memories and associations in one page of a sync.
-pub const SYNC_PAGE_ITEMS_MAX: usize = crate::planted::bound(1_024, 5);
+pub const SYNC_PAGE_ITEMS_MAX: usize = 1_024;
+
+/// [`SYNC_PAGE_ITEMS_MAX`], which the simulation shrinks.
+#[doc(hidden)]
+#[must_use]
+pub fn sync_page_items_max() -> usize {
+    crate::planted::limit(SYNC_PAGE_ITEMS_MAX, 5).get()
+}
 /// A page of a sync ends with the item that brings it to this size, in bytes.
 pub const SYNC_PAGE_BYTES: usize = 2 << 20;
 /// Episodes that one semantic memory stands for.
@@ -139,7 +146,7 @@ pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// Recent changes that a replica lists for declared indexes. An index that is further behind reads the partition again.
 pub const CHANGES_FOLLOWED_MAX: usize = 65_536;
 /// Records that a split reads for one page, in bytes.
-pub const SPLIT_PAGE_BYTES: usize = crate::planted::bound(1 << 20, 512);
+pub const SPLIT_PAGE_BYTES: usize = 1 << 20;
 /// Records that can change during one round of a split's copy. With more, the copy starts again.
 pub const SPLIT_CHANGED_KEYS_MAX: usize = 4_000_000;
 

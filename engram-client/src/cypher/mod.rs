@@ -7,7 +7,7 @@ mod values;
 
 use engram_proto::v1;
 use engram_proto::v1::cypher_client::CypherClient;
-use engram_types::transaction::SCHEMA_LABEL;
+use engram_types::transaction::DUPLICATES_STATEMENT;
 use tonic::transport::Channel;
 
 pub use self::transaction::Transaction;
@@ -115,24 +115,13 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn duplicates(&self) -> Result<Vec<String>, Error> {
-        let request = v1::CountRequest {
-            filter: format!("label = '{SCHEMA_LABEL}'"),
-            ..Default::default()
-        };
-        let asked = async {
-            // A statement pins each partition and has its arrays built, which a space without a schema is spared.
-            if self.count(request).await?.count == 0 {
-                return Ok(Vec::new());
-            }
-            let query = Query::new("CALL engram.duplicates() YIELD description RETURN description");
-            Ok::<_, Error>(self.query(query.read_only()).await?.rows)
-        };
+        let asked = self.query(Query::new(DUPLICATES_STATEMENT).read_only());
         let rows = match Box::pin(asked).await {
             // An older release has no constraints.
             Err(error) if matches!(error.code.as_str(), "UNIMPLEMENTED" | "UPGRADE_PENDING") => {
                 Vec::new()
             }
-            rows => rows?,
+            answer => answer?.rows,
         };
         let values = rows.iter().flat_map(|row| &row.values).map(plain_json);
         Ok(Vec::from_iter(

@@ -57,11 +57,11 @@ impl Client {
     async fn run_job<Q, F>(
         &self,
         call: Call<'_>,
-        request: impl Fn(v1::RequestId) -> Q,
-        send: impl Fn(Channel, Request<Q>) -> F,
+        request: impl Fn(v1::RequestId) -> Q + Sync,
+        send: impl Fn(Channel, Request<Q>) -> F + Sync,
     ) -> Result<v1::MergeResponse, Error>
     where
-        F: Future<Output = Result<Response<v1::MergeResponse>, Status>>,
+        F: Future<Output = Result<Response<v1::MergeResponse>, Status>> + Send,
     {
         // The id only names the writer. Holding its ticket for long would stall other writes.
         let id = self.ticket(call.what).await?.id(false);

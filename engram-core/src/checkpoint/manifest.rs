@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 
 use super::segment::name_of;
 use super::{Block, Files, Health, Part, Segment, ensure, scaled};
+use crate::planted::Limit;
 
 pub(crate) const MANIFEST: &str = "manifest";
 const MAGIC: &[u8; 4] = b"EGC2";
 /// Raise it when the layout of anything in the files changes. Builds with small pieces have a format of their own.
-const FORMAT: u32 = scaled(2, 1_002) as u32;
+const FORMAT: Limit<u32> = scaled(2, 1_002);
 
 /// `H` says of which state the checkpoint is. The caller knows what each part is by its position.
 #[derive(Serialize, Deserialize)]
@@ -101,7 +102,8 @@ impl<H: Serialize + DeserializeOwned> Manifest<H> {
 
     /// Durable on return.
     pub fn write(&self, files: &dyn Files) -> io::Result<()> {
-        let body = postcard::to_extend(&(FORMAT, self), Vec::new()).map_err(io::Error::other)?;
+        let body =
+            postcard::to_extend(&(FORMAT.get(), self), Vec::new()).map_err(io::Error::other)?;
         let checksum = blake3::hash(&body);
         files.write(MANIFEST, &[&MAGIC[..], checksum.as_bytes(), &body].concat())
     }
@@ -117,7 +119,7 @@ impl<H: Serialize + DeserializeOwned> Manifest<H> {
         let (_, body): (&[u8; blake3::OUT_LEN], _) =
             intact.ok_or_else(|| io::Error::other("the manifest is damaged"))?;
         let (format, rest) = postcard::take_from_bytes::<u32>(body).map_err(io::Error::other)?;
-        ensure(format == FORMAT, "the manifest has another format")?;
+        ensure(format == FORMAT.get(), "the manifest has another format")?;
         postcard::from_bytes(rest).map_err(io::Error::other)
     }
 

@@ -28,9 +28,6 @@ pub(crate) use segment::{Block, Health, Segment, without_loading};
 pub(crate) use writer::{Garbage, Target, Writer};
 
 /// `usual`, or `small` in tests and in the simulation, whose indexes must span many pieces, pages and segments.
-pub(crate) const fn scaled(usual: usize, small: usize) -> usize {
-    match cfg!(test) {
-        true => small,
-        false => crate::planted::bound(usual, small),
-    }
+pub(crate) const fn scaled<T: Copy>(usual: T, small: T) -> crate::planted::Limit<T> {
+    crate::planted::limit(if cfg!(test) { small } else { usual }, small)
 }

@@ -6,9 +6,10 @@ use std::ops::Range;
 use bytemuck::Pod;
 
 use super::{Block, Reader, Writer, ensure, scaled};
+use crate::planted::Limit;
 
 /// A page has the greatest power of two of rows that fits, and at least one.
-const PAGE_BYTES: usize = scaled(256 << 10, 1 << 10);
+const PAGE_BYTES: Limit = scaled(256 << 10, 1 << 10);
 
 pub(crate) struct Pages {
     blocks: Vec<Block>,
@@ -25,7 +26,7 @@ impl Pages {
         Self {
             blocks: Vec::new(),
             width,
-            shift: (PAGE_BYTES / width).max(1).ilog2(),
+            shift: (PAGE_BYTES.get() / width).max(1).ilog2(),
             len: 0,
         }
     }

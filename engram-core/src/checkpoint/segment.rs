@@ -9,10 +9,11 @@ use bytemuck::Pod;
 
 use super::{Mapping, scaled};
 use crate::planted;
+use crate::planted::Limit;
 use crate::storage::StorageError;
 
 /// Bytes under one checksum.
-const PIECE_BYTES: usize = scaled(16 << 10, 256);
+const PIECE_BYTES: Limit = scaled(16 << 10, 256);
 /// Pieces in a word of the bitmap.
 const WORD_PIECES: usize = u64::BITS as usize;
 
@@ -64,7 +65,10 @@ pub(crate) struct Segment {
 }
 
 pub(super) fn checksums(bytes: &[u8]) -> Vec<u32> {
-    bytes.chunks(PIECE_BYTES).map(crc32c::crc32c).collect()
+    bytes
+        .chunks(PIECE_BYTES.get())
+        .map(crc32c::crc32c)
+        .collect()
 }
 
 pub(super) fn name_of(number: u64) -> String {
@@ -73,7 +77,7 @@ pub(super) fn name_of(number: u64) -> String {
 
 impl Segment {
     pub(super) fn new(number: u64, mapping: Mapping, checksums: Vec<u32>, health: &Health) -> Self {
-        let pieces = mapping.bytes().len().div_ceil(PIECE_BYTES);
+        let pieces = mapping.bytes().len().div_ceil(PIECE_BYTES.get());
         let words = std::iter::repeat_with(AtomicU64::default);
         Self {
             number,
@@ -108,7 +112,10 @@ impl Segment {
     }
 
     fn verify(&self, bytes: Range<usize>) -> bool {
-        let (mut first, end) = (bytes.start / PIECE_BYTES, bytes.end.div_ceil(PIECE_BYTES));
+        let (mut first, end) = (
+            bytes.start / PIECE_BYTES.get(),
+            bytes.end.div_ceil(PIECE_BYTES.get()),
+        );
         while first < end {
             let (word, bit) = (&self.verified[first / WORD_PIECES], first % WORD_PIECES);
             let count = (end - first).min(WORD_PIECES - bit);
@@ -134,7 +141,8 @@ impl Segment {
             HAS_DECLINED.set(Some(true));
             return false;
         }
-        let bytes = pieces.start * PIECE_BYTES..self.len().min(pieces.end * PIECE_BYTES);
+        let bytes =
+            pieces.start * PIECE_BYTES.get()..self.len().min(pieces.end * PIECE_BYTES.get());
         self.mapping.load(bytes.clone())
             && (self.checksums.get(pieces) == Some(&checksums(&self.mapping.bytes()[bytes]))
                 || planted!("checkpoint-not-verified"))
@@ -142,7 +150,7 @@ impl Segment {
 
     /// Reads the whole file again, and marks the health if it is damaged.
     pub fn scrub(&self) {
-        let pieces = self.len().div_ceil(PIECE_BYTES);
+        let pieces = self.len().div_ceil(PIECE_BYTES.get());
         let mut firsts = (0..pieces).step_by(WORD_PIECES);
         if !firsts.all(|first| self.has_checksums(first..pieces.min(first + WORD_PIECES))) {
             self.note_damage();

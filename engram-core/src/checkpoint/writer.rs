@@ -10,11 +10,12 @@ use serde::Serialize;
 use super::mapping::LINE_BYTES;
 use super::segment::{checksums, name_of};
 use super::{Block, Files, Health, Part, Segment, ensure, scaled};
+use crate::planted::Limit;
 
 /// A segment ends when it has this size. A larger block is a segment of its own.
-const SEGMENT_BYTES: usize = scaled(16 << 20, 8 << 10);
+const SEGMENT_BYTES: Limit = scaled(16 << 20, 8 << 10);
 /// A smaller segment is merged into the next one, which bounds the number of files.
-const SMALL_SEGMENT_BYTES: usize = SEGMENT_BYTES / 8;
+const SMALL_SEGMENT_BYTES: Limit = scaled(2 << 20, 1 << 10);
 
 /// Where a checkpoint goes.
 pub(crate) struct Target<'a> {
@@ -119,7 +120,7 @@ impl<'a> Writer<'a> {
 
     /// Keeps the blocks so far apart from the next ones, which will be outdated at another time.
     pub fn separate(&mut self) -> io::Result<()> {
-        match self.buffer.len() < SMALL_SEGMENT_BYTES {
+        match self.buffer.len() < SMALL_SEGMENT_BYTES.get() {
             true => Ok(()),
             false => self.flush(),
         }
@@ -139,7 +140,7 @@ impl<'a> Writer<'a> {
             return Ok(());
         }
         self.blocks[place].len = bytes.len();
-        if bytes.len() >= SEGMENT_BYTES {
+        if bytes.len() >= SEGMENT_BYTES.get() {
             self.blocks[place].segment = self.target.write(bytes)?;
             return Ok(());
         }
@@ -147,7 +148,7 @@ impl<'a> Writer<'a> {
         self.buffered.push(place);
         self.buffer.extend_from_slice(bytes);
         (self.buffer).resize(self.buffer.len().next_multiple_of(LINE_BYTES), 0);
-        match self.buffer.len() < SEGMENT_BYTES {
+        match self.buffer.len() < SEGMENT_BYTES.get() {
             true => Ok(()),
             false => self.flush(),
         }
@@ -180,7 +181,7 @@ impl<'a> Writer<'a> {
                 Garbage::UpToHalf => used < len / 2,
                 Garbage::None => used < len,
             };
-            is_wasteful || has_new && len < SMALL_SEGMENT_BYTES
+            is_wasteful || has_new && len < SMALL_SEGMENT_BYTES.get()
         };
         let places = self.blocks.iter().enumerate();
         let moving = places.filter(|(_, block)| is_reused(block) && must_move(block));

@@ -57,6 +57,7 @@ pub use snapshot::SnapshotError;
 
 use crate::kernel::Kernel;
 pub use crate::limits::WINDOW_SLOTS_MAX;
+use crate::planted::Limit;
 use crate::types::{IndexParameters, MemoryHash, Metric, Sequence};
 use serde::{Deserialize, Serialize};
 
@@ -70,7 +71,7 @@ pub const GENERATION_SLOTS_MIN: u32 = 1_024;
 /// Share of dead slots, in percent, at which a generation is replaced.
 pub const GENERATION_DEAD_PERCENT: u32 = 15;
 /// From so many slots on, a purge keeps the generation and stores its links. A smaller one is quickly linked anew.
-pub(crate) const STAND_IN_SLOTS_MIN: u64 = crate::planted::bound(16_384, 12) as u64;
+pub(crate) const STAND_IN_SLOTS_MIN: Limit<u64> = crate::planted::limit(16_384, 12);
 /// Generations that an index holds at most: the one that serves, the one that takes over next, and
 /// the newest. One that began between these is left out here: its digests are not known, no more.
 pub const GENERATIONS_HELD_MAX: usize = 3;

@@ -439,7 +439,7 @@ impl Partition {
                     .for_each(|change| self.text.write().apply(change))
             },
         ];
-        let size = if done.changes.len() > MEMORIES_PER_PIECE {
+        let size = if done.changes.len() > MEMORIES_PER_PIECE.get() {
             1
         } else {
             updates.len()

@@ -15,7 +15,7 @@ use crate::walk::{Ask, Expanded, Heading, WalkEdge};
 use crate::{keys, planted};
 
 /// A page for the reachability index ends with the memory that brings it to so many memories and edges.
-const GRAPH_PAGE_ITEMS: usize = planted::bound(65_536, 7);
+const GRAPH_PAGE_ITEMS: planted::Limit = planted::limit(65_536, 7);
 
 impl PartitionAdjacency {
     /// Answers what a walk asks of this partition.
@@ -91,18 +91,26 @@ impl Partition {
             now_millis: 0,
             decay: Some(Decay::None),
         };
-        let (adjacency, view) = (self.adjacency(None, relations, ages), self.view());
+        let adjacency = self.adjacency(None, relations, ages);
+        let (view, schemas) = {
+            let (view, attributes) = self.view_and_attributes();
+            let schemas = attributes.schemas().map(|row| attributes.hash(row));
+            (view, BTreeSet::from_iter(schemas))
+        };
         let mut range = keys::partition_records(self.id);
         if let Some(after) = after {
             range = range.after(&keys::memory(self.id, after));
         }
         let (mut page, mut edges) = (GraphPage::default(), Vec::new());
         for entry in read::range(&*view.reader, Family::Memories, &range) {
-            if page.memories.len() + page.edges.len() >= GRAPH_PAGE_ITEMS {
+            if page.memories.len() + page.edges.len() >= GRAPH_PAGE_ITEMS.get() {
                 page.next = page.memories.last().copied();
                 break;
             }
             let from = keys::parse_hash(&entry?.0).ok_or_else(|| read::bad_key("a memory"))?;
+            if schemas.contains(&from) {
+                continue;
+            }
             edges.clear();
             adjacency.out_edges(from, &mut edges)?;
             if edges.len() > DIRECTED_DEGREE_MAX {

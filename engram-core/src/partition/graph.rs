@@ -15,7 +15,7 @@
 
 mod saved;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -29,6 +29,7 @@ use crate::spread::{
     ChangedVertices, OutEdge, Projection, ProjectionBuilder, ProjectionError, StoredProjection,
 };
 use crate::storage::{Family, StorageError};
+use crate::transaction::is_schema;
 use crate::types::{
     Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Sequence, SpaceConfig,
     Unit,
@@ -136,6 +137,8 @@ struct StoredEdge {
 /// A state of which arrays are to be made.
 pub struct GraphJob {
     view: PartitionView,
+    /// These records are no vertices.
+    schemas: BTreeSet<MemoryHash>,
     names: Arc<Names>,
     era: u64,
     /// They save the build unless they are damaged.
@@ -474,7 +477,7 @@ impl Note {
             let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
             edges.extend(StoredEdge::of(key, &read::decode_edge(&value)?));
         }
-        let exists = view.record(memory)?.is_some();
+        let exists = (view.record(memory)?).is_some_and(|it| !is_schema(&it.memory));
         Ok(self.state.get_or_init(|| SourceState { exists, edges }))
     }
 }
@@ -505,7 +508,12 @@ impl Partition {
         let is_due = published
             .graph
             .is_rebuild_due(published.overlay.stats().deltas);
+        let attributes = &published.attributes;
         Some(GraphJob {
+            schemas: attributes
+                .schemas()
+                .map(|row| attributes.hash(row))
+                .collect(),
             stored: published.graph.stored.clone().filter(|_| !is_due),
             era: published.graph.era,
             view: self.view_of(&published),
@@ -571,7 +579,7 @@ impl GraphJob {
         let view = &self.view;
         let config: &SpaceConfig = &view.state.config;
         let mut builder = ProjectionBuilder::new(config.decay != Decay::None);
-        vertices(view, &mut builder)?;
+        vertices(view, &self.schemas, &mut builder)?;
         builder.seal_vertices();
         let mut keeps_names = true;
         let ranges = [keys::all_edges(view.partition)];
@@ -620,12 +628,18 @@ fn hashes(
 
 /// Every memory here and every end of an edge, once, in the order of hashes: three ranges of the
 /// store that are in this order already.
-fn vertices(view: &PartitionView, builder: &mut ProjectionBuilder) -> Result<(), GraphError> {
+fn vertices(
+    view: &PartitionView,
+    schemas: &BTreeSet<MemoryHash>,
+    builder: &mut ProjectionBuilder,
+) -> Result<(), GraphError> {
     let id: PartitionId = view.partition;
     let (records, reverse) = (keys::partition_records(id), keys::all_reverse_edges(id));
     let source = |key: &[u8]| keys::split_edge(key).map(|(from, ..)| from);
+    let mut memories = hashes(view, Family::Memories, records, keys::parse_hash)?;
+    memories.retain(|hash| !schemas.contains(hash));
     let lists = [
-        hashes(view, Family::Memories, records, keys::parse_hash)?,
+        memories,
         hashes(view, Family::Edges, keys::all_edges(id), source)?,
         hashes(view, Family::Edges, reverse, keys::reverse_edge_target)?,
     ];

@@ -84,8 +84,8 @@ pub use compare::Compared;
 pub use folding::{FoldPage, FoldScan, NumberedConflict};
 pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
 pub use history::{
-    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergedSide, PlanPage,
-    RestorePin,
+    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergeGrowth,
+    MergedSide, PlanPage, RestorePin,
 };
 pub use load::LoadState;
 pub(crate) use load::{loaded_memory, memory_digest};
@@ -389,11 +389,12 @@ impl Partition {
 
     #[must_use]
     pub fn status(&self) -> PartitionStatus {
-        let (state, overlay, edge_conflicts, request_digest) = {
+        let (state, overlay, edge_conflicts, request_digest, schemas) = {
             let published = self.published.read();
             let (overlay, conflicts) = (published.overlay.stats(), published.conflicts);
             let state = Arc::clone(&published.state);
-            (state, overlay, conflicts, published.requests)
+            let schemas = published.attributes.schemas().count() as u64;
+            (state, overlay, conflicts, published.requests, schemas)
         };
         let purges = self.purges();
         let mut index = self.index.status();
@@ -402,7 +403,7 @@ impl Partition {
         let memory_bytes = u64::from(self.config().dimension) * 4 + MEMORY_BYTES;
         PartitionStatus {
             sequence: state.sequence,
-            memories: state.memories,
+            memories: state.memories.saturating_sub(schemas),
             edges: state.edges,
             bytes: state.memories * memory_bytes + state.edges * EDGE_BYTES,
             log_hash: state.log_hash,

@@ -11,11 +11,12 @@ use super::step::Step;
 use super::{Applier, Partition, Purges, read};
 use crate::index::{STAND_IN_SLOTS_MIN, VectorId};
 use crate::keys;
+use crate::planted::Limit;
 use crate::storage::{Batch, Durability, Family, Reader, StorageError};
 use crate::types::{PartitionId, Release, Sequence};
 
 /// Bytes of stored links in one record and one write.
-const PART_BYTES: usize = crate::planted::bound(1 << 20, 256);
+const PART_BYTES: Limit = crate::planted::limit(1 << 20, 256);
 
 /// What has become of the vectors that were dead at a purge.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -85,7 +86,7 @@ impl Applier {
             return;
         }
         step.renews = step.release < Release::THIRD
-            || self.slots(step.state.next_vector) < STAND_IN_SLOTS_MIN;
+            || self.slots(step.state.next_vector) < STAND_IN_SLOTS_MIN.get();
         if !step.renews && !self.has_stand_ins {
             step.begins_stand_ins = true;
             let (key, from) = (keys::stand_ins(step.partition), step.sequence());
@@ -134,7 +135,7 @@ impl Partition {
         let (keeps_generation, applied) = {
             let applier = self.applier.lock();
             let state = &self.published.read().state;
-            let is_large = applier.slots(state.next_vector) >= STAND_IN_SLOTS_MIN;
+            let is_large = applier.slots(state.next_vector) >= STAND_IN_SLOTS_MIN.get();
             (applier.has_stand_ins && is_large, state.sequence)
         };
         Ok(match keeps_generation {
@@ -166,7 +167,7 @@ impl Partition {
         if links_head(&*self.store, id)?.is_some_and(|head| head.upto >= upto) {
             return Ok(true);
         }
-        for part in links.bytes.chunks(PART_BYTES) {
+        for part in links.bytes.chunks(PART_BYTES.get()) {
             let mut batch = Batch::new();
             batch.put(Family::Metadata, keys::links_part(id, upto.0, parts), part);
             if !self.write_for_generation(links.generation, batch)? {

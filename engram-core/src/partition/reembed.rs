@@ -22,7 +22,7 @@ use crate::text::{NAME_LABEL, VectorKey};
 use crate::types::{MemoryHash, Metric, PartitionId};
 
 /// Memories that one page of [`Partition::unstaged`] looks at.
-const SCANNED_MAX: u64 = planted::bound(4_096, 5) as u64;
+const SCANNED_MAX: planted::Limit<u64> = planted::limit(4_096, 5);
 
 /// Absent from storage until the first [`Reembed`] command. Field order is the on-disk format.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -328,7 +328,7 @@ impl Partition {
                 page.without_content += u64::from(record.vector.is_some());
             }
             let is_full = limit > 0 && (page.contents.len() == limit || bytes >= bytes_max);
-            if is_full || scanned == SCANNED_MAX {
+            if is_full || scanned == SCANNED_MAX.get() {
                 page.next = Some(hash);
                 break;
             }

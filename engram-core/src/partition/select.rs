@@ -107,7 +107,9 @@ impl Published {
         view: &PartitionView,
         filter: Option<Filter>,
     ) -> Option<Selection> {
-        let hides = filter.is_some() || self.has_expired(view.now_millis);
+        let hides = filter.is_some()
+            || self.has_expired(view.now_millis)
+            || self.attributes.has_embedded_schema();
         hides.then(|| Selection::new(view.clone(), self, filter))
     }
 }

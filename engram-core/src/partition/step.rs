@@ -19,6 +19,7 @@ use crate::edges::{EdgeRecord, Properties};
 use crate::index::{Crew, VectorId, gather};
 use crate::keys;
 use crate::limits;
+use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::text::BatchAnalyser;
 use crate::types::{
@@ -26,7 +27,7 @@ use crate::types::{
 };
 
 /// Memories that are worth a thread of a crew.
-pub const MEMORIES_PER_PIECE: usize = crate::checkpoint::scaled(256, 1);
+pub const MEMORIES_PER_PIECE: Limit = crate::checkpoint::scaled(256, 1);
 
 pub struct Step<'a> {
     pub partition: PartitionId,
@@ -315,7 +316,7 @@ impl<'a> Step<'a> {
     fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
         let touched = std::mem::take(&mut self.memories).into_iter();
         let changed = Vec::from_iter(touched.filter(|(_, it)| it.is_changed()));
-        let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE, &|place| {
+        let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE.get(), &|place| {
             let (hash, touched) = &changed[place];
             let key = keys::memory(self.partition, *hash);
             let stored = touched.now().map(|record| self.encode_memory(&key, record));

@@ -15,11 +15,12 @@ use crate::checkpoint::scaled;
 use crate::command::{Applied, Reembed, ReembedPhase};
 use crate::index::{Generation, VectorId};
 use crate::keys;
+use crate::planted::Limit;
 use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
 use crate::types::{MemoryHash, PartitionId, Release, Sequence};
 
 /// A batch ends when it has so many bytes.
-const BATCH_BYTES: usize = scaled(16 << 20, 256);
+const BATCH_BYTES: Limit = scaled(16 << 20, 256);
 
 /// A place among the memories. Field order is the on-disk format.
 #[derive(Clone, Copy, Serialize, Deserialize)]
@@ -129,7 +130,7 @@ pub(super) fn finish(storage: &dyn Storage, partition: PartitionId) -> Result<()
         if let Some(rewritten) = rewriter.rewrite(entry?)? {
             rewritten.write(&mut batch);
         }
-        if batch.bytes() >= BATCH_BYTES {
+        if batch.bytes() >= BATCH_BYTES.get() {
             batch.put(family, key.clone(), keys::encode(&rewriter.place));
             storage.write(std::mem::take(&mut batch), Durability::Buffered)?;
         }
@@ -204,7 +205,7 @@ impl Step<'_> {
         let mut unwritten = None;
         for entry in rewriter.rest() {
             // An earlier release would not finish it.
-            if self.batch.bytes() >= BATCH_BYTES && self.release >= Release::THIRD {
+            if self.batch.bytes() >= BATCH_BYTES.get() && self.release >= Release::THIRD {
                 unwritten.get_or_insert(rewriter.place);
             }
             let Some(memory) = rewriter.rewrite(entry?)? else {

@@ -14,6 +14,7 @@ use crate::edges::{EdgeRecord, EdgeValue, visible};
 use crate::keys;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::is_schema;
 use crate::types::{
     Dot, EdgeContext, EdgeKey, Hlc, Memory, MemoryHash, MemoryId, PartitionId, Relation, Sequence,
     Unit,
@@ -181,8 +182,23 @@ impl PartitionView {
         read::memory(&*self.reader, self.partition, hash)
     }
 
-    /// The record, unless the memory has expired.
+    /// The record of a memory that has not expired. A schema is no memory.
     pub(super) fn visible(&self, hash: MemoryHash) -> Result<Option<MemoryRecord>, StorageError> {
+        let record = self.unexpired(hash)?;
+        Ok(record.filter(|record| !is_schema(&record.memory)))
+    }
+
+    /// Returns the record of the schema with this hash.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[doc(hidden)]
+    pub fn schema(&self, hash: MemoryHash) -> Result<Option<Memory>, ReadError> {
+        Ok(self.unexpired(hash)?.map(|it| it.memory).filter(is_schema))
+    }
+
+    /// The record of a memory or of a schema, unless it has expired.
+    pub(super) fn unexpired(&self, hash: MemoryHash) -> Result<Option<MemoryRecord>, StorageError> {
         let record = self.record(hash)?;
         Ok(record.filter(|record| !record.memory.is_expired(self.now_millis)))
     }

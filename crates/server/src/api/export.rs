@@ -21,7 +21,7 @@ use super::token::{Freshness, Positions};
 use super::{Answers, Services, scopes};
 
 /// Size of one page of an export.
-const EXPORT_PAGE_BYTES: u64 = planted::bound(1 << 20, 512) as u64;
+const EXPORT_PAGE_BYTES: planted::Limit<u64> = planted::limit(1 << 20, 512);
 
 /// An export under way.
 struct Export {
@@ -164,7 +164,7 @@ fn request_flags(request: &v1::ExportRequest, dangling_edges: bool) -> ExportQue
         embeddings: request.embeddings,
         edges: request.edges,
         after: Bytes::new(),
-        bytes_max: EXPORT_PAGE_BYTES,
+        bytes_max: EXPORT_PAGE_BYTES.get(),
         now_millis: 0,
         dangling_edges,
     }

@@ -15,6 +15,7 @@ use super::detach::Detaching;
 use super::failure::Failure;
 use super::input;
 use super::reads::Reading;
+use super::schemas::check_unreserved;
 use super::token::{Freshness, Positions};
 use super::writes::unfit;
 
@@ -24,6 +25,10 @@ impl Services {
         request: v1::ForgetRequest,
         deadline: Deadline,
     ) -> Result<v1::ForgetResponse, Failure> {
+        if let Some(response) = Box::pin(self.forget_schema_for_0_3(&request, deadline)).await? {
+            return Ok(response);
+        }
+        check_unreserved(&request.id, [])?;
         let v1::ForgetAndDetachResponse { existed, token, .. } =
             self.forget_one(request, false, deadline).await?;
         Ok(v1::ForgetResponse { existed, token })
@@ -34,6 +39,7 @@ impl Services {
         request: v1::ForgetRequest,
         deadline: Deadline,
     ) -> Result<v1::ForgetAndDetachResponse, Failure> {
+        check_unreserved(&request.id, [])?;
         self.forget_one(request, true, deadline).await
     }
 
@@ -77,6 +83,7 @@ impl Services {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
             Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
         }
+        Box::pin(self.trace_message(&reading, &request)).await;
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
         let (existed, token) = match (written, &detaching) {

@@ -133,6 +133,7 @@ impl Services {
                 self.detach_listed(reading, request, &hashes, progress)
                     .await?;
             }
+            Box::pin(self.trace_messages(reading, &page.memories)).await;
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
             if request.purge {

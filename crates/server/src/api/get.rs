@@ -5,6 +5,7 @@ use std::collections::{BTreeSet, HashMap};
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::limits::GET_IDS_MAX;
 use engram_core::partition::Partition;
+use engram_core::transaction::is_schema_id;
 use engram_proto::convert::memory_to_api;
 use engram_proto::peer::{GetAnswer, GetQuery};
 use engram_proto::v1::{self};
@@ -62,6 +63,27 @@ impl Services {
         with_embedding: bool,
         positions: &mut Positions,
     ) -> Result<HashMap<String, v1::Memory>, Failure> {
+        let mut found = (self.records(reading, ids, with_embedding, positions)).await?;
+        found.retain(|id, _| !is_schema_id(id));
+        Ok(found)
+    }
+
+    /// Those of the schemas that exist, by id.
+    pub(super) async fn stored_schemas(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[String],
+    ) -> Result<HashMap<String, v1::Memory>, Failure> {
+        (self.records(reading, ids, false, &mut Positions::default())).await
+    }
+
+    async fn records(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[String],
+        with_embedding: bool,
+        positions: &mut Positions,
+    ) -> Result<HashMap<String, v1::Memory>, Failure> {
         let distinct: BTreeSet<String> = ids.iter().cloned().collect();
         let by_place = by_partition(reading.space, &Vec::from_iter(distinct))?;
         let query = |ids| GetQuery {
@@ -85,6 +107,17 @@ impl PartitionRead for GetQuery {
         // One at a time: all of them together can be a gigabyte.
         let (mut memories, mut bytes) = (Vec::new(), 0);
         for id in memory_ids(&self.ids)? {
+            // Nodes read schemas with this query. One of 0.3 would otherwise split a space that has constraints.
+            if is_schema_id(id.as_str())
+                && let Some(schema) = view.schema(id.hash())?
+            {
+                let schema = memory_to_api(&schema, None);
+                bytes += schema.encoded_len();
+                memories.push(schema);
+            }
+            if engram_core::planted!("get-reads-twice") {
+                view.get(std::slice::from_ref(&id), self.with_embedding)?;
+            }
             for found in view
                 .get(&[id], self.with_embedding)?
                 .memories

@@ -1,13 +1,14 @@
 //! Import: a stream of batches of memories and associations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
-use engram_core::command::{Associate, Expected, Op, OpOutcome, Rejection};
+use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
-use engram_core::types::{PartitionId, Release};
+use engram_core::transaction::is_schema_id;
+use engram_core::types::{Hlc, PartitionId, Release};
 use engram_proto::v1;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
@@ -21,18 +22,17 @@ use super::input::{self, Requester};
 use super::put_edge::edge_write;
 use super::releases::op_for;
 use super::scopes::records;
-use super::status;
 use super::text_writes::Prepared;
 use super::token::Positions;
 use super::writes::{home_of, write_of};
-use super::{Answers, Services};
+use super::{Answers, Services, schemas, status};
 
 /// Batches of one import stream that are worked on at once.
 const IMPORT_BATCHES_IN_FLIGHT_MAX: usize = 4;
 /// Memories and edges of one batch.
 const IMPORT_BATCH_ITEMS_MAX: usize = 65_536;
 /// Estimated size at which a partition's part of a batch is cut into another log entry.
-const COMMAND_BYTES_TARGET: usize = planted::bound(2 << 20, 256);
+const COMMAND_BYTES_TARGET: planted::Limit = planted::limit(2 << 20, 256);
 /// How long one batch, or one page of an export, may take.
 pub(super) const BATCH_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
 
@@ -44,6 +44,8 @@ struct Sorted {
     rejected: Vec<v1::ImportReject>,
     /// Operations before this index are memories, the others edges.
     memories: u32,
+    /// The schemas among the memories, which wait for [`Self::take_schemas`].
+    schemas: Vec<(u32, Remember)>,
 }
 
 /// A batch that is ready for the log.
@@ -84,6 +86,8 @@ impl Services {
         &self,
         (batch, room): (v1::ImportBatch, Option<Reservation>),
     ) -> Result<v1::ImportAck, Status> {
+        use std::ops::ControlFlow::{Break, Continue};
+
         let services = self.clone();
         let (mut done, acknowledged) = oneshot::channel();
         self.router().seams().spawn("import-batch", async move {
@@ -91,8 +95,12 @@ impl Services {
                 // A batch takes the place of one call; it waits for it, which slows the sender.
                 let place = services.place().await?;
                 let deadline = services.router().deadline(BATCH_WAIT);
+                let attempt = Box::pin(services.begin_attempt(&batch, deadline)).await?;
+                if let Some(ack) = attempt.stored() {
+                    return Ok(Break(ack));
+                }
                 let checked = services.check_batch(batch, deadline).await?;
-                Ok::<_, Failure>((place, checked, deadline))
+                Ok::<_, Failure>(Continue((place, attempt, checked, deadline)))
             };
             let checked = tokio::select! {
                 biased;
@@ -101,12 +109,13 @@ impl Services {
             };
             let ended = match checked {
                 Err(failure) => Err(services.status(&failure)),
-                Ok((_place, checked, deadline)) => {
+                Ok(Break(ack)) => Ok(ack),
+                Ok(Continue((_place, attempt, checked, deadline))) => {
                     // An earlier batch's failure ends the stream too. Giving up then would have a provider bill the repetition.
                     let may_give_up = !checked.is_embedded;
                     tokio::select! {
                         biased;
-                        ended = services.store_batch(checked, deadline) => ended,
+                        ended = services.store_batch(checked, deadline) => ended.inspect(|ack| attempt.finish(ack)),
                         () = done.closed(), if may_give_up => return,
                     }
                 }
@@ -132,12 +141,47 @@ impl Services {
             ..
         } = checked;
         let written = self.write_sorted(requester, &mut sorted, deadline).await;
-        let ack = written.and_then(|written| sorted.acknowledge(requester, written));
+        let ack = async {
+            let mut written = written?;
+            Box::pin(self.settle_schemas(&space, &mut sorted, &mut written.1, deadline)).await?;
+            sorted.acknowledge(requester, written)
+        };
+        let ack = ack.await;
         // Other partitions may have stored their part.
         let mut ack = ack.map_err(|failure| status::interrupted(&failure))?;
         let token = self.finish_revisions(&space, revisions, ack.token.take(), deadline);
         ack.token = token.await.map_err(|failure| self.status(&failure))?;
         Ok(v1::ImportAck { truncated, ..ack })
+    }
+
+    /// An imported schema counts as stored if the space now has it, and is refused otherwise.
+    async fn settle_schemas(
+        &self,
+        space: &SpaceRecord,
+        sorted: &mut Sorted,
+        outcomes: &mut Vec<(u32, OpOutcome)>,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let mut imported = std::mem::take(&mut sorted.schemas);
+        if imported.is_empty() {
+            return Ok(());
+        }
+        // Only a schema is restored in a batch without a chunk.
+        let mut present = BTreeSet::new();
+        for (index, outcome) in outcomes.iter_mut() {
+            if let OpOutcome::Restored { fresh } = outcome
+                && !std::mem::replace(fresh, true)
+            {
+                present.insert(*index);
+            }
+        }
+        imported.retain(|(index, _)| present.contains(index));
+        let differing = self.differing_schemas(space, &imported, deadline).await?;
+        outcomes.retain(|(index, _)| differing.binary_search(index).is_err());
+        for index in differing {
+            sorted.reject(index, &schemas::has_another().into());
+        }
+        Ok(())
     }
 
     /// All that comes before the first write.
@@ -174,6 +218,8 @@ impl Services {
             sort_chunk(&space, ops?)
         };
         let (prepared, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let now = Hlc::from_millis(self.router().seams().clock.wall_millis());
+        sorted.take_schemas(&space, (release, now));
         Ok(Checked {
             space,
             requester,
@@ -348,6 +394,20 @@ impl Sorted {
         });
     }
 
+    /// Adds the operations that store each schema where there is none.
+    fn take_schemas(&mut self, space: &SpaceRecord, (release, now): (Release, Hlc)) {
+        if self.schemas.is_empty() {
+            return;
+        }
+        for (index, schema) in self.schemas.clone() {
+            let op = schemas::creation(space, schema, now);
+            self.take(space, index, op_for(release, op));
+        }
+        for (_, ops) in self.by_place.values_mut() {
+            ops.sort_by_key(|(index, _)| *index);
+        }
+    }
+
     fn take(&mut self, space: &SpaceRecord, index: u32, op: Result<Op, InputError>) {
         match op {
             Ok(op) => {
@@ -380,9 +440,13 @@ fn sort(
     for mut memory in memories {
         let request = requester.request_id(index);
         input::name_in_scope(space.scope(), request, &mut memory);
-        let op = input::remember(&space.config, request, memory, &[], Expected::Anything);
-        let op = op.and_then(|memory| op_for(release, Op::Remember(memory)));
-        sorted.take(space, index, op);
+        match schemas::imported(&space.config, request, memory) {
+            Ok(schema) if is_schema_id(schema.id.as_str()) => sorted.schemas.push((index, schema)),
+            memory => {
+                let op = memory.and_then(|memory| op_for(release, Op::Remember(memory)));
+                sorted.take(space, index, op);
+            }
+        }
         index += 1;
     }
     for edge in edges {
@@ -400,7 +464,7 @@ fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
         ..Sorted::default()
     };
     for (index, op) in (0..).zip(ops) {
-        sorted.take(space, index, Ok(op));
+        sorted.take(space, index, schemas::restored(op));
     }
     sorted
 }
@@ -427,7 +491,7 @@ fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
     for (index, op) in ops {
         let size = op.estimated_bytes();
         let fits = |part: &Vec<_>| {
-            bytes + size <= COMMAND_BYTES_TARGET && part.len() < OPS_PER_COMMAND_MAX
+            bytes + size <= COMMAND_BYTES_TARGET.get() && part.len() < OPS_PER_COMMAND_MAX
         };
         match parts.last_mut().filter(|part| fits(part)) {
             Some(part) => {
@@ -560,7 +624,7 @@ mod tests {
 
     #[test]
     fn large_parts_are_cut_in_order() {
-        let content = "x".repeat(COMMAND_BYTES_TARGET / 3);
+        let content = "x".repeat(COMMAND_BYTES_TARGET.get() / 3);
         let memories: Vec<v1::Memory> = (0..7)
             .map(|n| v1::Memory {
                 content: content.clone(),
@@ -600,6 +664,6 @@ mod tests {
         );
         assert!(sorted.rejected.is_empty());
         let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
-        assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET);
+        assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET.get());
     }
 }

@@ -27,7 +27,7 @@ use super::token::{Freshness, Positions};
 const BACKFILL_PERIOD: Duration = Duration::from_millis(500);
 const BACKFILL_WAIT: Duration = Duration::from_secs(10);
 /// Memories that one step of the backfill indexes.
-const BACKFILL_MEMORIES_MAX: usize = planted::bound(1_024, 3);
+const BACKFILL_MEMORIES_MAX: planted::Limit = planted::limit(1_024, 3);
 /// Bytes of content after which one step of the backfill takes no further memory.
 const BACKFILL_BYTES_MAX: usize = 1 << 20;
 
@@ -98,7 +98,7 @@ impl Services {
         after: Option<MemoryHash>,
     ) -> Result<Option<MemoryHash>, Failure> {
         let analyse = move || {
-            let found = partition.unindexed(after, BACKFILL_MEMORIES_MAX, BACKFILL_BYTES_MAX);
+            let found = partition.unindexed(after, BACKFILL_MEMORIES_MAX.get(), BACKFILL_BYTES_MAX);
             let found = found.map_err(|error| Failure::Disk(error.to_string()))?;
             let last = found.last().map(|memory| memory.id.hash());
             Ok::<_, Failure>((Vec::from_iter(found.into_iter().map(index_text)), last))

@@ -17,6 +17,7 @@ use engram_proto::convert::{decode_chunk, properties_from_api};
 use engram_proto::v1;
 
 use super::failure::InputError;
+use super::schemas::check_unreserved;
 
 /// Longest time that a client's id may lie in the future: ids order clients by age, and one from
 /// far ahead would, once forgotten, shut out those who come after it.
@@ -133,6 +134,18 @@ pub fn name_in_scope(scope: Option<&Scope>, request: RequestId, memory: &mut v1:
 
 /// The operation that stores a memory. Without an id it gets one derived from its request.
 pub fn remember(
+    config: &SpaceConfig,
+    request: RequestId,
+    memory: v1::Memory,
+    edges: &[v1::OutEdge],
+    expected: Expected,
+) -> Result<Remember, InputError> {
+    check_unreserved(&memory.id, &memory.labels)?;
+    record(config, request, memory, edges, expected)
+}
+
+/// As [`remember`], for a record that may be a schema.
+pub fn record(
     config: &SpaceConfig,
     request: RequestId,
     memory: v1::Memory,

@@ -36,6 +36,7 @@ mod forget_where;
 mod get;
 mod history;
 mod import;
+mod import_attempts;
 mod index_keywords;
 mod input;
 mod list;
@@ -53,12 +54,14 @@ mod reach;
 mod reads;
 mod recall;
 mod reembed;
+mod released_clients;
 mod releases;
 mod remember;
 mod replace_edges;
 pub(crate) mod replies;
 mod residency;
 mod scaling;
+mod schemas;
 pub(crate) mod scopes;
 mod search;
 mod services;
@@ -127,6 +130,7 @@ const READERS: &[Reader] = &[
     reader::<derived::HistoryPurges>(),
     reader::<derived::SyncVersions>(),
     reader::<export::ScopeExport>(),
+    reader::<history::MergeGrowthQuery>(),
     reader::<scopes::ScopeSize>(),
     reader::<search::TurnsQuery>(),
     reader::<usage::UsageQuery>(),
@@ -202,7 +206,7 @@ macro_rules! operations {
             Add: Write, once add(it: AddRequest) -> AddResponse
                 = match it.documents.len() {
                     0 => changes(&it.space),
-                    documents => adds(&it.space, documents, it).storing_texts().embedding(true),
+                    documents => adds(&it.space, documents, it).reserving_later().storing_texts().embedding(true),
                 };
             Search: Read, large search(it: SearchRequest) -> SearchResponse = reads(&it.space).asking(it.mode(), &it.vector);
             Context: Read, large context(it: ContextRequest) -> ContextResponse = reads(&it.space).asking(it.mode(), &it.vector);
@@ -226,7 +230,7 @@ macro_rules! operations {
 
         cypher_server::{Cypher, CypherServer} with max_decoding_message_size, max_encoding_message_size {
             // A statement that can write, and each commit, is authorized again as a write.
-            Query: Read, listing query(it: QueryRequest) -> QueryResponse = reads(&it.space);
+            Query: Read, custom query(it: QueryRequest) -> QueryResponse = reads(&it.space);
             Begin: Read, listing begin_transaction for begin(it: BeginRequest) -> BeginResponse = reads(&it.space);
             Commit: Read, listing commit_transaction for commit(it: TransactionRequest) -> CommitResponse = reads(&it.space);
             Rollback: Read, once roll_back for rollback(it: TransactionRequest) -> RollbackResponse = reads(&it.space);
@@ -243,12 +247,12 @@ macro_rules! operations {
             CreateTag: Write, once create_tag(it: CreateTagRequest) -> Tag = changes(&it.revision);
             DropTag: Admin, once drop_tag(it: DropTagRequest) -> DropTagResponse
                 = administers(&it.space).about(format!("tag {}", quoted(&it.name)));
-            CreateBranch: Write, once create_branch(it: CreateBranchRequest) -> Branch = adds(&it.revision, 1, it);
+            CreateBranch: Write, once create_branch(it: CreateBranchRequest) -> Branch = adds(&it.revision, 0, it).reserving_later();
             Diff: Read, repeatable diff(it: DiffRequest) -> Answers<DiffBatch> as DiffStream = reads(&it.base).and(&it.target);
             Merge: Write, once merge(it: MergeRequest) -> MergeResponse
-                = adds(&it.target, 1, it).and(&it.source).storing_texts().unless(it.dry_run);
+                = adds(&it.target, 0, it).reserving_later().and(&it.source).storing_texts().unless(it.dry_run);
             Revert: Write, once revert(it: RevertRequest) -> MergeResponse
-                = adds(&it.revision, 1, it).storing_texts().unless(it.dry_run);
+                = adds(&it.revision, 0, it).reserving_later().storing_texts().unless(it.dry_run);
         }
 
         sync_server::{Sync, SyncServer} with max_decoding_message_size, max_encoding_message_size {
@@ -260,7 +264,8 @@ macro_rules! operations {
                 = Need::new(Reach::Space(&it.space), Effect::Write(Growth::Push(&it.record))).storing_texts().by(device_after_model(it));
             Pull: Read, repeatable pull(it: SyncRequest) -> SyncResponse = reads(&it.space).by(start_of(it));
             ReadDevice: Admin, once read_device(it: SyncRequest) -> SyncResponse = reads(&it.space);
-            WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse = adds(&it.space, 1, it).storing_texts();
+            WriteDevice: Admin, once write_device(it: SyncRequest) -> SyncResponse
+                = Need::new(Reach::Space(&it.space), Effect::Write(Growth::Device(&it.record))).storing_texts();
         }
 
         indexes_server::{Indexes, IndexesServer} {
@@ -283,7 +288,7 @@ macro_rules! operations {
 
         consolidation_server::{Consolidation, ConsolidationServer} with max_decoding_message_size, max_encoding_message_size {
             Consolidate: Write, once consolidate(it: ConsolidateRequest) -> Answers<ConsolidateEvent> as ConsolidateStream
-                = adds(&it.space, 1, it).storing_texts().embedding(!it.summaries.is_empty()).unless(it.dry_run);
+                = adds(&it.space, 1, it).reserving_later().storing_texts().embedding(!it.summaries.is_empty()).unless(it.dry_run);
             SetSchedule: Admin, once set_schedule(it: SetScheduleRequest) -> ConsolidationSchedule
                 = administers(&it.space).about(format!("every {} ms", it.every_millis));
             SetRefractoryPeriod: Admin, once set_refractory_period(it: SetRefractoryPeriodRequest) -> Space

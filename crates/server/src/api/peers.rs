@@ -16,6 +16,7 @@ use tonic::service::Routes;
 use tonic::{Request, Status};
 
 use super::Services;
+use super::access::StewardService;
 use super::bolt_routes::BoltAddressService;
 use super::disk::NodeDiskService;
 use super::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
@@ -79,6 +80,7 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .add_service(VolatileServer::from_arc(Arc::clone(volatile)))
         .add_service(disk)
         .add_service(BoltAddressService(services.clone()))
+        .add_service(StewardService(services.clone()))
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)

@@ -7,6 +7,7 @@ use engram_core::limits;
 use engram_core::partition::{self, Partition, ReadError, RecalledId};
 use engram_core::planted;
 pub(super) use engram_core::search::score;
+use engram_core::transaction::is_schema_id;
 use engram_core::types::SpaceConfig;
 use engram_proto::convert::memory_to_api;
 use engram_proto::peer::{GetQuery, RecallAnswer, RecallHit, RecallQuery};
@@ -96,7 +97,7 @@ impl Services {
             position, answer, ..
         } = self.read_one(reading, place, query).await?;
         positions.note(place.id, &position);
-        let memory = answer.memories.into_iter().next();
+        let memory = answer.memories.into_iter().find(|it| !is_schema_id(&it.id));
         let memory = memory.ok_or_else(|| Failure::UnknownMemory { id: id.to_owned() })?;
         if memory.embedding.is_empty() {
             return Err(Failure::NoEmbedding { id: id.to_owned() });

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::{ClusterMap, SpaceRecord};
-use engram_cluster::replica::{Closing, OPEN_PARTITIONS_MAX, Replicas, Wake};
+use engram_cluster::replica::{Closing, Replicas, Wake, open_partitions_max};
 use engram_core::keys;
 use engram_core::partition::Partition;
 use engram_core::types::{PartitionId, Release};
@@ -50,7 +50,7 @@ impl Rounds {
             None => map.spaces.values().for_each(&mut compare),
         }
         self.compared = Some(map.index);
-        let most = match replicas.counts().0 > 2 * OPEN_PARTITIONS_MAX {
+        let most = match replicas.counts().0 > 2 * open_partitions_max() {
             true => WAKES_PER_CROWDED_ROUND,
             false => WAKES_PER_ROUND,
         };

@@ -31,6 +31,8 @@ use crate::embedding::Embedders;
 #[derive(Clone)]
 pub struct Services {
     pub(super) inner: Arc<Inner>,
+    /// Whether the call comes from the Rust client or the command line of release 0.3.
+    pub(super) serves_client_of_0_3: bool,
 }
 
 pub(super) struct Inner {
@@ -43,6 +45,7 @@ pub(super) struct Inner {
     pub overlay: OverlayService,
     pub requests: Arc<Semaphore>,
     pub own: admission::OwnRequests,
+    pub imports: super::import_attempts::Attempts,
     pub loads: Semaphore,
     pub watches: Arc<Semaphore>,
     pub feeds: history::Feeds,
@@ -137,6 +140,7 @@ impl Services {
             spread::Registry::new(router.clone(), Arc::clone(&links), spread_attempt_wait);
         let overlay = OverlayService::new(router.clone(), plane.cluster().0, fold_after);
         Self {
+            serves_client_of_0_3: false,
             inner: Arc::new(Inner {
                 access,
                 router,
@@ -151,6 +155,7 @@ impl Services {
                 watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
                 feeds: history::Feeds::default(),
                 consolidations: consolidate::Consolidations::default(),
+                imports: Default::default(),
                 reach_indexes: reach::Indexes::default(),
                 queries: cypher::Queries::new(memory),
                 room,

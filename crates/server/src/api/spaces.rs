@@ -148,7 +148,12 @@ impl Services {
         }
         self.require_finished_upgrade("a keyword index or an embedder")?;
         if let Some(name) = &embedder {
-            let model = self.model(name, deadline).await?;
+            let identity = match config.embedding_model.as_str() {
+                "" => (self.router().map().space(&request.name))
+                    .map(|existing| existing.config.embedding_model.clone()),
+                named => Some(named.to_owned()),
+            };
+            let model = self.model(name, identity.as_deref(), deadline).await?;
             if config.dimension != 0 {
                 in_range(
                     "the dimension, with this embedder,",

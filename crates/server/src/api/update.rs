@@ -13,6 +13,7 @@ use super::Services;
 use super::add::Door;
 use super::failure::{Failure, InputError};
 use super::reembed::require_model;
+use super::schemas::check_unreserved;
 use super::token::Positions;
 use super::writes::unfit;
 use super::{input, status};
@@ -131,6 +132,7 @@ fn refusal(outcome: OpOutcome, id: String) -> Failure {
 }
 
 fn update_of(config: &SpaceConfig, request: v1::UpdateRequest) -> Result<Update, InputError> {
+    check_unreserved(&request.id, &request.add_labels)?;
     let nothing = Update::new(input::memory_id("id", &request.id)?);
     let mut update = nothing.clone();
     update.content = request.content;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::text::VectorKey;
+use engram_core::types::Release;
 use engram_proto::peer::CachedQuery;
 use engram_proto::peer::text_query::Query;
 use futures::future::join_all;
@@ -72,7 +73,8 @@ impl Services {
 
         let mut found = BTreeMap::new();
         if !hits.is_empty() {
-            let exceeds = self.inner.embedders.exceeds_limit(embedder.name, hits);
+            let exceeds =
+                (self.embedders()).exceeds_limit_of(embedder.name, embedder.identity, hits);
             let exceeds = self.before(deadline, exceeds).await?;
             let entry = |((key, vector), truncated)| (key, Embedded { vector, truncated });
             found.extend(cached.into_iter().zip(exceeds).map(entry));
@@ -115,9 +117,25 @@ impl Services {
         embedded.map_err(|error| self.with_pause(error.into(), name, purpose))
     }
 
-    /// What an embedder produces. The first call loads its model, or asks its provider.
-    pub(super) async fn model(&self, name: &str, deadline: Deadline) -> Result<Model, Failure> {
-        let model = self.before(deadline, self.embedders().model(name)).await;
+    /// What an embedder produces for a space that gets it now. That is its earlier model if the space must
+    /// have that `identity`, or while nodes of 0.3 may have to embed for it.
+    /// The first call loads the model, or asks its provider.
+    pub(super) async fn model(
+        &self,
+        name: &str,
+        identity: Option<&str>,
+        deadline: Deadline,
+    ) -> Result<Model, Failure> {
+        let is_upgraded = self.router().map().release >= Release::FOURTH;
+        let choose = async {
+            let earlier = self.embedders().earlier_model(name).await?;
+            match earlier.filter(|it| identity.map_or(!is_upgraded, |wanted| wanted == it.identity))
+            {
+                Some(model) => Ok(model),
+                None => self.embedders().model(name).await,
+            }
+        };
+        let model = self.before(deadline, choose).await;
         model.map_err(|failure| self.with_pause(failure, name, Purpose::Query))
     }
 

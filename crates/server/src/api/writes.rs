@@ -11,6 +11,7 @@ use super::Services;
 use super::failure::Failure;
 use super::input::Requester;
 use super::releases::op_for;
+use super::schemas::outcome_without_write;
 use super::token::Positions;
 
 impl Services {
@@ -32,9 +33,35 @@ impl Services {
         ))
     }
 
+    /// Every write outside a transaction passes here, so none changes a schema.
+    pub(super) async fn write_to(
+        &self,
+        place: PartitionRecord,
+        mut write: Write,
+        deadline: Deadline,
+    ) -> Result<Written, WriteError> {
+        let mut unwritten = Vec::new();
+        write.ops.retain(|(index, op)| {
+            let Some(outcome) = outcome_without_write(op) else {
+                return true;
+            };
+            unwritten.push((*index, outcome));
+            false
+        });
+        let mut written = match write.ops.is_empty() && !unwritten.is_empty() {
+            true => Written::default(),
+            false => self.propose_write(place, write, deadline).await?,
+        };
+        if !unwritten.is_empty() {
+            written.outcomes.extend(unwritten);
+            written.outcomes.sort_by_key(|(index, _)| *index);
+        }
+        Ok(written)
+    }
+
     /// Applies a write in a partition, or in those that a split puts in its place meanwhile. They
     /// know the parent's request ids, so nothing applies twice.
-    pub(super) async fn write_to(
+    pub(super) async fn propose_write(
         &self,
         place: PartitionRecord,
         write: Write,
@@ -72,7 +99,7 @@ impl Services {
                 .iter()
                 .filter(|(_, op)| child.slots.contains(op.home()));
             let ops = Vec::from_iter(ops.cloned());
-            (!ops.is_empty()).then(|| self.write_to(*child, Write { ops, ..*write }, deadline))
+            (!ops.is_empty()).then(|| self.propose_write(*child, Write { ops, ..*write }, deadline))
         });
         let (mut whole, mut failure) = (Written::default(), None);
         let mut may_be_applied = matches!(earlier, WriteError::Unknown { .. });

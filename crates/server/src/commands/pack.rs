@@ -10,6 +10,7 @@ use engram_core::partition::WholeRecord;
 use engram_pack::Writer;
 pub use engram_pack::Written;
 use engram_proto::convert::decode_record;
+use futures::future::LocalBoxFuture;
 
 #[derive(Debug, thiserror::Error)]
 pub enum PackError {
@@ -23,7 +24,16 @@ pub enum PackError {
 ///
 /// # Errors
 /// When the space cannot be read, or the file cannot be written. An existing file is replaced only if it is a pack.
-pub async fn write(
+pub fn write<'a>(
+    space: &'a SpaceClient,
+    path: &'a Path,
+    seams: &'a Seams,
+    progress: &'a dyn Fn(u64),
+) -> LocalBoxFuture<'a, Result<Written, PackError>> {
+    Box::pin(write_file(space, path, seams, progress))
+}
+
+async fn write_file(
     space: &SpaceClient,
     path: &Path,
     seams: &Seams,

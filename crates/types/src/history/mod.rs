@@ -5,6 +5,7 @@ mod change;
 mod command;
 mod cursor;
 mod evidence;
+mod schemas;
 mod three_way;
 
 pub use change::{Change, Difference, EdgeImage, Event, MemoryImage, Origin, Subject};

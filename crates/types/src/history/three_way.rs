@@ -4,10 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::MemoryImage;
+use super::{MemoryImage, schemas};
 use crate::model::{
     ClientId, Memory, MemoryHash, Value, Values, check_parts_with_values, set_property,
 };
+use crate::transaction::{DEFINITIONS_PROPERTY, is_schema};
 
 /// One side forgot the memory and the other changed it.
 const EXISTENCE: &str = "existence";
@@ -18,6 +19,8 @@ const EXPIRY: &str = "expires_at";
 const SIZE: &str = "size";
 const PROPERTY: &str = "properties.";
 const ANY: &str = "*";
+/// The field of a rule that decides no conflict, and that no user can name. See [`Policy::combine_schemas`].
+const COMBINES_SCHEMAS: &str = "engram:combine-schemas";
 
 /// Which side of a conflict wins. The target is "ours", and wins a tie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +79,17 @@ pub fn check_field_pattern(pattern: &str) -> bool {
 }
 
 impl Policy {
+    /// Makes a merge combine two schemas definition by definition. Only a cluster of 0.4 may ask for it. It is stored
+    /// as a rule, so that a merge is planned and applied alike.
+    #[doc(hidden)]
+    pub fn combine_schemas(&mut self) {
+        self.rules.push((COMBINES_SCHEMAS.to_owned(), Choice::Ours));
+    }
+
+    pub(crate) fn combines_schemas(&self) -> bool {
+        (self.rules.iter()).any(|(field, _)| field == COMBINES_SCHEMAS)
+    }
+
     /// The side that wins as a whole, if the policy decides this field.
     pub(crate) fn choose<'a>(
         &self,
@@ -146,6 +160,33 @@ impl Resolver<'_> {
         length: impl Fn(T) -> usize,
     ) -> T {
         combined(base, ours, theirs).unwrap_or_else(|| self.resolve(field, [ours, theirs], length))
+    }
+
+    /// A side without a record has no definitions. Only two different changes of one name conflict.
+    fn schemas(&mut self, sides: [Option<&MemoryImage>; 3]) -> Option<MemoryImage> {
+        let [base, ours, theirs] = sides.map(schemas::definitions);
+        let field = format!("{PROPERTY}{DEFINITIONS_PROPERTY}");
+        let mut kept = Vec::new();
+        for name in schemas::names(&ours, &theirs) {
+            let [old, one, two] = [&base, &ours, &theirs].map(|it| schemas::named(it, name));
+            kept.extend(self.field(&field, (Some(old), one, two), |it| {
+                usize::from(it.is_some())
+            }));
+        }
+        self.conflicts.dedup();
+        let [_, ours, theirs] = sides;
+        let merged = schemas::with_definitions(ours.or(theirs)?, &kept)?;
+        let Memory {
+            content,
+            labels,
+            properties,
+            values,
+            ..
+        } = &merged.memory;
+        match check_parts_with_values(content, labels, properties, values) {
+            Ok(()) => Some(merged),
+            Err(_) => self.resolve(SIZE, [ours, theirs], |_| 0).cloned(),
+        }
     }
 
     fn fields(
@@ -227,6 +268,12 @@ pub fn merge_memory(
             one.cloned()
         }
         (one, two) if MemoryImage::are_same(base, one) => two.cloned(),
+        (one, two)
+            if one.iter().chain(&two).all(|it| is_schema(&it.memory))
+                && policy.combines_schemas() =>
+        {
+            resolver.schemas([base, one, two])
+        }
         (Some(one), Some(two)) => Some(resolver.fields(base, one, two)),
         (one, two) => {
             let length = |image: Option<&MemoryImage>| usize::from(image.is_some());

@@ -16,6 +16,8 @@ impl Release {
     pub const SECOND: Self = Self::new(0, 2);
     /// 0.3
     pub const THIRD: Self = Self::new(0, 3);
+    /// 0.4
+    pub const FOURTH: Self = Self::new(0, 4);
 
     #[must_use]
     pub const fn new(major: u16, minor: u16) -> Self {

@@ -67,4 +67,5 @@ kinds! {
     Key: "keys", "API keys, as hashes";
     Quota: "quotas", "The limits of a space, by its name";
     AuditRecord: "audit log", "The calls that a node has recorded";
+    Schema: "schemas", "The constraints and declared indexes of a space, or of a scope";
 }

@@ -105,7 +105,7 @@ impl StateKind {
         match self {
             Memory | Chunk | Name | SemanticMemory | Vector | StagedVector | Association
             | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
-            | PartitionState => Home::Partition,
+            | PartitionState | Schema => Home::Partition,
             LocalChange | IndexFile | LogEntry | StagedTable => Home::Replica,
             SpaceSettings | Tag | Branch | Schedule | Key | Quota => Home::Map,
             AuditRecord => Home::Node,
@@ -122,7 +122,7 @@ impl StateKind {
             SyncVersion => OnPurge::Tombstone,
             IndexFile | LogEntry | StagedTable => OnPurge::Rewritten,
             MergeRecord | Device | RequestRecord | PartitionState | SpaceSettings | Tag
-            | Branch | Schedule | Key | Quota | AuditRecord => OnPurge::NoContent,
+            | Branch | Schedule | Key | Quota | AuditRecord | Schema => OnPurge::NoContent,
         }
     }
 
@@ -130,7 +130,7 @@ impl StateKind {
     #[must_use]
     pub fn usage_part(self) -> Option<UsagePart> {
         match self {
-            Memory | Chunk | Name | SemanticMemory => Some(UsagePart::Memories),
+            Memory | Chunk | Name | SemanticMemory | Schema => Some(UsagePart::Memories),
             Vector | StagedVector => Some(UsagePart::Embeddings),
             Association => Some(UsagePart::Associations),
             IndexFile => Some(UsagePart::Indexes),
@@ -147,7 +147,7 @@ impl StateKind {
         match self {
             Memory | Chunk | Name | SemanticMemory | Vector | Association | LocalChange
             | MergeRecord | SyncVersion | Device | SpaceSettings | Tag | Branch | Schedule
-            | Key | Quota => OnBackup::Restored,
+            | Key | Quota | Schema => OnBackup::Restored,
             PartitionState | IndexFile => OnBackup::Rebuilt,
             StagedVector | HistoryRecord | RequestRecord | LogEntry | StagedTable | AuditRecord => {
                 OnBackup::LeftOut
@@ -159,7 +159,7 @@ impl StateKind {
     pub fn on_export(self) -> OnExport {
         match self {
             Memory | Chunk | Name | SemanticMemory | Vector | Association | LocalChange
-            | SpaceSettings => OnExport::Written,
+            | SpaceSettings | Schema => OnExport::Written,
             StagedVector | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | Tag | Branch | Schedule
             | Key | Quota | AuditRecord => OnExport::LeftOut,
@@ -170,7 +170,7 @@ impl StateKind {
     pub fn on_split(self) -> OnSplit {
         match self {
             Memory | Chunk | Name | SemanticMemory | Vector | Association | HistoryRecord
-            | MergeRecord | SyncVersion | Tag | Branch => OnSplit::Divided,
+            | MergeRecord | SyncVersion | Tag | Branch | Schema => OnSplit::Divided,
             RequestRecord => OnSplit::Copied,
             Device => OnSplit::FirstChild,
             PartitionState | IndexFile | LogEntry => OnSplit::Recomputed,
@@ -182,7 +182,9 @@ impl StateKind {
     #[must_use]
     pub fn on_branch(self) -> OnBranch {
         match self {
-            Memory | Chunk | Name | SemanticMemory | Vector | Association => OnBranch::Merged,
+            Memory | Chunk | Name | SemanticMemory | Vector | Association | Schema => {
+                OnBranch::Merged
+            }
             IndexFile | SpaceSettings => OnBranch::Inherited,
             LocalChange | HistoryRecord | MergeRecord | RequestRecord | PartitionState | Tag
             | Branch | SyncVersion | Device => OnBranch::Own,
@@ -194,9 +196,8 @@ impl StateKind {
     #[must_use]
     pub fn on_sync(self) -> OnSync {
         match self {
-            Memory | Chunk | Name | SemanticMemory | Vector | Association | SyncVersion => {
-                OnSync::Sent
-            }
+            Memory | Chunk | Name | SemanticMemory | Vector | Association | SyncVersion
+            | Schema => OnSync::Sent,
             SpaceSettings => OnSync::Compared,
             StagedVector | LocalChange | HistoryRecord | MergeRecord | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | Tag | Branch | Schedule
@@ -210,7 +211,7 @@ impl StateKind {
             Memory | Chunk | Name | SemanticMemory | Vector | StagedVector | Association
             | LocalChange | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | SpaceSettings | Tag
-            | Branch | Schedule => OnDrop::Deleted,
+            | Branch | Schedule | Schema => OnDrop::Deleted,
             Key | Quota | AuditRecord => OnDrop::Kept,
         }
     }

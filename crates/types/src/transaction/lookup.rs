@@ -81,7 +81,7 @@ fn literal(value: &Value) -> Option<Literal> {
         Value::Boolean(boolean) => Some(Literal::Boolean(*boolean)),
         Value::Integer(integer) => Some(Literal::Integer(*integer)),
         Value::Float(float) => Some(Literal::Number(*float)),
-        Value::Text(text) => Some(Literal::Text(text.clone())),
+        Value::Text(text) => Some(Literal::OnlyText(text.clone())),
         Value::Null | Value::List(_) | Value::Object(_) => None,
     }
 }

@@ -1,17 +1,51 @@
-//! The memory that holds the indexes and constraints of a space, or of one scope. As a memory it has a history, and
-//! branches, backups and sync carry it.
+//! The record that holds the indexes and constraints of a space, or of one scope (ADR 0055). It is stored in the format
+//! of a memory, so branches, backups and sync carry it, but it is not one.
 
+use crate::filter::Filter;
 use crate::model::{Memory, MemoryHash, Value};
+use crate::scope::split_id;
 
 /// Its plain id. Releases before 0.3 stored any id and label, so random digits keep it apart from those of programs.
 pub const SCHEMA_ID: &str = "engram:schema:183282befe3986f7";
-/// Its label. Queries do not show it as a node.
+/// Its label, by which the attribute index finds it.
 pub const SCHEMA_LABEL: &str = SCHEMA_ID;
 /// The property that lists the unique constraints, each as its name, `node` or `relationship`, a label or type,
 /// and property keys.
 pub const UNIQUE_PROPERTY: &str = "unique";
+/// The property that lists all indexes and constraints, each as an object with a `name`.
+#[doc(hidden)]
+pub const DEFINITIONS_PROPERTY: &str = "definitions";
+/// The statement by which clients look for broken constraints. A node answers it for a space without a schema
+/// without running it.
+#[doc(hidden)]
+pub const DUPLICATES_STATEMENT: &str =
+    "CALL engram.duplicates() YIELD description RETURN description";
 const ON_MEMORIES: &str = "node";
 const ON_EDGES: &str = "relationship";
+
+/// Whether a stored id is reserved for the schema of a space or of a scope.
+#[doc(hidden)]
+#[must_use]
+pub fn is_schema_id(id: &str) -> bool {
+    id.ends_with(SCHEMA_ID) && split_id(id).1 == SCHEMA_ID
+}
+
+/// Whether a stored record is a schema.
+#[doc(hidden)]
+#[must_use]
+pub fn is_schema(record: &Memory) -> bool {
+    is_schema_id(record.id.as_str()) && record.labels.contains(SCHEMA_LABEL)
+}
+
+/// Whether a feed with this filter carries a record. Only the filter's scope applies to a schema.
+#[doc(hidden)]
+#[must_use]
+pub fn is_in_feed(record: &Memory, filter: &Filter) -> bool {
+    match is_schema(record) {
+        true => (filter.scope()).is_none_or(|scope| scope.contains(record.id.as_str())),
+        false => filter.matches(record),
+    }
+}
 
 /// Of the schema of the scope with this name, or of the memories outside all scopes.
 #[must_use]

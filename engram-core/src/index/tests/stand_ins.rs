@@ -145,6 +145,8 @@ fn searches_find_the_nearest_also_among_the_dead() {
                 .search(&query, 10, DEFAULT_EFFORT, &everything);
             found += hits.iter().filter(|hit| exact.contains(hit)).count();
         }
+        // These two clusters have at most three vectors left. The other seven of the nearest are in distant clusters, at
+        // nearly equal distances, which is the hardest case for a graph search.
         let least = if centre < 2 { 180 } else { 190 };
         assert!(found >= least, "{found} of 200 near centre {centre}");
     }

@@ -22,8 +22,9 @@ impl Scan for PartitionAdjacency {
         match (&self.selection, &self.attributes) {
             (None, Some((attributes, health))) => {
                 let row = attributes.row_of(memory);
+                let exists = row.is_some_and(|row| !attributes.is_schema(row));
                 health.check()?;
-                Ok(row.is_some())
+                Ok(exists)
             }
             _ => self.resolve(memory),
         }

@@ -10,12 +10,13 @@ use crate::checkpoint::{Files, Garbage, Manifest, Part, Segment, Target, Writer,
 use crate::index::PinnedIndex;
 use crate::partition::record::StateRecord;
 use crate::partition::{Partition, purges};
+use crate::planted::Limit;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability};
 use crate::types::Sequence;
 
 /// Commands wait while at most about so many missed changes are applied.
-const CHANGES_UNDER_LOCK: usize = scaled(256, 2);
+const CHANGES_UNDER_LOCK: Limit = scaled(256, 2);
 /// After so many rounds beside the commands they wait in any case.
 const CATCH_UP_ROUNDS: usize = 8;
 
@@ -163,7 +164,7 @@ impl Partition {
             let Some(missed) = applier.journal.pending.as_mut().map(std::mem::take) else {
                 break;
             };
-            if missed.attributes.len() > CHANGES_UNDER_LOCK && round < CATCH_UP_ROUNDS {
+            if missed.attributes.len() > CHANGES_UNDER_LOCK.get() && round < CATCH_UP_ROUNDS {
                 drop(applier);
                 saved.apply(&missed);
                 continue;

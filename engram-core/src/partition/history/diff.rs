@@ -14,7 +14,7 @@ use crate::storage::{Reader, StorageError};
 use crate::types::{EdgeKey, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
-const ENTRIES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
+const ENTRIES_PER_PAGE_MAX: planted::Limit = planted::limit(1_024, 5);
 
 /// Where the next page of a diff begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -102,7 +102,7 @@ impl Partition {
                 .log(resumed.max(Position::after(span.after)), span.until)
             {
                 let logged = logged?;
-                if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+                if count == ENTRIES_PER_PAGE_MAX.get() || bytes >= PAGE_BYTES {
                     let position = logged.position();
                     page.next = Some(DiffPlace {
                         span: number,

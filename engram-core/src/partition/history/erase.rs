@@ -15,7 +15,7 @@ use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash, Sequence};
 
 /// Changes after which a trim ends.
-const CHANGES_PER_TRIM: usize = planted::bound(2_048, 8);
+const CHANGES_PER_TRIM: planted::Limit = planted::limit(2_048, 8);
 
 impl Step<'_> {
     /// Deletes the changes at or before the floor, and the unpinned ones before this time.
@@ -34,7 +34,7 @@ impl Step<'_> {
             let (key, value) = record?;
             let (sequence, record) = (parse_log(&key)?.0, decode::<LogRecord>(&value)?);
             let is_due = sequence <= floor || sequence <= pinned && record.millis < before_millis;
-            if !is_due || count >= CHANGES_PER_TRIM {
+            if !is_due || count >= CHANGES_PER_TRIM.get() {
                 self.history.totals.oldest = Some((sequence, record.millis));
                 break;
             }

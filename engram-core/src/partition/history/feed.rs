@@ -17,12 +17,13 @@ use crate::partition::{Partition, read};
 use crate::planted;
 use crate::scope::Scope;
 use crate::storage::{Family, StorageError};
+use crate::transaction::{is_in_feed, is_schema};
 use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Sequence};
 
 /// Entries of the change log that one page looks at.
-const CHANGES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
+const CHANGES_PER_PAGE_MAX: planted::Limit = planted::limit(1_024, 5);
 /// Versions that one search for former memories looks at.
-const VERSIONS_PER_SCAN: usize = planted::bound(65_536, 7);
+const VERSIONS_PER_SCAN: planted::Limit = planted::limit(65_536, 7);
 /// A page ends with the change that brings it to this size, in bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Bytes of the changes that a replica keeps decoded for its watchers.
@@ -119,7 +120,7 @@ impl Partition {
         let mut bytes = 0;
         for (count, logged) in timeline.log(query.after, timeline.sequence).enumerate() {
             let logged = logged?;
-            if count == CHANGES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+            if count == CHANGES_PER_PAGE_MAX.get() || bytes >= PAGE_BYTES {
                 (page.next, page.has_more) = (logged.position(), true);
                 if planted!("watch-page-skips-a-command") {
                     page.next = Position::after(logged.sequence);
@@ -127,6 +128,9 @@ impl Partition {
                 break;
             }
             let change = self.recent_changes.get(&timeline, &logged, purges)?;
+            if timeline.is_second_attempt(&change)? {
+                continue;
+            }
             if let Some(filter) = query.filter
                 && !timeline.concerns(&change, filter)?
             {
@@ -235,12 +239,14 @@ impl Partition {
             };
             let memory = MemoryRecord::decode(&before)?.memory;
             let hash = memory.id.hash();
-            let is_full = count >= VERSIONS_PER_SCAN || found.len() >= CHANGES_PER_PAGE_MAX;
+            let is_full =
+                count >= VERSIONS_PER_SCAN.get() || found.len() >= CHANGES_PER_PAGE_MAX.get();
             if is_full && last.is_some_and(|last| last != hash) {
                 return Ok((found, last));
             }
             last = Some(hash);
             if found.last() != Some(&memory.id)
+                && !is_schema(&memory)
                 && filter.matches(&memory)
                 && view.visible(hash)?.is_none_or(|now| counts(&now.memory))
             {
@@ -415,6 +421,32 @@ impl Timeline {
         Ok(slot.is_none_or(|slot| slot == scope.slot()))
     }
 
+    /// Whether the change only puts one attempt of a request in the place of another, its twin (ADR 0003). That moves
+    /// the association's time, but watchers have already seen the write.
+    fn is_second_attempt(&self, change: &Change) -> Result<bool, StorageError> {
+        let Event::Edge {
+            key,
+            before: Some(before),
+            after: Some(after),
+            ..
+        } = &change.event
+        else {
+            return Ok(false);
+        };
+        let mut restamped = before.evidence;
+        restamped.newest = after.evidence.newest;
+        if change.origin != Origin::Write
+            || restamped != after.evidence
+            || before.properties != after.properties
+        {
+            return Ok(false);
+        }
+        // A replacement with the same weight has equal sums too.
+        let earlier = Sequence(change.sequence.0 - 1);
+        let undo = self.edge_undos(key, earlier, change.sequence).next();
+        Ok(undo.transpose()?.is_some_and(|(_, undo)| !undo.is_reset))
+    }
+
     /// A purge concerns every watcher of its scope: nobody can tell any more what the memory was.
     fn concerns(&self, change: &Change, filter: &Filter) -> Result<bool, StorageError> {
         let around = |hash| {
@@ -442,7 +474,7 @@ impl Timeline {
             Event::Memory { before, after, .. } => Ok(before
                 .iter()
                 .chain(after)
-                .any(|memory| filter.matches(memory))),
+                .any(|memory| is_in_feed(memory, filter))),
             Event::Edge { key, .. } => around(key.from),
             Event::Conflict { hash, .. } => around(*hash),
         }

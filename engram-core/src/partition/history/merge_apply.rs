@@ -17,10 +17,10 @@ use crate::partition::record::MemoryRecord;
 use crate::partition::step::Step;
 use crate::planted;
 use crate::storage::{Reader, StorageError};
-use crate::types::{EdgeKey, Memory, MemoryHash};
+use crate::types::{EdgeKey, Memory, MemoryHash, Release};
 
 /// Entries of the source's change log that one command looks at.
-const ENTRIES_PER_MERGE_MAX: usize = planted::bound(256, 3);
+const ENTRIES_PER_MERGE_MAX: planted::Limit = planted::limit(256, 3);
 /// A command ends with the memory that brings it to this size, in bytes.
 const MERGE_BYTES: usize = 4 << 20;
 
@@ -45,7 +45,7 @@ impl Step<'_> {
         let (mut bytes, mut done) = (0, BTreeSet::new());
         for (count, logged) in merger.changes(from).enumerate() {
             let logged = logged?;
-            if count == ENTRIES_PER_MERGE_MAX || bytes >= MERGE_BYTES {
+            if count == ENTRIES_PER_MERGE_MAX.get() || bytes >= MERGE_BYTES {
                 progress.next = Some(logged.position());
                 break;
             }
@@ -135,7 +135,8 @@ impl Step<'_> {
                         progress.edges += self.revive_edges(merger, *hash, done)?;
                     }
                     self.write_merged_memory(*hash, image)?;
-                    progress.memories += 1;
+                    let is_counted = !decision.is_schema || self.release < Release::FOURTH;
+                    progress.memories += u64::from(is_counted);
                 }
             }
             // It is merged like any other, and removed once the whole merge has held.

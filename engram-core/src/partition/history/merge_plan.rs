@@ -12,10 +12,10 @@ use crate::history::{
 use crate::partition::Partition;
 use crate::planted;
 use crate::storage::StorageError;
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, values_bytes};
 
 /// Entries of the change log that one page looks at.
-const ENTRIES_PER_PAGE_MAX: usize = planted::bound(1_024, 5);
+const ENTRIES_PER_PAGE_MAX: planted::Limit = planted::limit(1_024, 5);
 
 /// An association to which one side has added evidence.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +40,62 @@ pub struct PlanPage {
     pub next: Option<Position>,
 }
 
+/// What a page of a merge would add to its target, and take away.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct MergeGrowth {
+    pub created: u64,
+    pub forgotten: u64,
+    /// The memories and edges that it writes, and the bytes of their ids and values.
+    pub records: usize,
+    pub bytes: usize,
+    pub next: Option<Position>,
+}
+
 impl Partition {
+    /// As [`Self::plan_merge`], for a quota.
+    ///
+    /// # Errors
+    /// As [`Self::plan_merge`].
+    #[doc(hidden)]
+    pub fn merge_growth(
+        &self,
+        spec: &MergeSpec,
+        from: Position,
+    ) -> Result<MergeGrowth, HistoryError> {
+        let merger = Merger::open(&self.store.view(), self.id, spec)?;
+        let (ours, mut page) = (&merger.ours, MergeGrowth::default());
+        for (count, logged) in merger.changes(from).enumerate() {
+            let logged = logged?;
+            if count == ENTRIES_PER_PAGE_MAX.get() || page.bytes >= PAGE_BYTES {
+                page.next = Some(logged.position());
+                break;
+            }
+            let bytes = match merger.due(&logged)? {
+                Some(Subject::Memory(hash)) => match merger.memory(*hash)?.write {
+                    Some(Some(image)) => {
+                        page.created += u64::from(ours.memory(*hash, ours.sequence)?.is_none());
+                        image.bytes()
+                    }
+                    Some(None) => {
+                        page.forgotten += 1;
+                        continue;
+                    }
+                    None => continue,
+                },
+                Some(Subject::Edge(key)) => match merger.edge(key)? {
+                    EdgeDecision::Write(write) if write.added.is_some() => {
+                        write.to.as_str().len() + values_bytes(&write.properties)
+                    }
+                    _ => continue,
+                },
+                None => continue,
+            };
+            (page.records, page.bytes) = (page.records + 1, page.bytes + bytes);
+        }
+        Ok(page)
+    }
+
     /// What the source's changes from a position on would do to this partition.
     ///
     /// # Errors
@@ -51,14 +106,14 @@ impl Partition {
         page.sequence = merger.ours.sequence;
         for (count, logged) in merger.changes(from).enumerate() {
             let logged = logged?;
-            if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+            if count == ENTRIES_PER_PAGE_MAX.get() || bytes >= PAGE_BYTES {
                 page.next = Some(logged.position());
                 break;
             }
             match merger.due(&logged)? {
                 Some(Subject::Memory(hash)) => {
                     let decision = merger.memory(*hash)?;
-                    match decision.write {
+                    match decision.write.filter(|_| !decision.is_schema) {
                         Some(Some(_)) => {
                             page.written.push(*hash);
                             // Those that the source has changed are counted at their changes.
@@ -118,7 +173,7 @@ impl Partition {
         let changes = target.log(from.max(Position::after(spec.planned_at)), target.sequence);
         for (count, logged) in changes.enumerate() {
             let logged = logged?;
-            if count == ENTRIES_PER_PAGE_MAX || bytes >= PAGE_BYTES {
+            if count == ENTRIES_PER_PAGE_MAX.get() || bytes >= PAGE_BYTES {
                 page.next = Some(logged.position());
                 break;
             }
@@ -164,7 +219,7 @@ impl Partition {
         let changes = ours.log(from.max(Position::after(fork.at)), ours.sequence);
         for (count, logged) in changes.enumerate() {
             let logged = logged?;
-            if count == ENTRIES_PER_PAGE_MAX {
+            if count == ENTRIES_PER_PAGE_MAX.get() {
                 page.next = Some(logged.position());
                 break;
             }

@@ -17,6 +17,7 @@ use crate::keys;
 use crate::partition::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::is_schema;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Release, Sequence, Values};
 
 pub struct Merger<'a> {
@@ -38,6 +39,12 @@ pub struct MemoryDecision {
     /// `Some(None)` forgets the memory.
     pub write: Option<Option<MemoryImage>>,
     pub conflict: Option<MemoryConflict>,
+    /// A schema is merged, but not counted as a memory.
+    pub is_schema: bool,
+}
+
+fn has_schema(images: [Option<&MemoryImage>; 2]) -> bool {
+    images.into_iter().flatten().any(|it| is_schema(&it.memory))
 }
 
 impl MemoryDecision {
@@ -184,9 +191,10 @@ impl<'a> Merger<'a> {
         };
         let Some(fork) = self.fork else {
             let ours = self.ours.memory(hash, self.ours.sequence)?;
-            let write = change(ours.as_ref(), self.ours.memory(hash, self.after)?);
+            let then = self.ours.memory(hash, self.after)?;
             return Ok(MemoryDecision {
-                write,
+                is_schema: has_schema([ours.as_ref(), then.as_ref()]),
+                write: change(ours.as_ref(), then),
                 conflict: None,
             });
         };
@@ -203,6 +211,7 @@ impl<'a> Merger<'a> {
         let theirs = Self::side(&self.theirs, hash, self.until)?;
         let merged = merge_memory(hash, base.as_ref(), (&ours, &theirs), &self.spec.policy);
         Ok(MemoryDecision {
+            is_schema: has_schema([ours.image.as_ref(), theirs.image.as_ref()]),
             write: change(ours.image.as_ref(), merged.image).filter(|_| merged.is_resolved),
             conflict: (!merged.conflicts.is_empty()).then_some(MemoryConflict {
                 hash,

@@ -36,7 +36,7 @@ pub(super) use feed::RecentChanges;
 pub use feed::{ChangePage, ChangeQuery};
 pub(super) use inherit::{Inheritance, Inherited};
 pub use merge_base::{MergedSide, RestorePin};
-pub use merge_plan::{AddedEdge, PlanPage};
+pub use merge_plan::{AddedEdge, MergeGrowth, PlanPage};
 pub(super) use merger::{EdgeDecision, Merger};
 pub(super) use recording::Recording;
 pub(super) use records::{History, Settings};

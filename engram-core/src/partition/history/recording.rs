@@ -309,8 +309,8 @@ impl Step<'_> {
         totals.newest_millis = millis;
         totals.oldest.get_or_insert((sequence, millis));
         totals.changes += entries.len() as u64;
-        let indexes = (0..).step_by(ENTRIES_PER_RECORD);
-        for (index, entries) in indexes.zip(entries.chunks(ENTRIES_PER_RECORD)) {
+        let indexes = (0..).step_by(ENTRIES_PER_RECORD.get());
+        for (index, entries) in indexes.zip(entries.chunks(ENTRIES_PER_RECORD.get())) {
             let record = LogRecord {
                 millis,
                 writer: self.recording.writer,

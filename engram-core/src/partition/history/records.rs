@@ -9,11 +9,12 @@ use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
 use crate::index::VectorId;
 use crate::keys;
 use crate::partition::{digest, read};
+use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::types::{ClientId, HashSlot, MemoryHash, MemoryId, PartitionId, Sequence};
 
 /// Entries in one record of the change log.
-pub const ENTRIES_PER_RECORD: usize = crate::planted::bound(256, 3);
+pub const ENTRIES_PER_RECORD: Limit = crate::planted::limit(256, 3);
 
 /// A partition's history as a whole. The default is that of a partition that never had one.
 #[derive(Clone, Debug, Default, PartialEq)]

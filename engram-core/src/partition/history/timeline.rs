@@ -214,7 +214,7 @@ impl Timeline {
         until: Sequence,
     ) -> impl Iterator<Item = Result<Logged, StorageError>> + use<'_> {
         let first = (after.sequence.next(), after.skip);
-        let record_start = after.skip - after.skip % ENTRIES_PER_RECORD as u32;
+        let record_start = after.skip - after.skip % ENTRIES_PER_RECORD.get() as u32;
         let range = keys::history::log_from(self.partition, first.0, record_start);
         let records = read::range(&*self.reader, Family::Edges, &range);
         let entries = records.flat_map(|record| {

@@ -113,7 +113,7 @@ impl SplitSource {
                 let mut send = |child: usize, record| records[child].push(record);
                 self.routes.route(id, (family, name), value, &mut send)?;
             }
-            Ok::<_, StorageError>(bytes >= SPLIT_PAGE_BYTES)
+            Ok::<_, StorageError>(bytes >= crate::planted::limit(SPLIT_PAGE_BYTES, 512).get())
         };
         let mut rest = None;
         match work {

@@ -451,7 +451,7 @@ fn a_damaged_piece_gives_an_error_or_the_right_answer_and_a_scrub_finds_it() {
 fn a_purge_reaches_the_files_and_the_journal() {
     const POINT: [f32; 4] = [1_234.567, 2_345.678, 3_456.789, 4_567.891];
     // A small index is linked anew, and a large one gets stand-ins.
-    for memories in [200, STAND_IN_SLOTS_MIN as u32 + 100] {
+    for memories in [200, STAND_IN_SLOTS_MIN.get() as u32 + 100] {
         let mut driven = filled(memories);
         let (mut secret, text) = (
             remember(&format!("m{memories}"), Some(POINT)),

@@ -25,6 +25,15 @@ fn long_text() -> String {
     "m".repeat(INDEXED_TEXT_BYTES_MAX + 1)
 }
 
+const TIMES: [(&str, &str); 6] = [
+    ("$date", "2030-01-01"),
+    ("$date", "20300301"),
+    ("$datetime", "2029-12-31T23:00-01:00"),
+    ("$localdatetime", "2031-03-04T10:00"),
+    ("$time", "10:00+01:00"),
+    ("$duration", "P1D"),
+];
+
 fn value() -> impl Strategy<Value = Value> {
     let scalar = prop_oneof![
         1 => Just(Value::Null),
@@ -32,6 +41,8 @@ fn value() -> impl Strategy<Value = Value> {
         3 => select(vec![-1, 0, 1, 2, (1 << 53) + 1]).prop_map(Value::Integer),
         2 => select(vec![-0.0, 1.0, 1.5, 9_007_199_254_740_992.0]).prop_map(Value::Float),
         3 => select(vec![String::new(), "m".into(), "z".into(), long_text()]).prop_map(Value::Text),
+        4 => select(TIMES.to_vec())
+            .prop_map(|(tag, text)| Value::Object([(tag.into(), Value::Text(text.into()))].into())),
     ];
     scalar.prop_recursive(3, 8, 3, |inner| {
         prop_oneof![
@@ -59,6 +70,7 @@ fn filter() -> impl Strategy<Value = String> {
     let literal = select(
         literals
             .chain([format!("'{}'", long_text())])
+            .chain(TIMES.map(|(_, text)| format!("'{text}'")))
             .collect::<Vec<_>>(),
     );
     let comparison = select(vec!["=", "!=", "<", "<=", ">", ">="]);
@@ -237,6 +249,7 @@ proptest! {
         let rows = Attributes::read(&driven.storage, P).unwrap().len();
         prop_assert_eq!(driven.partition.published.read().attributes.len(), rows);
         (0..MEMORIES).for_each(|name| happen(&mut driven, Event::Forget(name)));
+        // A free row stays in the table, with 40 bytes, and in the set of free rows.
         prop_assert!(driven.partition.attribute_bytes() <= usize::from(MEMORIES) * 48);
     }
 }

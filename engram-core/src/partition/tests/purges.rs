@@ -116,9 +116,9 @@ fn add_points(driven: &mut Driven, numbers: std::ops::Range<u64>) {
 
 #[test]
 fn a_large_index_stores_its_links_in_place_of_the_dead_vectors() {
-    const LARGE: u64 = STAND_IN_SLOTS_MIN + 100;
+    let large = STAND_IN_SLOTS_MIN.get() + 100;
     let mut driven = Driven::new();
-    add_points(&mut driven, 0..LARGE);
+    add_points(&mut driven, 0..large);
     for (round, name) in [(1, "3"), (2, "4")] {
         let purge = forget_of(&driven, name, true);
         driven.op(purge);
@@ -133,12 +133,12 @@ fn a_large_index_stores_its_links_in_place_of_the_dead_vectors() {
         assert_eq!(delete(&driven), DeadVectors::Deleted);
         assert_eq!(
             (generation(&driven), vectors(&driven) as u64),
-            (1, LARGE - round)
+            (1, large - round)
         );
         driven.crash(usize::MAX);
         assert!(driven.partition.next_job().is_none(), "the links are back");
     }
-    add_points(&mut driven, LARGE..LARGE + 600);
+    add_points(&mut driven, large..large + 600);
 
     // One replica follows the log and deletes nothing; another gets a snapshot.
     let (mut follower, mut joiner, mut stream) = (Driven::new(), Driven::new(), Vec::new());
@@ -161,7 +161,7 @@ fn a_large_index_stores_its_links_in_place_of_the_dead_vectors() {
     assert_eq!(digests, [digests[0]; 3]);
 
     // A worn generation is replaced as ever, and takes its stored links along.
-    for n in 10..10 + LARGE / 4 {
+    for n in 10..10 + large / 4 {
         let forgetting = forget_of(&driven, &n.to_string(), false);
         driven.op(forgetting);
     }

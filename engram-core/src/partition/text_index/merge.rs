@@ -8,10 +8,11 @@ use std::sync::Arc;
 use super::run::{NewRun, Run};
 use super::{Layer, Posting, TextIndex};
 use crate::checkpoint::{Garbage, Reader, Writer, scaled};
+use crate::planted::Limit;
 
 /// Runs are not merged beyond so many documents and postings. This bounds the memory of a merge, and what a purge
 /// rewrites.
-const MERGED_SIZE_MAX: usize = scaled(4 << 20, 2_000);
+const MERGED_SIZE_MAX: Limit = scaled(4 << 20, 2_000);
 /// A run is rewritten when more than one of so many documents is removed.
 const REMOVED_SHARE: usize = 8;
 
@@ -24,13 +25,13 @@ impl TextIndex {
         let mut merged: Vec<&dyn Layer> = vec![&*self.recent];
         let mut size = self.recent.size();
         while let Some(run) =
-            runs.pop_if(|run| run.size() <= 2 * size && run.size() + size <= MERGED_SIZE_MAX)
+            runs.pop_if(|run| run.size() <= 2 * size && run.size() + size <= MERGED_SIZE_MAX.get())
         {
             merged.push(run);
             size += run.size();
         }
         // After a rebuild from the records, all documents are recent.
-        let pieces = size.div_ceil(MERGED_SIZE_MAX);
+        let pieces = size.div_ceil(MERGED_SIZE_MAX.get());
         writer.value(&(self.totals, runs.len() + pieces));
         for run in runs {
             let (documents, removed) = run.counts();

@@ -11,7 +11,7 @@ use crate::text::{Term, VectorKey};
 use crate::types::MemoryHash;
 
 /// Removed documents that never cause a compaction.
-const REMOVED_MIN: usize = planted::bound(1_024, 4);
+const REMOVED_MIN: planted::Limit = planted::limit(1_024, 4);
 /// Memory that a term and a document take beside the postings, in bytes.
 const TERM_BYTES: usize = 64;
 const DOCUMENT_BYTES: usize = 112;
@@ -67,7 +67,7 @@ impl Recent {
             self.vector_keys.remove(&(key, hash));
         }
         let length = self.lengths[number];
-        if self.documents.len() > 2 * self.numbers.len() + REMOVED_MIN {
+        if self.documents.len() > 2 * self.numbers.len() + REMOVED_MIN.get() {
             self.compact();
         }
         Some(length)

@@ -79,7 +79,7 @@ impl NewRun {
             entries.sort_unstable();
             entries
         };
-        let blocks = self.postings.chunks(BLOCK_POSTINGS);
+        let blocks = self.postings.chunks(BLOCK_POSTINGS.get());
         Removed::default().save(writer)?;
         writer.block(&self.documents)?;
         writer.block(&self.lengths)?;
@@ -230,9 +230,9 @@ impl Layer for Run {
 
     fn list(&self, term: Term) -> List<'_> {
         let range = self.range(term);
-        let blocks = range.start / BLOCK_POSTINGS..range.end.div_ceil(BLOCK_POSTINGS);
+        let blocks = range.start / BLOCK_POSTINGS.get()..range.end.div_ceil(BLOCK_POSTINGS.get());
         List {
-            offset: range.start % BLOCK_POSTINGS,
+            offset: range.start % BLOCK_POSTINGS.get(),
             bounds: self.blocks.bounds.items(blocks),
             postings: self.blocks.postings.items(range),
         }

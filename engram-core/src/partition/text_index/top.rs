@@ -11,14 +11,15 @@ use bytemuck::{Pod, Zeroable};
 
 use super::{Layer, Posting};
 use crate::checkpoint::scaled;
+use crate::planted::Limit;
 use crate::storage::StorageError;
 use crate::text::{KeywordQuery, Scorer};
 use crate::types::MemoryHash;
 
 /// Documents whose scores are added up together; their sums fit the first-level cache.
-const WINDOW: usize = scaled(2_048, 64);
+const WINDOW: Limit = scaled(2_048, 64);
 /// Postings under one bound.
-pub const BLOCK_POSTINGS: usize = scaled(128, 8);
+pub const BLOCK_POSTINGS: Limit = scaled(128, 8);
 /// Bounds are multiplied by this, which is far more than rounding can add to a sum.
 const SLACK: f64 = 1.0 + 1e-9;
 
@@ -84,9 +85,10 @@ struct Share<'a> {
 impl<'a> List<'a> {
     /// Takes the postings of the documents below `end`.
     fn take(&mut self, end: usize, (scorer, weight): (Scorer, f64)) -> Share<'a> {
-        let count = self.postings[..self.postings.len().min(WINDOW)]
+        let count = self.postings[..self.postings.len().min(WINDOW.get())]
             .partition_point(|posting| (posting.document as usize) < end);
-        let blocks = self.offset / BLOCK_POSTINGS..(self.offset + count).div_ceil(BLOCK_POSTINGS);
+        let blocks = self.offset / BLOCK_POSTINGS.get()
+            ..(self.offset + count).div_ceil(BLOCK_POSTINGS.get());
         let bound = match self.bounds.get(blocks) {
             _ if count == 0 => 0.0,
             Some(bounds) => bounds
@@ -128,7 +130,7 @@ impl<'a> Top<'a> {
             accept,
             best: BinaryHeap::new(),
             floor: f64::MIN_POSITIVE,
-            sums: vec![0.0; WINDOW],
+            sums: vec![0.0; WINDOW.get()],
         }
     }
 
@@ -146,7 +148,7 @@ impl<'a> Top<'a> {
             shares.clear();
             let each = lists
                 .iter_mut()
-                .map(|(list, weight)| list.take(start + WINDOW, (scorer, *weight)));
+                .map(|(list, weight)| list.take(start + WINDOW.get(), (scorer, *weight)));
             shares.extend(each.filter(|share| !share.postings.is_empty()));
             let skipped = self.skip(&mut shares, &mut order);
             self.score_window(layer, (start, lengths), &shares, skipped)?;

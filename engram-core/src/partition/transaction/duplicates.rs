@@ -82,7 +82,7 @@ impl<'a> State<'a> {
             let memory = image.map(|it| it.memory);
             return Ok(memory.filter(|it| !it.is_expired(view.now_millis)));
         }
-        Ok(view.visible(hash)?.map(|it| it.memory))
+        Ok(view.unexpired(hash)?.map(|it| it.memory))
     }
 
     /// The properties of an edge, if it exists.

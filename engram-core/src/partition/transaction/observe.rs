@@ -21,9 +21,9 @@ impl GraphView {
     pub(super) fn observe(&self, observation: &Observation) -> Result<u128, StorageError> {
         let view = &self.view;
         Ok(match observation {
-            Observation::Exists(memory) => view.visible(*memory)?.is_some().into(),
+            Observation::Exists(memory) => view.unexpired(*memory)?.is_some().into(),
             Observation::Version(memory) => {
-                let record = view.visible(*memory)?;
+                let record = view.unexpired(*memory)?;
                 record.map_or(0, |it| u128::from(it.memory.version.0) + 1)
             }
             Observation::Lookup(lookup) => {

@@ -289,7 +289,7 @@ impl GraphView {
         hash: MemoryHash,
         with_embedding: bool,
     ) -> Result<Option<GraphNode>, StorageError> {
-        let Some(record) = self.view.visible(hash)? else {
+        let Some(record) = self.view.unexpired(hash)? else {
             return Ok(None);
         };
         Ok(Some(self.view.found(record, with_embedding)?.into()))

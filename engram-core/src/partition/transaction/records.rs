@@ -13,12 +13,13 @@ use crate::planted;
 use crate::scope::Scope;
 use crate::storage::StorageError;
 use crate::text::MemoryText;
+use crate::transaction::is_schema;
 use crate::types::{BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, Relation, Values};
 
 /// A page ends with the record that brings it to this size.
-const RECORD_PAGE_BYTES: usize = planted::bound(1 << 20, 512);
+const RECORD_PAGE_BYTES: planted::Limit = planted::limit(1 << 20, 512);
 /// Every page sorts the members of a smaller scope. Those of a larger one are picked from the partition's order.
-const SORTED_MEMBERS: usize = planted::bound(4_096, 4);
+const SORTED_MEMBERS: planted::Limit = planted::limit(4_096, 4);
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum WholeRecord {
@@ -60,18 +61,19 @@ impl GraphView {
         let mut fills_page = |record: WholeRecord| {
             bytes += postcard::experimental::serialized_size(&record).unwrap_or_default();
             records.push(record);
-            bytes >= RECORD_PAGE_BYTES
+            bytes >= RECORD_PAGE_BYTES.get()
         };
         for hash in begun.into_iter().chain(self.hashes(scope.as_ref(), begun)) {
-            let Some(record) = self.view.visible(hash)? else {
+            let Some(record) = self.view.unexpired(hash)? else {
                 continue;
             };
-            let from = record.memory.id.clone();
+            let (from, has_edges) = (record.memory.id.clone(), !is_schema(&record.memory));
             if Some(hash) != begun && fills_page(self.whole_memory(record)?) {
                 return Ok(GraphAnswer::Records(records, Some(BackupKey::Memory(hash))));
             }
             for key in self.view.edge_keys(hash, Direction::Out)? {
-                if Some(&key) > after_edge
+                if has_edges
+                    && Some(&key) > after_edge
                     && let Some(edge) = self.whole_edge(&from, &key)?
                     && scope
                         .as_ref()
@@ -96,7 +98,11 @@ impl GraphView {
         let Some(scope) = scope else {
             return Box::new(all);
         };
-        if attributes.members(scope).nth(SORTED_MEMBERS).is_some() {
+        if attributes
+            .members(scope)
+            .nth(SORTED_MEMBERS.get())
+            .is_some()
+        {
             return Box::new(all.filter(|hash| attributes.is_member(scope, *hash)));
         }
         let mut members = Vec::from_iter(attributes.members(scope).filter(|it| Some(*it) > after));

@@ -11,18 +11,10 @@ use crate::spread::{Coordinator, Finished, PlanError, SpreadPlan};
 use crate::types::{HashSlot, NodeId};
 
 /// Arrivals that the coordinator passes on in one hop.
-const RELAYED_MAX: usize = if cfg!(test) {
-    24
-} else {
-    planted::bound(65_536, 48)
-};
+const RELAYED_MAX: planted::Limit = planted::limit(if cfg!(test) { 24 } else { 65_536 }, 48);
 /// A frontier that will grow further is left to the nodes from this many arrivals for each pair of them: their frames
 /// then cost less than passing everything on.
-const FRONTIER_PER_PAIR: usize = if cfg!(test) {
-    2
-} else {
-    planted::bound(128, 4)
-};
+const FRONTIER_PER_PAIR: planted::Limit = planted::limit(if cfg!(test) { 2 } else { 128 }, 4);
 
 /// What follows a round.
 #[derive(Debug)]
@@ -130,10 +122,10 @@ impl RoundCoordinator {
     /// For the hop after the one that was asked for last.
     fn frontier_max(&self) -> u64 {
         let plan = &self.whole.plan;
-        let growing_max = FRONTIER_PER_PAIR * plan.participants.len().pow(2);
+        let growing_max = FRONTIER_PER_PAIR.get() * plan.participants.len().pow(2);
         match self.hop + 1 < plan.parameters.hops {
-            true => growing_max.min(RELAYED_MAX) as u64,
-            false => RELAYED_MAX as u64,
+            true => growing_max.min(RELAYED_MAX.get()) as u64,
+            false => RELAYED_MAX.get() as u64,
         }
     }
 

@@ -80,7 +80,11 @@ impl Filler {
         let mut findings = Findings::default();
         let (memories, edges): (Vec<_>, Vec<_>) =
             inputs.into_iter().map(|it| (it.memories, it.edges)).unzip();
-        for source in memories.into_iter().flatten() {
+        let mut schemas = 0;
+        for mut source in memories.into_iter().flatten() {
+            if super::load::holds_schemas(&source) {
+                schemas += source.count()?;
+            }
             let read = memory(self.embeddings, None);
             let checks = (&mut ends, &mut findings);
             self.send("memories", source, read, &mut load, checks, rejects)
@@ -98,7 +102,7 @@ impl Filler {
         let reading_time = self.seams.clock.monotonic() - started;
         let done = self.finish(load).await?;
         let filled = Filled {
-            memories: done.memories,
+            memories: done.memories.saturating_sub(schemas),
             edges: done.edges,
             time: self.seams.clock.monotonic() - started,
             reading_time,

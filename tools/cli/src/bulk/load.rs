@@ -261,6 +261,11 @@ pub(super) fn memory(
     }
 }
 
+/// Whether it is the file of an export whose records are sent as memories, but are none.
+pub(super) fn holds_schemas(source: &Source) -> bool {
+    Path::new(&source.name).ends_with(crate::formats::layout::SCHEMAS)
+}
+
 /// Reads a record as an association.
 pub(super) fn edge(line: &str, _row: Option<Vec<f32>>) -> Result<Item, BadLine> {
     let record = read::<EdgeRecord>(line)?;
@@ -324,6 +329,7 @@ impl Loader {
                 continue;
             };
             let started = self.seams.clock.monotonic();
+            let uncounted = holds_schemas(&source).then_some(totals.stored);
             let run = Run::new(self, rules, "memories", &mut source, &mut totals)?;
             let (rows, read) = (
                 input.embeddings.take(),
@@ -339,6 +345,7 @@ impl Loader {
                 read,
             ))
             .await?;
+            totals.stored = uncounted.unwrap_or(totals.stored);
             loaded.memories_time += self.seams.clock.monotonic() - started;
         }
         loaded.memories = totals.stored;

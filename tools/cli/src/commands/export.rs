@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use engram_client::types as v1;
+use engram_types::transaction::is_schema_id;
 use serde::Serialize;
 use serde_json::json;
 
 use crate::context::ClientArgs;
 use crate::formats::jsonl::{EdgeLine, MemoryLine};
 use crate::formats::layout::{
-    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, MANIFEST, MEMORIES, Manifest, Settings,
+    BARE_MEMORIES, DANGLING_EDGES, EDGES, EMBEDDINGS, MANIFEST, MEMORIES, Manifest, SCHEMAS,
+    Settings,
 };
 use crate::formats::npy::NpyWriter;
 use crate::formats::records::Kind;
@@ -155,6 +157,8 @@ struct Writer {
     body: Body,
     /// JSON Lines in every format, since other tools refuse an edge without its target.
     dangling: Option<BufWriter<File>>,
+    /// Also JSON Lines in every format.
+    schemas: Option<BufWriter<File>>,
     written: Written,
 }
 
@@ -188,7 +192,12 @@ impl Writer {
         force: bool,
     ) -> Result<Self, Failure> {
         std::fs::create_dir_all(directory).map_err(|error| at(directory, &error))?;
-        for name in [format.files(), &[BARE_MEMORIES, DANGLING_EDGES, MANIFEST]].concat() {
+        for name in [
+            format.files(),
+            &[BARE_MEMORIES, DANGLING_EDGES, SCHEMAS, MANIFEST],
+        ]
+        .concat()
+        {
             let path = directory.join(name);
             if path.exists() && !force {
                 let message = format!("{} already exists", path.display());
@@ -204,7 +213,7 @@ impl Writer {
             .write(directory)
             .map_err(|error| at(&directory.join(MANIFEST), &error))?;
         // An earlier export may have left files that this one does not write.
-        for name in [BARE_MEMORIES, DANGLING_EDGES] {
+        for name in [BARE_MEMORIES, DANGLING_EDGES, SCHEMAS] {
             drop(std::fs::remove_file(directory.join(name)));
         }
         let dimension = space.dimension as usize;
@@ -223,11 +232,20 @@ impl Writer {
             manifest,
             body,
             dangling: None,
+            schemas: None,
             written: Written::default(),
         })
     }
 
     fn memory(&mut self, mut memory: v1::Memory) -> Result<(), Failure> {
+        if is_schema_id(&memory.id) {
+            let line = WithTimes {
+                created_millis: Some(memory.created_millis),
+                updated_millis: memory.updated_millis,
+                line: &MemoryLine::of(memory),
+            };
+            return write_line(created(&mut self.schemas, &self.directory, SCHEMAS)?, &line);
+        }
         match memory.embedding.len() {
             0 => self.written.bare += 1,
             actual if actual == self.dimension => self.written.memories += 1,
@@ -307,7 +325,11 @@ impl Writer {
                 (staged.finish(&self.directory).map_err(failed)?, None)
             }
         };
-        for (name, file) in [(BARE_MEMORIES, bare), (DANGLING_EDGES, self.dangling)] {
+        for (name, file) in [
+            (BARE_MEMORIES, bare),
+            (DANGLING_EDGES, self.dangling),
+            (SCHEMAS, self.schemas),
+        ] {
             if let Some(file) = file {
                 self.manifest.files.push(name.to_owned());
                 files.push(file);

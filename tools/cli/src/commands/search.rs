@@ -65,8 +65,8 @@ struct QuestionArgs {
     /// of numbers, or a .npy file with one row
     #[arg(long, value_name = "FILE")]
     vector_file: Option<VectorFile>,
-    /// Find what was valid at this time, or with "any" also what is superseded [default: in the period
-    /// that the question names, or else now]
+    /// Find what was valid at this time, or with "any" also what is superseded [default: now, and in
+    /// the period that the question names]
     #[arg(long, value_name = "TIME")]
     valid_at: Option<String>,
     /// Only memories from this time on, such as 2026-05-01, 2026-05 or "last week"

@@ -19,6 +19,8 @@ pub const EDGES: &str = "edges.jsonl";
 /// Associations whose target does not exist. No read shows them, but they take their share of a
 /// spread, and they reappear when the target is stored.
 pub const DANGLING_EDGES: &str = "edges-without-target.jsonl";
+/// The indexes and constraints: a record for the space, and one for each scope that has its own.
+pub const SCHEMAS: &str = "schemas.jsonl";
 /// Release 0.1 did not write this file.
 pub const MANIFEST: &str = "space.json";
 

@@ -236,6 +236,7 @@ impl Document {
         scope: Option<&Scope>,
     ) -> Result<Self, InputError> {
         check_sizes(&given)?;
+        crate::api::schemas::check_unreserved(&given.id, &given.labels)?;
         if is_blank(&given.text) && is_blank(&given.title) {
             return Err(no_text(&given.id));
         }

@@ -120,8 +120,13 @@ impl Services {
                     false
                 }
             };
+            let room = match Box::pin(self.reserve_changes(reading, &plan.changes)).await {
+                Err(failure) if response.chunks_written > 0 => return Err(incomplete(failure)),
+                room => room?,
+            };
             let storing = self.store(reading, &mut plan.changes, &mut response, &mut positions);
             Box::pin(storing).await.map_err(incomplete)?;
+            drop(room);
             if !goes_on || plan.changes.is_empty() || plan.is_late(self.router().seams()) {
                 break;
             }

@@ -4,7 +4,7 @@
 //! so its request id and its expected version decide; the other chunks and the links follow.
 //! A write that would reach only one chunk of several is refused.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
@@ -18,6 +18,7 @@ use super::document::{Document, is_part_of_document, mark, marks_of};
 use super::imported::{exported_document, is_stored_as};
 use super::relink::MEMORIES_PER_READ;
 use crate::api::Services;
+use crate::api::access::Reservation;
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
 use crate::api::reads::Reading;
@@ -41,6 +42,8 @@ pub(in crate::api) struct Revisions {
     documents: Vec<Revision>,
     /// The exported chunks that were not stored like this, each with its document.
     imported: BTreeMap<String, String>,
+    /// In the quota, for the new chunks and names.
+    room: Option<Reservation>,
 }
 
 struct Revision {
@@ -49,6 +52,8 @@ struct Revision {
     marks: Value,
     /// The chunks after the first.
     chunks: Vec<Op>,
+    /// The ids of those, and of the names that any chunk links to.
+    derived: BTreeSet<String>,
 }
 
 /// A memory as a write of its content leaves it.
@@ -225,6 +230,9 @@ impl Services {
         revisions: &mut Revisions,
         deadline: Deadline,
     ) -> Result<Prepared, Failure> {
+        if !revisions.documents.is_empty() && self.has_quota(space) {
+            revisions.room = Box::pin(self.reserve_derived(space, revisions, deadline)).await?;
+        }
         let mut starts = Vec::new();
         for revision in &mut revisions.documents {
             starts.push(ops.len());
@@ -235,6 +243,25 @@ impl Services {
             revision.chunks = prepared.ops.split_off(start);
         }
         Ok(prepared)
+    }
+
+    async fn reserve_derived(
+        &self,
+        space: &SpaceRecord,
+        revisions: &Revisions,
+        deadline: Deadline,
+    ) -> Result<Option<Reservation>, Failure> {
+        let mut ids = BTreeSet::new();
+        for revision in &revisions.documents {
+            ids.extend(revision.derived.iter().cloned());
+        }
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let (count, mut positions) = (ids.len(), Positions::default());
+        let existing = self.existing(&reading, ids, &mut positions).await?;
+        match count - existing.len() {
+            0 => Ok(None),
+            new => self.reserve_more(space, new as u64).await.map(Some),
+        }
     }
 
     /// Revises and prepares one operation; a refusal is the error. Also says whether the content was
@@ -328,6 +355,9 @@ impl Services {
             return Err(Failure::ChunkedDocument { document: id });
         }
         let marks = Value::Object(document.completed(&planned[0].marks, planned.len()));
+        let names = planned.iter().flat_map(|it| &it.names);
+        let derived = names.chain(planned[1..].iter().map(|it| &it.id));
+        let derived = derived.map(ToString::to_string).collect();
         make_first_chunk(op, planned.remove(0).content, marks.clone());
         let mut chunks = Vec::new();
         for chunk in &planned {
@@ -338,7 +368,12 @@ impl Services {
             }
             chunks.push(memory);
         }
-        Ok(Revision { id, marks, chunks })
+        Ok(Revision {
+            id,
+            marks,
+            chunks,
+            derived,
+        })
     }
 
     /// Writes the other chunks and the links. Returns the caller's token, with these writes in it.
@@ -386,6 +421,7 @@ impl Services {
             self.relink(reading, &applied, positions).await?;
         }
         let imported = revisions.imported.into_values().collect();
+        drop(revisions.room);
         Box::pin(self.settle_imported(reading, imported, positions)).await
     }
 }

@@ -15,6 +15,8 @@ use engram_proto::v1;
 
 use super::Change;
 use crate::api::Services;
+use crate::api::access::rules::stored_bytes;
+use crate::api::access::{Amount, Reservation};
 use crate::api::failure::Failure;
 use crate::api::input;
 use crate::api::reads::Reading;
@@ -67,6 +69,41 @@ impl Steps {
 }
 
 impl Services {
+    /// Holds room in the quota for all that the changes have left to write, so that a document which does not fit
+    /// is not begun.
+    pub(super) async fn reserve_changes(
+        &self,
+        reading: &Reading<'_>,
+        changes: &[Change],
+    ) -> Result<Option<Reservation>, Failure> {
+        if !self.has_quota(reading.space) {
+            return Ok(None);
+        }
+        let dimension = reading
+            .space
+            .embedder()
+            .map_or(0, |_| reading.space.config.dimension);
+        let (mut names, mut created, mut gone) = (BTreeSet::new(), 0, 0);
+        let (mut records, mut bytes) = (0, 0);
+        for change in changes {
+            for chunk in change.ready.iter().map(|it| &it.0).chain(&change.waiting) {
+                created += usize::from(!change.stored.contains(&chunk.id));
+                records += 1 + chunk.names.len();
+                bytes += chunk.content.len() + change.document.copied_bytes(1);
+                bytes += dimension as usize * size_of::<f32>();
+                names.extend(chunk.names.iter().cloned());
+            }
+            gone += change.gone.len() as u64;
+        }
+        let positions = &mut Positions::default();
+        let names = self.missing_names(reading, names, positions).await?.len();
+        let added = Amount {
+            memories: (created + names) as u64,
+            bytes: stored_bytes(records + names, bytes),
+        };
+        self.reserve_planned(reading.space, added, gone).await
+    }
+
     /// Writes the chunks that are ready. The changes that have more to write stay.
     pub(super) async fn store(
         &self,

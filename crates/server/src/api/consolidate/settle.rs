@@ -15,6 +15,8 @@ use engram_proto::v1;
 use super::stored::{ById, Present, creation, owner_of, record_of, record_update};
 use super::survey::Stored;
 use super::{Run, Step, interrupted};
+use crate::api::access::Amount;
+use crate::api::access::rules::stored_bytes;
 use crate::api::failure::{Failure, InputError};
 use crate::api::input;
 use crate::api::update;
@@ -69,6 +71,13 @@ impl Run {
                 None => Op::Remember(creation(id.clone(), record, None)),
             });
         }
+        let created = plan.keys().filter(|id| !stored.contains_key(*id)).count();
+        let vector_bytes = self.config.dimension as usize * size_of::<f32>();
+        let added = Amount {
+            memories: created as u64,
+            bytes: stored_bytes(created, created * vector_bytes),
+        };
+        let _room = self.services.reserve_planned(&step.space, added, 0).await?;
         for part in ops.chunks(RECORDS_PER_STEP) {
             self.write(&self.step()?, part.to_vec()).await?;
         }

@@ -7,6 +7,7 @@ use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::history::Revision;
 use engram_core::limits::PROPERTIES_MAX;
 use engram_core::partition::DiffPlace;
+use engram_core::transaction::is_schema_id;
 use engram_proto::v1;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
@@ -46,8 +47,13 @@ impl Comparison {
             .services
             .ask_history(&reading, *place, (&question, None))
             .await?;
+        let mut differences = answer.differences;
+        differences.retain(|it| {
+            let mut records = it.base_memory.iter().chain(&it.target_memory);
+            !records.any(|record| is_schema_id(&record.id))
+        });
         let batch = v1::DiffBatch {
-            differences: answer.differences,
+            differences,
             ..v1::DiffBatch::default()
         };
         Ok(Some((

@@ -3,7 +3,7 @@
 use engram_cluster::control::{ControlRefusal, HistoryChange, MergeJob, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::history::{HistoryCommand, MergeKind, MergeSpec, Policy};
-use engram_core::types::{MemoryId, SpaceId};
+use engram_core::types::{MemoryId, Release, SpaceId};
 use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
 use futures::future::join_all;
@@ -91,7 +91,10 @@ impl Services {
     ) -> Result<v1::MergeResponse, Failure> {
         let writer = self.requester(request.request.as_ref())?.client;
         let target = self.space_with_history(&request.target, deadline).await?;
-        let policies = policies(&request, &target)?;
+        let mut policies = policies(&request, &target)?;
+        if self.router().map().release >= Release::FOURTH {
+            policies.iter_mut().for_each(Policy::combine_schemas);
+        }
         let (source, until) = self.resolved(&request.source, deadline).await?;
         let is_branch_of = |one: &SpaceRecord, other: &SpaceRecord| {
             one.parent()
@@ -268,13 +271,14 @@ impl Services {
             self.announce(&target, &specs, &plan, deadline).await?;
             return Ok(response(state, plan, Some(&applied)));
         }
+        let nonce = self.router().seams().random_id();
+        let _room = Box::pin(self.reserve_merge(&reading, &specs, nonce)).await?;
         let job = MergeJob {
             id: 0,
-            nonce: self.router().seams().random_id(),
+            nonce,
             source,
             parts: specs.clone(),
         };
-        let nonce = job.nonce;
         let index = self
             .change_history(&target, HistoryChange::StartMerge(job), deadline)
             .await

@@ -3,6 +3,7 @@
 mod anchors;
 mod diff;
 mod feeds;
+mod growth;
 mod merge;
 mod merge_base;
 mod merge_job;
@@ -29,6 +30,7 @@ use serde::de::DeserializeOwned;
 
 pub(super) use self::upkeep::due_command;
 pub(super) use feeds::Feeds;
+pub(super) use growth::MergeGrowthQuery;
 pub(super) use merge_repair::MergeSides;
 pub(super) use retention::{retention_in, retention_to_api};
 pub(super) use revisions::POINT_SEPARATOR;

@@ -32,6 +32,10 @@ fn branch_of(name: String, parent: &SpaceRecord, fork: &Cursor) -> v1::Branch {
     }
 }
 
+fn branch_name(parent: &SpaceRecord, name: &str) -> String {
+    format!("{}{BRANCH_SEPARATOR}{name}", parent.root_name())
+}
+
 fn check_name(name: &str) -> Result<(), HistoryFailure> {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_-./".contains(&byte);
     match (1..=REVISION_NAME_BYTES_MAX).contains(&name.len()) && name.bytes().all(is_allowed) {
@@ -91,7 +95,7 @@ impl Services {
         let (parent, fork) = self
             .pin_and_name(&request.revision, named, deadline)
             .await?;
-        let name = format!("{}{BRANCH_SEPARATOR}{}", parent.root_name(), request.name);
+        let name = branch_name(&parent, &request.name);
         if let Some(branch) = self.router().map().space(&name) {
             self.wait_ready(branch, deadline).await;
         }
@@ -148,7 +152,21 @@ impl Services {
             let cursor = self
                 .anchored(&space, pinned.cursor.clone(), deadline)
                 .await?;
-            self.change_history(&space, named(pinned), deadline).await?;
+            let change = named(pinned);
+            // The control plane refuses a name that is taken, which tells a repeated call more than the quota would.
+            let is_taken = |name: &str| {
+                self.router()
+                    .map()
+                    .space(&branch_name(&space, name))
+                    .is_some()
+            };
+            let _room = match &change {
+                HistoryChange::CreateBranch(name, pinned) if !is_taken(name) => {
+                    Box::pin(self.reserve_branch(&space, &pinned.cursor, deadline)).await?
+                }
+                _ => None,
+            };
+            self.change_history(&space, change, deadline).await?;
             Ok(cursor)
         };
         match naming.await {

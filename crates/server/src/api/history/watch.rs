@@ -9,6 +9,7 @@ use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::filter::Filter;
 use engram_core::history::Position;
 use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::transaction::is_schema_id;
 use engram_core::types::Sequence;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
@@ -73,7 +74,7 @@ impl Services {
         });
         let responses = pages.map(move |page| {
             let _held = &permit;
-            let (partition, (position, anchor), changes) =
+            let (partition, (position, anchor), mut changes) =
                 page.map_err(|failure| services.status(&failure))?;
             cursor.positions.insert(partition, position);
             cursor.anchors.remove(&partition);
@@ -81,6 +82,8 @@ impl Services {
             cursor.millis = changes
                 .iter()
                 .fold(cursor.millis, |millis, it| millis.max(it.millis as u64));
+            // A change of a schema only advances the cursor's time, which wakes a live sync.
+            changes.retain(|change| !is_schema_id(&change.id));
             metrics::counter!("engram_watched_changes_total").increment(changes.len() as u64);
             let cursor = cursor.to_string();
             Ok(v1::WatchResponse { changes, cursor })
@@ -96,6 +99,9 @@ impl Services {
         input::at_most("limit", "changes", request.limit as usize, LIST_LIMIT_MAX)?;
         let id = input::memory_id("the memory's id", &request.id)?;
         let space = self.space_with_history(&request.space, deadline).await?;
+        if is_schema_id(id.as_str()) {
+            return Ok(v1::ListVersionsResponse::default());
+        }
         let question = HistoryQuestion::Versions {
             memory: id.hash(),
             until: (request.until > 0).then_some(Sequence(request.until)),

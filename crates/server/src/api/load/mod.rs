@@ -93,7 +93,9 @@ impl Services {
         let _measured = Measured(&self.inner.room);
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
         let Begun { space, id, places } = begun;
-        let rows = self.take_rows(&space, &places, first, parts, told).await?;
+        let rows = self
+            .take_rows(&space, &places, first, &mut parts, told)
+            .await?;
         let tables = self.write_tables(id, rows, told).await.map_err(refuse)?;
         let filling = Filling::new(self, told, tables);
         let filled = filling.run().await;
@@ -136,7 +138,7 @@ impl Services {
         space: &SpaceRecord,
         places: &[Place],
         first: v1::BulkLoadPart,
-        mut parts: Answers<v1::BulkLoadPart>,
+        parts: &mut Answers<v1::BulkLoadPart>,
         told: &Told,
     ) -> Result<Rows, Status> {
         let seams = self.router().seams();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::staging::Pinned;
-use engram_core::command::{Expected, Load};
+use engram_core::command::Load;
 use engram_core::load::{LoadEdge, LoadRefusal, Loader};
 use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, Release, SpaceConfig};
 use engram_proto::v1;
@@ -15,6 +15,7 @@ use super::{Place, Room};
 use crate::api::failure::Failure;
 use crate::api::input::{self, Requester};
 use crate::api::releases::fit_memory;
+use crate::api::schemas;
 
 /// Rows of one part.
 const PART_ROWS_MAX: usize = 65_536;
@@ -88,7 +89,7 @@ impl Rows {
             retried: false,
         };
         let request = request.request_id(0);
-        let mut memory = input::remember(&self.config, request, memory, &[], Expected::Anything)?;
+        let mut memory = schemas::imported(&self.config, request, memory)?;
         fit_memory(self.release, &mut memory)?;
         self.memories += 1;
         match self.loader(memory.id.hash_slot()) {

@@ -36,7 +36,7 @@ const STEP_WAIT: Duration = Duration::from_secs(10);
 /// How long one batch of the embedder may take otherwise.
 const EMBED_WAIT: Duration = Duration::from_secs(120);
 /// Contents that are embedded and staged together.
-const REEMBED_BATCH_MAX: usize = planted::bound(128, 2);
+const REEMBED_BATCH_MAX: planted::Limit = planted::limit(128, 2);
 /// A longer pause for a provider's rate limit is shown as a failure.
 const RATE_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Characters of a failure that the cluster map keeps.
@@ -125,7 +125,7 @@ impl Round<'_> {
                 // It works again; the next round has no failure.
                 return Ok(ReembedPhase::Staging);
             }
-            if staged <= REEMBED_BATCH_MAX || staged >= before {
+            if staged <= REEMBED_BATCH_MAX.get() || staged >= before {
                 return Ok(ReembedPhase::Sealed);
             }
             before = staged;
@@ -143,7 +143,7 @@ impl Round<'_> {
         for place in &self.space.partitions {
             let mut tally = Tally::default();
             let mut query = UnstagedQuery {
-                limit: REEMBED_BATCH_MAX as u32,
+                limit: REEMBED_BATCH_MAX.get() as u32,
                 ..Default::default()
             };
             loop {

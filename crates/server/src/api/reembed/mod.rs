@@ -130,7 +130,7 @@ impl Services {
         deadline: Deadline,
     ) -> Result<ReembedTarget, Failure> {
         self.require_finished_upgrade("a change of model")?;
-        let model = self.model(&request.embedder, deadline).await?;
+        let model = self.model(&request.embedder, None, deadline).await?;
         in_range(
             "the embedder's dimension",
             model.dimension,

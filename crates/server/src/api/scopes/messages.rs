@@ -151,7 +151,7 @@ ids! {
 // The text of a context cites ids, so that operation leaves the scope by itself.
 without_ids! { ContextResponse RetrievalContextResponse }
 
-without_ids! { BeginResponse CommitResponse PackInput QueryResponse RollbackResponse }
+without_ids! { BeginResponse CommitResponse PackInput RollbackResponse }
 
 without_ids! {
     AlterSpaceResponse ApiKey BackUpEvent Branch CancelMovesResponse CompactResponse ConsolidationSchedule

@@ -29,6 +29,7 @@ mod tests;
 
 pub(super) use hybrid::compare_answer;
 pub use messages::SpreadService;
+pub(super) use parameters::HOPS_DEFAULT;
 pub use registry::Registry;
 pub(super) use rounds::Rounds;
 

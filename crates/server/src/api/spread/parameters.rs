@@ -15,7 +15,7 @@ use super::super::failure::{Failure, InputError};
 use super::super::{input, walk};
 use super::reinforce::Reinforcement;
 
-const HOPS_DEFAULT: u32 = 3;
+pub const HOPS_DEFAULT: u32 = 3;
 const LIMIT_DEFAULT: u32 = 100;
 /// Memories that a spread returns.
 pub const LIMIT_MAX: usize = 10_000;

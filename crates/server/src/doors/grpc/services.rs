@@ -57,7 +57,10 @@ macro_rules! method {
                 services: &Services,
                 request: Request<$request>,
             ) -> BoxFuture<'_, Reply<$response>> {
-                Box::pin(async move { serve!($mode, services, request, $handler) })
+                Box::pin(async move {
+                    let services = &*services.for_client(request.metadata());
+                    serve!($mode, services, request, $handler)
+                })
             }
             boxed(self, request)
         }
@@ -153,6 +156,26 @@ mod custom {
         let with_dangling_edges = header.is_some_and(|value| value == "true");
         let pages = Box::pin(services.export(message, with_dangling_edges, call.deadline())).await;
         Ok(Response::new(replies::bounded_export(call.finish(pages)?)))
+    }
+
+    /// As `listing`, and the response carries the memory of its reply.
+    pub async fn query(
+        services: &Services,
+        request: Request<QueryRequest>,
+    ) -> Reply<QueryResponse> {
+        let (head, mut message) = split(request);
+        let call = services
+            .begin(&head, rules::query(&message))
+            .await?
+            .enter(&mut message)?;
+        let caller = Principal::of(&head);
+        let result = Box::pin(services.query(message, call.deadline(), &caller)).await;
+        let reply = call.end(result)?;
+        let mut response = replies::with_size_hint(Response::new(reply.message));
+        if let Some(memory) = reply.memory {
+            response.extensions_mut().insert(memory);
+        }
+        Ok(response)
     }
 
     pub async fn list_spaces(

@@ -162,9 +162,17 @@ impl Gateway {
             let messages = self.seams.timeout(wait, messages).await.map_err(late)??;
             return Ok(self.lines(call.method, messages));
         }
-        let only = Box::pin(async move { messages.await?.only().await });
-        let message = self.seams.timeout(wait, only).await.map_err(late)??;
-        Ok(response(JSON, self.line(call.method, message).await?))
+        let only = Box::pin(async move {
+            let mut messages = messages.await?;
+            let memory = messages.memory.take();
+            messages.only().await.map(|message| (message, memory))
+        });
+        let (message, memory) = self.seams.timeout(wait, only).await.map_err(late)??;
+        let mut response = response(JSON, self.line(call.method, message).await?);
+        if let Some(memory) = memory {
+            response.extensions_mut().insert(memory);
+        }
+        Ok(response)
     }
 
     async fn read_message(

@@ -9,6 +9,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::Response;
+use crate::api::cypher::ReplyMemory;
 
 const PREFIX_BYTES: usize = 5;
 
@@ -23,14 +24,17 @@ pub struct Messages {
     body: Body,
     buffer: BytesMut,
     has_ended: bool,
+    /// Of the reply to a statement.
+    pub memory: Option<ReplyMemory>,
 }
 
 impl Messages {
     /// Fails if the call failed before its reply began.
-    pub fn of(response: Response) -> Result<Self, Status> {
+    pub fn of(mut response: Response) -> Result<Self, Status> {
         match Status::from_header_map(response.headers()) {
             Some(status) if status.code() != Code::Ok => Err(status),
             status => Ok(Self {
+                memory: response.extensions_mut().remove(),
                 body: response.into_body(),
                 buffer: BytesMut::new(),
                 has_ended: status.is_some(),

@@ -14,6 +14,7 @@ mod limits;
 mod openapi;
 mod reply;
 mod request;
+mod rows;
 
 use std::convert::Infallible;
 use std::net::SocketAddr;

@@ -14,18 +14,22 @@ use tonic::Status;
 
 use super::catalog::{self, CLIENT_UUID, MEMORY_PROPERTIES, VALUE};
 use super::errors::HttpError;
+use super::rows::{self, RowsJson};
 
 pub fn to_line(descriptor: MessageDescriptor, encoded: Bytes) -> Result<Vec<u8>, HttpError> {
     let failed = |cause: String| Status::internal(format!("cannot convert the reply: {cause}"));
+    let split = rows::split_off(&descriptor, encoded);
+    let (encoded, rows) = split.map_err(|error| failed(error.to_string()))?;
     let message = DynamicMessage::decode(descriptor, encoded);
     let message = message.map_err(|error| failed(error.to_string()))?;
-    let line = serde_json::to_vec(&MessageJson(&message));
+    let line = serde_json::to_vec(&MessageJson(&message, rows.as_ref()));
     let mut line = line.map_err(|error| failed(error.to_string()))?;
     line.push(b'\n');
     Ok(line)
 }
 
-struct MessageJson<'a>(&'a DynamicMessage);
+/// With the rows that were split off the message, if it is the result of a statement.
+struct MessageJson<'a>(&'a DynamicMessage, Option<&'a RowsJson>);
 
 impl Serialize for MessageJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -39,6 +43,8 @@ impl Serialize for MessageJson<'_> {
             if field.full_name() == MEMORY_PROPERTIES {
                 let memory: v1::Memory = message.transcode_to().map_err(S::Error::custom)?;
                 object.serialize_entry(field.name(), &memory.json_properties())?;
+            } else if let Some(rows) = self.1.filter(|_| field.number() == rows::FIELD) {
+                object.serialize_entry(field.name(), rows)?;
             } else if message.has_field(&field) || !field.supports_presence() {
                 let value = message.get_field(&field);
                 object.serialize_entry(field.name(), &FieldJson(&field, &value))?;
@@ -73,7 +79,7 @@ impl Serialize for FieldJson<'_> {
                     None => serializer.collect_str(number),
                 }
             }
-            Value::Message(message) => MessageJson(message).serialize(serializer),
+            Value::Message(message) => MessageJson(message, None).serialize(serializer),
             Value::List(items) => {
                 serializer.collect_seq(items.iter().map(|item| FieldJson(field, item)))
             }

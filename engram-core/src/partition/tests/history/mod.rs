@@ -2,6 +2,7 @@
 
 mod cached;
 pub mod family;
+mod feed;
 mod merges;
 mod model;
 mod purges;

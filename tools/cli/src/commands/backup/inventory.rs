@@ -57,6 +57,7 @@ fn source(kind: StateKind) -> Source {
         Kind::Chunk
         | Kind::Name
         | Kind::SemanticMemory
+        | Kind::Schema
         | Kind::Vector
         | Kind::LocalChange
         | Kind::SyncVersion

@@ -143,7 +143,10 @@ impl Source {
             Restored::of(target.name()),
         );
         let mut importer = target.importer().in_flight(CHUNKS_IN_FLIGHT);
+        // The chunks also hold the schemas.
+        let mut sent = 0;
         self.each_chunk(async |chunk| {
+            sent += chunk.memories + chunk.edges;
             restored.take(
                 &bar,
                 importer
@@ -157,6 +160,6 @@ impl Source {
         restored.take(&bar, importer.finish().await.map_err(Failure::of_steps)?);
         bar.finish_and_clear();
         restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
-        restored.check_answered(total).map(|()| restored)
+        restored.check_answered(sent.max(total)).map(|()| restored)
     }
 }

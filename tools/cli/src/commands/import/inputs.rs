@@ -295,11 +295,19 @@ fn files_of_export(
     let mut files = Vec::new();
     for name in manifest.files.iter().filter(|it| *it != layout::EMBEDDINGS) {
         // Only known names, so that a manifest cannot point outside its directory.
-        let optional = [layout::BARE_MEMORIES, layout::DANGLING_EDGES];
+        let optional = [
+            layout::BARE_MEMORIES,
+            layout::DANGLING_EDGES,
+            layout::SCHEMAS,
+        ];
         if !optional.contains(&name.as_str()) && !formats::ExportFormat::has_file(name) {
             return Err(unusable(format!("unknown file {name:?}")));
         }
-        let kinds = [("memories", Kind::Memories), ("edges", Kind::Edges)];
+        let kinds = [
+            ("memories", Kind::Memories),
+            ("edges", Kind::Edges),
+            (layout::SCHEMAS, Kind::Memories),
+        ];
         let has_rows = name == layout::MEMORIES && request.dimension > 0;
         files.push(Named {
             path: path(name),

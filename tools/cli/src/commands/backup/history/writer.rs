@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_backup::{Backup, ChunkEntry, ChunkHash, PartitionEntry};
-use engram_client::{SpaceClient, types as v1};
+use engram_client::{SpaceClient, plain_json, types as v1};
 use engram_proto::convert::ChunkBuilder;
 use engram_seams::Seams;
 use engram_types::command::Op;
 use engram_types::history::Cursor;
 use engram_types::model::MemoryId;
+use engram_types::scope::split_id;
+use engram_types::transaction::is_schema_id;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::delta::{Delta, edge_of, key_of, memory_of, read};
@@ -196,11 +198,35 @@ async fn remove(line: &SpaceClient, delta: &Delta) -> Result<(), Failure> {
     edges
         .try_for_each_concurrent(REMOVALS_IN_FLIGHT, dissociate)
         .await?;
-    let forget = async |id: &MemoryId| line.forget(id.as_str()).await.map(drop);
+    let forget = async |id: &MemoryId| match is_schema_id(id.as_str()) {
+        true => Box::pin(drop_schema(line, split_id(id.as_str()).0)).await,
+        false => line.forget(id.as_str()).await.map(drop),
+    };
     let memories = stream::iter(&delta.forgotten).map(Ok);
     Ok(memories
         .try_for_each_concurrent(REMOVALS_IN_FLIGHT, forget)
         .await?)
+}
+
+/// Only statements change a schema. Its record goes with the last definition.
+async fn drop_schema(line: &SpaceClient, scope: Option<&str>) -> Result<(), engram_client::Error> {
+    let space = scope.map_or_else(|| line.clone(), |scope| line.scope(scope));
+    for (all, one) in [("CONSTRAINTS", "CONSTRAINT"), ("INDEXES", "INDEX")] {
+        let listed = space
+            .query(format!("SHOW {all} YIELD name").as_str())
+            .await?;
+        for name in listed
+            .rows
+            .iter()
+            .flat_map(|row| &row.values)
+            .map(plain_json)
+        {
+            let name = name.as_str().unwrap_or_default().replace('`', "``");
+            let statement = format!("DROP {one} `{name}` IF EXISTS");
+            space.query(statement.as_str()).await?;
+        }
+    }
+    Ok(())
 }
 
 /// How many of the memories a point does not show.
