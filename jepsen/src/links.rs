@@ -14,6 +14,8 @@ use engram_node::seams::{Datagrams, Seams, Stream};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::sync::watch;
 
+use crate::network::loopback_peer;
+
 /// Bytes that one copy takes at once.
 const COPY_BYTES: usize = 64 << 10;
 /// Greatest datagram.
@@ -106,19 +108,7 @@ impl Links {
     /// # Errors
     /// When no ports are free.
     pub async fn start(seams: &Seams, nodes: usize) -> std::io::Result<Self> {
-        let mut listens = Vec::new();
-        for _ in 0..nodes {
-            listens.push(free_pair(seams).await?);
-        }
-        Self::between(seams, listens).await
-    }
-
-    /// Starts the proxies between nodes with these peer addresses.
-    ///
-    /// # Errors
-    /// When no ports are free.
-    pub async fn between(seams: &Seams, listens: Vec<String>) -> std::io::Result<Self> {
-        let nodes = listens.len();
+        let listens: Vec<String> = (0..nodes).map(loopback_peer).collect();
         let faults = Faults {
             seams: seams.clone(),
             affected: Arc::default(),
@@ -209,20 +199,6 @@ impl Links {
                 }
                 !was_open
             });
-        }
-    }
-}
-
-/// A number that is free for TCP and UDP now. Another process may take it before it is used.
-async fn free_pair(seams: &Seams) -> std::io::Result<String> {
-    let mut attempt = 0;
-    loop {
-        let listener = seams.net.listen("127.0.0.1:0").await?;
-        let address = listener.local_addr()?.to_string();
-        match seams.net.datagrams(&address).await {
-            Ok(_) => return Ok(address),
-            Err(_) if attempt < PAIR_ATTEMPTS => attempt += 1,
-            Err(error) => return Err(error),
         }
     }
 }
@@ -379,6 +355,24 @@ mod tests {
 
     async fn sent(stream: &mut Box<dyn Stream>, byte: u8) {
         stream.write_all(&[byte]).await.expect("it takes a byte");
+    }
+
+    #[tokio::test]
+    async fn no_proxy_or_connection_can_take_the_address_of_a_node_that_is_down() {
+        let range =
+            std::fs::read_to_string("/proc/sys/net/ipv4/ip_local_port_range").expect("Linux");
+        let first = range.split_whitespace().next().expect("two numbers");
+        let first_ephemeral: u16 = first.parse().expect("a port");
+        let links = Links::start(&os::seams(RocksOptions::default()), 3)
+            .await
+            .expect("ports are free");
+        for node in 0..3 {
+            let address: std::net::SocketAddr = links.listen_of(node).parse().expect("an address");
+            assert!(
+                address.port() < first_ephemeral || address.ip() != std::net::Ipv4Addr::LOCALHOST,
+                "{address}"
+            );
+        }
     }
 
     #[tokio::test]

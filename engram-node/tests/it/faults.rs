@@ -222,7 +222,7 @@ pub struct SmallDisk {
 }
 
 impl SmallDisk {
-    fn mount(path: &Path) -> Self {
+    pub fn mount(path: &Path) -> Self {
         std::fs::create_dir_all(path).expect("made");
         let mounted = Command::new("mount")
             .args(["-t", "tmpfs", "-o", "size=160m", "tmpfs"])

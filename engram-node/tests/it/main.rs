@@ -39,6 +39,7 @@ mod rig;
 mod rounds;
 mod scaling;
 mod scopes;
+mod scripted;
 mod shell;
 mod sync;
 mod text;

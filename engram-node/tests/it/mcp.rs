@@ -265,3 +265,25 @@ fn the_handshake_does_not_wait_for_an_import_and_calls_do() {
     assert!(place("serverInfo") < place("Imported"), "{lines:?}");
     assert!(place("Imported") < place("e599"), "{lines:?}");
 }
+
+#[test]
+fn a_chat_with_a_changing_prompt_is_stored_once_and_a_forgotten_turn_stays_away() {
+    let db = Db::local();
+    let remember = |clock: &str, texts: &[&str]| {
+        let mut messages = vec![json!({"role": "system", "content": format!("It is {clock}.")})];
+        messages.extend(
+            texts
+                .iter()
+                .map(|it| json!({"role": "user", "content": it})),
+        );
+        result_of(&db, "remember", &json!({"messages": messages}))["ids"].take()
+    };
+    let first = remember("10:00", &["Hello", "My code is 1234"]);
+    result_of(&db, "forget", &json!({"ids": [first[2]]}));
+    let second = remember("10:01", &["Hello", "My code is 1234", "Thanks"]);
+    assert_eq!(
+        [&second[0], &second[1], &second[2]],
+        [&first[0], &first[1], &json!("")]
+    );
+    assert_ne!(second[3], "");
+}

@@ -34,8 +34,7 @@ impl Network {
         if let Some(isolation) = isolation {
             return Ok(Self::Namespaces(Namespaces::start(isolation, slots).await?));
         }
-        let peers = (0..slots).map(|slot| address(own_loopback(), slot, Port::Peer));
-        Ok(Self::Proxies(Links::between(seams, peers.collect()).await?))
+        Ok(Self::Proxies(Links::start(seams, slots).await?))
     }
 
     pub fn host(&self, slot: usize) -> Ipv4Addr {
@@ -103,6 +102,11 @@ impl Network {
 /// An address in 127.64.0.0/10 made from the process id, so that concurrent runs never meet.
 fn own_loopback() -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(127, 64, 0, 0).to_bits() + std::process::id())
+}
+
+/// Where a node behind proxies listens for its peers.
+pub(crate) fn loopback_peer(slot: usize) -> String {
+    address(own_loopback(), slot, Port::Peer)
 }
 
 fn address(host: Ipv4Addr, slot: usize, port: Port) -> String {

@@ -84,6 +84,20 @@ fn only_one_file_speaks_opentelemetry() {
 }
 
 #[test]
+fn http_clients_are_built_in_one_place() {
+    assert_only_in(
+        &["tls::install_provider"],
+        &["crates", "tools", "engram-node/src"],
+        &[
+            "crates/http",
+            // These two follow the settings of OpenTelemetry and of AWS.
+            "crates/cluster/src/telemetry/otlp.rs",
+            "tools/backup/src/aws",
+        ],
+    );
+}
+
+#[test]
 fn only_the_seams_touch_the_machine() {
     let words = [
         "TcpListener",
@@ -119,6 +133,29 @@ fn only_the_platform_crate_is_specific_to_unix() {
             is_exempt || !words.iter().any(|it| product.contains(it)),
             "{path} would not compile for Windows; use engram-platform"
         );
+    }
+}
+
+/// Windows can neither truncate nor lock a file that is opened to append, and a type check does not show it.
+#[test]
+fn no_file_is_opened_to_append_where_files_are_truncated_or_locked() {
+    let needs_more = [".set_len(", ".try_lock()", "lock_shared(", "File::lock"];
+    for root in [
+        "crates",
+        "tools",
+        "engram-core",
+        "engram-client",
+        "engram-node/src",
+    ] {
+        let root = workspace().join(root);
+        let appending = mentions(&root, &[".append(true)"]);
+        for file in mentions(&root, &needs_more) {
+            assert!(
+                !appending.contains(&file),
+                "{} would fail on Windows; open the file for writing, and seek",
+                file.display()
+            );
+        }
     }
 }
 

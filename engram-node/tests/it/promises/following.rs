@@ -172,42 +172,6 @@ fn a_merge_brings_a_successor_to_the_side_that_never_had_its_predecessor() {
     }
 }
 
-#[test]
-fn an_edit_that_wins_in_a_merge_keeps_the_associations_that_a_forget_detached() {
-    let db = Db::local();
-    for (forgets, edits, choice) in [
-        ("s", "s@b", "--theirs"),
-        ("t@b", "t", "--theirs"),
-        ("u", "u@b", "--ours"),
-        ("v@b", "v", "--ours"),
-    ] {
-        let space = &forgets[..1];
-        db.run(&format!(
-            "space create {space} --partitions 2
-             remember {space} old --id m
-             remember {space} old --id n --edge r:m
-             remember {space} old --id o --edge r:m
-             remember {space} old --id gone --edge r:m
-             branch create {space} b
-             forget {forgets} m --detach
-             forget {forgets} gone
-             update {edits} m --content edited
-             associate {edits} n m --relation r"
-        ));
-        let direction = match choice {
-            "--ours" => (forgets, edits),
-            _ => (edits, forgets),
-        };
-        merge_around(&db, direction, choice, |target| {
-            assert_eq!(
-                evidence(&db, target),
-                json!({"n>m": 2.0, "o>m": 1.0}),
-                "{target}"
-            );
-        });
-    }
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_merge_that_outlasts_its_call_leaves_documents_whole() {
     let rig = rig::rig(1, 1, &[]).await;

@@ -58,7 +58,7 @@ impl Nodes {
         seed: u64,
     ) -> Result<engram_node::local::Local, Box<dyn std::error::Error>> {
         let path = self.scratch(&format!("{seed}.pack"));
-        engram_server::commands::pack::write(space, &path, &self.seams, drop).await?;
+        engram_server::commands::pack::write(space, &path, &self.seams, &drop).await?;
         Ok(engram_node::open_pack(path).await?)
     }
 

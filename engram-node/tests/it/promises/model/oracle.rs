@@ -36,9 +36,14 @@ pub enum Change {
     Version(Markers),
     Expire,
     Purge,
+    /// The associations to this target go with its forget.
+    Detach(String),
     /// To this target.
     Associate(String),
     Dissociate(String),
+    /// Of the index or the constraint whose name is the event's id. No name is declared twice.
+    Declare,
+    Drop,
 }
 
 /// Positions in the list of events.
@@ -74,6 +79,8 @@ pub struct HubCopy(BTreeMap<Place, Known>);
 pub struct Oracle {
     events: Vec<Event>,
     places: BTreeMap<Place, Known>,
+    /// Whether the hub has lost a part of its history.
+    was_put_back: bool,
 }
 
 pub fn is_document(id: &str) -> bool {
@@ -100,6 +107,7 @@ impl Oracle {
         Self {
             events: Vec::new(),
             places: Place::ROOTS.map(|it| (it, Known::new())).into(),
+            was_put_back: false,
         }
     }
 
@@ -160,6 +168,7 @@ impl Oracle {
     pub fn put_back(&mut self, copy: &HubCopy) {
         self.places.retain(|place, _| place.root() != Place::Hub);
         self.places.extend(copy.0.clone());
+        self.was_put_back = true;
         let Some(branch) = copy.0.get(&Place::Branch) else {
             return;
         };
@@ -180,7 +189,9 @@ impl Oracle {
     /// The notes and documents of which the place has heard.
     pub fn ids(&self, place: Place) -> BTreeSet<String> {
         let known = self.places[&place].iter();
-        known.map(|it| self.events[*it].id.clone()).collect()
+        let events = known.map(|it| &self.events[*it]);
+        let events = events.filter(|it| !matches!(it.change, Change::Declare | Change::Drop));
+        events.map(|it| it.id.clone()).collect()
     }
 
     /// Whether it was purged or has expired anywhere.
@@ -233,6 +244,7 @@ impl Oracle {
             holders.retain(|_, markers| markers.contains(marker));
             fail!("purge: {place:?} shows {marker}, in {:?}", holders.keys());
         }
+        self.check_schema(place, state)?;
         let purged = self.purged(place);
         for id in BTreeSet::from_iter(self.events.iter().map(|it| &it.id)) {
             let shown = state.markers_of(id);
@@ -257,6 +269,22 @@ impl Oracle {
             let (least, most) = self.evidence(place, &edge);
             if shown < least as f64 || shown > most as f64 {
                 fail!("evidence: {place:?} shows {shown} for {edge:?}, not {least} to {most}");
+            }
+        }
+        Ok(())
+    }
+
+    /// A definition is wherever its declaration is known and its drop is not. A sync that has lost its base may
+    /// bring a dropped one back.
+    fn check_schema(&self, place: Place, state: &State) -> Checked {
+        let declared = self.events.iter().filter(|it| it.change == Change::Declare);
+        for name in declared.map(|it| &it.id) {
+            let is_dropped = self.knows(place, name, &Change::Drop);
+            let is_expected = self.knows(place, name, &Change::Declare) && !is_dropped;
+            let is_open = is_dropped && self.was_put_back;
+            if !is_open && state.definitions.contains(name) != is_expected {
+                let shown = &state.definitions;
+                fail!("schema: {place:?} is wrong about {name}, and shows {shown:?}");
             }
         }
         Ok(())
@@ -292,8 +320,10 @@ impl Oracle {
             .any(|id| self.knows(place, id, &Change::Expire));
         let (mut least, mut most) = (0, 0);
         for (at, observation) in &events {
+            let detach = Change::Detach(edge.to.clone());
             let removes = |it: &Event| {
-                it.change == Change::Dissociate(edge.to.clone()) && it.past.contains(at)
+                (it.change == Change::Dissociate(edge.to.clone()) || it.change == detach)
+                    && it.past.contains(at)
             };
             if observation.change != Change::Associate(edge.to.clone()) {
                 continue;
@@ -302,20 +332,28 @@ impl Oracle {
             let may_be_overruled = removals.iter().all(|(_, removal)| {
                 may_overrule(&sources, removal) || may_overrule(&targets, removal)
             });
-            if !removals.is_empty() {
-                most += usize::from(may_be_overruled);
-                continue;
-            }
             let is_later =
                 |it: &&(usize, &Event)| it.1.forgets() && !observation.past.contains(&it.0);
             let forgets = Vec::from_iter(sources.iter().filter(is_later));
+            if !removals.is_empty() {
+                let mut of_target = targets.iter().filter(is_later);
+                let is_reattached = !has_expired
+                    && forgets.is_empty()
+                    && removals.iter().all(|(_, it)| it.change == detach)
+                    && of_target.all(|(forget, _)| self.is_overruled(&targets, *forget, *at));
+                least += usize::from(is_reattached && may_be_overruled);
+                most += usize::from(may_be_overruled);
+                continue;
+            }
             let is_taken = (forgets.iter())
                 .any(|(forget, it)| it.past.contains(at) && !is_contested(&sources, *forget, it));
             let is_safe = !has_expired
                 && !targets.iter().any(|it| is_later(&it))
                 && (forgets.iter()).all(|(forget, _)| self.is_overruled(&sources, *forget, *at));
             least += usize::from(is_safe && !is_taken);
-            most += usize::from(!is_taken);
+            // The target's winner may bring it back to a source that was created again.
+            let may_return = forgets.iter().all(|(_, it)| may_overrule(&targets, it));
+            most += usize::from(!is_taken || may_return);
         }
         (least, most)
     }

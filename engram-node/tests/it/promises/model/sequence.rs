@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::types::{self as v1, MergeChoice};
 use engram_client::{Error, Query, Registration, SpaceClient};
+use engram_core::transaction::SCHEMA_LABEL;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rand::{RngExt as _, SeedableRng as _};
@@ -23,6 +24,8 @@ const CYPHER_SEED_MIN: u64 = 1_600;
 const SYNCS_MAX: usize = 3;
 /// Makes a section longer than half a chunk, so that each is a chunk of its own.
 const FILLER_WORDS: usize = 150;
+/// The notes whose forgets also remove the associations to them.
+const DETACHED_NOTES: [&str; 4] = ["n1", "n2", "n3", "n5"];
 
 /// What a phase asks of each sequence.
 #[derive(Clone, Copy, Debug)]
@@ -136,6 +139,7 @@ impl Sequence {
             Task::Begin => Box::pin(self.begin(nodes)).await?,
             Task::Steps => {
                 Box::pin(self.switch_codes(nodes)).await?;
+                Box::pin(self.change_schemas(nodes)).await?;
                 for _ in 0..STEPS_PER_PHASE {
                     let mut drawing = Drawing {
                         random: &mut self.random,
@@ -193,10 +197,14 @@ impl Sequence {
 
     /// One sequence in eight keeps its memories in a scope.
     fn space(&self, nodes: &Nodes, place: Place) -> SpaceClient {
-        match self.seed % 8 {
-            3 => self.whole(nodes, place).scope("ann"),
-            _ => self.whole(nodes, place),
+        match self.is_scoped() {
+            true => self.whole(nodes, place).scope("ann"),
+            false => self.whole(nodes, place),
         }
+    }
+
+    fn is_scoped(&self) -> bool {
+        self.seed % 8 == 3
     }
 
     /// Below the first seed for Cypher only one in four, so that the seeds of past failures keep their steps.
@@ -265,6 +273,28 @@ impl Sequence {
                 [Int4, F32, Int4, Int8, Int8OnDisk][(self.seed as usize + self.log.len()) % 5];
             self.log.push(format!("SetCodes({place:?}, {codes:?})"));
             self.whole(nodes, place).set_codes(codes).await?;
+        }
+        Ok(())
+    }
+
+    /// Not drawn either. Each place drops a definition and declares another, and then tries to forget its schema.
+    async fn change_schemas(&mut self, nodes: &Nodes) -> Checked {
+        let places = self.oracle.places().into_iter();
+        for place in places.filter(|it| *it != Place::Tag) {
+            let space = self.space(nodes, place);
+            if let Some(name) = self.states[&place].definitions.first().cloned() {
+                Box::pin(space.query(statements::retract(&name, self.is_scoped()))).await?;
+                self.oracle.record(place, &name, Change::Drop);
+            }
+            let name = format!("d{}{place:?}", self.log.len());
+            Box::pin(space.query(statements::declare(&name, self.is_scoped()))).await?;
+            self.oracle.record(place, &name, Change::Declare);
+            let request = v1::ForgetWhereRequest {
+                filter: format!("label = '{SCHEMA_LABEL}'"),
+                ..Default::default()
+            };
+            space.forget_where(request).await?;
+            self.observe(nodes, place).await?;
         }
         Ok(())
     }
@@ -449,11 +479,20 @@ impl Sequence {
     }
 
     async fn forget(&mut self, nodes: &Nodes, at: Place, id: &str) -> Checked {
-        if self.by_cypher(nodes, at, statements::delete(id)).await? {
+        let mut has_detached = self.by_cypher(nodes, at, statements::delete(id)).await?;
+        if !has_detached && DETACHED_NOTES.contains(&id) {
+            let request = v1::ForgetRequest {
+                id: id.into(),
+                ..Default::default()
+            };
+            self.space(nodes, at).forget_and_detach(request).await?;
+            has_detached = true;
+        }
+        if has_detached {
             let state = &self.states[&at];
             let is_detached = |it: &&Edge| it.to == id && it.relation == RELATION;
             for edge in state.edges.keys().filter(is_detached) {
-                (self.oracle).record(at, &edge.from, Change::Dissociate(id.to_owned()));
+                (self.oracle).record(at, &edge.from, Change::Detach(id.to_owned()));
             }
         } else {
             self.space(nodes, at).forget(id).await?;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::{Error, SpaceClient, types as v1};
+use engram_core::transaction::{DEFINITIONS_PROPERTY, is_schema_id};
 use engram_core::types::Relation;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -52,6 +53,8 @@ pub struct State {
     pub parallels: BTreeMap<Edge, BTreeSet<String>>,
     /// The markers in any field of any record.
     pub mentioned: Markers,
+    /// The names of the indexes and constraints.
+    pub definitions: BTreeSet<String>,
 }
 
 impl State {
@@ -65,6 +68,13 @@ impl State {
         while let Some(batch) = stream.next().await? {
             state.mentioned.extend(markers_in(&format!("{batch:?}")));
             for memory in batch.memories {
+                if is_schema_id(&memory.id) {
+                    let listed = memory.values[DEFINITIONS_PROPERTY].to_json();
+                    let listed = listed.as_array().into_iter().flatten();
+                    let names = listed.filter_map(|it| it["name"].as_str());
+                    state.definitions.extend(names.map(String::from));
+                    continue;
+                }
                 let markers = markers_in(&memory.content);
                 state.memories.insert(memory.id, markers);
             }
@@ -106,6 +116,8 @@ impl State {
                 || other.parallels.get(*edge) != self.parallels.get(*edge)
         });
         let memories = memories.map(|it| format!("{it:?}"));
-        memories.chain(edges.map(|it| format!("{it:?}"))).collect()
+        let edges = edges.map(|it| format!("{it:?}"));
+        let definitions = self.definitions.difference(&other.definitions).cloned();
+        memories.chain(edges).chain(definitions).collect()
     }
 }

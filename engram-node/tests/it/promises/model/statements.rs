@@ -1,6 +1,6 @@
 //! The steps of a sequence as Cypher statements, and the graph that Cypher must show.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::{Query, SpaceClient, plain_json};
 use serde_json::Value;
@@ -39,7 +39,20 @@ fn between(edge: &Edge, clauses: &str) -> Query {
     .parameter("to", edge.to.as_str())
 }
 
-/// Cypher shows the memories of an export, and its associations from both of their ends.
+/// Only a scope can have a constraint and still be split.
+pub fn declare(name: &str, is_constraint: bool) -> Query {
+    Query::new(match is_constraint {
+        true => format!("CREATE CONSTRAINT {name} FOR (n:Note) REQUIRE n.{name} IS UNIQUE"),
+        false => format!("CREATE INDEX {name} FOR (n:Note) ON n.{name}"),
+    })
+}
+
+pub fn retract(name: &str, is_constraint: bool) -> Query {
+    let kind = if is_constraint { "CONSTRAINT" } else { "INDEX" };
+    Query::new(format!("DROP {kind} {name}"))
+}
+
+/// Cypher shows the schema and the memories of an export, and its associations from both of their ends.
 pub async fn check(space: &SpaceClient, state: &State) -> Checked {
     let rows = async |text: &str| {
         let text_of = |it| match plain_json(it) {
@@ -52,6 +65,14 @@ pub async fn check(space: &SpaceClient, state: &State) -> Checked {
             .map(|it| Vec::from_iter(it.values.iter().map(text_of)));
         Ok::<_, engram_client::Error>(Vec::from_iter(rows))
     };
+    let names = BTreeSet::from_iter(rows("SHOW INDEXES YIELD name").await?.concat());
+    if names != state.definitions {
+        fail!(
+            "schema: {} lists {names:?}, not {:?}",
+            space.name(),
+            state.definitions
+        );
+    }
     let nodes = rows("MATCH (n) RETURN n._id, n._content").await?;
     let nodes = BTreeMap::from_iter(nodes.iter().map(|it| (it[0].clone(), markers_in(&it[1]))));
     if nodes != state.memories {
