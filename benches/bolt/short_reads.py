@@ -1,20 +1,17 @@
 """A short read with Neo4j's Python driver over Bolt, beside the same with Engram's over gRPC."""
 
 import argparse
-import json
-import os
 import random
-import statistics
-import subprocess
-import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import neo4j
+from runner.nodes import start_node
+from runner.report import print_header, print_row
+from runner.timing import Clock, Timer, milliseconds, turns, with_servers
 
 import engram_graph
 
@@ -27,26 +24,6 @@ READS = {
     ),
 }
 Way = Callable[[str, int], list[tuple[Any, ...]]]
-
-
-@contextmanager
-def node(binary: Path) -> Iterator[dict[str, str]]:
-    """Yields its addresses."""
-    # The user's settings could make the node join a real cluster.
-    environment = {name: it for name, it in os.environ.items() if not name.startswith("ENGRAM_")}
-    with tempfile.TemporaryDirectory() as directory:
-        ports = [f"--{port}listen=127.0.0.1:0" for port in ("", "peer-", "http-", "bolt-")]
-        command = [str(binary), "start", f"--data-dir={directory}", *ports]
-        addresses = Path(directory, "addresses.json")
-        with subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL) as process:
-            try:
-                while not addresses.exists():
-                    if process.poll() is not None:
-                        sys.exit(f"the node did not start: {' '.join(command)}")
-                    time.sleep(0.02)
-                yield json.loads(addresses.read_text())
-            finally:
-                process.kill()
 
 
 def load(session: Any, people: int) -> None:
@@ -66,18 +43,15 @@ def load(session: Any, people: int) -> None:
         ).consume()
 
 
-def measure(ways: dict[str, Way], text: str, ids: list[int]) -> dict[str, list[float]]:
-    """The ways take turns in a random order, so that all meet the same conditions."""
-    times: dict[str, list[float]] = {name: [] for name in ways}
-    order = random.Random(1)
-    for id in ids:
-        answers = []
-        for name in order.sample(list(ways), len(ways)):
-            began = time.perf_counter()
-            answers.append(ways[name](text, id))
-            times[name].append(time.perf_counter() - began)
-        assert answers[0] and all(it == answers[0] for it in answers), answers
-    return {name: some[WARM_UP:] for name, some in times.items()}
+def measure(ways: dict[str, Way], text: str, ids: list[int], clock: Clock) -> dict[str, Timer]:
+    timers = {name: Timer(clock) for name in ways}
+    answers: dict[int, object] = {}
+    for number, name in turns(ways, len(ids)):
+        if number == WARM_UP:
+            timers[name].reset()
+        rows = timers[name].call(partial(ways[name], text, ids[number]))
+        assert rows and rows == answers.setdefault(number, rows), (name, rows)
+    return timers
 
 
 def main() -> None:
@@ -87,12 +61,13 @@ def main() -> None:
     parser.add_argument("--reads", type=int, default=3_000, help="of each kind, in each way")
     arguments = parser.parse_args()
     with (
-        node(arguments.binary.resolve()) as addresses,
+        tempfile.TemporaryDirectory() as scratch,
+        start_node(arguments.binary, Path(scratch, "node"), "--bolt-listen=127.0.0.1:0") as node,
         neo4j.GraphDatabase.driver(
-            f"bolt://{addresses['bolt']}", telemetry_disabled=True
+            f"bolt://{node.addresses['bolt']}", telemetry_disabled=True
         ) as driver,
         driver.session(database=SPACE) as session,
-        engram_graph.connect(addresses["client"]) as client,
+        engram_graph.connect(node.client) as client,
     ):
         load(session, arguments.people)
         space = client.space(SPACE)
@@ -104,13 +79,14 @@ def main() -> None:
             ],
         }
         ids = random.Random(0).choices(range(arguments.people), k=WARM_UP + arguments.reads)
-        print("| Read | Way | p50 | p99 | p50 to gRPC's |\n| --- | --- | --- | --- | --- |")
+        times = ("p50, ms", "p99, ms", "Processor ms")
+        print_header("Short reads", "Read", "Way", *times, "p50 to gRPC's", "Processor ratio")
         for read, text in READS.items():
-            times = measure(ways, text, ids)
-            for way, some in times.items():
-                p50, p99 = statistics.median(some), statistics.quantiles(some, n=100)[98]
-                ratio = p50 / statistics.median(times["gRPC"])
-                print(f"| {read} | {way} | {p50 * 1e3:.2f} ms | {p99 * 1e3:.2f} ms | {ratio:.2f} |")
+            timers = measure(ways, text, ids, with_servers(node.pid))
+            base = timers["gRPC"]
+            for way, it in timers.items():
+                ratios = f"{it.wall / base.wall:.2f}", f"{it.processor / base.processor:.2f}"
+                print_row(read, way, *milliseconds(it.wall, it.p99, it.processor), *ratios)
 
 
 if __name__ == "__main__":

@@ -18,6 +18,7 @@ from pathlib import Path
 
 from graph import Graph, Place, Site, Symbol
 from oracles import Answers, ask_python, ask_rust, ask_typescript, sources
+from runner.report import print_header, print_row
 
 ORACLES = {"python": ask_python, "rust": ask_rust, "typescript": ask_typescript}
 PACKAGES = [
@@ -142,7 +143,8 @@ def share(label: str, part: int, whole: int, target: float) -> bool:
     return is_met
 
 
-def check(repository: str, options: argparse.Namespace) -> bool:
+def check(repository: str, options: argparse.Namespace) -> tuple[bool, list[object]]:
+    """Returns whether the repository passes, and its row of the summary."""
     language, source = repository.split(":", 1)
     root = download(language, source, options.cache) if "==" in source else Path(source).resolve()
     print(f"{root.name} ({language})", flush=True)
@@ -155,12 +157,15 @@ def check(repository: str, options: argparse.Namespace) -> bool:
     print(f"  listed callers for which the tool has no answer: {total['unjudged']}")
     print(f"  false 'no callers': {total['false none']}", end="; ")
     print(f"qualified only by a partial file: {total['only partial']}")
-    verdicts = [
-        share("precision", total["right"], total["right"] + total["wrong"], PRECISION),
-        share("recall", total["found"], total["true"], RECALL),
-        share("recall for methods", of_methods["found"], of_methods["true"], METHOD_RECALL),
+    shares = [
+        ("precision", total["right"], total["right"] + total["wrong"], PRECISION),
+        ("recall", total["found"], total["true"], RECALL),
+        ("recall for methods", of_methods["found"], of_methods["true"], METHOD_RECALL),
     ]
-    return all(verdicts) and not total["false none"]
+    verdicts = [share(*it) for it in shares]
+    row = [language, root.name, total["true"], total["unjudged"]]
+    row += [f"{part / max(whole, 1):.3f}" for _, part, whole, _ in shares]
+    return all(verdicts) and not total["false none"], row
 
 
 def main() -> None:
@@ -178,10 +183,14 @@ def main() -> None:
     for repository in repositories:
         if repository.partition(":")[0] not in ORACLES:
             parser.error(f"{repository} must start with one of {', '.join(ORACLES)}, and a colon")
-    passed = [check(repository, options) for repository in repositories]
+    checked = [check(repository, options) for repository in repositories]
+    figures = ("True callers", "Not judged", "Precision", "Recall", "Recall for methods")
+    print_header("Code resolution", "Language", "Repository", *figures)
+    for _, row in checked:
+        print_row(*row)
     if not any(it.startswith("typescript:") for it in repositories):
         print("TypeScript was not checked: name a checkout as typescript:DIRECTORY")
-    sys.exit(0 if all(passed) else 1)
+    sys.exit(0 if all(passed for passed, _ in checked) else 1)
 
 
 if __name__ == "__main__":

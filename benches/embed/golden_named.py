@@ -1,4 +1,7 @@
-"""Prints crates/embed/src/tests/published.jsonl, from the models that Engram has downloaded."""
+"""Prints crates/embed/src/tests/published.jsonl, from the models that Engram has downloaded.
+
+Run it in the environment of `scripts/python-venv.sh benches/embed/requirements.txt bench-embed`.
+"""
 
 import json
 

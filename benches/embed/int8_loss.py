@@ -10,6 +10,7 @@ from typing import Any
 import numpy as np
 from minilm import Reference, cached_model
 from numpy.typing import NDArray
+from runner.report import print_header, print_row
 from throughput import INT8, embed, start
 
 SETS = ("hotpotqa", "musique", "2wiki", "scifact")
@@ -62,9 +63,9 @@ def measure(vectors: NDArray[np.float32], gold: list[list[int]]) -> NDArray[np.f
 def report(name: str, pairs: NDArray[np.float64]) -> None:
     before, after = pairs
     margins = 1.96 * (after - before).std(axis=0, ddof=1) / np.sqrt(len(before))
-    columns = zip(MEASURES, before.mean(axis=0), after.mean(axis=0), margins, strict=True)
-    shown = (f"{m} {a:.2f} -> {b:.2f} ({b - a:+.2f} ± {error:.2f})" for m, a, b, error in columns)
-    print(f"{name}: {', '.join(shown)}", flush=True)
+    columns = zip(before.mean(axis=0), after.mean(axis=0), margins, strict=True)
+    shown = (f"{a:.2f} -> {b:.2f} ({b - a:+.2f} ± {error:.2f})" for a, b, error in columns)
+    print_row(name, *shown)
 
 
 def main() -> None:
@@ -77,6 +78,7 @@ def main() -> None:
     with start(options.program, INT8) as engram:
         embed(engram, ["This downloads the model."])
         reference = Reference(cached_model())
+        print_header("Loss with int8", "Set", *MEASURES)
         for name in SETS:
             folder = Path(os.environ["ENGRAM_DATA"], "retrieval", name)
             questions, passages, gold = sample(folder, options.questions, options.passages)

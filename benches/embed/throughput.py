@@ -6,7 +6,9 @@ import os
 import random
 import subprocess
 import time
+from collections import defaultdict
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 from statistics import median
 
@@ -14,6 +16,8 @@ import numpy as np
 import onnxruntime
 from minilm import Reference, cached_model
 from numpy.typing import NDArray
+from runner.report import print_header, print_row
+from runner.timing import Timer, milliseconds, processor_seconds, turns
 
 # onnxruntime is measured with each of these, and its best counts.
 BATCHES = (1, 4, 32)
@@ -47,12 +51,6 @@ def first_query_seconds(program: Path, embedder: str) -> float:
         return embed(engram, [QUERY])[0]
 
 
-def processor_seconds(pid: int) -> float:
-    """User and system time of all threads of a process, on Linux."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program", type=Path, help="the example embed_texts")
@@ -69,45 +67,51 @@ def main() -> None:
     options = parse_options()
     if options.one_core:
         os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})
-    clock = time.process_time if options.one_core else time.perf_counter
     texts, names = passages(options.texts * options.rounds), options.embedders
     first = {it: median(first_query_seconds(options.program, it) for _ in range(5)) for it in names}
     reference = Reference(cached_model())
-    ours: dict[str, list[float]] = {name: [] for name in names}
-    theirs: dict[int, list[float]] = {batch: [] for batch in BATCHES}
-    cosines: dict[str, list[float]] = {name: [] for name in names}
+    theirs = {batch: Timer() for batch in BATCHES}
+    vectors: dict[str | int, list[NDArray[np.float32]]] = defaultdict(list)
     with ExitStack() as stack:
         engrams = {name: stack.enter_context(start(options.program, name)) for name in names}
         for engram in engrams.values():
             embed(engram, texts[:8])
         reference.embed(texts[:8], 8)
-        for turn in range(options.rounds):
-            part = texts[turn :: options.rounds]
-            for batch, rates in theirs.items():
-                begun = clock()
-                expected = reference.embed(part, batch)
-                rates.append(len(part) / (clock() - begun))
-            # onnxruntime's threads spin for a while after a run.
-            time.sleep(0.5)
-            for name, engram in engrams.items():
-                begun = processor_seconds(engram.pid)
-                seconds, vectors = embed(engram, part)
-                if options.one_core:
-                    seconds = processor_seconds(engram.pid) - begun
-                ours[name].append(len(part) / seconds)
-                cosines[name] += (vectors.astype(np.float64) * expected).sum(axis=1).tolist()
+        ours = {name: Timer(partial(processor_seconds, it.pid)) for name, it in engrams.items()}
+        for number, side in turns([*theirs, *ours], options.rounds):
+            part = texts[number :: options.rounds]
+            if side in theirs:
+                found = theirs[side].call(partial(reference.embed, part, side))
+                # onnxruntime's threads spin for a while after a run.
+                time.sleep(0.5)
+            else:
+                with ours[side].turn() as walls:
+                    seconds, found = embed(engrams[side], part)
+                    walls.append(seconds)
+            vectors[side].append(found)
         query = {it: median(embed(engrams[it], [QUERY])[0] for _ in range(21)) for it in names}
 
     tokens = sum(map(len, reference.tokenize(texts))) / len(texts)
     print(f"{len(texts)} passages of {tokens:.0f} tokens, {len(os.sched_getaffinity(0))} cores")
-    for batch, rates in theirs.items():
-        print(f"onnxruntime {onnxruntime.__version__}, batch {batch}: {median(rates):.1f} texts/s")
-    for name, rates in ours.items():
-        ratios = [rate / max(peer) for rate, *peer in zip(rates, *theirs.values(), strict=True)]
-        print(f"Engram, {name}: {median(rates):.1f} texts/s")
-        print("  over onnxruntime's best, by round:", ", ".join(f"{it:.2f}" for it in ratios))
-        print(f"  cosine: least {min(cosines[name]):.7f}, median {median(cosines[name]):.7f}")
-        print(f"  one query: {query[name] * 1e3:.1f} ms; with loading: {first[name] * 1e3:.0f} ms")
+
+    def rates(timer: Timer) -> list[str]:
+        return [f"{options.texts / it:.1f}" for it in (timer.wall, timer.processor)]
+
+    def by_round(timer: Timer) -> list[float]:
+        return timer.processors if options.one_core else timer.walls
+
+    best = np.min([by_round(it) for it in theirs.values()], axis=0)
+    expected = np.concatenate(vectors[BATCHES[-1]]).astype(np.float64)
+    columns = ["Passages/s", "Per processor second", "Times onnxruntime, by round"]
+    columns += ["Cosine: least, median", "One query, ms", "With loading, ms"]
+    print_header("Embedding", "", *columns)
+    for name, timer in ours.items():
+        ratios = ", ".join(f"{it:.2f}" for it in best / by_round(timer))
+        cosines = (np.concatenate(vectors[name]) * expected).sum(axis=1)
+        agreement = f"{min(cosines):.7f}, {median(cosines):.7f}"
+        print_row(name, *rates(timer), ratios, agreement, *milliseconds(query[name], first[name]))
+    for batch, timer in theirs.items():
+        print_row(f"onnxruntime {onnxruntime.__version__}, batch {batch}", *rates(timer))
 
 
 if __name__ == "__main__":

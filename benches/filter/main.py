@@ -1,4 +1,4 @@
-"""Filtered recall beside pgvector and Qdrant Edge. Prints p50 in ms, with recall@10 in brackets."""
+"""Filtered recall beside pgvector and Qdrant Edge. Cells are p50 / processor ms (recall@10)."""
 
 import argparse
 import os
@@ -8,7 +8,9 @@ from pathlib import Path
 
 import ours
 import peers
-from measure import in_turns, p50_ms
+from measure import in_turns, wall_and_processor
+from runner.report import print_header, print_row
+from runner.timing import Timer
 from workload import GROUPS, KINDS, Workload
 
 EFFORTS = (16, 32, 48, 64, 96, 128, 192, 256, 512)
@@ -42,7 +44,8 @@ def main() -> None:
                 )
             for case in cases:
                 cells[case] += map(str, in_turns(systems, queries[case], exact[case]))
-            floor = p50_ms(server.health_check(), options.queries)
+            floor = Timer(server.clock)
+            floor.run([server.health_check()] * options.queries)
             per_memory = server.attribute_bytes() / workload.size
         with ours.local(options.binaries / "filter_local", server.data) as local:
             edge = None if options.no_peers else peers.qdrant_edge(scratch, workload)
@@ -57,14 +60,15 @@ def main() -> None:
     names = ["Engram", "local mode"]
     if not options.no_peers:
         names = ["Engram", "pgvector", "local mode", "Qdrant Edge"]
-    print(f"{workload.size} memories, {options.queries} queries per row\n")
-    print("| filter | matches | " + " | ".join(names) + " |\n" + "| --- " * (len(names) + 2) + "|")
+    print(f"{workload.size} memories, {options.queries} queries per row")
+    columns = (f"{it}: p50 / processor ms (recall@10)" for it in names)
+    print_header("Filtered recall", "Filter", "Matches", *columns)
     for (kind, groups), row in cells.items():
-        print(f"| {kind} | {100 / groups:g} % | " + " | ".join(row) + " |")
+        print_row(kind, f"{100 / groups:g} %", *row)
     print(
         f"\nattribute index: {per_memory:.0f} bytes per memory with {len(workload.columns)} properties"
     )
-    print(f"gRPC health check from Python: {floor:.2f} ms")
+    print(f"gRPC health check from Python: {wall_and_processor(floor)} ms")
 
 
 if __name__ == "__main__":

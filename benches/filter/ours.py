@@ -13,7 +13,9 @@ from typing import Any
 import grpc
 import numpy as np
 from grpc_tools import protoc
-from measure import Search, timed
+from measure import Search, in_worker, timed
+from runner.nodes import start_node
+from runner.timing import with_servers
 from workload import LIMIT, Query, Workload
 
 PROTOS = Path(__file__).parents[2] / "engram-proto" / "proto"
@@ -41,23 +43,10 @@ class Server:
     @contextmanager
     def running(self, *options: str, before: Sequence[str] = ()) -> Iterator[None]:
         """`before` is a command that runs the node."""
-        ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
-        command = [str(self.binary), "start", f"--data-dir={self.data}", *ports, *options]
-        addresses = self.data / "addresses.json"
-        addresses.unlink(missing_ok=True)
-        with (self.scratch / "engram.log").open("w") as log:
-            node = self.process = subprocess.Popen([*before, *command], stderr=log, stdout=log)
-        try:
-            while not addresses.exists():
-                if node.poll() is not None:
-                    raise RuntimeError((self.scratch / "engram.log").read_text())
-                time.sleep(0.005)
-            bound = json.loads(addresses.read_text())
-            self.endpoint, self.peer = bound["client"], bound["peer"]
+        with start_node(self.binary, self.data, *options, before=before, stop_cleanly=True) as node:
+            self.process, self.clock = node.process, with_servers(node.pid)
+            self.endpoint, self.peer = node.client, node.addresses["peer"]
             yield
-        finally:
-            node.terminate()
-            node.wait()
 
     def run(self, *words: str | Path) -> Any:
         command = [self.binary, *words, f"--endpoint={self.endpoint}", "--output=json"]
@@ -100,7 +89,7 @@ class Server:
             )
             return [int(hit.id) for hit in memories.Recall(request).hits]
 
-        return timed(search)
+        return timed(search, self.clock)
 
     def health_check(self) -> Callable[[], object]:
         """The cheapest gRPC call: an empty message that reaches no space."""
@@ -110,15 +99,6 @@ class Server:
 
 @contextmanager
 def local(program: Path, data: Path) -> Iterator[Search]:
-    """The program times its own calls, so the pipe to it does not count."""
     pipe = subprocess.PIPE
     with subprocess.Popen([program, data, SPACE], stdin=pipe, stdout=pipe, text=True) as process:
-
-        def search(queries: list[Query]) -> list[tuple[list[int], float]]:
-            assert process.stdin and process.stdout
-            asked = [(query.vector.tolist(), expression(query)) for query in queries]
-            print(json.dumps(asked), file=process.stdin, flush=True)
-            answers = json.loads(process.stdout.readline())
-            return [([int(id) for id in ids], seconds) for ids, seconds in answers]
-
-        yield search
+        yield in_worker(process, lambda some: [(it.vector.tolist(), expression(it)) for it in some])

@@ -1,5 +1,6 @@
 """pgvector through its server, and Qdrant Edge in this process. Both index every property."""
 
+import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -8,8 +9,9 @@ import psycopg
 import qdrant_edge as qdrant
 from measure import Search, timed
 from pgvector.psycopg import register_vector
-from postgres import server
+from postgres import server, workers_seconds
 from psycopg import sql
+from runner.timing import with_servers
 from workload import LIMIT, Condition, Query, Workload
 
 
@@ -26,7 +28,8 @@ def pgvector(binaries: Path, scratch: Path, workload: Workload) -> Iterator[Sear
             text = f"select id from words where {tests or 'true'} order by v <=> %b limit {LIMIT}"
             return [row[0] for row in connection.execute(text, [query.vector], prepare=False)]
 
-        yield timed(search)
+        clock = with_servers(connection.info.backend_pid)
+        yield timed(search, lambda: clock() + workers_seconds(scratch))
 
 
 def fill_table(connection: psycopg.Connection[tuple[int, ...]], workload: Workload) -> None:
@@ -78,7 +81,7 @@ def qdrant_edge(scratch: Path, workload: Workload) -> Callable[[int], Search]:
         )
         return [int(point.id) for point in shard.query(request)]
 
-    return lambda effort: timed(lambda query: search(query, effort))
+    return lambda effort: timed(lambda query: search(query, effort), time.process_time)
 
 
 def qdrant_filter(conditions: list[Condition]) -> qdrant.Filter | None:

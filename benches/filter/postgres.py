@@ -27,3 +27,10 @@ def server(binaries: Path, scratch: Path) -> Iterator[str]:
         yield f"postgresql://bench@127.0.0.1:{port}/postgres"
     finally:
         run("pg_ctl", "stop", "-m", "immediate")
+
+
+def workers_seconds(scratch: Path) -> float:
+    """Returns the processor time of the server's ended processes, such as parallel workers."""
+    pid = (scratch / "postgres/postmaster.pid").read_text().split()[0]
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[13]) + int(fields[14])) / os.sysconf("SC_CLK_TCK")

@@ -2,20 +2,21 @@
 
 import argparse
 import os
-import statistics
 import tempfile
-import time
 from contextlib import ExitStack
+from functools import partial
 from pathlib import Path
 
 from ours import Server, write_memories
+from runner.report import print_header, print_row
+from runner.timing import Timer, turns, with_servers
 from workload import Workload
 
 NODES = 3
 
 
-def start_cluster(binary: Path, scratch: Path, stack: ExitStack) -> Server:
-    """Returns the first node."""
+def start_cluster(binary: Path, scratch: Path, stack: ExitStack) -> tuple[Server, Timer]:
+    """Returns the first node, and a timer that counts all nodes."""
     servers: list[Server] = []
     for number in range(NODES):
         directory = scratch / str(number)
@@ -24,18 +25,15 @@ def start_cluster(binary: Path, scratch: Path, stack: ExitStack) -> Server:
         stack.enter_context(server.running(*(f"--join={it.peer}" for it in servers[:1])))
         servers.append(server)
     servers[0].run("cluster", "health", "--wait")
-    return servers[0]
+    return servers[0], Timer(with_servers(*(it.process.pid for it in servers)))
 
 
-def import_seconds(server: Server, space: str, memories: Path) -> float:
+def time_import(server: Server, timer: Timer, space: str, memories: Path) -> None:
     server.run("space", "create", space, "--dimension=2", "--partitions=1", f"--replicas={NODES}")
     server.run("cluster", "health", "--wait")
-    start = time.perf_counter()
-    server.run("import", space, "--memories", memories)
-    seconds = time.perf_counter() - start
+    timer.call(partial(server.run, "import", space, "--memories", memories))
     # Waits for the followers, so that their work does not fall into the other binary's turn.
     server.run("verify", space)
-    return seconds
 
 
 def main() -> None:
@@ -52,15 +50,12 @@ def main() -> None:
         write_memories(workload, memories)
         baseline = start_cluster(options.baseline, scratch / "baseline", stack)
         candidate = start_cluster(options.candidate, scratch / "candidate", stack)
-        ratios = []
-        for number in range(options.rounds):
-            old, new = (
-                workload.size / import_seconds(server, f"round{number}", memories)
-                for server in (baseline, candidate)
-            )
-            print(f"baseline {old:.0f} memories/s, candidate {new:.0f}: {new / old:.2f}")
-            ratios.append(new / old)
-    print(f"median ratio: {statistics.median(ratios):.2f}")
+        for number, (server, timer) in turns((baseline, candidate), options.rounds):
+            time_import(server, timer, f"round{number}", memories)
+    print_header("Import", "Binary", "Memories/s", "Over the baseline's", "Processor s")
+    for name, (_, timer) in {"Baseline": baseline, "Candidate": candidate}.items():
+        rate, ratio = workload.size / timer.wall, baseline[1].wall / timer.wall
+        print_row(name, f"{rate:,.0f}", f"{ratio:.2f}", f"{timer.processor:.2f}")
 
 
 if __name__ == "__main__":

@@ -4,7 +4,6 @@ import argparse
 import json
 import os
 import shutil
-import statistics
 import subprocess
 import sys
 import tempfile
@@ -19,8 +18,10 @@ from typing import Any, NamedTuple
 
 import machine
 import numpy as np
-from measure import Search, in_turns, timed
+from measure import Search, in_turns, in_worker, timed, wall_and_processor
 from ours import SPACE, WINDOW, Server, write_memories
+from runner.report import print_header, print_row
+from runner.timing import Timer, processor_seconds, turns, with_servers
 from workload import Query, Workload
 
 import engram_graph
@@ -46,7 +47,7 @@ class Peer(NamedTuple):
 
 
 def report(what: str, ours: object, theirs: object = "") -> None:
-    print(f"| {what} | {ours} | {theirs} |", flush=True)
+    print_row(what, ours, theirs)
 
 
 def write_files(workload: Workload, scratch: Path) -> list[Path]:
@@ -70,15 +71,15 @@ def load(server: Server, files: list[Path], create: list[str]) -> tuple[float, f
     describe = partial(server.run, "space", "describe", SPACE)
     while describe()["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
         time.sleep(0.5)
-    for_memories = machine.processor_seconds(server.process.pid)
+    for_memories = processor_seconds(server.process.pid)
     server.run("import", SPACE, "--edges", files[2])
-    return for_memories, machine.processor_seconds(server.process.pid) - for_memories
+    return for_memories, processor_seconds(server.process.pid) - for_memories
 
 
 class Client:
     def __init__(self, server: Server, workload: Workload) -> None:
         self.space = engram_graph.connect(f"http://{server.endpoint}").space(SPACE)
-        self.workload = workload
+        self.workload, self.clock = workload, server.clock
 
     def recall(self, effort: int, query: Query) -> list[int]:
         hits = self.space.recall(query.vector, effort=effort, with_content=False)
@@ -113,13 +114,10 @@ def qdrant_edge(directory: Path, before: Sequence[str] = ()) -> Iterator[list[Pe
     command, pipe = [*before, *WORKER, "serve", str(directory)], subprocess.PIPE
     with subprocess.Popen(command, stdin=pipe, stdout=pipe, text=True) as process:
 
-        def search(effort: int, queries: list[Query]) -> Any:
-            assert process.stdin and process.stdout
-            asked = [effort, [query.vector.tolist() for query in queries]]
-            print(json.dumps(asked), file=process.stdin, flush=True)
-            return json.loads(process.stdout.readline())
+        def search(effort: int) -> Search:
+            return in_worker(process, lambda some: [effort, [it.vector.tolist() for it in some]])
 
-        yield [Peer(process.pid, lambda effort: partial(search, effort))]
+        yield [Peer(process.pid, search)]
 
 
 def compare(what: str, client: Client, peers: list[Peer], cases: Cases) -> None:
@@ -129,7 +127,7 @@ def compare(what: str, client: Client, peers: list[Peer], cases: Cases) -> None:
         enough = (it for it in EFFORTS if in_turns([search(it)], *cases)[0].recall >= RECALL)
         return search(next(enough, EFFORTS[-1]))
 
-    ours = least(lambda effort: timed(partial(client.recall, effort)))
+    ours = least(lambda effort: timed(partial(client.recall, effort), client.clock))
     report(what, *in_turns([ours, *(least(peer.search) for peer in peers)], *cases))
 
 
@@ -141,18 +139,19 @@ def metric(server: Server, name: str) -> float:
     return sum(float(line.split()[-1]) for line in lines if line.startswith(f"{name} "))
 
 
-def seconds(call: Callable[[], object]) -> float:
-    began = time.perf_counter()
-    call()
-    return time.perf_counter() - began
+def time_local_get(server: Server, space: str, times: int) -> str:
+    get = [str(server.binary), "get", space, "7", f"--local={server.data}"]
+    timer = Timer(with_servers())
+    timer.run([partial(subprocess.run, get, check=True, stdout=subprocess.DEVNULL)] * times)
+    return wall_and_processor(timer)
 
 
 def wait_until_idle(server: Server, pause: float = IDLE_SECONDS) -> None:
     """Building arrays and cutting the log go on after a load, for a time that grows with it."""
     while True:
-        before = machine.processor_seconds(server.process.pid)
+        before = processor_seconds(server.process.pid)
         time.sleep(pause)
-        if machine.processor_seconds(server.process.pid) - before < IDLE_SHARE * pause:
+        if processor_seconds(server.process.pid) - before < IDLE_SHARE * pause:
             return
 
 
@@ -167,9 +166,7 @@ def measure_starts(server: Server, workload: Workload) -> None:
         for name, call in Client(server, workload).calls().items():
             call(0)
             report(f"First {name} after `kill -9`, s", f"{time.perf_counter() - began:.2f}")
-    get = [str(server.binary), "get", SPACE, "7", f"--local={server.data}"]
-    run = partial(subprocess.run, get, check=True, stdout=subprocess.DEVNULL)
-    report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(5)):.2f}")
+    report("`get --local` p50 / processor, ms", time_local_get(server, SPACE, 5))
 
 
 def load_peer(shard: Path, files: list[Path]) -> int:
@@ -206,12 +203,13 @@ def measure_load(
 def measure_queries(server: Server, workload: Workload, shard: Path, cases: Cases) -> None:
     with server.running(), qdrant_edge(shard) as peers:
         client = Client(server, workload)
-        compare("Recall p50, ms (recall@10)", client, peers, cases)
+        compare("Recall p50 / processor, ms (recall@10)", client, peers, cases)
         client.calls()["spread"](0)
         wait_until_idle(server, 5)
         for name, call in client.calls().items():
-            times = [seconds(partial(call, it)) for it in range(len(cases[0]))]
-            report(f"Default {name} p50, ms", f"{1_000 * statistics.median(times):.2f}")
+            timer = Timer(server.clock)
+            timer.run(partial(call, it) for it in range(len(cases[0])))
+            report(f"Default {name} p50 / processor, ms", wall_and_processor(timer))
         sizes = map(machine.anonymous_mebibytes, [server.process.pid, *(it.pid for it in peers)])
         report("Anonymous memory after a start and queries, MiB", *map(round, sizes))
 
@@ -225,7 +223,7 @@ def measure_under_limit(server: Server, workload: Workload, shard: Path, cases: 
         server.running(before=before_ours),
         qdrant_edge(shard, before_theirs) as peers,
     ):
-        what = "Recall p50 in half the vectors' size, ms (recall@10)"
+        what = "Recall p50 / processor in half the vectors' size, ms (recall@10)"
         compare(what, Client(server, workload), peers, cases)
 
 
@@ -235,18 +233,19 @@ def measure_beside(server: Server, previous: Server, workload: Workload, cases: 
         previous.scratch.mkdir(exist_ok=True)
         with previous.running():
             load(previous, write_files(workload, previous.scratch), [])
-    print("\n| p50, ms | Engram | The other binary |\n| --- | --- | --- |")
+    print_header("Beside another binary", "p50 / processor, ms", "Engram", "The other binary")
     with server.running(), previous.running():
         clients = [Client(it, workload) for it in (server, previous)]
         for client in clients:
             client.calls()["spread"](0)
         wait_until_idle(previous, 5)
-        recalls = [timed(partial(client.recall, 0)) for client in clients]
+        recalls = [timed(partial(client.recall, 0), client.clock) for client in clients]
         report("Recall (recall@10)", *in_turns(recalls, *cases))
         for name in ("search", "spread"):
-            calls = [client.calls()[name] for client in clients]
-            times = [[seconds(partial(call, it)) for call in calls] for it in range(len(cases[0]))]
-            report(name.capitalize(), *(f"{it:.2f}" for it in 1_000 * np.median(times, axis=0)))
+            timers = {client.calls()[name]: Timer(client.clock) for client in clients}
+            for number, call in turns(timers, len(cases[0])):
+                timers[call].call(partial(call, number))
+            report(name.capitalize(), *map(wall_and_processor, timers.values()))
 
 
 def main() -> None:
@@ -268,8 +267,8 @@ def main() -> None:
     cases = (queries, workload.nearest(queries))
     text_bytes = sum(len(content.encode()) for content in workload.contents)
     sizes = [round(it / machine.MEBIBYTE) for it in (workload.vectors.nbytes, text_bytes)]
-    print(f"{workload.size} memories: {sizes[0]} MiB of vectors, {sizes[1]} MiB of text\n")
-    print("| | Engram | Qdrant Edge |\n| --- | --- | --- |")
+    print(f"{workload.size} memories: {sizes[0]} MiB of vectors, {sizes[1]} MiB of text")
+    print_header("A large space", "", "Engram", "Qdrant Edge")
 
     with tempfile.TemporaryDirectory() as directory:
         scratch = options.keep or Path(directory)

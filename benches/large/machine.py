@@ -8,11 +8,6 @@ from pathlib import Path
 MEBIBYTE = 1 << 20
 
 
-def processor_seconds(pid: int) -> float:
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
 def anonymous_mebibytes(pid: int) -> float:
     lines = Path(f"/proc/{pid}/status").read_text().splitlines()
     return next(int(it.split()[1]) for it in lines if it.startswith("RssAnon:")) / 1_024

@@ -3,8 +3,6 @@
 import argparse
 import os
 import random
-import statistics
-import subprocess
 import tempfile
 import time
 from collections.abc import Sequence
@@ -14,8 +12,10 @@ from pathlib import Path
 
 import machine
 import numpy as np
-from large import metric, seconds
+from large import metric, time_local_get
 from ours import Server
+from runner.report import print_header, print_row
+from runner.timing import Timer, milliseconds, processor_seconds
 from workload import Workload
 
 import engram_graph
@@ -26,10 +26,6 @@ QUERIES = 200
 IDLE_SECONDS = 10
 # The rate of creations is reported for each such part of the spaces.
 PARTS = 5
-
-
-def report(what: str, value: object) -> None:
-    print(f"| {what} | {value} |", flush=True)
 
 
 def fill(server: Server, workload: Workload, numbers: Sequence[int]) -> None:
@@ -61,14 +57,15 @@ def measure_start(server: Server, workload: Workload, count: int, empty: float, 
             assert len(hits) == 10 and hits[0].score > 0.999
 
         recall(count - 1)
-        report(f"First answer after {after}, s", f"{time.perf_counter() - began:.2f}")
-        report("Then, anonymous KiB per space", f"{(kibibytes(server) - empty) / count:.1f}")
-        report("Open partitions", round(metric(server, "engram_partitions_open")))
+        print_row(f"First answer after {after}, s", f"{time.perf_counter() - began:.2f}")
+        print_row("Then, anonymous KiB per space", f"{(kibibytes(server) - empty) / count:.1f}")
+        print_row("Open partitions", round(metric(server, "engram_partitions_open")))
         # The last ones may still be open.
         numbers = random.sample(range(count // 2), QUERIES)
-        times = [1_000 * seconds(partial(recall, it)) for it in numbers]
-        shown = f"{statistics.median(times):.1f}, {np.percentile(times, 99):.1f}"
-        report("First recall of a closed space p50, p99, ms", shown)
+        timer = Timer(server.clock)
+        timer.run(partial(recall, it) for it in numbers)
+        shown = ", ".join(milliseconds(timer.wall, timer.p99, timer.processor))
+        print_row("First recall of a closed space p50, p99, processor, ms", shown)
 
 
 def main() -> None:
@@ -78,7 +75,8 @@ def main() -> None:
     parser.add_argument("--keep", type=Path, help="a new directory for the data, which stays")
     options = parser.parse_args()
     count, workload = options.spaces, Workload(Path(os.environ["ENGRAM_DATA"]) / "wordnet", 1)
-    print(f"{count} spaces of {MEMORIES} memories\n\n| | Engram |\n| --- | --- |")
+    print(f"{count} spaces of {MEMORIES} memories")
+    print_header("Many spaces", "", "Engram")
     with tempfile.TemporaryDirectory() as directory:
         scratch = options.keep or Path(directory)
         scratch.mkdir(exist_ok=not options.keep)
@@ -86,19 +84,17 @@ def main() -> None:
         with server.running():
             empty = kibibytes(server)
             for part in np.array_split(np.arange(count), PARTS):
-                before = machine.processor_seconds(server.process.pid)
+                before = processor_seconds(server.process.pid)
                 fill(server, workload, part.tolist())
-                used = 1_000 * (machine.processor_seconds(server.process.pid) - before) / len(part)
-                report(f"Processor ms per space, up to {part[-1] + 1}", f"{used:.1f}")
+                used = 1_000 * (processor_seconds(server.process.pid) - before) / len(part)
+                print_row(f"Processor ms per space, up to {part[-1] + 1}", f"{used:.1f}")
             each = (kibibytes(server) - empty) / count
-            report("Anonymous KiB per space after the load", f"{each:.1f}")
+            print_row("Anonymous KiB per space after the load", f"{each:.1f}")
             server.process.kill()
         measure_start(server, workload, count, empty, "`kill -9`")
         measure_start(server, workload, count, empty, "a clean stop")
-        get = [str(server.binary), "get", "user0", "7", f"--local={server.data}"]
-        run = partial(subprocess.run, get, check=True, stdout=subprocess.DEVNULL)
-        report("`get --local`, s", f"{statistics.median(seconds(run) for _ in range(3)):.2f}")
-        report("Disk, KiB per space", round(machine.disk_mebibytes(server.data) * 1_024 / count))
+        print_row("`get --local` p50 / processor, ms", time_local_get(server, "user0", 3))
+        print_row("Disk, KiB per space", round(machine.disk_mebibytes(server.data) * 1_024 / count))
 
 
 if __name__ == "__main__":

@@ -3,20 +3,28 @@
 import argparse
 import importlib
 import json
-import os
-import statistics
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import grpc
 import numpy
 from grpc_tools import protoc
+from runner.nodes import Node, start_node
+from runner.report import print_header, print_row
+from runner.timing import (
+    Timer,
+    cells,
+    columns,
+    turns,
+    with_servers,
+)
 
 import engram_graph
 
@@ -24,26 +32,16 @@ PROTOS = Path(__file__).resolve().parents[2] / "engram-proto" / "proto"
 DIMENSION = 384
 # The index links vectors a window at a time, so fewer than this stay in its tail.
 INDEX_WINDOW = 256
-# The user's settings could make the node join a real cluster.
-ENVIRONMENT = {name: it for name, it in os.environ.items() if not name.startswith("ENGRAM_")}
 
 
 @contextmanager
-def node(binary: Path, scratch: Path) -> Iterator[str]:
+def new_node(binary: Path, scratch: Path) -> Iterator[Node]:
     """A new node for each measurement, so that none pays for the indexing of another."""
-    with tempfile.TemporaryDirectory(dir=scratch) as directory:
-        ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
-        command = [str(binary), "start", f"--data-dir={directory}", *ports]
-        addresses = Path(directory, "addresses.json")
-        with subprocess.Popen(command, env=ENVIRONMENT, stderr=subprocess.DEVNULL) as process:
-            try:
-                while not addresses.exists():
-                    if process.poll() is not None:
-                        sys.exit(f"the node did not start: {' '.join(command)}")
-                    time.sleep(0.02)
-                yield json.loads(addresses.read_text())["client"]
-            finally:
-                process.kill()
+    with (
+        tempfile.TemporaryDirectory(dir=scratch) as directory,
+        start_node(binary, Path(directory, "node")) as node,
+    ):
+        yield node
 
 
 def records(count: int) -> list[dict[str, Any]]:
@@ -74,26 +72,13 @@ def bare_stub(scratch: Path, endpoint: str) -> tuple[Any, Any]:
     return importlib.import_module("engram.v1.engram_pb2"), services.MemoriesStub(channel)
 
 
-def medians(ways: list[Callable[[Any], object]], queries: list[Any]) -> list[float]:
-    """The ways take turns, and the first place rotates, so that all meet the same conditions."""
-    times: list[list[float]] = [[] for _ in ways]
-    for number, query in enumerate(queries):
-        for turn in range(len(ways)):
-            way = (number + turn) % len(ways)
-            began = time.perf_counter()
-            ways[way](query)
-            times[way].append(time.perf_counter() - began)
-    return [statistics.median(some) for some in times]
-
-
 def recall(binary: Path, scratch: Path, memories: int, queries: int) -> None:
-    print(f"| Recall of 10 among {memories:,} | Bare stub, p50 | Client, p50 | Ratio |")
-    print("| --- | --- | --- | --- |")
-    with node(binary, scratch) as endpoint, engram_graph.connect(endpoint) as db:
+    print_header("Recall", f"10 among {memories:,}", *columns("Client", "Bare stub"))
+    with new_node(binary, scratch) as node, engram_graph.connect(node.client) as db:
         space = db.space("bench", create=True, dimension=DIMENSION)
         space.remember_many(records(memories), embeddings=vectors(memories, 1), progress=False)
-        wait_for_index(binary, endpoint)
-        pb, stub = bare_stub(scratch, endpoint)
+        wait_for_index(binary, node.client)
+        pb, stub = bare_stub(scratch, node.client)
         for with_content in (False, True):
 
             def bare(query: Any, with_content: bool = with_content) -> list[str]:
@@ -107,9 +92,11 @@ def recall(binary: Path, scratch: Path, memories: int, queries: int) -> None:
             asked = vectors(queries, 2).tolist()
             if len(bare(asked[0])) != 10 or bare(asked[0]) != client(asked[0]):
                 sys.exit("the stub and the client found different memories")
-            theirs, ours = medians([bare, client], asked)
+            timers = {way: Timer(with_servers(node.pid)) for way in (client, bare)}
+            for number, way in turns(timers, queries):
+                timers[way].call(partial(way, asked[number]))
             what = "With contents and properties" if with_content else "Ids and scores"
-            print(f"| {what} | {theirs * 1e6:.0f} µs | {ours * 1e6:.0f} µs | {ours / theirs:.2f} |")
+            print_row(what, *cells(*timers.values()))
 
 
 def wait_for_index(binary: Path, endpoint: str) -> None:
@@ -123,7 +110,7 @@ def wait_for_index(binary: Path, endpoint: str) -> None:
 
 def engram(binary: Path, endpoint: str, *words: str) -> bytes:
     command = [str(binary), *words, f"--endpoint={endpoint}", "--output=json"]
-    return subprocess.run(command, env=ENVIRONMENT, check=True, stdout=subprocess.PIPE).stdout
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE).stdout
 
 
 def bulk(binary: Path, scratch: Path, count: int, with_vectors: bool, rounds: int) -> None:
@@ -135,25 +122,21 @@ def bulk(binary: Path, scratch: Path, count: int, with_vectors: bool, rounds: in
         numpy.save(scratch / "rows.npy", array)
         files.append(f"--embeddings={scratch / 'rows.npy'}")
 
-    def rate(way: str) -> float:
-        with node(binary, scratch) as endpoint, engram_graph.connect(endpoint) as db:
+    timers = {"client": Timer(), "command line": Timer()}
+    for _, (way, timer) in turns(timers.items(), rounds):
+        with new_node(binary, scratch) as node, engram_graph.connect(node.client) as db:
             space = db.space("bench", create=True, dimension=DIMENSION)
-            began = time.perf_counter()
+            timer.clock = with_servers(node.pid)
             if way == "client":
-                space.remember_many(rows, embeddings=array, progress=False)
+                timer.call(partial(space.remember_many, rows, embeddings=array, progress=False))
             else:
-                engram(binary, endpoint, "import", "bench", *files)
-            seconds = time.perf_counter() - began
+                timer.call(partial(engram, binary, node.client, "import", "bench", *files))
             if space.count() != count:
                 sys.exit(f"the {way} stored {space.count()} of {count} memories")
-            return count / seconds
-
-    rates = [(rate("command line"), rate("client")) for _ in range(rounds)]
-    theirs, ours = map(statistics.median, zip(*rates, strict=True))
     what = f"{count:,} memories " + (
         f"of {DIMENSION} dimensions" if with_vectors else "without vectors"
     )
-    print(f"| {what} | {theirs:,.0f}/s | {ours:,.0f}/s | {ours / theirs:.2f} |")
+    print_row(what, *cells(*timers.values()))
 
 
 def main() -> None:
@@ -167,7 +150,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory() as directory:
         scratch = Path(directory)
         recall(binary, scratch, arguments.memories, arguments.queries)
-        print("\n| Bulk write | `engram import` | Client | Ratio |\n| --- | --- | --- | --- |")
+        print_header("Bulk writes", "Write", *columns("Client", "`engram import`"))
         bulk(binary, scratch, arguments.memories, True, arguments.rounds)
         bulk(binary, scratch, 10 * arguments.memories, False, arguments.rounds)
 

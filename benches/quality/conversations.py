@@ -6,8 +6,9 @@ from collections.abc import Iterator
 from statistics import fmean
 from typing import Any
 
-from corpora import data_directory, print_header, print_row, read
+from corpora import data_directory, read
 from node import Node
+from runner.report import print_header, print_row
 
 SETS = ("beam", "realmem")
 THRESHOLD = 0.25
@@ -55,7 +56,7 @@ def recall(answered: list[tuple[Record, list[Record]]]) -> str:
 
 
 def report_recall(node: Node) -> None:
-    print_header("recall@5 / @10, %", "fused", "graph", "graph, held-out half")
+    print_header("Conversations", "recall@5 / @10, %", "fused", "graph", "graph, held-out half")
     for name in SETS:
         # The weights were fitted on the first, third, fifth... conversation.
         held_out = load(node, name)[1::2]
@@ -65,7 +66,9 @@ def report_recall(node: Node) -> None:
 
 
 def report_relevance(node: Node, spaces: list[str], sources: list[str]) -> None:
-    print_header("space", "evidence lost, %", *(f"{it}: nothing found, %" for it in sources))
+    print_header(
+        "Nothing found", "space", "evidence lost, %", *(f"{it}: nothing found, %" for it in sources)
+    )
     for space in spaces:
         if space in SETS:
             own = list(answers(node, space, "graph"))

@@ -27,13 +27,3 @@ def with_triples(collection: str) -> list[dict[str, Any]]:
         for line in read(collection, "triples")
     }
     return [record | supplied.get(record["id"], {}) for record in read(collection, "corpus")]
-
-
-def print_header(*names: str) -> None:
-    print()
-    print_row(*names)
-    print_row(*["---"] * len(names))
-
-
-def print_row(*cells: str) -> None:
-    print("| " + " | ".join(cells) + " |", flush=True)

@@ -3,19 +3,21 @@
 import json
 import subprocess
 import tempfile
-import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any
 
+from runner.nodes import start_node
+from runner.timing import Clock, with_servers
+
 MODES = ("vector", "keyword", "fused", "graph")
 
 
 class Node:
-    def __init__(self, binary: Path, endpoint: str, scratch: Path) -> None:
-        self.binary, self.endpoint, self.scratch = binary, endpoint, scratch
+    def __init__(self, binary: Path, endpoint: str, scratch: Path, clock: Clock) -> None:
+        self.binary, self.endpoint, self.scratch, self.clock = binary, endpoint, scratch, clock
         self.connection = HTTPConnection(endpoint)
 
     def run(self, *words: str | Path) -> Any:
@@ -58,20 +60,7 @@ def running(binary: Path, directory: Path | None, config: str = "") -> Iterator[
     with tempfile.TemporaryDirectory() as temporary:
         scratch = (directory or Path(temporary)).resolve()
         scratch.mkdir(parents=True, exist_ok=True)
-        data, log, config_file = scratch / "data", scratch / "engram.log", scratch / "engram.toml"
+        data, config_file = scratch / "data", scratch / "engram.toml"
         config_file.write_text(config)
-        addresses = data / "addresses.json"
-        addresses.unlink(missing_ok=True)
-        ports = [f"--{port}=127.0.0.1:0" for port in ("listen", "peer-listen", "http-listen")]
-        command = [str(binary), "start", f"--data-dir={data}", f"--config={config_file}", *ports]
-        with log.open("w") as output:
-            process = subprocess.Popen(command, stderr=output, stdout=output)
-        try:
-            while not addresses.exists():
-                if process.poll() is not None:
-                    raise RuntimeError(log.read_text())
-                time.sleep(0.05)
-            yield Node(binary, json.loads(addresses.read_text())["client"], scratch)
-        finally:
-            process.terminate()
-            process.wait()
+        with start_node(binary, data, f"--config={config_file}", stop_cleanly=True) as node:
+            yield Node(binary, node.client, scratch, with_servers(node.pid))

@@ -8,8 +8,9 @@ from typing import Any
 
 from bm25_agreement import compare
 from conversations import SETS, report_recall, report_relevance
-from corpora import MULTI_HOP, print_header, print_row, read, with_triples
+from corpora import MULTI_HOP, read, with_triples
 from node import MODES, Node, running
+from runner.report import print_header, print_row
 
 COLLECTIONS = (*MULTI_HOP, "scifact")
 LIMIT = 10
@@ -54,7 +55,14 @@ def main() -> None:
     parser.add_argument("--collections", nargs="+", choices=COLLECTIONS, default=COLLECTIONS)
     options = parser.parse_args()
     with running(options.binaries / "engram", options.keep) as node:
-        print_header("collection", "measure, %", *MODES, "graph - vector", "same, held-out half")
+        print_header(
+            "Retrieval quality",
+            "collection",
+            "measure, %",
+            *MODES,
+            "graph - vector",
+            "same, held-out half",
+        )
         for collection in options.collections:
             report(node, collection, collection, read(collection, "corpus"))
             if collection == "musique":

@@ -2,17 +2,21 @@
 
 import argparse
 import json
+import math
 import time
 import uuid
+from functools import partial
 from pathlib import Path
-from statistics import median, quantiles
 from typing import Any
 
 import numpy as np
 from conversations import SETS, lines, questions
-from corpora import MULTI_HOP, data_directory, print_header, print_row, read
+from corpora import MULTI_HOP, data_directory, read
 from node import MODES, Node, running
 from passages import passages, provider, real_passages
+from runner import timing
+from runner.report import print_header, print_row
+from runner.timing import Timer, milliseconds
 
 LIMIT = 10
 QUERIES_PER_TURN = 20
@@ -22,8 +26,13 @@ TURNS = 10_000
 FILES = 400
 PASSAGES_PER_FILE = 5
 CHANGED_FILES = FILES // 20
+TIMES = ("p50, ms", "p99, ms", "Processor ms")
 
 Call = tuple[str, bytes]
+
+
+def times(timer: Timer) -> list[str]:
+    return milliseconds(timer.wall, timer.p99, timer.processor)
 
 
 def load(node: Node, size: int) -> None:
@@ -55,13 +64,10 @@ def calls(size: int, kind: str) -> list[Call]:
     return list(map(call, texts, vectors.tolist()))
 
 
-def milliseconds(node: Node, call: Call) -> float:
-    start = time.perf_counter()
-    answer = node.post(*call)
-    elapsed = time.perf_counter() - start
-    if not json.loads(answer)["hits"]:
-        raise RuntimeError(f"{call[0]} found nothing")
-    return 1_000 * elapsed
+def ask(node: Node, timer: Timer, turn: list[Call]) -> None:
+    for answer in timer.run(partial(node.post, *call) for call in turn):
+        if not json.loads(answer)["hits"]:
+            raise RuntimeError(f"{turn[0][0]} found nothing")
 
 
 def latency(node: Node, sizes: list[int]) -> None:
@@ -69,21 +75,21 @@ def latency(node: Node, sizes: list[int]) -> None:
         load(node, size)
     kinds = ("recall", *MODES)
     cases = {(size, kind): calls(size, kind) for size in sizes for kind in kinds}
-    times: dict[tuple[int, str], list[float]] = {case: [] for case in cases}
+    timers = {case: Timer(node.clock) for case in cases}
     # The cases take turns, and each starts elsewhere, so that none finds the processor's caches
     # warm from another's run of the same question. The first pass is not counted.
     count = len(cases[sizes[0], "recall"])
-    for start in range(0, 2 * count, QUERIES_PER_TURN):
-        for place, (case, requests) in enumerate(cases.items()):
-            first = start + place * count // len(cases)
-            turn = [requests[at % count] for at in range(first, first + QUERIES_PER_TURN)]
-            times[case] += [milliseconds(node, call) for call in turn]
+    rounds = math.ceil(count / QUERIES_PER_TURN)
+    for number, (place, case) in timing.turns(enumerate(cases), 2 * rounds):
+        if number == rounds:
+            timers[case].reset()
+        first = number * QUERIES_PER_TURN + place * count // len(cases)
+        turn = [cases[case][at % count] for at in range(first, first + QUERIES_PER_TURN)]
+        ask(node, timers[case], turn)
 
-    print_header("passages", *(f"{kind}, p50 (p99) ms" for kind in kinds), "graph / recall")
-    for size in sizes:
-        row = {kind: times[size, kind][count:] for kind in kinds}
-        cells = (f"{median(it):.2f} ({quantiles(it, n=100)[-1]:.2f})" for it in row.values())
-        print_row(str(size), *cells, f"{median(row['graph']) / median(row['recall']):.2f}")
+    print_header("Search speed", "Passages", "Mode", *TIMES, "p50 over recall's")
+    for (size, kind), it in timers.items():
+        print_row(f"{size:,}", kind, *times(it), f"{it.wall / timers[size, 'recall'].wall:.2f}")
 
 
 def conversation(node: Node) -> None:
@@ -102,37 +108,34 @@ def conversation(node: Node) -> None:
         wait_for_index(node, space)
     asked = [json.loads(body) for _, body in calls(TURNS, "graph")]
     texts = [query["text"] for name in SETS for query in questions(name)]
-    times: dict[str, list[float]] = {"passages": [], "turns": [], "turns, own questions": []}
-    for request, text in 2 * list(zip(asked, texts, strict=False)):
-        changes: tuple[dict[str, str], ...] = (
-            {},
-            {"space": "turns"},
-            {"space": "turns", "query": text},
-        )
-        for taken, change in zip(times.values(), changes, strict=True):
-            taken.append(milliseconds(node, ("Text/Search", json.dumps(request | change).encode())))
-    medians = [median(it[len(it) // 2 :]) for it in times.values()]
-    print_header(*(f"{case}, p50 ms (ratio)" for case in times))
-    print_row(*(f"{it:.2f} ({it / medians[0]:.2f})" for it in medians))
+    count = min(len(asked), len(texts))
+    cases = {
+        "passages": asked,
+        "turns": [it | {"space": "turns"} for it in asked],
+        "turns, own questions": [
+            asked[at] | {"space": "turns", "query": texts[at]} for at in range(count)
+        ],
+    }
+    timers = {case: Timer(node.clock) for case in cases}
+    for number, case in timing.turns(cases, 2 * count):
+        if number == count:
+            timers[case].reset()
+        ask(node, timers[case], [("Text/Search", json.dumps(cases[case][number % count]).encode())])
+    print_header("Search in a conversation", "Space", *TIMES, "p50 over the passages'")
+    for case, timer in timers.items():
+        print_row(case, *times(timer), f"{timer.wall / timers['passages'].wall:.2f}")
 
-    print_header("turns in the session", "p50 of appending one, ms")
-    appended: dict[int, list[float]] = {size: [] for size in (10, TURNS)}
+    print_header("Appending a turn", "Turns in the session", *TIMES)
+    appended = {size: Timer(node.clock) for size in (10, TURNS)}
     for size in appended:
         turns = [{"text": f"turn {at} of {size}"} for at in range(size)]
         node.add_messages(f"session-{size}", turns, "--embedder=none", "--session=s")
-    for _ in range(200):
-        for size, taken in appended.items():
-            request = {
-                "space": f"session-{size}",
-                "session": "s",
-                "append": True,
-                "messages": [{"text": "yes"}],
-            }
-            start = time.perf_counter()
-            node.post("Conversations/AddMessages", json.dumps(request).encode())
-            taken.append(1_000 * (time.perf_counter() - start))
-    for size, taken in appended.items():
-        print_row(str(size), f"{median(taken):.2f}")
+    request = {"session": "s", "append": True, "messages": [{"text": "yes"}]}
+    for _, size in timing.turns(appended, 200):
+        body = json.dumps(request | {"space": f"session-{size}"}).encode()
+        appended[size].call(partial(node.post, "Conversations/AddMessages", body))
+    for size, timer in appended.items():
+        print_row(size, *times(timer))
 
 
 def write_file(directory: Path, number: int, records: list[dict[str, Any]]) -> None:
@@ -152,13 +155,13 @@ def adding_again(node: Node) -> None:
     node.search("warm-up", "loads the model", "vector", 1)
 
     def add(step: str, space: str) -> None:
-        start = time.perf_counter()
-        added = node.run("add", space, directory)
-        seconds = time.perf_counter() - start
+        timer = Timer(node.clock)
+        added = timer.call(partial(node.run, "add", space, directory))
         counts = (str(added[key]) for key in ("chunks_written", "embedded", "cache_hits"))
-        print_row(step, f"{seconds:.2f}", *counts)
+        print_row(step, f"{timer.wall:.2f}", f"{timer.processor:.2f}", *counts)
 
-    print_header(f"{FILES} files", "seconds", "chunks written", "embedded", "cache hits")
+    columns = ("seconds", "processor seconds", "chunks written", "embedded", "cache hits")
+    print_header("Adding again", f"{FILES} files", *columns)
     for number in range(FILES):
         write_file(directory, number, texts[number])
     add("first time", "files")

@@ -10,15 +10,17 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
+from runner.needs import data_directory
+from runner.report import Report
+
 from . import algorithms, answers, indexes, procedures, reads, workloads, writes
-from .report import Report
 from .workloads import Workload
 
 PARTS = ("answers", "reads", "writes", "indexes", "algorithms")
 
 
 def parse_arguments() -> argparse.Namespace:
-    parser = argparse.ArgumentParser(prog="benches/query/run.sh", description=__doc__)
+    parser = argparse.ArgumentParser(prog="query", description=__doc__)
     add = parser.add_argument
     add("binary", type=Path)
     add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: all)")
@@ -40,8 +42,6 @@ def parse_arguments() -> argparse.Namespace:
         or (options.cores is not None and options.cores < 1)
     ):
         parser.error("--copies, --limit and --cores must be positive, and --nodes at least 100")
-    if "ENGRAM_DATA" not in os.environ and set(options.parts or PARTS) - {"writes", "indexes"}:
-        parser.error("set ENGRAM_DATA to the directory that holds cypher/ and graphs/")
     return options
 
 
@@ -75,10 +75,7 @@ def run(part: str, options: argparse.Namespace, data: Path, report: Report) -> N
 
 
 def main() -> int:
-    options, data = parse_arguments(), Path(os.environ.get("ENGRAM_DATA", "")).resolve()
-    # The user's settings could make a node join a real cluster, or export traces.
-    for name in [it for it in os.environ if it.startswith(("ENGRAM_", "OTEL_"))]:
-        del os.environ[name]
+    options, data = parse_arguments(), data_directory()
     cores = sorted(os.sched_getaffinity(0))[: options.cores]
     os.sched_setaffinity(0, cores)
     report = Report()

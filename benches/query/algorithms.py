@@ -7,7 +7,6 @@ import json
 import random
 import subprocess
 import tempfile
-import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,8 +14,9 @@ from typing import Any
 
 import igraph
 import numpy as np
-
-from .report import Report, verdict
+from runner.needs import WORDNET_GRAPH
+from runner.report import Report, verdict
+from runner.timing import Timer, turns
 
 WORDNET_NODES = 40_000
 WORDNET_EDGES = 108_000
@@ -65,7 +65,7 @@ def generated(scale: int) -> Edges:
 
 
 def graphs(data: Path, scale: int) -> list[Edges]:
-    real = [wordnet(data / "wordnet")] if (data / "wordnet").is_dir() else []
+    real = [] if WORDNET_GRAPH.optional().problem() else [wordnet(data / "wordnet")]
     return real + [generated(it) for it in sorted({1, scale})]
 
 
@@ -90,11 +90,6 @@ class Peer:
             "shortest paths": lambda: undirected.distances(0, weights=weights)[0],
             "communities": lambda: undirected.community_leiden("modularity", weights).membership,
         }
-
-    def run(self, name: str) -> tuple[float, np.ndarray]:
-        start = time.process_time()
-        result = self.calls[name]()
-        return time.process_time() - start, np.array(result)
 
     def judge(self, name: str, ours: np.ndarray, theirs: np.ndarray) -> tuple[str, bool]:
         if name == "communities":
@@ -129,12 +124,15 @@ def compare(program: Path, edges: Edges, directory: Path, report: Report) -> Non
     ) as engram:
         assert engram.stdin and engram.stdout
         for name in peer.calls:
-            our_times, their_runs = [], []
-            for _ in range(REPEATS):
-                print(name, file=engram.stdin, flush=True)
-                our_times.append(float(engram.stdout.readline()))
-                their_runs.append(peer.run(name))
-            ours, (theirs, their_result) = min(our_times), min(their_runs, key=lambda run: run[0])
+            our_times, timer, results = [], Timer(), []
+            for _, side in turns((engram, peer), REPEATS):
+                if side is peer:
+                    results.append(timer.call(peer.calls[name]))
+                else:
+                    print(name, file=engram.stdin, flush=True)
+                    our_times.append(float(engram.stdout.readline()))
+            ours, theirs = min(our_times), min(timer.processors)
+            their_result = np.array(results[timer.processors.index(theirs)])
             answer, right = peer.judge(name, np.fromfile(directory / "result", "<f8"), their_result)
             if not right:
                 report.fail(f"{edges.name}, {name}: {answer}")
@@ -146,7 +144,7 @@ def compare(program: Path, edges: Edges, directory: Path, report: Report) -> Non
 def run(program: Path | None, graphs: list[Edges], report: Report) -> None:
     """`program` is the example `algorithms` of engram-cypher."""
     report.paragraph("## Algorithms alone")
-    if program is None:
+    if program is None or not program.exists():
         report.paragraph(
             "Skipped: `--algorithms` must name the example `algorithms` of engram-cypher."
         )

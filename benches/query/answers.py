@@ -4,10 +4,11 @@ import time
 from pathlib import Path
 from typing import Any
 
+from runner.report import Report
+
 from engram_graph.errors import EngramError
 
 from .cluster import running
-from .report import Report
 from .workloads import Case, Query, Workload
 
 # Nodes and partitions.

@@ -1,21 +1,22 @@
 """A declared vector index at two sizes: the time of a query, alone and after a write."""
 
 import base64
-import functools
 import itertools
 import statistics
 import time
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
+from runner.report import Report, verdict
+from runner.timing import Timer, milliseconds, turns
 
 from engram_graph.errors import DeadlineExceededError
 
 from .cluster import running
-from .report import Report, verdict
 
 RATIO_MAX = 2
 RECALL_MIN = 0.95
@@ -56,10 +57,11 @@ class Source:
 class Size:
     space: Any
     vectors: Vectors
+    alone: Timer
+    after_write: Timer
     first_seconds: float = 0
     ready_seconds: float = 0
-    # By whether a write came before each.
-    walls: dict[bool, list[float]] = field(default_factory=lambda: {False: [], True: []})
+    answers: list[list[int]] = field(default_factory=list)
     recalls: list[float] = field(default_factory=list)
 
     def load(self) -> None:
@@ -79,18 +81,12 @@ class Size:
     def ask(self, vector: Vectors) -> list[int]:
         return [row[0] for row in self.space.query(QUERY, {"vector": vector.tolist()}).rows]
 
-    def time_query(self, vector: Vectors, *, follows_write: bool) -> list[int]:
-        began = time.perf_counter()
-        found = self.ask(vector)
-        self.walls[follows_write].append(time.perf_counter() - began)
-        return found
-
     def write(self, key: int, vector: Vectors) -> None:
         self.space.query(WRITE, {"key": key, "vector": vector.tolist()})
         self.vectors[key] = vector
 
-    def note_recall(self, queries: Vectors, answers: list[list[int]]) -> None:
-        for scores, found in zip(queries @ self.vectors.T, answers, strict=True):
+    def note_recall(self, queries: Vectors) -> None:
+        for scores, found in zip(queries @ self.vectors.T, self.answers, strict=True):
             exact = np.argpartition(-scores, NEIGHBOURS)[:NEIGHBOURS]
             self.recalls.append(len(set(found) & set(exact.tolist())) / NEIGHBOURS)
 
@@ -107,18 +103,17 @@ def await_index(space: Any) -> None:
 
 
 def measure(sizes: list[Size], source: Source, report: Report) -> None:
-    """The sizes take turns, so that both meet the same conditions."""
-    for vector in source.draw(ROUNDS):
-        for size in sizes:
-            key = int(source.random.integers(len(size.vectors)))
-            size.write(key, vector)
-            if size.time_query(vector, follows_write=True)[0] != key:
-                report.fail(f"a query of {len(size.vectors):,} nodes missed the write before it")
+    written = source.draw(ROUNDS)
+    for number, size in turns(sizes, ROUNDS):
+        key = int(source.random.integers(len(size.vectors)))
+        size.write(key, written[number])
+        if size.after_write.call(partial(size.ask, written[number]))[0] != key:
+            report.fail(f"a query of {len(size.vectors):,} nodes missed the write before it")
     queries = source.draw(ROUNDS)
-    asks = [functools.partial(it.time_query, follows_write=False) for it in sizes]
-    answers = [[ask(vector) for ask in asks] for vector in queries]
-    for number, size in enumerate(sizes):
-        size.note_recall(queries, [it[number] for it in answers])
+    for number, size in turns(sizes, ROUNDS):
+        size.answers.append(size.alone.call(partial(size.ask, queries[number])))
+    for size in sizes:
+        size.note_recall(queries)
 
 
 def run(binary: Path, nodes: int, report: Report) -> None:
@@ -130,17 +125,28 @@ def run(binary: Path, nodes: int, report: Report) -> None:
     source = Source()
     with running(binary) as cluster:
         sizes = [
-            Size(cluster.database.space(f"chunks{count}", create=True), source.draw(count))
+            Size(
+                cluster.database.space(f"chunks{count}", create=True),
+                source.draw(count),
+                alone=Timer(cluster.processor_seconds),
+                after_write=Timer(cluster.processor_seconds),
+            )
             for count in (nodes, GROWTH * nodes)
         ]
         for size in sizes:
             size.load()
         measure(sizes, source, report)
-    report.table("Nodes", "First query, s", "Linked, s", "Query, ms", "After a write, ms", "Recall")
-    medians = [[statistics.median(it) * 1e3 for it in size.walls.values()] for size in sizes]
-    for size, walls in zip(sizes, medians, strict=True):
+    timed = [
+        f"{it}, {unit}" for unit in ("ms", "processor ms") for it in ("Query", "After a write")
+    ]
+    report.table("Nodes", "First query, s", "Linked, s", *timed, "Recall")
+    medians = [
+        (it.alone.wall, it.after_write.wall, it.alone.processor, it.after_write.processor)
+        for it in sizes
+    ]
+    for size, seconds in zip(sizes, medians, strict=True):
         recall = statistics.mean(size.recalls)
-        times = [f"{it:.2f}" for it in (size.first_seconds, size.ready_seconds, *walls)]
+        times = [f"{size.first_seconds:.2f}", f"{size.ready_seconds:.2f}", *milliseconds(*seconds)]
         report.row([f"{len(size.vectors):,}", *times, f"{recall:.3f}"])
         if recall < RECALL_MIN:
             report.fail(f"the recall at {len(size.vectors):,} nodes is {recall:.3f}")

@@ -10,12 +10,13 @@ from typing import Any
 
 import igraph
 import numpy as np
+from runner import timing
+from runner.report import Report
+from runner.timing import Side
 
-from . import tables, timing
+from . import tables
 from .algorithms import Edges
 from .cluster import Cluster, running
-from .report import Report
-from .timing import Side
 
 
 @dataclass

@@ -10,14 +10,16 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from runner import timing
+from runner.report import Report, verdict
+from runner.timing import Side
+
 from engram_graph.errors import EngramError
 
-from . import dialect, timing
+from . import dialect
 from .cluster import rows_of, running
 from .enlarge import enlarged
 from .peer import Ladybug, plain
-from .report import Report, verdict
-from .timing import Side
 from .workloads import COMPLEX, COUNTS, SHORT, Case, Query, Rows, Workload
 
 RATIO_MAX = {SHORT: 1.0, COMPLEX: 2.0, COUNTS: 2.0}

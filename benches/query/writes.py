@@ -5,10 +5,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from . import timing
+from runner import timing
+from runner.report import Report, verdict
+from runner.timing import Side
+
 from .cluster import running
-from .report import Report, verdict
-from .timing import Side
 
 RATIO_MAX = 1.5
 CALLS_PER_TURN = 20

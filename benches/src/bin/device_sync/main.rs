@@ -22,7 +22,7 @@ struct Args {
     /// The server
     #[arg(long, default_value = "target/release/engram")]
     binary: PathBuf,
-    /// A Python that has psycopg; scripts/bench-sync.sh installs one
+    /// A Python that has psycopg; `make bench-sync` installs one
     #[arg(long, default_value = "python3")]
     python: PathBuf,
     /// Directory with initdb and pg_ctl of a PostgreSQL that has pgvector

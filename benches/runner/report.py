@@ -2,6 +2,8 @@
 
 from collections.abc import Sequence
 
+from .tables import row_text
+
 
 class Report:
     def __init__(self) -> None:
@@ -21,11 +23,21 @@ class Report:
         self.row(["---"] * len(columns))
 
     def row(self, cells: Sequence[object]) -> None:
-        self.line(f"| {' | '.join(map(str, cells))} |")
+        self.line(row_text(cells))
 
     def fail(self, reason: str) -> None:
         """For a wrong answer or an error. A time that misses its target is only reported."""
         self.failures.append(reason)
+
+
+def print_header(title: str, *columns: str) -> None:
+    """Begins a table, for a benchmark that keeps no report. The manual selects it by its title."""
+    print(f"\n## {title}")
+    Report().table(*columns)
+
+
+def print_row(*cells: object) -> None:
+    Report().row(cells)
 
 
 def verdict(ratio: float, ratio_max: float) -> str:
