@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism bench bench-failover bench-idle bench-purge bench-tenants bench-move bench-etcd bench-import bench-spread bench-spread-cluster bench-index bench-edges bench-gossip demo-data image compose-test
+.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -21,8 +21,15 @@ RELEASE := $(TARGET_DIR)/release
 BUILD_RELEASE := scripts/with-source-rocksdb.sh $(CARGO) build $(SELECT) --release
 TAG ?= latest
 
-help: ## this list
-	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 16
+MAIN := demo build release tuning test test-all test-compat check fix simulate bench references docs dist help-all
+LIST := sed -E 's/:.*\#\# /\t/' | expand -t 24
+
+.PHONY: help-all
+help:
+	@for name in $(MAIN); do grep -hE "^$$name:.*## " $(MAKEFILE_LIST); done | $(LIST)
+
+help-all: ## every target: single suites, long runs and packaging
+	@grep -hE '^[a-z0-9-]+:.*## ' $(MAKEFILE_LIST) | sort | $(LIST)
 
 bootstrap: ## install what the build needs and this machine lacks (Debian, Ubuntu)
 	@scripts/bootstrap.sh
@@ -33,6 +40,13 @@ build: bootstrap ## the binary, as demo and test use it
 .PHONY: release
 release: bootstrap ## the optimised binary, target/release/engram, which needs no library of this checkout
 	@$(BUILD_RELEASE) --bin engram
+
+.PHONY: tuning docs
+tuning: bootstrap ## an optimised binary that is rebuilt incrementally, for benchmarks and `perf`: target/tuning/engram
+	@scripts/with-source-rocksdb.sh $(CARGO) build $(SELECT) --profile tuning --bin engram
+
+docs: ## the manual as a searchable site
+	@scripts/build-docs.sh
 
 .PHONY: build-tests
 build-tests: bootstrap
@@ -52,7 +66,7 @@ conditional_tests = names=$$(scripts/conditional-tests.sh); \
 test: bootstrap ## unit, property, model and cluster tests
 	@$(CARGO) test $(SELECT) --doc --quiet
 	@if $(CARGO) nextest --version >/dev/null 2>&1; then \
-	  $(CARGO) nextest run $(SELECT) $(TESTS) --no-tests=warn $(ARGS); \
+	  NEXTEST_TEST_THREADS=$${NEXTEST_TEST_THREADS:-$$((3 * $(JOBS)))} $(CARGO) nextest run $(SELECT) $(TESTS) --no-tests=warn $(ARGS); \
 	else \
 	  echo "cargo-nextest is not installed: running the same tests with cargo test"; \
 	  $(CARGO) test $(SELECT) $(TESTS) $(ARGS); \
@@ -66,13 +80,13 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-tck test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
+ALL := test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
-  test-wasm check-targets check-workflows
+  test-wine test-wasm check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
 INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
-test-all: bootstrap ## every test that CI does not run, with a summary; the searches `fuzz`, `simulate-mutants` and `jepsen-long` are apart
+test-all: bootstrap ## the suites that CI does not run, except `fuzz`, `simulate-mutants`, `jepsen-long`, `soak` and `test-query`
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
 	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")
 
@@ -87,7 +101,7 @@ test-install: bootstrap ## `cargo install --git` of the last commit gives a bina
 test-tck: bootstrap ## openCypher's conformance suite (ARGS="Match1 Create2" selects scenarios by name)
 	@CARGO=$(CARGO) ENGRAM_TCK_FILTERS="$(ARGS)" scripts/test-tck.sh $(CARGO) test $(SELECT) --test it -- --ignored --nocapture cypher::tck::
 
-.PHONY: test-python python-stubs dist bench-python
+.PHONY: test-python python-stubs dist
 test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")
 	@scripts/test-python.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
@@ -128,11 +142,15 @@ references: bootstrap ## regenerate docs/reference from the code
 # result, and exactly seven code tools. python/tests has their successors.
 SUPERSEDED := $(addprefix --deselect=tests/test_mcp_code.py::,test_the_code_tools_answer_as_the_commands_do \
   test_they_are_listed_only_on_request_and_fit_a_page)
+# One of 0.3 expects that a date in a question hides what is valid now, which was a wrong result too.
+SUPERSEDED_0_3 := --deselect=tests/test_conversations.py::test_a_search_answers_for_the_time_that_is_asked
 test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
 	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
 	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
 	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
 	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED)'
+	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
+	  '"$$ENGRAM_RELEASES/0.3.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED_0_3)'
 
 test-s3: bootstrap ## backups and source trees in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup:: code::sources::
@@ -144,25 +162,22 @@ test-http: build ## schemathesis (from PyPI) against the HTTP/JSON API of a real
 test-monitoring: build ## a real Prometheus and a collector watch three nodes: metrics, alerts, the dashboard, traces
 	@scripts/test-monitoring.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
-.PHONY: test-console bench-console
+.PHONY: test-console
 test-console: build ## the web console in Chromium (from Debian) against real nodes (ARGS="-k NAME")
 	@scripts/test-console.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
-bench-console: release ## frame times of the web console with 2,000 memories on screen
-	@scripts/test-console.sh $(RELEASE)/engram -s bench_frames.py
-
-.PHONY: wasm test-wasm bench-pack
+.PHONY: wasm test-javascript test-wasm
 WASM := $(abspath $(TARGET_DIR))/engram-pack
 wasm: ## the WebAssembly module that reads packs, with its JavaScript and examples: target/engram-pack
 	@wasm/build.sh $(TARGET_DIR)
 
+test-javascript: ## how the JavaScript of packs reads from web servers; it needs no build
+	@command -v node >/dev/null || scripts/apt-install.sh nodejs
+	@node --test wasm/tests/transport.test.mjs
+
 test-wasm: build wasm ## the module beside a node and a pack, under Node and in Chromium (ENGRAM_DATA=directory that holds wordnet/)
 	@ENGRAM_WASM=$(WASM) $(CARGO) test $(SELECT) --test it -- pack::parity::
 	@wasm/tests/run.sh $(TARGET_DIR)/debug/engram $(WASM)
-
-bench-pack: release wasm ## the module on a pack behind nginx: requests, memory, and time beside native code (PACK=file)
-	@$(BUILD_RELEASE) --example native_times
-	@benches/pack/run.sh $(RELEASE) $(WASM) $(PACK)
 
 .PHONY: test-helm
 test-helm: build ## the Helm chart: lint, schemas, and its rendered pods as real processes; needs root or sudo
@@ -241,7 +256,7 @@ deny: ## licences, bans, sources; advisories where their database can be reached
 
 # One build serves all three: planted bugs are compiled in, and none is active unless it is named.
 SIMULATE := $(CARGO) run --locked --quiet --profile simulation -p engram-simulation --features planted --
-# BUILD=dev runs what `make test` has compiled: slower seeds, no planted bugs, and no second build of the product.
+# BUILD=dev runs what `make test` has compiled: slower seeds, and no second build of the product.
 ifeq ($(BUILD),dev)
 SIMULATE := $(CARGO) build $(SELECT) --quiet --bin simulate --example folded_edges && $(TARGET_DIR)/debug/simulate
 endif
@@ -251,11 +266,15 @@ simulate: SEEDS ?= 200
 simulate: bootstrap ## whole clusters in one process, seed by seed (SEEDS=200 ARGS="--first 1")
 	@$(SIMULATE) run --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
-.PHONY: bench-scale simulate-scale
-bench-scale: release ## throughput of five nodes beside one, and the cost of a call on nine (ENGRAM_DATA=directory that holds wordnet/, ARGS="costs scoped")
-	@$(BUILD_RELEASE) --bin scale
-	@$(RELEASE)/scale --binary $(RELEASE)/engram $(ARGS)
+.PHONY: simulate-scenario costs
+simulate-scenario: SEEDS ?= 300
+simulate-scenario: bootstrap ## short runs of one protocol: simulation/README.md (NAME=quotas SEEDS=300)
+	@$(SIMULATE) scenario $(NAME) --seeds $(SEEDS) --jobs $(JOBS) $(ARGS)
 
+costs: bootstrap ## record what each call costs in simulation/costs.txt, after an intended change
+	@ENGRAM_WRITE_COSTS=1 $(CARGO) test $(SELECT) --lib --quiet -- scale::costs::
+
+.PHONY: simulate-scale
 simulate-scale: NODES ?= 3,16,64
 simulate-scale: bootstrap ## messages and bytes per write, recall and spread (NODES=3,16,64)
 	@$(SIMULATE) scale --nodes $(NODES) $(ARGS)
@@ -276,129 +295,14 @@ fuzz: bootstrap ## coverage-guided fuzzing of the parsers: fuzz/README.md (TARGE
 	  --features engram-fuzz/libfuzzer --config profile.dev.package.engram-core.opt-level=1
 	@fuzz/run.sh $(TARGET_DIR)/debug/examples/fuzz $(TARGET_DIR)/fuzz $(FUZZ_SECONDS) $(TARGETS)
 
-bench: release ## WordNet through three nodes: import, recall, spread (ENGRAM_DATA=directory that holds wordnet/)
-	@$(BUILD_RELEASE) --bin wordnet
-	@scripts/bench-cluster.sh $(RELEASE) wordnet $(ARGS)
-
-bench-failover: release ## time without writes after kill -9 of a primary, over 20 kills (ARGS=--kills N)
-	@$(BUILD_RELEASE) --bin failover
-	@$(RELEASE)/failover --binary $(RELEASE)/engram $(ARGS)
-
-bench-idle: release ## what many spaces cost that nobody uses, and their first writes after a kill (ARGS="--spaces N --partitions N")
-	@$(BUILD_RELEASE) --bin idle
-	@$(RELEASE)/idle --binary $(RELEASE)/engram $(ARGS)
-
-bench-purge: release ## one purge among a million memories, and other writes beside ten purges a second (ARGS="--memories N --seconds N")
-	@$(BUILD_RELEASE) --bin purge
-	@$(RELEASE)/purge --binary $(RELEASE)/engram $(ARGS)
-
-bench-tenants: release ## one tenant's p99 while another sends ten times its rate limit (RATE=calls per second)
-	@$(BUILD_RELEASE) --bin peer
-	@$(RELEASE)/peer --binary $(RELEASE)/engram --tenants $(or $(RATE),200) $(ARGS)
-
-bench-move: release ## a replica with 100,000 memories moves while clients write and read (ARGS="--memories N")
-	@$(BUILD_RELEASE) --bin moves
-	@$(RELEASE)/moves --binary $(RELEASE)/engram $(ARGS)
-
-bench-etcd: release ## replicated writes beside etcd's, in turns (needs etcd; Debian: etcd-server)
-	@$(BUILD_RELEASE) --bin peer
-	@$(RELEASE)/peer --binary $(RELEASE)/engram $(ARGS)
-
-.PHONY: bench-history
-bench-history: release ## watch beside etcd's, forks, reads of branches and tags, diff, merge, the cost to writes (needs etcd and ENGRAM_DATA; ARGS="watch fork")
-	@$(BUILD_RELEASE) --bin history
-	@$(RELEASE)/history --binary $(RELEASE)/engram $(ARGS)
-
-.PHONY: bench-code
-bench-code: release ## the code graph: indexing, watching, conflicts, embeddings, queries (ARGS="index watch --files 2000")
-	@$(BUILD_RELEASE) --bin code_graph
-	@$(RELEASE)/code_graph --binary $(RELEASE)/engram $(ARGS)
-
-.PHONY: bench-sync
-bench-sync: release ## device sync beside PostgreSQL with pgvector (ARGS="transfer --sizes 1000")
-	@$(BUILD_RELEASE) --bin device_sync
-	@scripts/bench-sync.sh $(RELEASE) $(ARGS)
-
-bench-import: release ## a graph without embeddings from JSONL into one node: target/benchmarks/import.md (ARGS="--memories N --edges N")
-	@$(BUILD_RELEASE) --bin graph_lines --bin spread_times
-	@scripts/bench_import.py $(RELEASE) $(ARGS)
-
-bench-spread: bootstrap ## a local spread beside a plain CSR loop, databases and graph libraries: target/benchmarks/spread.md (ENGRAM_WORDNET=directory with its files)
-	@$(CARGO) build --release --locked -p engram-benches --no-default-features --bin spread
-	@scripts/bench_spread.py $(TARGET_DIR)/release/spread $(ARGS)
-
-.PHONY: bench-consolidate
-bench-consolidate: bootstrap ## consolidation on WordNet: purity beside k-means, and growth of its time (ENGRAM_DATA=directory that holds wordnet/)
-	@$(CARGO) run --release --locked -p engram-benches --no-default-features --bin consolidate
-
-bench-spread-cluster: release ## spreads through three real nodes, and one: target/benchmarks/spread-cluster.md (ENGRAM_DATA=directory that holds wordnet/)
-	@$(BUILD_RELEASE) --bin spread_cluster
-	@scripts/bench_spread_cluster.py $(RELEASE) $(ARGS)
-
-bench-index: bootstrap ## the vector index beside hnswlib, usearch, faiss, SymphonyQG and hnsw_rs (ENGRAM_DATA=directory that holds wordnet/)
-	@scripts/bench-index.sh $(ARGS)
-
-bench-filter: release ## filtered recall beside pgvector and Qdrant Edge (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 10 --no-peers")
-	@$(BUILD_RELEASE) --bin filter_local
-	@scripts/bench-filter.sh $(RELEASE) $(ARGS)
-
-.PHONY: bench-large bench-spaces
-bench-spaces: $(if $(BINARY),,release) ## 100,000 small spaces on one node: memory, starts, first queries (ENGRAM_DATA=directory that holds wordnet/, ARGS="--spaces N")
-	@benches/large/run.sh spaces $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
-
-bench-large: $(if $(BINARY),,release) ## a million memories beside Qdrant Edge: memory, disk, starts, queries (ENGRAM_DATA=directory that holds wordnet/, ARGS="--scale 3 --limit")
-	@benches/large/run.sh large $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
-
-.PHONY: check-code-precision
-check-code-precision: bootstrap ## callers against jedi, rust-analyzer and the TypeScript compiler (ARGS="typescript:DIRECTORY")
-	@$(BUILD_RELEASE) --example resolved_calls
-	@benches/code/precision.sh $(RELEASE)/examples/resolved_calls $(ARGS)
-
-.PHONY: bench-embed bench-embed-quality
-bench-embed: bootstrap ## the built-in embedding model beside Python's onnxruntime (ENGRAM_DATA=directory that holds retrieval/)
-	@$(BUILD_RELEASE) --example embed_texts
-	@benches/embed/run.sh throughput.py $(RELEASE)/examples/embed_texts $(ARGS)
-
-bench-embed-quality: bootstrap ## what the built-in model loses in retrieval with int8 weights (ENGRAM_DATA=directory that holds retrieval/)
-	@$(BUILD_RELEASE) --example embed_texts
-	@benches/embed/run.sh int8_loss.py $(RELEASE)/examples/embed_texts $(ARGS)
-
-bench-quality: release ## retrieval quality of every search mode and in conversations, and BM25 beside bm25s (ENGRAM_DATA=directory that holds retrieval/ and conversations/, ARGS="--keep DIR")
-	@$(BUILD_RELEASE) --bin analyse
-	@scripts/bench-text.sh quality $(RELEASE) $(ARGS)
-
-.PHONY: bench-query test-query
-bench-query: $(if $(BINARY),,release) ## Cypher beside Ladybug, `remember` and igraph: target/benchmarks/query.md (ENGRAM_DATA=directory that holds cypher/ and graphs/, BINARY=prebuilt, ARGS="reads --copies 1")
-	@$(if $(BINARY),:,$(CARGO) build --locked --release -p engram-cypher --example algorithms)
-	@benches/query/run.sh $(or $(BINARY),$(RELEASE)/engram --algorithms $(RELEASE)/examples/algorithms) \
-	  --output target/benchmarks/query.md $(ARGS)
-
-test-query: $(if $(BINARY),,build) ## Cypher's answers to queries derived from LDBC's workloads, on one node and on three (ENGRAM_DATA=directory that holds cypher/ and graphs/, BINARY=prebuilt)
-	@benches/query/run.sh $(or $(BINARY),$(TARGET_DIR)/debug/engram) answers $(ARGS)
-
-bench-search: release ## search beside plain recall on 100,000 passages, and adding a directory again (ENGRAM_DATA=directory that holds retrieval/, conversations/ and wordnet/)
-	@scripts/bench-text.sh speed $(RELEASE) $(ARGS)
-
-bench-python: release ## the Python client beside a bare stub and the command line
-	@benches/python/run.sh $(RELEASE)/engram $(ARGS)
-
-.PHONY: bench-bolt
-bench-bolt: $(if $(BINARY),,release) ## a short read over Bolt beside the same over gRPC, from Python (BINARY=prebuilt)
-	@benches/bolt/run.sh $(or $(BINARY),$(RELEASE)/engram) $(ARGS)
-
-bench-edges: bootstrap ## bytes of an association after many observations of it were folded
-	@$(CARGO) run --locked --release -p engram-benches --no-default-features --bin edges -- $(ARGS)
-
-bench-gossip: bootstrap ## clusters of 3 to 300 nodes in virtual time: convergence after a split, bytes of gossip; draws target/benchmarks/gossip.svg
-	@mkdir -p target/benchmarks
-	@$(CARGO) run --locked --release -p engram-simulation --bin gossip -- --svg target/benchmarks/gossip.svg $(ARGS)
+include benches/benches.mk
 
 demo-data: ## draw the demo's sample again (ENGRAM_DATA=directory that holds wordnet/)
 	@scripts/make_demo_data.py \
 	  --wordnet "$${ENGRAM_DATA:?set it to the directory that holds wordnet/}/wordnet" \
 	  --out tools/demo/assets/wordnet
 
-.PHONY: build-tools check-targets check-workflows test-wheels test-aarch64
+.PHONY: build-tools check-targets check-workflows test-wheels test-aarch64 test-wine
 build-tools:
 	@[ "$$(uname -s)" != Linux ] || scripts/bootstrap.sh --without-rocksdb
 
@@ -411,6 +315,9 @@ test-wheels: dist ## `pip install` of the wheels into a clean environment, then 
 
 test-aarch64: dist ## the aarch64 archive under qemu-user, on a directory that x86-64 wrote
 	@scripts/test-aarch64.sh $(TARGET_DIR)/dist
+
+test-wine: build-tools ## the tests of crates/platform and of the model's download, built for Windows and run under Wine
+	@scripts/test-wine.sh
 
 check-targets: build-tools ## type-check for Windows and macOS (TARGETS=x86_64-pc-windows-msvc)
 	@scripts/check-targets.sh $(TARGETS)

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Lints and type-checks the Python files, but for those that ruff.toml excludes.
+# Then tests the benchmark runner, and that the manual's tables agree with its results.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -15,5 +16,8 @@ mapfile -t files < <("$venv/bin/ruff" check --no-cache --show-files | grep '\.py
   --cache-dir "$cache/mypy" "${files[@]}"
 
 # The package is checked against its real dependencies. Its tests have no annotations.
-"$(scripts/python-venv.sh)/bin/mypy" --config-file python/pyproject.toml --cache-dir "$cache/mypy-package" \
+MYPYPATH=benches "$(scripts/python-venv.sh)/bin/mypy" --config-file python/pyproject.toml --cache-dir "$cache/mypy-package" \
   python/src/engram_graph python/generate_stubs.py python/server/hatch_build.py benches/python
+
+PYTHONPATH=benches python3 -B -m unittest --quiet --buffer runner.tests
+PYTHONPATH=benches python3 -B -m runner check

@@ -3,7 +3,8 @@
 
 An API is a set of facts, one per line, read from rustdoc's JSON. Every fact of a release must still
 hold. Re-exports are followed across the workspace and a type is named by its released path, so
-moving an item to another module or crate changes no fact.
+moving an item to another module or crate changes no fact. What the latest release lacks must be
+hidden, or listed as intended.
 """
 
 import argparse
@@ -21,6 +22,7 @@ from typing import Any, NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
 RELEASED = "engram-node/tests/golden/*/interfaces/rust.txt.xz"
+INTENDED = "scripts/api-additions.txt"
 NOT_PRODUCT = (
     "engram_benches",
     "engram_fuzz",
@@ -29,8 +31,6 @@ NOT_PRODUCT = (
     "engram_simulation",
     "engram_tck",
 )
-# As in the Makefile: with an example, cargo chooses the features of tests and lints.
-TARGETS = ("--locked", "--lib", "--example", "folded_edges")
 # The compiler's own traits, which a program cannot name.
 UNSTABLE_TRAITS = ("Freeze", "StructuralPartialEq", "TrivialClone", "UnsafeUnpin")
 
@@ -40,30 +40,35 @@ ALIAS = " = "
 NEEDS = " needs "
 EXHAUSTIVE = " is exhaustive"
 
+# openraft's macro writes this type, whose parameters differ between its alpha and its stable
+# release. Engram's own name for it, `runtime::Payload`, is still compared.
+DEFINED_BY_OPENRAFT = "::runtime::Types implements openraft::RaftTypeConfig::Payload: "
+
 Json = Any
 
 
-def document(workspace: Path, targets: Iterable[str]) -> list[Json]:
-    """Runs rustdoc on the product's libraries."""
+def document(workspace: Path, *options: str) -> list[Json]:
+    """Runs rustdoc on the product's libraries.
+
+    `cargo doc` would check every crate again. `cargo test --doc` hands rustdoc the libraries that
+    the tests have built, so this runs it with a rustdoc that writes JSON instead of testing.
+    """
     with tempfile.TemporaryDirectory() as scratch:
         # With RUSTC_BOOTSTRAP in cargo's own environment, dependencies would be compiled again.
         wrapper = Path(scratch, "rustdoc")
         skipped = "|".join(f'*" --crate-name {name} "*' for name in NOT_PRODUCT)
         wrapper.write_text(
             "#!/bin/sh\n"
-            f'case " $* " in {skipped}|*" --crate-type bin "*) exit ;; esac\n'
-            'for word; do shift; [ "$last" = -o ] && word=$JSON_DIR; last=$word\n'
-            '  set -- "$@" "$word"; done\n'
+            f'case " $* " in {skipped}) exit ;; esac\n'
+            'for word; do shift; [ "$word" = --test ] || set -- "$@" "$word"; done\n'
             'RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Z unstable-options --output-format json'
-            " --document-hidden-items --cap-lints allow\n"
+            ' --document-hidden-items --cap-lints allow -o "$JSON_DIR"\n'
         )
         wrapper.chmod(0o755)
-        # Cargo skips a crate whose HTML is up to date, unless the flags differ.
-        flags = f"--cfg run_{Path(scratch).name}"
         subprocess.run(
-            [os.environ.get("CARGO", "cargo"), "doc", "-q", "--workspace", "--no-deps", *targets],
+            [os.environ.get("CARGO", "cargo"), "test", "-q", "--doc", "--workspace", *options],
             cwd=workspace,
-            env=os.environ | {"RUSTDOC": str(wrapper), "RUSTDOCFLAGS": flags, "JSON_DIR": scratch},
+            env=os.environ | {"RUSTDOC": str(wrapper), "JSON_DIR": scratch},
             check=True,
         )
         return [json.loads(file.read_bytes()) for file in sorted(Path(scratch).glob("*.json"))]
@@ -367,12 +372,11 @@ def exhaustive(name: str, members: Iterable[Json]) -> list[str]:
     return [name + EXHAUSTIVE, *(name + NEEDS + member["name"] for member in members)]
 
 
-def facts(workspace: Workspace, released: set[str] | None = None) -> set[str]:
+def facts(workspace: Workspace, released: set[str] | None = None, hidden: bool = False) -> set[str]:
     """The API to freeze, or the API to compare with `released`, in that release's names.
 
     Hidden items are not promised, but they can keep or break a promise.
     """
-    hidden = released is not None
     paths = sorted(workspace.paths(hidden), key=lambda it: (it[0].count("::"), it[0]))
     aliases = dict(fact.split(ALIAS) for fact in released or () if ALIAS in fact)
     names: dict[Ref, str] = {}
@@ -408,18 +412,40 @@ def as_async(fact: str) -> str:
 
 
 def breaks(released: set[str], workspace: Workspace) -> list[str]:
-    current = facts(workspace, released)
+    current = facts(workspace, released, hidden=True)
     changed = {fact.split(": ")[0]: fact for fact in current - released if ": " in fact}
     found = []
     for fact in sorted(released - current - set(map(as_async, current))):
         if now := changed.get(fact.split(": ")[0]):
-            found.append(f"changed: {fact}\n     to: {now}")
+            if DEFINED_BY_OPENRAFT not in fact:
+                found.append(f"changed: {fact}\n     to: {now}")
         elif NEEDS not in fact:
             found.append(f"lost: {fact}")
     for fact in sorted(current - released):
         if NEEDS in fact and fact.split(NEEDS)[0] + EXHAUSTIVE in released:
             found.append(f"new: {fact}")
     return found
+
+
+def additions(released: set[str], workspace: Workspace) -> set[str]:
+    """The new public paths, and the new members of released items."""
+
+    def names(api: set[str]) -> set[str]:
+        items = (fact for fact in api if " implements " not in fact)
+        return {match[1] for fact in items if (match := re.match(f"(.*?)(: |{ALIAS})", fact))}
+
+    return names(facts(workspace, released)) - names(released)
+
+
+def unintended(added: set[str], listed: str) -> list[str]:
+    """Compares the additions with a list of names. A module's name covers its items."""
+    intended = {line for line in listed.splitlines() if line and not line.startswith("#")}
+    modules = tuple(f"{name}::" for name in intended)
+    unlisted = (name for name in added - intended if not name.startswith(modules))
+    return sorted(
+        [f"added: {name}" for name in unlisted]
+        + [f"listed, but no addition: {name}" for name in intended - added]
+    )
 
 
 def freeze(workspace: Workspace, file: Path) -> None:
@@ -433,12 +459,12 @@ def main() -> int:
     parser.add_argument("--workspace", type=Path, default=ROOT, help="the source to document")
     parser.add_argument("--freeze", type=Path, metavar="FILE", help="write the API to a new file")
     arguments = parser.parse_args()
-    workspace = Workspace(document(arguments.workspace, TARGETS))
+    workspace = Workspace(document(arguments.workspace, "--locked"))
     if arguments.freeze:
         freeze(workspace, arguments.freeze)
         return 0
 
-    files = sorted(ROOT.glob(RELEASED))
+    files = sorted(ROOT.glob(RELEASED), key=lambda it: [*map(int, it.parts[-3].split("."))])
     if not files:
         sys.exit(f"no file matches {RELEASED}")
     broken = False
@@ -450,7 +476,10 @@ def main() -> int:
         broken |= bool(found)
     if broken:
         print("These changes break released programs. Keep the old form beside the new one.")
-    return int(broken)
+    if found := unintended(additions(released, workspace), (ROOT / INTENDED).read_text()):
+        print(*found, sep="\n")
+        print(f"Make a new item private or #[doc(hidden)]. {INTENDED} lists what users need.")
+    return int(broken or bool(found))
 
 
 if __name__ == "__main__":

@@ -27,6 +27,7 @@ offer a_node_whose_disk_stays_full_is_replaced "the right to mount a file system
 offer a_disk_that_another_program_fills_is_survived "the right to mount a file system" may_mount
 offer a_disk_that_the_node_fills_is_freed_by_a_drop "the right to mount a file system" may_mount
 offer forgets_into_history_leave_room_for_a_drop "the right to mount a file system" may_mount
+offer a_compaction_that_cannot_fit_is_not_begun "the right to mount a file system" may_mount
 offer every_node_knows_whose_disk_is_full "the right to mount a file system" may_mount
 offer a_browser_shows_the_report_of_a_violation "chromium" installed chromium
 offer text2cypher_queries_parse_and_pass_the_checks "ENGRAM_DATA" test -d "${ENGRAM_DATA:-}/cypher/text2cypher"

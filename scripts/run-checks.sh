@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
-# Usage: run-checks.sh COMMAND... [--beside COMMAND...]
+# Usage: run-checks.sh COMMAND [--beside COMMAND]... [COMMAND [--beside COMMAND]...]...
 # Runs every command, also after one has failed, and ends with a summary: the time of each, and every check that
 # could not run on this machine. Such a check prints a line that begins with "SKIPPED ".
-# The commands after --beside run during the last one before it, and get only the processor time that it leaves.
+# Commands with --beside run in turn during the plain one before them, and get only the processor time that it leaves.
 set -uo pipefail
 
 work="$(mktemp -d)"
@@ -22,26 +22,26 @@ run() {
   done
 }
 
-count=$# main=() priority=(env)
-while (($# > 0)) && [[ $1 != --beside ]]; do
-  main+=("$1")
+count=0 priority=(env)
+while (($# > 0)); do
+  main=$1 beside=()
   shift
-done
-if (($# == 0)); then
-  run main "${main[@]}"
-else
-  shift
-  count=$((count - 1)) last=$((${#main[@]} - 1))
-  run main "${main[@]:0:last}"
+  while [[ ${1:-} == --beside ]]; do
+    beside+=("$2")
+    shift 2
+  done
+  count=$((count + 1 + ${#beside[@]}))
   (
+    ((${#beside[@]} > 0)) || exit 0
     priority=(nice -n 19)
     ! chrt --idle 0 true 2>/dev/null || priority=(chrt --idle 0)
-    run beside "$@"
+    run beside "${beside[@]}"
   ) >"$work/beside.log" &
-  run main "${main[last]}"
+  # In a subshell, or its processor time would include that of the other lane.
+  (run main "$main")
   wait
   cat "$work/beside.log"
-fi
+done
 
 printf '\n==> Summary (%d s)\n%-7s %7s %8s\n' "$SECONDS" "" time CPU
 cat "$work/summary"

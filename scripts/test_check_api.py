@@ -42,7 +42,7 @@ def workspace(top: str, bottom: str = "") -> check_api.Workspace:
                 f'[package]\nname = "{name}"\nedition = "2024"\n[dependencies]\n{dependencies}\n'
             )
         with mock.patch.dict(os.environ, CARGO_TARGET_DIR=str(root / "target")):
-            return check_api.Workspace(check_api.document(root, ["--lib"]))
+            return check_api.Workspace(check_api.document(root))
 
 
 def edited(*changes: tuple[str, str]) -> str:
@@ -121,6 +121,24 @@ class Comparison(unittest.TestCase):
         self.assertEqual(check_api.as_async(boxed), "get(): async fn(&str) -> std::Option<u8>")
         local = boxed.replace("BoxFuture", "LocalBoxFuture")
         self.assertEqual(check_api.as_async(local), local)
+
+    def test_an_addition_must_be_hidden_or_listed(self) -> None:
+        source = edited(("pub depth: u32", "pub depth: u32, pub width: u32"))
+        source += """
+            impl Point { pub fn flip(&self) {} #[doc(hidden)] pub fn raw(&self) {} }
+            pub struct Line;
+            pub mod wanted { pub fn draw() {} }
+            #[doc(hidden)] pub mod unstable { pub struct Arc; }
+        """
+        added = check_api.additions(self.released, workspace(f"pub mod shapes {{ {source} }}"))
+        expected = [
+            "added: top::shapes::Line",
+            "added: top::shapes::Options.width",
+            "added: top::shapes::Point::flip",
+            "listed, but no addition: top::gone",
+        ]
+        listed = "# A comment\ntop::shapes::wanted\ntop::gone\n"
+        self.assertEqual(check_api.unintended(added, listed), expected)
 
     def test_a_move_without_a_re_export_is_reported(self) -> None:
         found = check_api.breaks(self.released, workspace("", f"pub mod shapes {{ {SHAPES} }}"))

@@ -1,4 +1,5 @@
-# Builds and smoke-tests every target on its own system. A tag also drafts a release with the files.
+# Builds and smoke-tests every target on its own system. A tag also drafts a release with the files of the
+# targets that passed, and names the others. Only x86-64 Linux is required.
 name: release
 
 on:
@@ -60,7 +61,7 @@ jobs:
           if-no-files-found: error
 
   draft:
-    if: github.ref_type == 'tag'
+    if: ${{ !cancelled() && github.ref_type == 'tag' }}
     needs: build
     runs-on: ubuntu-24.04
     permissions:
@@ -77,5 +78,14 @@ jobs:
           mkdir dist && cd dist
           # One by one, because every target brings the client's wheel.
           find ../built -type f -exec cp {} . ';'
+          has() { compgen -G "engram-*-$1.*" >/dev/null; }
+          if ! has x86_64-linux; then
+            echo "::error::The build for x86_64-linux failed, so there is no release."
+            exit 1
+          fi
+          notes="See CHANGELOG.md."
+          for system in aarch64-linux x86_64-darwin aarch64-darwin x86_64-windows; do
+            has "$system" || notes+=" There are no files for $system, whose build or test failed."
+          done
           sha256sum engram* >SHA256SUMS
-          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "See CHANGELOG.md." ./*
+          gh release create "$GITHUB_REF_NAME" --draft --verify-tag --notes "$notes" ./*
