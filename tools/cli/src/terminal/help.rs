@@ -1,4 +1,4 @@
-//! The groups in which `engram --help` lists the commands.
+//! The example in `engram --help`, and the groups in which it lists the commands.
 
 use std::fmt::Write as _;
 
@@ -23,7 +23,7 @@ pub enum Group {
 const HEADINGS: [(Group, &str); 8] = [
     (Group::Start, "Start here"),
     (Group::Memories, "Memories"),
-    (Group::Graph, "Associations"),
+    (Group::Graph, "Cypher and associations"),
     (Group::History, "History and sync"),
     (Group::Data, "Spaces, files and code"),
     (Group::Operations, "Operations"),
@@ -31,11 +31,18 @@ const HEADINGS: [(Group, &str); 8] = [
     (Group::Shell, "Shell"),
 ];
 
-/// Makes the help of `root` list its commands by group, each group in the order of definition.
+const EXAMPLE: &str = r#"  echo "Ada has tea at four." | engram add notes --id tea --local ./memory
+  engram search notes "when is tea?" --local ./memory
+
+With --local DIR, a command works on a directory and needs no server.
+With --endpoint, it connects to a cluster."#;
+
+/// Makes the help of `root` show an example and list its commands by group, each group in the order of definition.
 #[doc(hidden)]
 #[must_use]
 pub fn with_groups(root: Command) -> Command {
-    let mut listing = String::new();
+    let style = *root.get_styles().get_header();
+    let mut listing = format!("{style}Example:{style:#}\n{EXAMPLE}\n\n");
     for (group, heading) in HEADINGS {
         let members = root.get_subcommands();
         let members = members.filter(|it| it.get_display_order() == group as usize);
@@ -51,11 +58,31 @@ pub fn with_groups(root: Command) -> Command {
         let _ = writeln!(listing, "{}", section.render_help().ansi());
     }
     listing.push_str("`engram help COMMAND` describes a command and its options.");
-    let style = *root.get_styles().get_header();
     let template = [
         "{about-with-newline}\n{usage-heading} {usage}\n\n{before-help}",
         &format!("{style}Options:{style:#}\n"),
         "{options}{after-help}",
     ];
     root.before_help(listing).help_template(template.concat())
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Subcommand as _;
+
+    use super::*;
+    use crate::ClientCommand;
+
+    #[test]
+    fn the_help_has_a_local_example_and_lists_query_under_cypher() {
+        let root = ClientCommand::augment_subcommands(Command::new("engram"));
+        let help = with_groups(root).render_help().to_string();
+        for part in [
+            "Example:\n  echo ",
+            "--local DIR",
+            "Cypher and associations:\n  query ",
+        ] {
+            assert!(help.contains(part), "{part} is not in {help}");
+        }
+    }
 }
