@@ -262,7 +262,7 @@ fn hit_text(rank: usize, hit: &v1::RetrievalHit, question: &str) -> String {
         let legs = [
             ("vector", why.vector),
             ("keyword", why.keyword),
-            ("relevance", Some(why.relevance)),
+            ("fused", Some(why.relevance)),
             ("activation", Some(why.activation)),
         ];
         let leg = |(name, score): (&str, Option<f64>)| Some(format!("{name} {}", decimal(score?)));
@@ -352,6 +352,24 @@ mod tests {
         assert_eq!(lines.len(), 3);
         assert!(lines.iter().all(|line| line.len() <= LINE_CHARACTERS));
         assert!(lines[2].ends_with('…'));
+    }
+
+    #[test]
+    fn an_explained_hit_shows_one_relevance_and_keeps_its_json_keys() {
+        let hit = v1::RetrievalHit {
+            relevance: Some(0.25),
+            explanation: Some(v1::SearchExplanation {
+                relevance: 0.5,
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let text = hit_text(1, &hit, "");
+        assert_eq!(text.matches("relevance").count(), 1, "{text}");
+        assert!(text.contains("scores: fused 0.5000"), "{text}");
+        let value = hit_json(&hit);
+        assert_eq!(value["relevance"], json!(0.25));
+        assert_eq!(value["explanation"]["relevance"], json!(0.5));
     }
 
     #[test]
