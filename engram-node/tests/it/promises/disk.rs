@@ -1,7 +1,9 @@
 //! Disk space comes back, and a full disk can be survived.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use engram_client::{Error, Outcome, types as v1};
 use engram_core::storage::{
@@ -316,6 +318,23 @@ async fn one_node() -> (SmallDisk, Rig) {
     (disk, rig)
 }
 
+fn table_sizes(store: &Path) -> BTreeMap<PathBuf, u64> {
+    let files = std::fs::read_dir(store).expect("a directory").flatten();
+    let tables = files.filter(|it| it.path().extension().is_some_and(|it| it == "sst"));
+    tables.map(|it| (it.path(), bytes_in(&it.path()))).collect()
+}
+
+/// Flushes and compactions outlast the writes that start them, and free room when they end. Only the files show them.
+async fn until_tables_rest(rig: &Rig) {
+    let store = rig.cluster.data_dir(0).join("store");
+    rig.wait("the tables kept changing", async || {
+        let before = table_sizes(&store);
+        rig.seams.clock.sleep(Duration::from_secs(1)).await;
+        (table_sizes(&store) == before).then_some(())
+    })
+    .await;
+}
+
 async fn until_writable(rig: &Rig) {
     let write = async || rig.client.space(SPACE).remember(large(9)).await.ok();
     rig.wait("writes were still refused", write).await;
@@ -326,6 +345,7 @@ async fn until_writable(rig: &Rig) {
 #[ignore = "needs the right to mount: make test runs it where it has that right"]
 async fn a_disk_that_another_program_fills_is_survived() {
     let (disk, mut rig) = one_node().await;
+    until_tables_rest(&rig).await;
     disk.fill();
     let space = rig.client.with_deadline(LIMIT).space(SPACE);
     assert_refused(space.remember(large(9)).await);
@@ -355,6 +375,8 @@ async fn a_disk_that_another_program_fills_is_survived() {
     client.drop_space(DROPPED).await.expect("dropped");
     until_writable(&rig).await;
 
+    // Writes return before all of the dropped space is freed, and the rest would make room again.
+    client.compact(1).await.expect("answered");
     disk.fill();
     assert_refused(client.space(SPACE).remember(large(10)).await);
     disk.make_room();
@@ -387,6 +409,7 @@ async fn a_disk_that_the_node_fills_is_freed_by_a_drop() {
 async fn forgets_into_history_leave_room_for_a_drop() {
     let (disk, rig) = one_node().await;
     fill(&rig, DROPPED, 2 * MANY).await;
+    until_tables_rest(&rig).await;
     disk.fill();
     let client = rig.client.with_deadline(LIMIT);
     let mut forgotten = 0;
