@@ -225,6 +225,8 @@ fn pushes(rig: &Rig) {
     };
     hub.run("space create synced --partitions 3 --replicas 1\n quota synced --memories 30");
     let devices = [0, 1, 2].map(|number| {
+        // The node then knows of the quota.
+        node(number).run("quota synced");
         let device = device(&node(number), "synced", &format!("--name d{number}"));
         rows(&device, number);
         device.run("import synced rows.csv");
