@@ -3,25 +3,14 @@
 import asyncio
 import http.client
 import json
-import socket
-import subprocess
 import urllib.parse
 
 import httpx2
 from mcp import Client
 from mcp.client.streamable_http import streamable_http_client
 
-from mcp_support import (
-    NO_MODEL,
-    binary,
-    call,
-    engram,
-    entity,
-    environment,
-    eventually,
-    http_server,
-    stdio,
-)
+from mcp_support import NO_MODEL, call, engram, entity, http_server, stdio
+from nodes import Node
 
 HELLO = {
     "protocolVersion": "2025-11-25",
@@ -113,23 +102,10 @@ def test_http_for_other_machines_needs_a_token(tmp_path):
 
 
 def test_the_tools_work_on_a_node(tmp_path):
-    with socket.socket() as reserved:
-        reserved.bind(("127.0.0.1", 0))
-        endpoint = f"127.0.0.1:{reserved.getsockname()[1]}"
-    command = [binary(), "start", "--data-dir", tmp_path, "--listen", endpoint]
-    command += ["--peer-listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0"]
-
-    async def is_up():
-        return engram("space", "list", "--endpoint", endpoint).returncode == 0
-
-    async def scenario():
-        await eventually(is_up)
+    async def scenario(endpoint):
         async with stdio(None, "--endpoint", endpoint, *NO_MODEL) as client:
             await call(client, "create_entities", entities=[entity("Lock 3", "has oak gates")])
             assert (await call(client, "search", query="oak"))["hits"][0]["id"] == "entity:Lock 3"
 
-    with subprocess.Popen(command, env=environment(), stderr=subprocess.DEVNULL) as node:
-        try:
-            asyncio.run(scenario())
-        finally:
-            node.terminate()
+    with Node(tmp_path / "data") as node:
+        asyncio.run(scenario(node.address))
