@@ -16,6 +16,7 @@ use engram_platform::process::{self, Request};
 use engram_seams::Clock;
 use serde::Deserialize;
 
+use super::ports::Ports;
 use super::wait::{Late, until};
 
 /// Longest wait for a process to be ready to serve.
@@ -84,6 +85,8 @@ pub struct LocalNode {
     log: PathBuf,
     child: Option<Child>,
     addresses: Option<Addresses>,
+    /// Reserved at its first start. If none are free, the system chooses.
+    ports: Option<Ports>,
     /// Where its first start listens for peers; a free port when nothing is said.
     peer_listen: Option<String>,
     /// Further options of `engram start`, for this node.
@@ -347,6 +350,9 @@ impl LocalCluster {
             .append(true)
             .open(&node.log)
             .map_err(io_error(&what))?;
+        if node.addresses.is_none() {
+            node.ports = Ports::reserve();
+        }
         let mut command = Command::new(&self.binary);
         node.arguments(&mut command, join);
         command.args(&self.options).args(&node.options);
@@ -412,6 +418,7 @@ impl LocalNode {
             log: directory.join(format!("node-{number}.log")),
             child: None,
             addresses: None,
+            ports: None,
             peer_listen: None,
             options: Vec::new(),
         }
@@ -422,20 +429,19 @@ impl LocalNode {
     }
 
     fn arguments(&self, command: &mut Command, join: Option<&str>) {
-        let free = "127.0.0.1:0".to_owned();
-        let at = |pick: fn(&Addresses) -> &String| {
-            self.addresses
-                .as_ref()
-                .map_or_else(|| free.clone(), |addresses| pick(addresses).clone())
+        let [client, peer, http] = match (self.addresses.clone(), &self.ports) {
+            (Some(old), _) => [old.client, old.peer, old.http],
+            (None, Some(ports)) => ports.addresses(),
+            (None, None) => ["127.0.0.1:0"; 3].map(String::from),
         };
-        command.arg("start").arg("--data-dir").arg(&self.data);
-        command.args(["--listen", &at(|addresses| &addresses.client)]);
         let peer = match (&self.addresses, &self.peer_listen) {
             (None, Some(chosen)) => chosen.clone(),
-            _ => at(|addresses| &addresses.peer),
+            _ => peer,
         };
+        command.arg("start").arg("--data-dir").arg(&self.data);
+        command.args(["--listen", &client]);
         command.args(["--peer-listen", &peer]);
-        command.args(["--http-listen", &at(|addresses| &addresses.http)]);
+        command.args(["--http-listen", &http]);
         if let Some(join) = join {
             command.args(["--join", join]);
         }
