@@ -17,6 +17,16 @@ async fn metric(rig: &Rig, node: usize, name: &str) -> f64 {
     text.lines().find_map(value).unwrap_or_default()
 }
 
+/// Restarts the only node. It listens before its groups have registered their partitions, and is ready after.
+async fn restart(rig: &mut Rig) {
+    rig.cluster.stop(0).await.unwrap();
+    rig.cluster.restart(0).await.unwrap();
+    rig.client = rig.cluster.client().unwrap().with_deadline(LIMIT);
+    let rig = &*rig;
+    let is_ready = async || (metric(rig, 0, "engram_ready").await == 1.0).then_some(());
+    rig.wait("the node was not ready", is_ready).await;
+}
+
 fn memory(id: &str) -> v1::Memory {
     v1::Memory {
         id: id.into(),
@@ -79,18 +89,13 @@ async fn a_start_opens_no_partition_before_it_is_used_or_has_work() {
     space.remember(memory("stays")).await.unwrap();
     let branch = format!("{SPACE}@idea");
     space.create_branch("idea").await.unwrap();
-    let restart = async |rig: &mut Rig| {
-        rig.cluster.stop(0).await.unwrap();
-        rig.cluster.restart(0).await.unwrap();
-        rig.client = rig.cluster.client().unwrap().with_deadline(LIMIT);
-    };
-    let has_closed_all = async |rig: &Rig| {
-        let look = async || (metric(rig, 0, "engram_partitions_open").await == 0.0).then_some(());
-        rig.wait("a partition stayed open", look).await;
-    };
     restart(&mut rig).await;
-    has_closed_all(&rig).await;
-    assert_eq!(metric(&rig, 0, "engram_partitions_closed").await, 6.0);
+    let has_closed_all = async || {
+        let open = metric(&rig, 0, "engram_partitions_open").await;
+        let closed = metric(&rig, 0, "engram_partitions_closed").await;
+        (open == 0.0 && closed == 6.0).then_some(())
+    };
+    rig.wait("a partition stayed open", has_closed_all).await;
     assert_eq!(recalled(&rig.client.space(&branch)).await, ["stays"]);
 
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
