@@ -138,10 +138,10 @@ async fn failed_handshakes_are_counted_and_logged_at_a_bounded_rate() {
             "a service answered: {status}"
         );
     }
-    let failures = node
-        .metric(r#"engram_tls_handshake_failures_total{side="peer"}"#)
-        .await;
-    assert!(failures >= Some(20.0), "{failures:?}");
+    // The node closes a connection before it counts the failure.
+    let series = r#"engram_tls_handshake_failures_total{side="peer"}"#;
+    let are_counted = async || (node.metric(series).await >= Some(20.0)).then_some(());
+    wait("not all failures were counted", are_counted).await;
     let lines = node.log().matches("accepts only node certificates").count();
     assert!((1..10).contains(&lines), "{lines}");
 }
