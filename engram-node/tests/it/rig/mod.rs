@@ -48,7 +48,12 @@ pub async fn rig(nodes: usize, replicas: u32, options: &[&str]) -> Rig {
         seams.clock.clone(),
     );
     let cluster = cluster.with_options(options);
-    start(cluster, directory, seams, replicas).await
+    let rig = start(cluster, directory, seams, replicas).await;
+    // Until the others have their votes, the control plane does not survive the founder.
+    if matches!(nodes, 3 | 4) {
+        rig.voters(&[]).await;
+    }
+    rig
 }
 
 /// As [`rig`], of a cluster whose directories were prepared.
