@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 const HOST: Ipv4Addr = Ipv4Addr::LOCALHOST;
 /// Below the ephemeral ports, which the system may give to any socket.
-const RANGE: Range<u16> = 12_000..16_998;
+const RANGE: Range<u16> = 10_000..14_998;
 const PORTS_PER_NODE: usize = 3;
 /// Keeps processes with neighbouring ids apart.
 const NODES_PER_PROCESS: usize = 37;
