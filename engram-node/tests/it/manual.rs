@@ -1,6 +1,8 @@
-//! Tests of the manual: each shell block runs or says why not, and the links resolve.
+//! Tests of the manual: each shell block runs or says why not, the output shown is real, and the links resolve.
 //!
 //! The Rust examples of the guides are documentation tests of `engram-client` and `engram-node`.
+
+mod output;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -16,6 +18,8 @@ use rustix::process::{Pid, Signal, kill_process_group};
 
 /// A comment that starts like this and gives a reason excludes the next code block from its page's session.
 const NOT_RUN: &str = "<!-- not run:";
+/// A session prints this between two blocks, so that each block's output is known.
+const BLOCK_SEPARATOR: &str = "--- next block of the page ---";
 /// The ports that the manual uses.
 const DOCUMENTED_PORTS: [u16; 9] = [7400, 7401, 7402, 7410, 7411, 7412, 7420, 7421, 7422];
 /// Ends a session that hangs.
@@ -27,13 +31,20 @@ fn workspace() -> &'static Path {
         .expect("the workspace")
 }
 
+/// An `sh` block, and the `text` blocks after it, which show parts of its output.
+struct Example {
+    commands: String,
+    /// Each with the number of its opening line.
+    shown: Vec<(usize, String)>,
+}
+
 /// A Markdown page, split into prose and shell commands.
 #[derive(Default)]
 struct Page {
     /// The lines outside code blocks.
     prose: Vec<String>,
     /// The `sh` blocks in order, except those marked with [`NOT_RUN`].
-    session: String,
+    session: Vec<Example>,
     /// The shell commands in unmarked blocks of other languages, which no session runs.
     stray_commands: Vec<String>,
 }
@@ -45,8 +56,9 @@ impl Page {
 
     fn parse(text: &str) -> Self {
         let mut page = Self::default();
-        let mut lines = text.lines();
-        while let Some(line) = lines.next() {
+        let mut lines = (1_usize..).zip(text.lines());
+        let mut last_commands_run = false;
+        while let Some((number, line)) = lines.next() {
             let Some(language) = line.trim_start().strip_prefix("```") else {
                 page.prose.push(line.to_owned());
                 continue;
@@ -55,19 +67,50 @@ impl Page {
                 let reason = line.trim_start().strip_prefix(NOT_RUN);
                 reason.is_some_and(|reason| reason.trim() != "-->")
             });
-            for code in lines.by_ref().take_while(|line| line.trim() != "```") {
-                if excluded {
-                    continue;
-                }
-                if language == "sh" {
-                    page.session.extend([code, "\n"]);
-                } else if is_command(language, code) {
-                    page.stray_commands.push(code.to_owned());
-                }
-            }
             page.prose.push(String::new());
+            let code = lines.by_ref().map(|(_, line)| line);
+            let code: Vec<&str> = code.take_while(|line| line.trim() != "```").collect();
+            if language == "sh" {
+                last_commands_run = !excluded;
+            }
+            if excluded {
+                continue;
+            }
+            if language == "sh" {
+                page.session.push(Example {
+                    commands: code.join("\n"),
+                    shown: Vec::new(),
+                });
+            } else if language == "text" && last_commands_run {
+                let example = page.session.last_mut().expect("an example");
+                example.shown.push((number, code.join("\n")));
+            }
+            let stray = code.into_iter().filter(|line| is_command(language, line));
+            page.stray_commands.extend(stray.map(str::to_owned));
         }
         page
+    }
+
+    fn script(&self) -> String {
+        let blocks: Vec<&str> = self.session.iter().map(|it| it.commands.as_str()).collect();
+        blocks.join(&format!("\necho '{BLOCK_SEPARATOR}'\n"))
+    }
+
+    /// Describes each block of output that the page shows and its script did not print.
+    fn mismatches(&self, name: &str, stdout: &str) -> Vec<String> {
+        let mut outputs = stdout.split(BLOCK_SEPARATOR);
+        let mut mismatches = Vec::new();
+        for example in &self.session {
+            let printed = outputs.next().unwrap_or_default().trim_matches('\n');
+            for (line, shown) in &example.shown {
+                if !output::contains(printed, shown) {
+                    mismatches.push(format!(
+                        "--- {name}:{line} shows\n{shown}\n--- but its commands print\n{printed}"
+                    ));
+                }
+            }
+        }
+        mismatches
     }
 
     /// The anchors of the headings, as GitHub derives them.
@@ -189,10 +232,9 @@ fn finds_the_model(name: &str) -> bool {
 }
 
 /// Runs a page's commands in one shell, with only the ports changed. Returns their standard output.
-fn run_session(page: &str, port_range: Range<u16>) -> String {
+fn run_session(page: &str, mut script: String, port_range: Range<u16>) -> String {
     let ports = free_ports(port_range);
     let address = |documented: u16| format!("127.0.0.1:{}", ports[&documented]);
-    let mut script = Page::read(&workspace().join(page)).session;
     for port in DOCUMENTED_PORTS {
         script = script.replace(&format!("127.0.0.1:{port}"), &address(port));
     }
@@ -248,8 +290,11 @@ fn run_session(page: &str, port_range: Range<u16>) -> String {
     stdout
 }
 
-fn check_session(page: &str, ports: Range<u16>, parts: &[&str]) {
-    let output = run_session(page, ports);
+fn check_session(name: &str, ports: Range<u16>, parts: &[&str]) {
+    let page = Page::read(&workspace().join(name));
+    let output = run_session(name, page.script(), ports);
+    let mismatches = page.mismatches(name, &output);
+    assert!(mismatches.is_empty(), "{}", mismatches.join("\n\n"));
     for part in parts {
         assert!(output.contains(part), "{part} is not in {output}");
     }
@@ -318,7 +363,8 @@ fn untested_commands(root: &Path, pages_with_sessions: &[&str]) -> Vec<String> {
     for (path, page) in &pages {
         let name = path.strip_prefix(root).expect("in the root");
         let runs = pages_with_sessions.iter().any(|it| Path::new(it) == name);
-        let session = page.session.lines().filter(|_| !runs);
+        let session = page.session.iter().filter(|_| !runs);
+        let session = session.flat_map(|it| it.commands.lines());
         let commands = session.chain(page.stray_commands.iter().map(String::as_str));
         untested.extend(commands.map(|command| format!("{}: {command}", name.display())));
     }
@@ -357,6 +403,23 @@ fn commands_that_are_neither_run_nor_marked_are_reported() {
             "README.md: engram b",
             "docs/guides/c.md: engram c",
             "docs/tutorials/d.md: ls",
+        ]
+    );
+}
+
+#[test]
+fn all_output_that_its_own_commands_do_not_print_is_reported() {
+    let page = Page::parse(
+        "```sh\necho a\n```\n```text\nb\n```\n\
+         ```sh\necho b\n```\nProse.\n```text\nb\n```\n```text\nc\n```\n\
+         <!-- not run: a format -->\n```text\nd\n```\n\
+         <!-- not run: slow -->\n```sh\necho e\n```\n```text\ne\n```",
+    );
+    assert_eq!(
+        page.mismatches("a.md", &format!("a{BLOCK_SEPARATOR}\nb\n")),
+        [
+            "--- a.md:4 shows\nb\n--- but its commands print\na",
+            "--- a.md:14 shows\nc\n--- but its commands print\nb",
         ]
     );
 }
