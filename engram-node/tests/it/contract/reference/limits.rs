@@ -7,6 +7,7 @@ use super::Page;
 use super::tables::{Entry, fill};
 use crate::contract::surface::limits::{self, SHARED_FILE};
 use crate::contract::surface::source::SourceFile;
+use crate::contract::{read, workspace};
 
 /// A file belongs to the first topic of which its path holds a piece.
 const TOPICS: &[(&str, &[&str])] = &[
@@ -54,6 +55,80 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Settings and resources of a node", &[""]),
 ];
 
+/// Limits that users meet in files which the contract does not otherwise read.
+const SELECTED: &[(&str, &[&str])] = &[
+    (
+        "crates/cypher/src/execute/mod.rs",
+        &["RUNNING_OPERATORS_MAX"],
+    ),
+    ("crates/cypher/src/fulltext/search.rs", &["FUZZY_TERMS_MAX"]),
+    ("crates/cypher/src/functions/string.rs", &["DELIMITERS_MAX"]),
+    ("crates/cypher/src/limits.rs", &["DEFINITIONS_MAX"]),
+    (
+        "crates/cypher/src/schema/settings.rs",
+        &["VECTOR_DIMENSION_MAX"],
+    ),
+    ("crates/cypher/src/temporal/date.rs", &["YEAR_MAX"]),
+    (
+        "crates/cypher/src/value/mod.rs",
+        &["VALUE_DEPTH_MAX", "VALUE_BYTES_MAX"],
+    ),
+    (
+        "crates/cypher/src/value/regexes.rs",
+        &["PATTERN_BYTES_MAX", "COMPILED_BYTES_MAX"],
+    ),
+    ("tools/code/src/index/filed/mod.rs", &["FILE_BYTES_MAX"]),
+    ("tools/code/src/index/origin/mod.rs", &["FETCHED_BYTES_MAX"]),
+    (
+        "tools/code/src/index/repositories.rs",
+        &["REPOSITORIES_MAX"],
+    ),
+    ("tools/code/src/index/scan.rs", &["FILES_MAX"]),
+    (
+        "tools/code/src/index/scip/wire.rs",
+        &["FILE_BYTES_MAX", "DOCUMENT_BYTES_MAX"],
+    ),
+    ("tools/code/src/index/source.rs", &["FILE_BYTES_MAX"]),
+    (
+        "tools/documents/src/child.rs",
+        &[
+            "CONVERSION_TIME_MAX",
+            "CONVERSION_WAIT_MAX",
+            "CONVERSION_MEMORY_BYTES_MAX",
+        ],
+    ),
+    (
+        "tools/documents/src/lib.rs",
+        &[
+            "CONVERTED_FILE_BYTES_MAX",
+            "UNPACKED_BYTES_MAX",
+            "CONVERTED_TEXT_BYTES_MAX",
+        ],
+    ),
+    (
+        "tools/documents/src/markdown.rs",
+        &["CONVERTED_TITLE_BYTES_MAX"],
+    ),
+    (
+        "tools/documents/src/notebook.rs",
+        &["CELL_OUTPUT_BYTES_MAX"],
+    ),
+];
+
+/// The values of [`SELECTED`], by file and name.
+fn selected() -> BTreeMap<(String, String), Option<String>> {
+    let mut values = BTreeMap::new();
+    for &(path, names) in SELECTED {
+        let mut found = limits::all(&[SourceFile {
+            path: path.to_owned(),
+            text: read(&workspace().join(path)),
+        }]);
+        found.retain(|(_, name), _| names.contains(&name.as_str()));
+        values.extend(found);
+    }
+    values
+}
+
 /// The position in [`TOPICS`].
 fn topic(file: &str) -> usize {
     let mut pieces = TOPICS.iter().map(|(_, pieces)| pieces);
@@ -72,7 +147,8 @@ fn part(file: &str) -> String {
 }
 
 pub fn page(old: &str, sources: &[SourceFile]) -> Page {
-    let limits = limits::all(sources);
+    let mut limits = limits::all(sources);
+    limits.extend(selected());
     let (mut entries, mut rows, mut problems) = (BTreeMap::new(), Vec::new(), Vec::new());
     for ((file, name), value) in &limits {
         let others = limits.keys().filter(|(at, it)| it == name && at != file);
