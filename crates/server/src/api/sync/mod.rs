@@ -17,6 +17,7 @@ use engram_core::device_sync::{
     InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
 };
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
+use engram_core::planted::{Limit, limit};
 use engram_core::types::{HashSlot, Hlc, PartitionId};
 use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::peer::read_query::Query;
@@ -32,7 +33,7 @@ use super::writes::only_outcome;
 use super::{Services, input};
 
 /// Items in one call. The answers of all partitions together can exceed a page.
-const ITEMS_MAX: usize = 4 * SYNC_PAGE_ITEMS_MAX + 1_024;
+const ITEMS_MAX: Limit = limit(4 * SYNC_PAGE_ITEMS_MAX + 1_024, 1_044);
 
 /// Why a call of sync is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -89,7 +90,7 @@ fn check_items(count: usize) -> Result<(), Failure> {
         "a page of a sync",
         "items",
         count,
-        ITEMS_MAX,
+        ITEMS_MAX.get(),
     )?)
 }
 
