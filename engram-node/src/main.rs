@@ -15,7 +15,7 @@ fn main() -> std::process::ExitCode {
     #[cfg(feature = "planted")]
     if let Ok(name) = std::env::var("ENGRAM_PLANTED_BUG") {
         if let Err(error) = engram_core::planted::activate_in_process(&name) {
-            eprintln!("{error}; crates/types/src/planted.rs lists the names");
+            eprintln!("{error}; crates/types/src/planted/registry.rs lists the names");
             return std::process::ExitCode::from(2);
         }
         // The fault harness looks for this line (jepsen/README.md).
