@@ -11,7 +11,7 @@ import pytest
 from neo4j.exceptions import IncompleteCommit, TransientError
 
 from bolt_nodes import BoltNode, connect
-from nodes import free_addresses, wait_until
+from nodes import free_addresses, wait_until, wait_until_formed
 
 INCREMENT = "MATCH (c:Counter) SET c.n = c.n + 1 RETURN c.n"
 READ = "MATCH (c:Counter) RETURN c.n"
@@ -30,7 +30,7 @@ def cluster(directory, *options):
         def listed(what):
             return json.loads(nodes[0].engram("cluster", what, "--output=json"))[what]
 
-        wait_until(lambda: [it["votes"] for it in listed("nodes")] == [True] * 3, "all nodes vote")
+        wait_until_formed(nodes)
         with connect(nodes[0].uri) as driver:
             driver.execute_query("CREATE (:Counter {n: 0})")
         primary = wait_until(lambda: listed("partitions")[0]["primary"], "there is a primary")

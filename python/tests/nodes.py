@@ -73,6 +73,17 @@ class Node:
         self.kill()
 
 
+def wait_until_formed(nodes):
+    """A node can vote before gossip finds it alive, and new partitions avoid it until then."""
+
+    def sees_all(node):
+        options = ["--output=json", f"--endpoint={node.address}", "--deadline=60s"]
+        listed = json.loads(engram("cluster", "nodes", *options))["nodes"]
+        return [(it["votes"], it["liveness"]) for it in listed] == [(True, "alive")] * len(nodes)
+
+    wait_until(lambda: all(map(sees_all, nodes)), "all nodes vote and see each other")
+
+
 def start_cluster(stack, directory):
     """Returns three voting nodes, and the options with which the command line reaches them."""
     ports = free_addresses(9)
@@ -81,12 +92,7 @@ def start_cluster(stack, directory):
         node = Node(directory / str(n), f"--join={ports[1]}", listen=ports[3 * n : 3 * n + 3])
         nodes.append(stack.enter_context(node))
     everywhere = ["--endpoint=" + ",".join(ports[::3]), "--deadline=60s"]
-
-    def is_formed():
-        listed = json.loads(engram("cluster", "nodes", "--output=json", *everywhere))["nodes"]
-        return [node["votes"] for node in listed] == [True] * 3
-
-    wait_until(is_formed, "all nodes vote")
+    wait_until_formed(nodes)
     return nodes, everywhere
 
 
