@@ -96,7 +96,9 @@ fn details(history: &v1::DescribeHistoryResponse) -> String {
         history.bytes as f64 / f64::from(1 << 20),
     );
     if history.oldest_millis > 0 {
-        text += &format!("; readable since {}", time(history.oldest_millis));
+        // Rounded up, because the time is shown in seconds and `--as-of` must accept it.
+        let oldest = time(history.oldest_millis.saturating_add(999));
+        text += &format!("; readable since {oldest}");
     }
     let tags = history.tags.iter().map(|it| (it.millis, "tag", &it.name));
     let branches = history.branches.iter();
@@ -119,4 +121,20 @@ fn details(history: &v1::DescribeHistoryResponse) -> String {
         text += &format!("\nchanges from {source} are being applied");
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_shown_as_readable_is_not_before_the_oldest_point() {
+        for (oldest_millis, shown) in [(1_000, "00:00:01Z"), (1_001, "00:00:02Z")] {
+            let text = details(&v1::DescribeHistoryResponse {
+                oldest_millis,
+                ..Default::default()
+            });
+            assert!(text.ends_with(shown), "{text}");
+        }
+    }
 }
