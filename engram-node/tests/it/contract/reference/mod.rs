@@ -72,7 +72,8 @@ fn committed(name: &str) -> String {
 fn check(name: &str, update: impl FnOnce(&str) -> Page) {
     let old = committed(name);
     let Page { text, mut problems } = update(&old);
-    if std::env::var_os("ENGRAM_WRITE_REFERENCES").is_some() {
+    // The server includes a page, and would be compiled again if that were rewritten unchanged.
+    if text != old && std::env::var_os("ENGRAM_WRITE_REFERENCES").is_some() {
         fs::write(workspace().join("docs/reference").join(name), text).expect("written");
     } else if text != old {
         let new = text
