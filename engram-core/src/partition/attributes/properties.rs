@@ -85,8 +85,8 @@ impl Properties {
         }
     }
 
-    /// A removal visits all that an insertion could have entered, since the budget that was left
-    /// then is not known.
+    /// A removal visits every value. The budget that was left at the insertion is not known, and an insertion skips a
+    /// long list and goes on with the values behind it.
     fn edit_property(
         &mut self,
         edit: Edit,
@@ -95,7 +95,10 @@ impl Properties {
         visit: impl FnOnce(&mut Walk<'_>),
     ) {
         let mut walk = Walk {
-            values_left: self.budget.values_per_property,
+            values_left: match edit {
+                Edit::Insert => self.budget.values_per_property,
+                Edit::Remove => usize::MAX,
+            },
             properties: self,
             edit,
             row,
@@ -151,7 +154,7 @@ impl Walk<'_> {
         self.enter(path, Role::Value, Scalar::of(value));
         if let Value::List(items) = value {
             // A filter has to read such a memory anyway. Embeddings would otherwise fill the index.
-            if self.edit == Edit::Insert && items.len() > self.values_left {
+            if items.len() > self.values_left {
                 self.is_complete = false;
                 return;
             }

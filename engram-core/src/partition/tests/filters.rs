@@ -10,7 +10,7 @@ use super::support::*;
 use crate::cases::cases;
 use crate::command::{Op, Update};
 use crate::filter::Filter;
-use crate::limits::INDEXED_TEXT_BYTES_MAX;
+use crate::limits::{INDEXED_TEXT_BYTES_MAX, INDEXED_VALUES_MAX};
 use crate::partition::attributes::{Attributes, Budget};
 use crate::partition::{Partition, RecallQuery, Verify};
 use crate::spread::Adjacency as _;
@@ -252,6 +252,28 @@ proptest! {
         // A free row stays in the table, with 40 bytes, and in the set of free rows.
         prop_assert!(driven.partition.attribute_bytes() <= usize::from(MEMORIES) * 48);
     }
+}
+
+#[test]
+fn a_field_behind_a_long_list_leaves_the_index_with_its_value() {
+    let tagged = |tag: &str| {
+        let list = Value::List(vec![Value::Integer(1); INDEXED_VALUES_MAX]);
+        let fields = [
+            ("list".into(), list),
+            ("tag".into(), Value::Text(tag.into())),
+        ];
+        let mut memory = remember("1", None);
+        memory.values = [("a".into(), Value::Object(fields.into()))].into();
+        Op::Remember(memory)
+    };
+    let mut driven = Driven::new();
+    driven.op(tagged("old"));
+    driven.op(tagged("new"));
+    assert_agrees(&driven.partition, "property.a.tag = 'old'");
+    // The next memory takes over the row.
+    happen(&mut driven, Event::Forget(1));
+    driven.op(Op::Remember(remember("2", None)));
+    assert_agrees(&driven.partition, "property.a.tag = 'new'");
 }
 
 fn owned(memories: u32) -> Driven {
