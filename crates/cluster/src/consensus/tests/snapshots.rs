@@ -17,14 +17,17 @@ use super::toy::{NO_ROOM, Toys};
 use crate::consensus::runtime::{
     Command, CommittedLeaderId, Entry, LogId, Payload, SnapshotMeta, Vote,
 };
+use crate::consensus::snapshot::SnapshotFile;
 use crate::consensus::{Compaction, ConsensusConfig, MachineFactory as _, codec, wire};
 use crate::transport::RaftHandler as _;
 
 /// Bytes of the key of a log record: group, tag, index.
 const LOG_RECORD_KEY_BYTES: usize = 17;
 
+const SNAPSHOT_EVERY: u64 = 50;
+
 fn snapshot_often(config: &mut ConsensusConfig) {
-    config.snapshot_every_entries = 50;
+    config.snapshot_every_entries = SNAPSHOT_EVERY;
     config.keep_entries = 5;
     config.small_snapshot_bytes = u64::MAX;
 }
@@ -38,6 +41,16 @@ async fn write_beyond_a_purge(cluster: &Cluster, leader: NodeId) {
     }
     cluster
         .eventually("the log was purged", || cluster.log_records(leader) < 150)
+        .await;
+}
+
+/// Waits until no snapshot is due or being written, so that the node's snapshot file stays its current one.
+async fn await_last_snapshot(cluster: &Cluster, node: NodeId) {
+    let group = cluster.consensus(node).inner().group(GROUP).unwrap();
+    let is_written =
+        || group.log_end_id().unwrap().index < group.positions().0.snapshot + SNAPSHOT_EVERY;
+    cluster
+        .eventually("the last snapshot is written", is_written)
         .await;
 }
 
@@ -203,6 +216,7 @@ async fn sending_with(configure: fn(&mut ConsensusConfig), part: u64) -> (Cluste
     cluster
         .eventually("the log was purged", || cluster.log_records(leader) < 60)
         .await;
+    await_last_snapshot(&cluster, leader).await;
     cluster.restart(late).await;
     // On a busy machine another node may lead by now.
     let mut sender = None;
@@ -311,11 +325,18 @@ async fn a_damaged_snapshot_stops_nobody_and_another_one_is_made() {
     cluster.kill(late).await;
     write_beyond_a_purge(&cluster, leader).await;
     let others = cluster.others(late);
-    for path in others.iter().flat_map(|node| cluster.snapshots(*node)) {
-        let mut bytes = std::fs::read(&path).unwrap();
-        let place = bytes.len() - 40;
-        bytes[place] ^= 1;
-        std::fs::write(&path, bytes).unwrap();
+    // An open transfer delays the next snapshot, which could clear the mark of damage before the test sees it.
+    let mut transfers = Vec::new();
+    for &node in &others {
+        await_last_snapshot(&cluster, node).await;
+        let snapshots = cluster.consensus(node).inner().snapshots.clone();
+        for path in cluster.snapshots(node) {
+            let mut bytes = std::fs::read(&path).unwrap();
+            let place = bytes.len() - 40;
+            bytes[place] ^= 1;
+            std::fs::write(&path, bytes).unwrap();
+            transfers.push(snapshots.begin_transfer(GROUP, node, &SnapshotFile { path }));
+        }
     }
     cluster.restart(late).await;
     let finds_out = |node: &NodeId| {
@@ -325,6 +346,7 @@ async fn a_damaged_snapshot_stops_nobody_and_another_one_is_made() {
     cluster
         .eventually("who sends it finds out", || others.iter().any(finds_out))
         .await;
+    drop(transfers);
     // Any entry makes another snapshot possible.
     for entry in 0.. {
         if has_all(&cluster, late) {
