@@ -194,6 +194,9 @@ async fn a_space_outlives_a_node() {
                 .await
         );
     }
+    // Until the others have their votes, the control plane does not survive the founder.
+    let seams = os::seams(RocksOptions::default());
+    three_voters(&seams, &first).await;
     let request = v1::CreateSpaceRequest {
         name: "words".into(),
         dimension: 4,
@@ -232,7 +235,6 @@ async fn a_space_outlives_a_node() {
         })
         .await
         .expect("dropped");
-    let seams = os::seams(RocksOptions::default());
     let gone = || second.consensus().groups() == [GroupId::CONTROL];
     until(&seams, "the groups are removed", gone).await;
     second.stop().await;
