@@ -257,6 +257,14 @@ impl Cluster {
         panic!("no leader among {nodes:?}");
     }
 
+    /// A follower that has heard of `leader`. A barrier or a write proves that of only a majority.
+    pub async fn follower_of(&self, leader: NodeId) -> NodeId {
+        let follower = self.others(leader)[0];
+        let follows = || self.consensus(follower).leadership(GROUP).leader == Some(leader);
+        self.eventually("it knows the leader", follows).await;
+        follower
+    }
+
     pub async fn put(&self, at: NodeId, key: &str, value: &str) -> Result<Bytes, ProposeError> {
         let entry = Bytes::from(format!("{key}={value}"));
         self.consensus(at).propose(GROUP, entry, WAIT).await

@@ -44,7 +44,7 @@ async fn writes_go_on_after_the_leader_was_killed() {
 async fn a_campaign_against_a_leader_that_lives_ends_soon() {
     let cluster = Cluster::start(3).await;
     let leader = cluster.leader().await;
-    let follower = cluster.others(leader)[0];
+    let follower = cluster.follower_of(leader).await;
     let consensus = cluster.consensus(follower);
     let group = consensus.inner().group(GROUP).unwrap();
     let ended = consensus.inner().campaign(&group).await;

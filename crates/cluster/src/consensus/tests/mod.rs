@@ -28,7 +28,7 @@ async fn the_leader_answers_and_a_follower_names_it() {
     assert_eq!(answer, Bytes::from_static(b"a=1"));
     cluster.barrier(leader).await.unwrap();
 
-    let follower = cluster.others(leader)[0];
+    let follower = cluster.follower_of(leader).await;
     let refused = cluster.put(follower, "b", "2").await.unwrap_err();
     assert_eq!(
         refused,
