@@ -285,9 +285,16 @@ impl Cluster {
             .count()
     }
 
+    /// Waits for the writes that a killed node had queued. A replica applies entries before it has stored them.
+    pub async fn settle_log(&self, at: NodeId) {
+        let consensus = self.consensus(at);
+        consensus.inner().settle_log(GROUP).await.unwrap();
+    }
+
     /// Takes the last records out of a killed node's log, as a store does that finds its end damaged,
     /// and the applied position with them.
-    pub fn lose_log_end(&self, at: NodeId, records: usize) {
+    pub async fn lose_log_end(&self, at: NodeId, records: usize) {
+        self.settle_log(at).await;
         let (start, end) = (keys::record(GROUP, 0), keys::records_end(GROUP));
         let storage = self.storage(at);
         let last: Vec<Box<[u8]>> = storage

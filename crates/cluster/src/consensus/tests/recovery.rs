@@ -69,7 +69,7 @@ async fn a_leader_brings_a_short_log_back() {
         .eventually("it follows", || has(&cluster, short, 20))
         .await;
     cluster.kill(short).await;
-    cluster.lose_log_end(short, 8);
+    cluster.lose_log_end(short, 8).await;
     cluster.restart(short).await;
     put(&cluster, leader, 20..30).await;
     cluster
@@ -107,7 +107,7 @@ async fn a_short_log_does_not_elect_who_lacks_what_it_lost() {
     let term = cluster.consensus(leader).status()[0].term;
     cluster.kill(leader).await;
     cluster.kill(short).await;
-    cluster.lose_log_end(short, 10);
+    cluster.lose_log_end(short, 10).await;
     cluster.restart(short).await;
     cluster.restart(behind).await;
     let lacking = (term, end - 10);
@@ -140,7 +140,9 @@ async fn what_all_have_lost_does_not_stop_the_group_for_ever() {
     }
     for node in cluster.nodes() {
         cluster.kill(node).await;
-        cluster.lose_log_end(node, 3);
+    }
+    for node in cluster.nodes() {
+        cluster.lose_log_end(node, 3).await;
     }
     for node in cluster.nodes() {
         cluster.restart(node).await;
@@ -162,6 +164,7 @@ async fn a_damaged_replica_begins_anew_once_a_leader_has_all() {
         .eventually("all follow", || has(&cluster, damaged, 20))
         .await;
     cluster.kill(damaged).await;
+    cluster.settle_log(damaged).await;
     let keys = cluster.storage(damaged).keys_on_disk(Family::Log);
     let last = keys.iter().rev().find(|key| key.len() == 17).unwrap();
     let storage = cluster.storage(damaged);
