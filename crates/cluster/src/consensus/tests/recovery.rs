@@ -184,7 +184,10 @@ async fn a_damaged_replica_begins_anew_once_a_leader_has_all() {
     assert!(cluster.storage(damaged).keys_on_disk(Family::Log).len() >= 20);
 
     cluster.restart(other).await;
-    let leader = cluster.leader_among(&[leader, other]).await;
+    // Either may lead now: the leader was without a majority.
+    let elected = cluster.leader_among(&[leader, other]).await;
+    let other = if elected == other { leader } else { other };
+    let leader = elected;
     put(&cluster, leader, 20..25).await;
     // The leader may have come after this node had its last map: the others know.
     let mut spec = cluster.spec(false);
