@@ -108,7 +108,7 @@ def test_a_commit_without_a_majority_is_unknown_or_not_applied(tmp_path):
                 tx = session.begin_transaction()
                 tx.run(INCREMENT).consume()
                 for node in others:
-                    node.process.send_signal(signal.SIGSTOP)
+                    node.freeze()
                 with pytest.raises((IncompleteCommit, TransientError)) as raised:
                     tx.commit()
             for node in others:

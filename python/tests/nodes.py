@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import signal
 import socket
 import subprocess
 import threading
@@ -65,6 +66,12 @@ class Node:
     def kill(self):
         self.process.kill()
         self.process.wait()
+
+    def freeze(self):
+        """Its threads go on answering until one of them has run and taken the signal."""
+        self.process.send_signal(signal.SIGSTOP)
+        _, status = os.waitpid(self.process.pid, os.WUNTRACED)
+        assert os.WIFSTOPPED(status), "the node has ended"
 
     def __enter__(self):
         return self

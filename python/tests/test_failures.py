@@ -63,7 +63,7 @@ async def test_dropping_a_space_is_not_repeated(either, relay, space_name):
 
 async def test_a_silent_node_ends_calls_at_their_timeout(shared_node, vector_space):
     space = vector_space.with_options(timeout=0.2)
-    shared_node.process.send_signal(signal.SIGSTOP)
+    shared_node.freeze()
     try:
         for call, outcome in [
             (space.count, "not applied"),
