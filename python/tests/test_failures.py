@@ -4,12 +4,14 @@ import asyncio
 import contextlib
 import signal
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 
 import engram_graph as eg
-from engram_graph._client import ids, session
+from engram_graph._client import client, ids, session
 from engram_graph._operations import batches
 from engram_graph._proto import engram_pb2, envelopes_pb2
 from nodes import engram, start_cluster, wait_until
@@ -39,15 +41,32 @@ async def test_a_write_whose_answer_is_lost_applies_once(either, relay, space_na
     assert await space.forget("a")
 
 
-async def test_errors_say_whether_the_write_was_applied(either, relay, shared_db, space_name):
+def skip_time_at_each_failure(monkeypatch, seconds):
+    """The client's clock jumps, so a call uses up its timeout and no attempt is short of time."""
+    skipped, after = 0, client.Retries.after
+
+    async def skip(retries, failure, address):
+        nonlocal skipped
+        skipped += seconds
+        return await after(retries, failure, address)
+
+    monkeypatch.setattr(client.Retries, "after", skip)
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + skipped)
+    monkeypatch.setattr(client, "time", clock)
+
+
+async def test_errors_say_whether_the_write_was_applied(
+    either, relay, shared_db, space_name, monkeypatch
+):
     db = await either.connect(relay.address, discover=False)
-    space = (await db.space(space_name, create=True, dimension=1)).with_options(timeout=1)
+    space = await db.space(space_name, create=True, dimension=1)
+    skip_time_at_each_failure(monkeypatch, 10)
     relay.answers_to_lose, relay.closes_after_loss = 1, True
     with pytest.raises(eg.UnavailableError, match="unknown whether") as raised:
         await space.remember(id="sent")
     assert raised.value.outcome is eg.Outcome.UNKNOWN
     with pytest.raises(eg.UnavailableError) as raised:
-        await space.with_options(timeout=0.2).remember(id="never sent")
+        await space.remember(id="never sent")
     assert (raised.value.code, raised.value.outcome) == ("CONNECTION_REFUSED", "not applied")
     assert shared_db.space(space_name).missing("never sent") == ["never sent"]
 
@@ -96,8 +115,8 @@ def test_no_unanswered_id_leaves_the_remembered_range():
         issuer.release(id)
         seen.add((id.client, id.counter))
     assert len(seen) == 3 * ids.REQUESTS_PER_CLIENT
-    assert max(n for client, n in seen if client == stuck.client) == ids.REQUESTS_PER_CLIENT
-    assert len({client for client, _ in seen}) == 2
+    assert max(n for name, n in seen if name == stuck.client) == ids.REQUESTS_PER_CLIENT
+    assert len({name for name, _ in seen}) == 2
 
 
 def test_sets_of_local_changes_join():
