@@ -11,6 +11,9 @@ use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use engram_node::security::{Role, tokens};
 use serde_json::{Value, json};
+use tokio::io::{AsyncReadExt as _, copy};
+use tokio::net::{TcpListener, TcpStream};
+use tokio_util::sync::CancellationToken;
 
 use super::files;
 use crate::db::{Db, column};
@@ -358,6 +361,45 @@ fn a_space_that_fills_its_quota_is_restored_under_it() {
     assert_eq!(db.ids("s").len(), 19);
 }
 
+/// More than the largest chunk, and less than a third of the space `large`.
+const BYTES_BEFORE_RELEASE: u64 = 9 << 20;
+
+/// Passes a connection to `node`, whose answers beyond [`BYTES_BEFORE_RELEASE`] wait for `release`.
+async fn relay(
+    mut near: TcpStream,
+    node: String,
+    release: CancellationToken,
+) -> std::io::Result<u64> {
+    let mut far = TcpStream::connect(node).await?;
+    near.set_nodelay(true)?;
+    far.set_nodelay(true)?;
+    let (mut requests, mut to_client) = near.split();
+    let (answers, mut to_node) = far.split();
+    let answering = async move {
+        let mut first = answers.take(BYTES_BEFORE_RELEASE);
+        copy(&mut first, &mut to_client).await?;
+        release.cancelled().await;
+        let mut rest = first.into_inner();
+        copy(&mut rest, &mut to_client).await
+    };
+    tokio::select! {
+        ended = copy(&mut requests, &mut to_node) => ended,
+        ended = answering => ended,
+    }
+}
+
+/// Returns the address of a [`relay`].
+async fn start_relay(node: String, release: CancellationToken) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
+    let address = listener.local_addr().expect("an address");
+    tokio::spawn(async move {
+        while let Ok((near, _)) = listener.accept().await {
+            tokio::spawn(relay(near, node.clone(), release.clone()));
+        }
+    });
+    address.to_string()
+}
+
 /// A backup of the spaces `large` and `small` that is stopped after its first chunk.
 struct StoppedBackup(Child);
 
@@ -371,11 +413,16 @@ impl StoppedBackup {
              import large --memories m.jsonl
              space create small --dimension 2"
         ));
+        // Without the relay, the backup could finish before the signal arrives.
+        let release = CancellationToken::new();
+        let address = start_relay(db.target.1.clone(), release.clone()).await;
         let mut backup = db.command("backup create r --parallel 1");
+        backup.env(db.target.0, address);
         let backup = Self(backup.stdout(Stdio::piped()).spawn().expect("it starts"));
         let has_chunk = || fs::read_dir(db.at("r/chunks")).is_ok_and(|mut it| it.next().is_some());
         wait_until(rig::LIMIT, has_chunk).await;
         backup.signal("-STOP");
+        release.cancel();
         backup
     }
 
