@@ -46,15 +46,22 @@ async fn rig(nodes: usize) -> Rig {
         client,
         directory,
     };
-    rig.wait("not all nodes were alive", async || {
-        let status = rig.client.status().await.ok()?;
-        (status.nodes_alive as usize == nodes).then_some(())
-    })
-    .await;
+    rig.formed().await;
     rig
 }
 
 impl Rig {
+    /// All nodes vote and are alive for the first one, which commands ask.
+    async fn formed(&self) {
+        let first = self.cluster.client_of(0).expect("it has started");
+        self.wait("not all nodes were alive and voted", async || {
+            let alive = first.status().await.ok()?.nodes_alive as usize;
+            let all_vote = first.nodes().await.ok()?.iter().all(|it| it.votes);
+            (alive == self.cluster.size() && all_vote).then_some(())
+        })
+        .await;
+    }
+
     async fn wait<T>(&self, what: &str, look: impl AsyncFnMut() -> Option<T>) -> T {
         let found = until(&*self.seams.clock, LIMIT, what, look).await;
         found.unwrap_or_else(|late| panic!("{late}"))
@@ -374,6 +381,8 @@ async fn a_backup_under_load_outlives_the_kill_of_a_primary() {
     assert!(output.status.success(), "the backup goes on elsewhere");
     flows(&rig).await;
     rig.cluster.restart(victim).await.expect("back");
+    // The copy needs three nodes, and gossip may still take this one for dead.
+    rig.formed().await;
     let ledger = writers.stop().await;
     assert!(
         ledger

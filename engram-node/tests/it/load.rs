@@ -112,6 +112,8 @@ async fn a_bulk_load_survives_a_replica_and_equals_an_import() {
     assert_eq!(done.edges, MEMORIES * EDGES_EACH);
 
     rig.cluster.restart(2).await.expect("started again");
+    // The other space needs three nodes, and gossip may still take this one for dead.
+    rig.alive(3).await;
     rig.equal(3).await;
     import(&rig).await;
     for seed in [0, 17, 4_242, MEMORIES - 1] {

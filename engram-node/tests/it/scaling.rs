@@ -134,6 +134,10 @@ async fn read_replicas_serve_reads_and_never_hold_up_a_write() {
         .output();
     assert!(!write.unwrap().status.success());
     rig.cluster.restart(voter).await.unwrap();
+    // A node takes no new replica until its own ones answer. A new client asks the node that the command will.
+    rig.client = rig.cluster.client().unwrap();
+    rig.alive(3).await;
+    rig.whole(1).await;
 
     let db = Db::of(&rig);
     db.run(&format!(
