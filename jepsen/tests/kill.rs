@@ -23,8 +23,13 @@ const LIMIT: Duration = Duration::from_secs(60);
 const WRITES_BETWEEN: usize = 60;
 
 async fn space(client: &Client, seams: &Seams) {
-    let ready = async || (client.status().await.ok()?.nodes_alive == 3).then_some(());
-    until(&*seams.clock, LIMIT, "not all nodes were alive", ready)
+    // Until the others have their votes, the control plane does not survive the founder.
+    let ready = async || {
+        let status = client.status().await.ok()?;
+        let all_vote = client.nodes().await.ok()?.iter().all(|it| it.votes);
+        (status.nodes_alive == 3 && all_vote).then_some(())
+    };
+    until(&*seams.clock, LIMIT, "the cluster did not form", ready)
         .await
         .expect("alive");
     let request = v1::CreateSpaceRequest {

@@ -42,7 +42,7 @@ async fn three_nodes() -> Setup {
         .await
         .unwrap_or_else(|error| panic!("the nodes start: {error}"));
     let client = cluster.client().expect("endpoints are known");
-    all_alive(&client, &seams).await;
+    formed(&client, &seams).await;
     let request = v1::CreateSpaceRequest {
         name: SPACE.into(),
         dimension: DIMENSION as u32,
@@ -65,12 +65,14 @@ async fn three_nodes() -> Setup {
     }
 }
 
-async fn all_alive(client: &Client, seams: &Seams) {
+/// Until the others have their votes, the control plane does not survive the founder.
+async fn formed(client: &Client, seams: &Seams) {
     let look = async || {
         let status = client.status().await.ok()?;
-        (status.nodes_alive == 3).then_some(())
+        let all_vote = client.nodes().await.ok()?.iter().all(|it| it.votes);
+        (status.nodes_alive == 3 && all_vote).then_some(())
     };
-    until(&*seams.clock, LIMIT, "not all nodes were alive", look)
+    until(&*seams.clock, LIMIT, "the cluster did not form", look)
         .await
         .expect("alive");
 }
@@ -224,6 +226,8 @@ async fn associate(space: &SpaceClient, from: &str, to: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_answers_for_all() {
     let setup = three_nodes().await;
+    // Two nodes elect the primaries, so the third may not know of the space yet.
+    level(&setup).await;
     let nodes: Vec<SpaceClient> = (0..3)
         .map(|n| {
             setup
