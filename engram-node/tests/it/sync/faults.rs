@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use engram_client::types as v1;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
 use crate::db::Db;
@@ -32,15 +33,22 @@ async fn a_node_and_a_device_are_killed_during_a_push() {
     );
     laptop.run("import test --memories m.jsonl --edges e.jsonl");
 
+    let primary = rig.led().await[0].primary;
     let mut push = laptop
         .command("sync push test")
         .stdout(Stdio::null())
         .spawn()
         .expect("it starts");
-    let primary = rig.led().await[0].primary;
+    let pid = Pid::from_child(&push);
+    // A description waits for the slowest replica, and the push could end meanwhile. So it runs only in between.
     rig.wait("no association arrived", async || {
-        let described = rig.client.describe_space(rig::SPACE).await.ok()?;
-        (described.edges > 0).then_some(())
+        kill_process(pid, Signal::STOP).expect("paused");
+        let described = rig.client.describe_space(rig::SPACE).await;
+        if described.is_ok_and(|it| it.edges > 0) {
+            return Some(());
+        }
+        kill_process(pid, Signal::CONT).expect("resumed");
+        None
     })
     .await;
     let index = rig.cluster.index_of(primary).expect("a node");
