@@ -411,9 +411,10 @@ async fn nobody_there_is_unavailable_and_changed_nothing() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         listener.local_addr().expect("bound")
     };
-    let space = client(&[dead])
-        .with_deadline(Duration::from_millis(200))
-        .space("s");
+    // Not a short deadline: an attempt that it interrupts has an unknown outcome.
+    let builder = Client::builder().endpoints([dead.to_string()]);
+    let client = builder.pipelined(false).retry_budget(4).build();
+    let space = client.expect("valid").space("s");
     let error = space
         .remember(memory("a"))
         .await
