@@ -190,10 +190,20 @@ impl Partition {
     /// # Errors
     /// When a record cannot be read.
     pub fn usage(&self) -> Result<Usage, StorageError> {
+        self.observed_usage(&|| {})
+    }
+
+    /// As [`Self::usage`]. Calls `on_scan` if this caller reads the records, but not if it waits for one that does.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    #[doc(hidden)]
+    pub fn observed_usage(&self, on_scan: &dyn Fn()) -> Result<Usage, StorageError> {
         let _counting = self.usage.counting.lock();
         if let Some(usage) = self.known_usage() {
             return Ok(usage);
         }
+        on_scan();
         let (scale, store) = {
             // No batch is between being noted and being written.
             let applier = self.applier.lock();

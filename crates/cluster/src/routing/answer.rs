@@ -52,10 +52,8 @@ pub fn execute(partition: &Partition, query: &peer::ReadQuery) -> Result<peer::S
 /// # Errors
 /// When they cannot be read.
 pub fn usage(partition: &Partition) -> Result<engram_core::partition::Usage, Refusal> {
-    if partition.known_usage().is_none() {
-        metrics::counter!("engram_quota_scans_total").increment(1);
-    }
-    let usage = partition.usage();
+    let count_scan = || metrics::counter!("engram_quota_scans_total").increment(1);
+    let usage = partition.observed_usage(&count_scan);
     usage.map_err(|error| Refusal::Storage(error.to_string()))
 }
 

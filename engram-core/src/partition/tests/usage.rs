@@ -32,3 +32,19 @@ fn usage_is_counted_once_and_then_follows_the_commands() {
     driven.reopen(None);
     assert_eq!(driven.partition.usage().expect("counts"), shrunk);
 }
+
+#[test]
+fn a_caller_that_waits_for_a_scan_reports_none() {
+    let mut driven = Driven::new();
+    driven.remember("a", [1.0; 4]);
+    let partition = &driven.partition;
+    let (scanning, began) = std::sync::mpsc::sync_channel(0);
+    std::thread::scope(|threads| {
+        let first = threads
+            .spawn(move || partition.observed_usage(&|| scanning.send(()).expect("received")));
+        began.recv().expect("the first caller scans");
+        let second = partition.observed_usage(&|| panic!("a second scan"));
+        let first = first.join().expect("it ends");
+        assert_eq!(second.expect("known"), first.expect("counted"));
+    });
+}
