@@ -239,9 +239,15 @@ test-large-sync: bootstrap ## a sync in which 8,400 documents are in conflict
 test-promises-planted: build-planted ## bugs planted in real nodes, each of which those sequences must find
 	@scripts/test-promises-planted.sh $(PLANTED) $(PROMISES)
 
+CLIPPY := $(CARGO) clippy $(SELECT) --all-targets -- -D warnings
+# CI compiles with Clippy, and cargo repeats the warnings of what it has compiled.
+ifneq ($(filter %/.ci/rustc,$(RUSTC_WORKSPACE_WRAPPER)),)
+CLIPPY := $(CARGO) build $(SELECT) --quiet --lib --bins $(TESTS) 2>&1 | { ! grep .; }
+endif
+
 check: bootstrap ## read-only: formatting, lints, licences and sources of dependencies
 	@$(CARGO) fmt --all --check
-	@$(CARGO) clippy $(SELECT) --all-targets -- -D warnings
+	@$(CLIPPY)
 	@scripts/check-python.sh
 	@scripts/check-console.sh
 	@scripts/check_dependencies.py
