@@ -48,6 +48,7 @@ fn log_entries(world: &World) -> u64 {
 struct Bench {
     world: World,
     space: SpaceClient,
+    partitions: u32,
     /// Calls so far. Each write takes a new memory.
     calls: u64,
 }
@@ -79,7 +80,7 @@ impl Bench {
         let mut lowest = [u64::MAX; COLUMNS.len()];
         for _ in 0..CALLS {
             if after_write {
-                self.perform(Operation::UnrelatedWrite)?;
+                self.perform(Operation::UnrelatedWrite(self.partitions))?;
             }
             let counts = self.count(operation)?;
             lowest = std::array::from_fn(|column| lowest[column].min(counts[column]));
@@ -100,6 +101,7 @@ fn measure(partitions: u32, size: u64, operations: &[Operation]) -> Result<Vec<R
         Bench {
             world,
             space,
+            partitions,
             calls: 0,
         },
         Vec::new(),

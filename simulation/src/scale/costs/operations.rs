@@ -1,7 +1,7 @@
 //! The calls whose costs are counted. The answer of each has the same size in a space of any size.
 
 use engram_client::{Client, Error, SpaceClient, types as v1};
-use engram_core::types::PropertyValue;
+use engram_core::types::{HashSlot, PropertyValue, SlotRange};
 
 use crate::scale::workload::scattered;
 
@@ -12,6 +12,9 @@ const GROUP: u64 = 5;
 /// Writes change the memories below this number, which every space has.
 const CHANGED: u64 = 100;
 const FILTER: &str = "property.topic = 2";
+const LOOKUP: &str = "MATCH (n:Note {topic: 2}) RETURN n";
+const INCREMENT: &str =
+    "MATCH (n:Note {topic: 3}) SET n.seen = coalesce(n.seen, 0) + 1 RETURN n.seen";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(
@@ -30,12 +33,17 @@ pub enum Operation {
     CypherTwoHops,
     CypherCount,
     CypherCreate,
+    CypherSet,
+    CypherMerge,
+    /// A read and a write in an explicit transaction.
+    Transaction,
+    Import,
     Remember,
     Update,
     Associate,
     Forget,
-    /// A memory with an association, which no other operation finds.
-    UnrelatedWrite,
+    /// A memory with an association, which no other operation finds, in each of so many partitions.
+    UnrelatedWrite(u32),
 }
 
 fn id(number: u64) -> String {
@@ -59,6 +67,26 @@ fn note(number: u64) -> v1::Memory {
             v1::PropertyValue::from(&PropertyValue::Number(topic as f64)),
         )]
         .into(),
+        ..Default::default()
+    }
+}
+
+fn unrelated(call: u64, slots: SlotRange) -> v1::RememberRequest {
+    let id = (0..u32::MAX)
+        .map(|attempt| format!("unrelated-{call}-{attempt}"))
+        .find(|id| slots.contains(HashSlot::of(id)))
+        .expect("ids fall into every partition");
+    let edge = v1::OutEdge {
+        to: id.clone(),
+        relation: "unrelated".into(),
+        ..Default::default()
+    };
+    v1::RememberRequest {
+        memory: Some(v1::Memory {
+            id,
+            ..Default::default()
+        }),
+        edges: vec![edge],
         ..Default::default()
     }
 }
@@ -91,7 +119,7 @@ pub async fn create(client: Client, partitions: u32, size: u64) -> Result<SpaceC
 impl Operation {
     /// The reads come first, so that they see the ring whole.
     #[cfg(test)]
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 19] = [
         Self::Get,
         Self::Neighbors,
         Self::List,
@@ -103,6 +131,10 @@ impl Operation {
         Self::CypherTwoHops,
         Self::CypherCount,
         Self::CypherCreate,
+        Self::CypherSet,
+        Self::CypherMerge,
+        Self::Transaction,
+        Self::Import,
         Self::Remember,
         Self::Update,
         Self::Associate,
@@ -112,7 +144,13 @@ impl Operation {
     pub fn is_cypher(self) -> bool {
         matches!(
             self,
-            Self::CypherLookup | Self::CypherTwoHops | Self::CypherCount | Self::CypherCreate
+            Self::CypherLookup
+                | Self::CypherTwoHops
+                | Self::CypherCount
+                | Self::CypherCreate
+                | Self::CypherSet
+                | Self::CypherMerge
+                | Self::Transaction
         )
     }
 
@@ -175,12 +213,29 @@ impl Operation {
                 };
                 space.spread(request).await?.activated_total as usize
             }
-            Self::CypherLookup => query("MATCH (n:Note {topic: 2}) RETURN n").await?,
+            Self::CypherLookup => query(LOOKUP).await?,
             Self::CypherTwoHops => {
                 query("MATCH (:Note {topic: 2})-[:next]->()-[:next]->(n) RETURN n.topic").await?
             }
             Self::CypherCount => query("MATCH (:Note)-[r:next]->(:Note) RETURN count(r)").await?,
             Self::CypherCreate => query("CREATE (n:Task)-[:needs]->(:Task) RETURN n").await?,
+            Self::CypherSet => query(INCREMENT).await?,
+            Self::CypherMerge => {
+                query(&format!("MERGE (n:Task {{number: {call}}}) RETURN n")).await?
+            }
+            Self::Transaction => {
+                let transaction = Box::pin(space.begin()).await?;
+                Box::pin(transaction.query(LOOKUP)).await?;
+                let found = Box::pin(transaction.query(INCREMENT)).await?.rows.len();
+                Box::pin(transaction.commit()).await?;
+                found
+            }
+            Self::Import => {
+                let notes = (0..GROUP).map(|place| note(200_000 + call * GROUP + place));
+                let mut importer = space.importer();
+                Box::pin(importer.send(notes.collect(), Vec::new())).await?;
+                return Box::pin(importer.finish()).await.map(drop);
+            }
             Self::Remember => return space.remember(note(100_000 + call)).await.map(drop),
             Self::Update => {
                 let request = v1::UpdateRequest {
@@ -209,22 +264,11 @@ impl Operation {
                 };
                 space.forget_with(request).await?.existed.into()
             }
-            Self::UnrelatedWrite => {
-                let id = format!("unrelated-{call}");
-                let edge = v1::OutEdge {
-                    to: id.clone(),
-                    relation: "unrelated".into(),
-                    ..Default::default()
-                };
-                let request = v1::RememberRequest {
-                    memory: Some(v1::Memory {
-                        id,
-                        ..Default::default()
-                    }),
-                    edges: vec![edge],
-                    ..Default::default()
-                };
-                return space.remember_with(request).await.map(drop);
+            Self::UnrelatedWrite(partitions) => {
+                for slots in SlotRange::split_evenly(partitions) {
+                    space.remember_with(unrelated(call, slots)).await?;
+                }
+                return Ok(());
             }
         };
         assert!(found > 0, "{self:?} found nothing");
