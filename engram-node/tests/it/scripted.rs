@@ -1,25 +1,38 @@
 //! Plays each file of `tests/scripts` on every layout. CONTRIBUTING.md describes the format.
 
 use std::fs;
-use std::path::Path;
+use std::path::PathBuf;
 use std::sync::Mutex;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::db::Db;
+use crate::promises::rollbacks::evidence;
 use crate::rig;
 
 /// Scripts that run at the same time.
 const PLAYERS: usize = 3;
-const LAYOUTS: [&str; 5] = ["local", "partitions", "scope", "branch", "restart"];
+const LAYOUTS: [&str; 6] = ["local", "node", "partitions", "scope", "branch", "restart"];
+const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
+
+/// Words, each with its replacement.
+type Words = Vec<(String, String)>;
+
+fn replace(text: &str, words: &Words) -> String {
+    let replace = |text: String, (word, by): &(String, String)| text.replace(word, by);
+    words.iter().fold(text.to_owned(), replace)
+}
 
 #[derive(Clone, Default)]
 struct Step {
-    line: usize,
+    /// Its file and line.
+    place: String,
     command: String,
     exit: i32,
     /// Paths into the output, with their values.
     expected: Vec<(String, Value)>,
+    /// Words that stand for a text in the output from now on, with its path.
+    named: Vec<(String, String)>,
 }
 
 #[derive(Clone, Default)]
@@ -27,7 +40,7 @@ struct Script {
     name: String,
     skipped: Vec<&'static str>,
     /// For each `with` line, its words and their replacements.
-    variants: Vec<Vec<(String, String)>>,
+    variants: Vec<Words>,
     /// The one that was applied, from 1.
     variant: usize,
     /// The steps before and after `---`.
@@ -35,7 +48,7 @@ struct Script {
 }
 
 impl Script {
-    fn parse(name: &str, text: &str) -> Result<Self, String> {
+    fn parse_lines(name: &str, text: &str) -> Result<Self, String> {
         let (mut script, mut part) = (Self::default(), 0);
         name.clone_into(&mut script.name);
         for (line, text) in (1..).zip(text.lines()) {
@@ -58,10 +71,22 @@ impl Script {
                     script.variants.push(pairs.ok_or_else(invalid)?);
                 }
                 ("$", _) => script.parts[part].push(Step {
-                    line,
+                    place: format!("{name}.txt:{line}"),
                     command: rest.to_owned(),
                     ..Step::default()
                 }),
+                ("include", _) => {
+                    let name = format!("shared/{rest}");
+                    let text = fs::read_to_string(format!("{SCRIPTS}/{name}.txt"));
+                    let included = Self::parse_lines(&name, &text.map_err(|_| invalid())?)?;
+                    script.skipped.extend(included.skipped);
+                    script.variants.extend(included.variants);
+                    script.parts[part].extend(included.parts.into_iter().flatten());
+                }
+                ("let", Some(step)) => {
+                    let (word, path) = rest.split_once(' ').ok_or_else(invalid)?;
+                    step.named.push((word.to_owned(), path.to_owned()));
+                }
                 ("exit", Some(step)) => step.exit = rest.parse().map_err(|_| invalid())?,
                 (path, Some(step)) if path.starts_with('/') => {
                     let value = serde_json::from_str(rest).map_err(|_| invalid())?;
@@ -70,6 +95,11 @@ impl Script {
                 _ => return Err(invalid()),
             }
         }
+        Ok(script)
+    }
+
+    fn parse(name: &str, text: &str) -> Result<Self, String> {
+        let script = Self::parse_lines(name, text)?;
         if LAYOUTS.iter().all(|it| script.skipped.contains(it)) {
             return Err(format!("{name}.txt skips every layout"));
         }
@@ -91,9 +121,7 @@ impl Script {
                 ..self.clone()
             };
             for step in script.parts.iter_mut().flatten() {
-                for (word, replacement) in pairs {
-                    step.command = step.command.replace(word, replacement);
-                }
+                step.command = replace(&step.command, pairs);
             }
             scripts.push(script);
         }
@@ -105,14 +133,14 @@ impl Script {
     }
 
     fn all() -> Vec<Self> {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-        let read = |file: std::io::Result<fs::DirEntry>| {
-            let path = file.unwrap().path();
+        let read = |path: PathBuf| {
             let name = path.file_stem().unwrap().to_str().unwrap();
             Self::parse(name, &fs::read_to_string(&path).unwrap()).unwrap()
         };
-        fs::read_dir(directory)
+        fs::read_dir(SCRIPTS)
             .unwrap()
+            .map(|entry| entry.unwrap().path())
+            .filter(|path| path.is_file())
             .map(read)
             .flat_map(Self::expand)
             .collect()
@@ -129,8 +157,11 @@ fn select(value: &Value, path: &str) -> Option<Value> {
 }
 
 impl Step {
-    fn run(&self, db: &Db, space: &str) -> Result<(), String> {
-        let output = db.output(&self.command.replace("SPACE", space));
+    fn output(&self, db: &Db, command: &str) -> Result<Value, String> {
+        if let Some(space) = command.strip_prefix("evidence ") {
+            return Ok(json!({"evidence": evidence(db, space)}));
+        }
+        let output = db.output(command);
         if output.status.code() != Some(self.exit) {
             return Err(format!("expected exit {}: {output:?}", self.exit));
         }
@@ -138,13 +169,31 @@ impl Step {
         let json = streams
             .iter()
             .find_map(|it| serde_json::from_slice::<Value>(it).ok());
-        let json = json.unwrap_or_default();
-        let differs =
-            |(path, value): &&(String, Value)| select(&json, path).as_ref() != Some(value);
-        match self.expected.iter().find(differs) {
-            Some((path, value)) => Err(format!("expected {path} {value} in {json}")),
-            None => Ok(()),
+        Ok(json.unwrap_or_default())
+    }
+
+    fn run(&self, play: &Play, space: &str) -> Result<(), String> {
+        let mut words = play.words.lock().unwrap();
+        let command = replace(&self.command.replace("SPACE", space), &words);
+        let json = match command.strip_prefix("device ") {
+            Some(command) => {
+                self.output(&play.device, &command.replace("HUB", &play.db.target.1))?
+            }
+            None => self.output(&play.db, command.trim_start())?,
+        };
+        for (word, path) in &self.named {
+            let text = json.pointer(path).and_then(Value::as_str);
+            let text = text.ok_or_else(|| format!("expected a text at {path} in {json}"))?;
+            words.insert(0, (word.clone(), text.to_owned()));
         }
+        for (path, value) in &self.expected {
+            let value = replace(&value.to_string(), &words);
+            let value: Value = serde_json::from_str(&value).expect("JSON");
+            if select(&json, path).as_ref() != Some(&value) {
+                return Err(format!("expected {path} {value} in {json}"));
+            }
+        }
+        Ok(())
     }
 }
 
@@ -153,31 +202,46 @@ struct Play {
     script: Script,
     layout: &'static str,
     db: Db,
+    /// A local database that can sync with `db`.
+    device: Db,
+    words: Mutex<Words>,
 }
 
 impl Play {
+    fn new(script: Script, layout: &'static str, db: Db) -> Self {
+        let shared = ("SHARED".to_owned(), format!("{SCRIPTS}/shared"));
+        Self {
+            script,
+            layout,
+            db,
+            device: Db::local(),
+            words: Mutex::new(vec![shared]),
+        }
+    }
+
     fn all(layouts: &[&'static str], db: impl Fn() -> Db) -> Vec<Self> {
         let mut plays = Vec::new();
         for script in Script::all() {
             for layout in layouts.iter().filter(|it| !script.skipped.contains(it)) {
-                plays.push(Self {
-                    script: script.clone(),
-                    layout,
-                    db: db(),
-                });
+                plays.push(Self::new(script.clone(), layout, db()));
             }
         }
         plays
     }
 
     fn run(&self, part: usize) -> Result<(), String> {
-        let Self { script, layout, db } = self;
+        let Self {
+            script, layout, db, ..
+        } = self;
         let mut space = script.space(layout);
         if part == 0 {
-            let is_split = ["partitions", "scope"].contains(layout);
-            let partitions = if is_split { rig::PARTITIONS } else { 1 };
+            let partitions = match *layout {
+                "partitions" | "scope" => rig::PARTITIONS,
+                "node" => 2,
+                _ => 1,
+            };
             db.run(&format!(
-                "space create {space} --keywords --partitions {partitions}"
+                "space create {space} --dimension 3 --keywords --partitions {partitions}"
             ));
         }
         match (*layout, part) {
@@ -189,8 +253,8 @@ impl Play {
             _ => {}
         }
         script.parts[part].iter().try_for_each(|step| {
-            let place = format!("{}.txt:{} on {layout}", script.name, step.line);
-            step.run(db, &space)
+            let place = format!("{} on {layout}", step.place);
+            step.run(self, &space)
                 .map_err(|why| format!("{place}: {why} (space {space})"))
         })
     }
@@ -220,6 +284,13 @@ fn in_local_mode() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn on_one_node() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let plays = Play::all(&["node"], || Db::of(&rig));
+    (0..2).for_each(|part| run_side_by_side(&plays, part));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn on_three_nodes() {
     let mut rig = rig::rig(3, 3, &[]).await;
     let plays = Play::all(&["partitions", "scope", "branch"], || Db::of(&rig));
@@ -245,11 +316,7 @@ async fn on_three_nodes() {
 #[test]
 fn a_wrong_value_and_a_mistyped_line_are_reported() {
     let script = Script::parse("wrong", "---\n$ count SPACE\n/count 1").unwrap();
-    let play = Play {
-        script,
-        layout: "local",
-        db: Db::local(),
-    };
+    let play = Play::new(script, "local", Db::local());
     let failure = play.run(0).and_then(|()| play.run(1)).unwrap_err();
     assert!(
         failure.starts_with("wrong.txt:2 on local: expected /count 1"),

@@ -94,65 +94,11 @@ fn a_purge_leaves_a_branch_the_names_of_its_other_documents() {
 }
 
 /// Merges there, back and there again. `check` gets each target.
-fn merge_around(db: &Db, (one, two): (&str, &str), choice: &str, check: impl Fn(&str)) {
+fn merge_around(db: &Db, (one, two): (&str, &str), check: impl Fn(&str)) {
     for (source, target) in [(one, two), (two, one), (one, two)] {
-        db.run(&format!("merge {source} --into {target} {choice}"));
+        db.run(&format!("merge {source} --into {target}"));
         check(target);
     }
-}
-
-/// Runs a case for each side that can purge, and for each direction of the first merge.
-fn with_purges(case: impl Fn(&Db, [&str; 2], (&str, &str))) {
-    let db = Db::local();
-    for number in 0..4 {
-        let (space, branch) = (format!("s{number}"), format!("s{number}@b"));
-        add_episodes(&db, &space, "tea");
-        db.run(&format!(
-            "consolidate {space}\n remember {space} note --id n"
-        ));
-        let id = semantic(&db, &space).0;
-        db.run(&format!(
-            "associate {space} {id} n --relation see\n branch create {space} b"
-        ));
-        let (sides, first) = ([space.as_str(), branch.as_str()], number / 2);
-        let roles = [sides[number % 2], sides[1 - number % 2]];
-        case(&db, roles, (sides[first], sides[1 - first]));
-    }
-}
-
-#[test]
-fn a_merge_brings_no_dissociated_episode_back_and_counts_the_others_once() {
-    with_purges(|db, [purges, other], direction| {
-        let id = semantic(db, other).0;
-        db.run(&format!(
-            "dissociate {other} a {id} --relation instance_of\n forget {purges} b --purge"
-        ));
-        let id = semantic(db, purges).0;
-        let edges = [format!("c>{id}"), format!("d>{id}"), format!("{id}>n")];
-        let expected = json!({&edges[0]: 1.0, &edges[1]: 1.0, &edges[2]: 1.0});
-        merge_around(db, direction, "", |target| {
-            assert_eq!(
-                evidence(db, target),
-                expected,
-                "{purges} {direction:?} {target}"
-            );
-        });
-    });
-}
-
-#[test]
-fn a_merge_brings_no_forgotten_semantic_memory_back() {
-    with_purges(|db, [purges, other], direction| {
-        let id = semantic(db, other).0;
-        db.run(&format!("forget {other} {id}\n forget {purges} b --purge"));
-        merge_around(db, direction, "", |target| {
-            let ids = db.ids(target);
-            assert!(
-                !ids.iter().any(|id| id.starts_with("semantic:")),
-                "{purges} {direction:?} {ids:?}"
-            );
-        });
-    });
 }
 
 #[test]
@@ -165,7 +111,7 @@ fn a_merge_brings_a_successor_to_the_side_that_never_had_its_predecessor() {
             "branch create {space} b\n consolidate {purges}\n forget {purges} b --purge"
         ));
         let expected = evidence(&db, purges);
-        merge_around(&db, (purges, other), "", |target| {
+        merge_around(&db, (purges, other), |target| {
             assert_eq!(semantic(&db, target).1, json!(["a", "c", "d"]));
             assert_eq!(evidence(&db, target), expected);
         });

@@ -9,5 +9,5 @@ mod following;
 mod model;
 mod quotas;
 pub mod restore;
-mod rollbacks;
+pub mod rollbacks;
 mod successors;
