@@ -16,4 +16,5 @@ if ! ENGRAM_TCK="$(find_tck)"; then
   ENGRAM_TCK="$(find_tck)" || { echo "cargo did not unpack $crate $version, which holds the TCK" >&2; exit 1; }
 fi
 export ENGRAM_TCK
-exec "$@"
+# A filter that matches no test succeeds too.
+"$@" | awk '{ print; fflush() } /^test result: ok\. [1-9]/ { ran = 1 } END { exit !ran }'
