@@ -42,6 +42,8 @@ def workspace(top: str, bottom: str = "") -> check_api.Workspace:
                 f'[package]\nname = "{name}"\nedition = "2024"\n[dependencies]\n{dependencies}\n'
             )
         with mock.patch.dict(os.environ, CARGO_TARGET_DIR=str(root / "target")):
+            # CI's wrapper would lint these crates.
+            os.environ.pop("RUSTC_WORKSPACE_WRAPPER", None)
             return check_api.Workspace(check_api.document(root))
 
 
