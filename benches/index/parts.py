@@ -34,4 +34,7 @@ def main(binaries: str, out: str = "target/benchmarks") -> int:
 
 
 if __name__ == "__main__":
-    sys.exit(main(*sys.argv[1:]))
+    if {"-h", "--help"} & set(sys.argv):
+        print(__doc__)
+    else:
+        sys.exit(main(*sys.argv[1:]))
