@@ -10,7 +10,7 @@ venv=$cache/lint-venv
 "$venv/bin/pip" install --quiet --disable-pip-version-check 'ruff==0.17.*' 'mypy==2.5.*' 'numpy==2.4.*'
 
 "$venv/bin/ruff" check --no-cache
-mapfile -t files < <("$venv/bin/ruff" check --no-cache --show-files | grep '\.py$' | grep -v "^$(pwd -P)/\(benches/\)\?python/" | grep -v "/\(console\|wasm\)/tests/\|^$(pwd -P)/clients/")
+mapfile -t files < <("$venv/bin/ruff" check --no-cache --show-files | grep '\.py$' | grep -v "^$(pwd -P)/\(benches/\)\?python/" | grep -v "/\(bolt\|console\|wasm\)/tests/")
 # The peers of benchmarks and the tools of long tests are not installed for this.
 "$venv/bin/mypy" --strict --ignore-missing-imports --allow-untyped-decorators \
   --cache-dir "$cache/mypy" "${files[@]}"

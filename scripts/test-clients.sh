@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
 # Usage: test-clients.sh ENGRAM_BINARY [--short] [SUITE...] [-- PYTEST_ARGUMENT...]
 # Runs Neo4j's clients against real nodes. Called by `make test-clients`, and with --short by `make test`.
-# Each file clients/DIRECTORY/requirements[-VERSION].txt is a suite, named DIRECTORY[-VERSION]: the tests of that
+# Each file crates/bolt/tests/DIRECTORY/requirements[-VERSION].txt is a suite, named DIRECTORY[-VERSION]: the tests of that
 # directory in an environment of their own. --short runs the tests that are marked `short`, of the suites in `short` below.
 set -euo pipefail
 
 binary="$(realpath "$1")"
 shift
 root="$(cd "$(dirname "$0")/.." && pwd)"
-cd "$root/clients"
+cd "$root/crates/bolt/tests"
 short=(driver-6)
 
 suites=() selection=()
@@ -32,7 +32,7 @@ fi
 for name in $(compgen -e); do
   [[ $name != ENGRAM_* && $name != NEO4J_* ]] || unset "$name"
 done
-export ENGRAM_BINARY="$binary" PYTHONPATH="$root/clients:$root/python/tests" PYTHONDONTWRITEBYTECODE=1
+export ENGRAM_BINARY="$binary" PYTHONPATH="$root/crates/bolt/tests:$root/python/tests" PYTHONDONTWRITEBYTECODE=1
 
 failed=()
 for suite in "${suites[@]}"; do

@@ -1,6 +1,6 @@
 """Usage: parts.py BINARIES [OUT]
 
-Runs scripts/bench_index.py for each of $PARTS: real, synthetic, beside, open. $BENCH_ARGS go to the
+Runs bench_index.py for each of $PARTS: real, synthetic, beside, open. $BENCH_ARGS go to the
 first two, and $QUIET is a command put before each. Without WordNet, all use the synthetic set.
 """
 
@@ -23,7 +23,7 @@ def main(binaries: str, out: str = "target/benchmarks") -> int:
     parts = words("PARTS") or list(steps)
     if unknown := set(parts) - set(steps):
         sys.exit(f"cannot run the part {min(unknown)}; use {', '.join(steps)}")
-    command = [*words("QUIET"), sys.executable, "scripts/bench_index.py", f"--out={out}"]
+    command = [*words("QUIET"), sys.executable, "benches/index/bench_index.py", f"--out={out}"]
     command += [f"--engram={binaries}/index", f"--hnsw-rs={binaries}/bench-hnsw-rs"]
     for part in parts:
         print(f"\n## {part}\n", flush=True)

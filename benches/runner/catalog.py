@@ -113,20 +113,20 @@ BENCHMARKS = {
     ),
     "spread": Benchmark(
         "a local spread beside a CSR loop, graph libraries, SQLite and PostgreSQL if installed",
-        "{python} scripts/bench_spread.py {bin}/spread",
+        "{python} benches/spread/bench_spread.py {bin}/spread",
         (engine_only("spread"),),
         (Packages("igraph, networkx", folder="spread"),),
         variables={"ENGRAM_WORDNET": ""},
     ),
     "spread-cluster": Benchmark(
         "spreads through three nodes, and through one",
-        "{python} scripts/bench_spread_cluster.py {bin}",
+        "{python} benches/spread/bench_spread_cluster.py {bin}",
         server_and("spread_cluster"),
         (WORDNET_GRAPH,),
     ),
     "import": Benchmark(
         "a graph without embeddings from JSONL into one node",
-        "{python} scripts/bench_import.py {bin}",
+        "{python} benches/import/bench_import.py {bin}",
         server_and("graph_lines", "spread_times"),
     ),
     "edges": Benchmark(

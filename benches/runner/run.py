@@ -79,7 +79,7 @@ def measure(command: list[str], environment: dict[str, str], result: Result) -> 
     ) as process:
         for line in process.stdout or ():
             print(line, end="", flush=True)
-            # The programs in scripts/ write a report, and print only its path.
+            # The programs named bench_*.py write a report, and print only its path.
             is_report = line.endswith(".md\n") and os.path.isfile(line[:-1])
             output.append(Path(line[:-1]).read_text(encoding="utf-8") if is_report else line)
     result.exit_code, result.wall_seconds = process.returncode, round(time.monotonic() - began, 2)
@@ -115,7 +115,7 @@ def run(
         say(f"Using a generated stand-in from {data_directory()}; ENGRAM_DATA names real data.")
     commit, dirty = results.checkout()
     with tempfile.TemporaryDirectory() as scratch:
-        # scripts/bench_import.py reports this directory's name as the build.
+        # benches/import/bench_import.py reports this directory's name as the build.
         programs = Path(scratch, "prebuilt" if prebuilt else profile)
         build.gather(benchmark.programs, profile, prebuilt, programs)
         values = {"bin": programs, "cache": cache_directory(), "python": sys.executable}

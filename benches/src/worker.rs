@@ -1,6 +1,6 @@
 //! One index under test in a process of its own, told what to do line by line.
 //!
-//! `scripts/bench_index.py` starts one worker for each index and lets them take turns, so that all
+//! `benches/index/bench_index.py` starts one worker for each index and lets them take turns, so that all
 //! are measured under the same conditions and never at the same time. A request and its answer are
 //! one line of JSON each:
 //!

@@ -21,7 +21,7 @@ HERE = pathlib.Path(__file__).parent
 
 def run(binaries, nodes, replicas, arguments):
     with tempfile.NamedTemporaryFile(suffix=".json") as out:
-        command = [HERE / "../benches/on_cluster.py", binaries, "spread_cluster", "--json", out.name]
+        command = [HERE / "../on_cluster.py", binaries, "spread_cluster", "--json", out.name]
         command += ["--partitions", nodes, "--replicas", replicas, *arguments]
         environment = {**os.environ, "NODES": str(nodes)}
         subprocess.run([str(word) for word in command], check=True, stdout=subprocess.DEVNULL, env=environment)
