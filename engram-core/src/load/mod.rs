@@ -26,7 +26,7 @@ use crate::types::{
     HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, SlotRange, Unit,
 };
 
-pub use crate::partition::load::LOAD_SEQUENCE;
+pub use crate::partition::transfer::load::LOAD_SEQUENCE;
 pub use jobs::{LoadJob, LoadPart, SealedLoad};
 
 /// One observation of an edge.

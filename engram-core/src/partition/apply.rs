@@ -12,19 +12,19 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
-use super::apply_op::apply_op;
-use super::attributes::{Attributes, MemoryChange};
 use super::checkpoint::journal::Effects;
 use super::history::History;
-use super::load::Loading;
+use super::indexes::attributes::{Attributes, MemoryChange};
+use super::indexes::text_index::TextChange;
+use super::maintenance::reembed::ReembedRecord;
 use super::overlay::Received;
-use super::record::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord};
-use super::reembed::ReembedRecord;
-use super::requests::{Admission, TableChange};
-use super::step::{MEMORIES_PER_PIECE, Step};
-use super::text_index::TextChange;
+use super::records::requests::{Admission, TableChange};
+use super::records::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord, digest};
 use super::transaction::Uniqueness;
-use super::{Applier, Newest, Partition, Published, digest};
+use super::transfer::load::Loading;
+use super::writes::apply_op::apply_op;
+use super::writes::step::{MEMORIES_PER_PIECE, Step};
+use super::{Applier, Newest, Partition, Published};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
 use crate::history::HistoryCommand;
 use crate::index::{

@@ -10,62 +10,39 @@
 //!                                                                  \-> index, published state
 //! ```
 //!
-//! Verbs: `apply`, `load`, `open`, `snapshot` (and installing one), `recall`, `scrub`. Nouns: `record` (what
-//! is stored), `step` (one command on its way), `overlay` (changes the log does not have yet),
-//! `requests` (applied request ids), `view` (one state as readers see it), `graph`
-//! (the edges as arrays), `attributes` (the index of labels and properties), `select` (the memories
-//! that pass a filter), `text_index` (postings), `reembed` and `switch` (a change of model), `codes` (one of the index's codes), `history`
-//! (the change feed, past states and branches), `device_sync` (versions and queues for devices),
-//! `split` (copying into children), `checkpoint` (the indexes in files), `cache` (some of them as a stream),
-//! `usage` (what counts towards a quota), `transaction` (the reads and the commit of a query).
+//! `open` makes a partition, and `apply` takes each command through these folders:
+//!
+//! | Folder | Subject |
+//! | --- | --- |
+//! | `records` | What is stored: formats, typed reads, digests and applied request ids |
+//! | `overlay` | Edge changes that the log does not have yet |
+//! | `indexes` | Labels and properties, keywords, and the edges as arrays |
+//! | `reads` | One state as readers see it, and the queries on it |
+//! | `writes` | What operations do to memories and edges |
+//! | `maintenance` | Purges, folding, scrubs, usage, and changes of model or codes |
+//! | `checkpoint` | The indexes in files |
+//! | `history` | The change feed, past states, branches and merges |
+//! | `device_sync` | Versions and queues for devices |
+//! | `transaction` | The reads and the commit of a query |
+//! | `transfer` | A whole partition in or out: snapshots, backups and loads |
+//! | `split` | Copying into children |
 
-mod adjacency;
 mod apply;
-mod apply_op;
-mod attributes;
-mod backup;
-mod cache;
 mod checkpoint;
-mod codes;
-mod compare;
 mod device_sync;
-mod digest;
-mod edge_properties;
-mod expand;
-mod folding;
-mod graph;
 mod history;
-pub(crate) mod load;
-mod local;
-mod names;
+mod indexes;
+mod maintenance;
 mod open;
 mod overlay;
-mod purges;
-mod read;
-mod recall;
-mod record;
-mod reembed;
-mod replace_edges;
-mod requests;
-mod scrub;
-mod search;
-mod search_edges;
-mod select;
-mod snapshot;
-mod snapshot_check;
+mod reads;
+mod records;
 mod split;
-mod step;
-mod step_edges;
-mod stream;
-mod switch;
 #[cfg(test)]
 mod tests;
-mod text_index;
-mod touched;
 mod transaction;
-mod turns;
-mod usage;
-mod view;
+pub(crate) mod transfer;
+mod writes;
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -74,58 +51,59 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
-pub use adjacency::{EdgeAges, PartitionAdjacency};
 pub use apply::{ApplyError, Logged};
-pub use backup::{BackupKey, BackupRecord, restore_op};
-pub use cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::CheckpointError;
+pub use checkpoint::cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::restore::{Restored, Verify};
-pub use compare::Compared;
-pub use folding::{FoldPage, FoldScan, NumberedConflict};
-pub use graph::{BuiltGraph, GraphError, GraphJob, InEdge};
 pub use history::{
     AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergeGrowth,
     MergedSide, PlanPage, RestorePin,
 };
-pub use load::LoadState;
-pub(crate) use load::{loaded_memory, memory_digest};
-pub use local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
+pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};
+pub use maintenance::folding::{FoldPage, FoldScan, NumberedConflict};
+pub use maintenance::purges::DeadVectors;
+pub use maintenance::reembed::Unstaged;
+pub use maintenance::scrub::{Digests, MarkDigests, Scrub, Scrubbed};
+pub use maintenance::usage::Usage;
 pub use open::{OpenError, Opened, Parents, PartitionOptions};
+pub use overlay::local::{LocalChange, LocalError, ReceivedOverlay, ReplicaPosition};
 pub use overlay::{OverlayStats, delta_bytes};
-pub use purges::DeadVectors;
-pub use recall::{RecallHit, RecallQuery, Recalled, RecalledId};
-pub use record::ConflictRecord;
-pub use reembed::Unstaged;
-pub use requests::RequestBounds;
-pub use scrub::{Digests, MarkDigests, Scrub, Scrubbed};
-pub use search::Scored;
-pub use search_edges::{Surroundings, VertexKind};
-pub use select::{Counted, Listed, Selection};
-pub use snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
+pub use reads::adjacency::{EdgeAges, PartitionAdjacency};
+pub use reads::compare::Compared;
+pub use reads::recall::{RecallHit, RecallQuery, Recalled, RecalledId};
+pub use reads::search::Scored;
+pub use reads::search_edges::{Surroundings, VertexKind};
+pub use reads::select::{Counted, Listed, Selection};
+pub use reads::view::{
+    Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,
+    PartitionView, ReadError,
+};
+pub use records::ConflictRecord;
+pub use records::requests::RequestBounds;
+pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
-pub use stream::StreamError;
 #[doc(hidden)]
 pub use transaction::{
     Duplicate, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
     WholeEdge, WholeMemory, WholeRecord,
 };
-pub use usage::Usage;
-pub use view::{
-    Direction, EdgePage, Found, FoundEdge, FoundMemory, MemoryPage, Neighbors, NeighborsQuery,
-    PartitionView, ReadError,
-};
+pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
+pub use transfer::load::LoadState;
+pub(crate) use transfer::load::{loaded_memory, memory_digest};
+pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 
-use self::attributes::Attributes;
 use self::checkpoint::Checkpoints;
 use self::checkpoint::journal::Journal;
-use self::graph::GraphVersion;
 use self::history::{Heirs, History, Inherited, PastStates, RecentChanges};
-use self::names::Names;
+use self::indexes::attributes::Attributes;
+use self::indexes::graph::GraphVersion;
+use self::indexes::names::Names;
+use self::indexes::text_index::TextIndex;
+use self::maintenance::reembed::ReembedRecord;
+use self::maintenance::{purges, usage};
 use self::overlay::Overlay;
-use self::record::{LoadRecord, PurgeRecord, StateRecord};
-use self::reembed::ReembedRecord;
-use self::requests::RequestTable;
-use self::text_index::TextIndex;
+use self::records::requests::RequestTable;
+use self::records::{LoadRecord, PurgeRecord, StateRecord, read};
 use crate::checkpoint::Health;
 use crate::index::{
     Crew, Generation, IndexPosition, IndexStatus, Job, LinkedWindow, PartitionIndex,

@@ -8,17 +8,19 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
-use super::cache::{CacheError, CacheKey, Fingerprint, PartitionCache};
 use super::checkpoint::Checkpoints;
+use super::checkpoint::cache::{CacheError, CacheKey, Fingerprint, PartitionCache};
 use super::checkpoint::journal::{Journal, vector_changes};
 use super::checkpoint::records::RecordIndexes;
 use super::checkpoint::restore::{Restored, Restoring, Verify};
 use super::history::{BranchStorage, History, Inheritance, PastStates, Settings};
+use super::maintenance::reembed::ReembedRecord;
 use super::overlay::Overlay;
-use super::record::{LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord};
-use super::reembed::ReembedRecord;
-use super::requests::{RequestBounds, RequestTable};
-use super::{Applier, Newest, Partition, Published, digest, read};
+use super::records::requests::{RequestBounds, RequestTable};
+use super::records::{
+    LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord, digest, read,
+};
+use super::{Applier, Newest, Partition, Published};
 use crate::checkpoint::{Files, Health};
 use crate::history::{Fork, HistoryError};
 use crate::index::{
@@ -332,7 +334,7 @@ impl Partition {
         sources: Sources<'_>,
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
-        super::switch::finish(&*storage, id)?;
+        super::maintenance::switch::finish(&*storage, id)?;
         let view = storage.view();
         let (mut parts, (cache, checkpoint)) =
             Parts::load(&*view, id, sources, (options, parents))?;
@@ -700,7 +702,7 @@ fn rebuild_index(
     (shape, generations): (IndexShape, Vec<Generation>),
     links: Option<&mut dyn Read>,
 ) -> Result<PartitionIndex, OpenError> {
-    let stored_links = super::purges::stored_links(reader, id)?;
+    let stored_links = super::maintenance::purges::stored_links(reader, id)?;
     let rebuilt = PartitionIndex::rebuild_with(
         shape,
         generations,

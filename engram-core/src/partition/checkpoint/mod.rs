@@ -6,6 +6,7 @@
 //! What must hold: when a replica checkpoints changes no digest and no answer. The store is durable up to the
 //! checkpoint before its manifest is written. A checkpoint holds nothing that was purged up to its `clean_upto`.
 
+pub(super) mod cache;
 pub(super) mod journal;
 pub(super) mod records;
 pub(super) mod restore;
@@ -20,7 +21,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Partition;
-use super::record::StateRecord;
+use super::records::StateRecord;
 use crate::checkpoint::{Files, MANIFEST, Segment};
 use crate::keys;
 use crate::spread::Projection;

@@ -4,10 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use crate::checkpoint::{Garbage, Part, Writer};
-use crate::partition::attributes::{Attributes, Indexed, MemoryChange};
-use crate::partition::graph::GraphVersion;
-use crate::partition::record::MemoryRecord;
-use crate::partition::text_index::{IndexedText, TextChange, TextIndex};
+use crate::partition::indexes::attributes::{Attributes, Indexed, MemoryChange};
+use crate::partition::indexes::graph::GraphVersion;
+use crate::partition::indexes::text_index::{IndexedText, TextChange, TextIndex};
+use crate::partition::records::MemoryRecord;
 use crate::partition::{Partition, Published};
 use crate::storage::{Reader, StorageError};
 use crate::types::{MemoryHash, PartitionId, Sequence};

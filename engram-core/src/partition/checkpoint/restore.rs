@@ -12,9 +12,9 @@ use crate::checkpoint::{Files, Health, Manifest, Part, Segment, ensure};
 use crate::index::{
     GENERATIONS_HELD_MAX, Generation, IndexShape, PartitionIndex, SourceError, Stored, VectorId,
 };
-use crate::partition::graph::GraphVersion;
+use crate::partition::indexes::graph::GraphVersion;
 use crate::partition::open::{deaths, vectors};
-use crate::partition::record::StateRecord;
+use crate::partition::records::StateRecord;
 use crate::storage::Reader;
 use crate::types::PartitionId;
 

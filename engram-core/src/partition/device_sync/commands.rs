@@ -5,7 +5,7 @@ use super::syncing::Syncing;
 use crate::command::OpOutcome;
 use crate::device_sync::{Model, Place, SyncCommand, SyncOutcome, SyncRefusal};
 use crate::keys::device_sync as keys;
-use crate::partition::step::Step;
+use crate::partition::writes::step::Step;
 use crate::storage::StorageError;
 use crate::types::{ClientId, Hlc};
 

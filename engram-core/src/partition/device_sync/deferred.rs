@@ -10,7 +10,7 @@ use super::tracking::derivation;
 use crate::derivation::Derivation;
 use crate::device_sync::{EdgeOp, Fate, Fates, Reconciled, Seen, Stream, VersionVector};
 use crate::keys::device_sync as keys;
-use crate::partition::read;
+use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::types::{MemoryHash, Release};
 

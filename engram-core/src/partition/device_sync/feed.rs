@@ -11,8 +11,9 @@ use crate::device_sync::{
 use crate::filter::Filter;
 use crate::history::Subject;
 use crate::keys::{self as all_keys, device_sync as keys};
+use crate::partition::Partition;
 use crate::partition::history::edge_image;
-use crate::partition::{Partition, read};
+use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_in_feed;
 use crate::types::{EdgeKey, HashSlot, MemoryHash, PartitionId};

@@ -14,7 +14,8 @@ use crate::derivation::is_name_id;
 use crate::device_sync::{EdgeOp, Fate, Fates, Ruling, Stream, Undecided};
 use crate::keys::device_sync as keys;
 use crate::limits::sync_page_items_max;
-use crate::partition::{Partition, read};
+use crate::partition::Partition;
+use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash, MemoryId, Release};
 

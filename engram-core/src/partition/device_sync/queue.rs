@@ -14,7 +14,8 @@ use crate::device_sync::{
 use crate::history::{EdgeImage, Subject};
 use crate::keys::device_sync as keys;
 use crate::limits::sync_page_items_max;
-use crate::partition::{Partition, read};
+use crate::partition::Partition;
+use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::types::{MemoryHash, MemoryId};
 

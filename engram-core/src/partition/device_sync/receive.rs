@@ -13,7 +13,7 @@ use crate::device_sync::{
 };
 use crate::history::{MemoryImage, Policy};
 use crate::keys::device_sync as keys;
-use crate::partition::read;
+use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::transaction::is_schema;
 use crate::types::{MemoryHash, Release};

@@ -9,7 +9,7 @@ use crate::device_sync::{
 use crate::history::{MemoryImage, Subject};
 use crate::keys::{self, KeyRange};
 use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
-use crate::partition::read;
+use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 

@@ -13,7 +13,8 @@ use crate::device_sync::{
 };
 use crate::keys::{self as all_keys, device_sync as keys};
 use crate::limits::DEVICES_MAX;
-use crate::partition::{Partition, read};
+use crate::partition::Partition;
+use crate::partition::records::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{MemoryHash, PartitionId};

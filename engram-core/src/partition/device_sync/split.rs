@@ -2,7 +2,8 @@
 
 use super::records::{EdgeRecord, Queued, Role, Settings, VersionRecord, decode, stored};
 use crate::keys::{self as all_keys, device_sync as keys};
-use crate::partition::{Partition, digest, read};
+use crate::partition::Partition;
+use crate::partition::records::{digest, read};
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 

@@ -10,11 +10,10 @@ use crate::device_sync::{SharedEdge, Tick};
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::{EdgeImage, MemoryImage};
 use crate::keys::{self, KeyRange};
-use crate::partition::apply_op::replace_vector;
 use crate::partition::history::edge_image;
-use crate::partition::record::MemoryRecord;
-use crate::partition::step::{Step, replace};
-use crate::partition::{digest, read};
+use crate::partition::records::{MemoryRecord, digest, read};
+use crate::partition::writes::apply_op::replace_vector;
+use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
 use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, PartitionId};
 

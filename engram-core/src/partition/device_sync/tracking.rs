@@ -10,8 +10,8 @@ use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TI
 use crate::history::{EdgeImage, MemoryImage, Subject};
 use crate::keys::device_sync as keys;
 use crate::partition::history::edge_image;
-use crate::partition::read;
-use crate::partition::step::Step;
+use crate::partition::records::read;
+use crate::partition::writes::step::Step;
 use crate::storage::{Family, StorageError};
 use crate::text::document::PROPERTY;
 use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};

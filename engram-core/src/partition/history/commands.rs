@@ -6,8 +6,9 @@ use super::merge_base::RestorePin;
 use super::past::LATEST;
 use crate::history::{Fork, HistoryCommand, HistoryError, HistoryOutcome, MergeProgress, PinId};
 use crate::keys;
-use crate::partition::step::Step;
-use crate::partition::{Partition, read};
+use crate::partition::Partition;
+use crate::partition::records::read;
+use crate::partition::writes::step::Step;
 use crate::storage::{Family, StorageError};
 use crate::types::{Hlc, Sequence};
 

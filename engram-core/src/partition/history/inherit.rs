@@ -11,9 +11,9 @@ use crate::history::{Fork, HistoryError, Position, Subject};
 use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::{Table, parse_edge_name};
+use crate::partition::Partition;
 use crate::partition::checkpoint::records::RecordIndexes;
-use crate::partition::record::{MemoryRecord, StateRecord};
-use crate::partition::{Partition, read};
+use crate::partition::records::{MemoryRecord, StateRecord, read};
 use crate::storage::{Reader, StorageError};
 use crate::types::{EdgeKey, MemoryHash, PartitionId, Sequence};
 

@@ -12,9 +12,9 @@ use crate::history::{
     Subject,
 };
 use crate::keys;
-use crate::partition::apply_op::replace_vector;
-use crate::partition::record::MemoryRecord;
-use crate::partition::step::Step;
+use crate::partition::records::MemoryRecord;
+use crate::partition::writes::apply_op::replace_vector;
+use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Reader, StorageError};
 use crate::types::{EdgeKey, Memory, MemoryHash, Release};

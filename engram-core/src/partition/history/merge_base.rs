@@ -10,7 +10,8 @@ use super::records::MergedMark;
 use super::timeline::Timeline;
 use crate::history::{Fork, HistoryError, PinId};
 use crate::keys;
-use crate::partition::{Partition, read};
+use crate::partition::Partition;
+use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::types::Sequence;
 

@@ -14,7 +14,7 @@ use crate::history::{
     OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
 };
 use crate::keys;
-use crate::partition::read;
+use crate::partition::records::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_schema;

@@ -8,8 +8,7 @@ use crate::edges::{EdgeRecord, EdgeState, Properties};
 use crate::history::EdgeImage;
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::read;
-use crate::partition::record::MemoryRecord;
+use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Order, Reader, Records, StorageError};
 use crate::types::{PartitionId, Sequence};
 

@@ -12,9 +12,8 @@ use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::Table;
 use crate::partition::overlay::edge_of;
-use crate::partition::record::MemoryRecord;
-use crate::partition::step::{Step, replace};
-use crate::partition::{digest, read};
+use crate::partition::records::{MemoryRecord, digest, read};
+use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
 use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, MemoryHash, MemoryId, Sequence};
 

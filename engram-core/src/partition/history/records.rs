@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
 use crate::index::VectorId;
 use crate::keys;
-use crate::partition::{digest, read};
+use crate::partition::records::{digest, read};
 use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::types::{ClientId, HashSlot, MemoryHash, MemoryId, PartitionId, Sequence};

@@ -3,8 +3,7 @@
 use super::past::decode;
 use super::records::{EdgeUndo, Entry, LogRecord, MemoryUndo, Totals};
 use crate::keys::{self, history::Table};
-use crate::partition::read;
-use crate::partition::record::MemoryRecord;
+use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 

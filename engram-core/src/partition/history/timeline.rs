@@ -9,9 +9,8 @@ use crate::edges::Properties;
 use crate::history::{EdgeImage, HistoryError, MemoryImage, Origin, Position, Subject};
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::read;
-use crate::partition::record::{MemoryRecord, StateRecord};
-use crate::partition::view::PartitionView;
+use crate::partition::reads::view::PartitionView;
+use crate::partition::records::{MemoryRecord, StateRecord, read};
 use crate::storage::{Family, Order, Reader, StorageError};
 use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
 

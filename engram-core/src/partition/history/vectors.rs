@@ -8,8 +8,8 @@ use parking_lot::{Mutex, RwLock};
 
 use crate::index::{Ask, Hit, PartitionIndex, VectorId};
 use crate::kernel::{Kernel, Row};
-use crate::partition::record::VectorRecord;
-use crate::partition::{Selection, read};
+use crate::partition::Selection;
+use crate::partition::records::{VectorRecord, read};
 use crate::storage::{Reader, StorageError};
 use crate::types::{MemoryHash, Metric, PartitionId};
 

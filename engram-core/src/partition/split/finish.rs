@@ -6,12 +6,12 @@ use roaring::RoaringTreemap;
 
 use crate::index::{Generation, VectorId};
 use crate::keys;
+use crate::partition::Partition;
 use crate::partition::device_sync::recompute_digest;
 use crate::partition::history::{BranchStorage, History, recount};
-use crate::partition::record::{MemoryRecord, StateRecord};
-use crate::partition::requests::recompute_sums;
-use crate::partition::step_edges::has_evidence;
-use crate::partition::{Partition, digest, read};
+use crate::partition::records::requests::recompute_sums;
+use crate::partition::records::{MemoryRecord, StateRecord, digest, read};
+use crate::partition::writes::step_edges::has_evidence;
 use crate::split::SplitOrigin;
 use crate::storage::{Batch, Durability, Family, Reader, Storage as _, StorageError};
 use crate::types::PartitionId;

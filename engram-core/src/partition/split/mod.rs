@@ -15,10 +15,11 @@ mod source;
 pub(super) use changed::ChangeTracker;
 pub use source::{SourceError, SplitPage, SplitSource};
 
+use super::Partition;
 use super::apply::Logged;
-use super::{Partition, read};
 use crate::command::{Applied, OpOutcome, OverlayDelta, PartitionCommand};
 use crate::keys;
+use crate::partition::records::read;
 use crate::planted;
 use crate::split::{SplitCommand, SplitOrigin, SplitOutcome, SplitStage, SplitState};
 use crate::storage::{Batch, Durability, Family, Reader, StorageError};
@@ -152,7 +153,7 @@ impl Partition {
             SplitCommand::Reset { .. } => {
                 let (store, config) = (std::sync::Arc::clone(&self.store), self.config());
                 // The overlay stays: a replica that is behind may have taken changes for the finished child.
-                for (family, range) in super::snapshot::ranges(self.id) {
+                for (family, range) in crate::partition::transfer::snapshot::ranges(self.id) {
                     batch.delete_range(family, range.start, range.end);
                 }
                 Self::create(store, self.id, config, self.slots(), &mut batch);

@@ -11,7 +11,7 @@ use crate::cases::cases;
 use crate::command::{Op, Update};
 use crate::filter::Filter;
 use crate::limits::{INDEXED_TEXT_BYTES_MAX, INDEXED_VALUES_MAX};
-use crate::partition::attributes::{Attributes, Budget};
+use crate::partition::indexes::attributes::{Attributes, Budget};
 use crate::partition::{Partition, RecallQuery, Verify};
 use crate::spread::Adjacency as _;
 use crate::storage::{Batch, MemoryStorage};

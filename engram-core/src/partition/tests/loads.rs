@@ -15,7 +15,8 @@ use crate::command::{
 use crate::keys;
 use crate::limits;
 use crate::load::{LOAD_SEQUENCE, LoadEdge, LoadRefusal, Loader};
-use crate::partition::{Direction, LoadState, LocalChange, Partition, read};
+use crate::partition::records::read;
+use crate::partition::{Direction, LoadState, LocalChange, Partition};
 use crate::spread::Adjacency as _;
 use crate::storage::{
     Batch, Durability, Family, MemoryStorage, Order, Reader, Records, Storage, StorageError, Tables,
@@ -149,7 +150,7 @@ fn restoring(rows: &[Row]) -> Vec<Op> {
 fn about_to_be_loaded() -> Driven {
     let mut driven = Driven::new();
     let key = keys::state(P);
-    let state: Option<crate::partition::record::StateRecord> =
+    let state: Option<crate::partition::records::StateRecord> =
         read::record(&driven.storage, Family::Metadata, &key, "the state").expect("reads");
     let mut state = state.expect("it is there");
     state.sequence = Sequence(LOAD_SEQUENCE.0 - 1);

@@ -7,7 +7,8 @@ use crate::command::{
     Op, OpOutcome, PartitionCommand, Reembed, ReembedPhase, Remember, StagedVector, Update,
 };
 use crate::keys;
-use crate::partition::{Partition, RecallQuery, read};
+use crate::partition::records::read;
+use crate::partition::{Partition, RecallQuery};
 use crate::storage::{Batch, Durability, Family, MemoryStorage, Storage as _};
 use crate::text::{NAME_LABEL, VectorKey};
 use crate::types::{EdgeContext, Embedding, Metric};

@@ -7,7 +7,7 @@ use super::support::{
 };
 use crate::command::{Op, OpOutcome, PartitionCommand, Rejection, Write};
 use crate::history::HistoryOutcome;
-use crate::partition::attributes::{Attributes, Budget};
+use crate::partition::indexes::attributes::{Attributes, Budget};
 use crate::partition::{Direction, GraphAnswer, GraphQuestion, WholeRecord};
 use crate::storage::Batch;
 use crate::transaction::{

@@ -2,9 +2,9 @@
 
 use crate::command::{OpOutcome, Rejection};
 use crate::history::HistoryOutcome;
-use crate::partition::apply_op::apply_op;
-use crate::partition::requests::{Admission, TableChange};
-use crate::partition::step::Step;
+use crate::partition::records::requests::{Admission, TableChange};
+use crate::partition::writes::apply_op::apply_op;
+use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition};
 use crate::storage::StorageError;
 use crate::transaction::{Commit, EdgeEdit};

@@ -3,7 +3,8 @@
 use super::GraphView;
 use crate::edges::decayed;
 use crate::keys::{self, KeyRange};
-use crate::partition::{Direction, read};
+use crate::partition::Direction;
+use crate::partition::records::read;
 use crate::spread::{ProjectedEdge, Projection};
 use crate::storage::{Family, StorageError};
 use crate::transaction::Heading;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::partition::attributes::{Attributes, Row};
+use crate::partition::indexes::attributes::{Attributes, Row};
 use crate::transaction::SCHEMA_LABEL;
 use crate::types::MemoryHash;
 

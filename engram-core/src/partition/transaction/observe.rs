@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::GraphView;
 use crate::keys;
-use crate::partition::{digest, read};
+use crate::partition::records::{digest, read};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Observation, Premises};

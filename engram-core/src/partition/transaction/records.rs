@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{GraphAnswer, GraphView};
 use crate::command::EvidenceSums;
-use crate::partition::record::MemoryRecord;
-use crate::partition::{Direction, read};
+use crate::partition::Direction;
+use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::Scope;
 use crate::storage::StorageError;

@@ -193,7 +193,7 @@ fn the_core_is_sans_io() {
             "engram-core/src/index/tests",
             "engram-core/src/kernel/tests.rs",
             "engram-core/src/partition/tests",
-            "engram-core/src/partition/text_index/recent.rs",
+            "engram-core/src/partition/indexes/text_index/recent.rs",
             "engram-core/src/spread/tests",
         ],
     );

@@ -1,0 +1,11 @@
+//! The queries that a partition answers. Each reads one `view`, and `select` applies its filter.
+
+pub(super) mod adjacency;
+pub(super) mod compare;
+mod expand;
+pub(super) mod recall;
+pub(super) mod search;
+pub(super) mod search_edges;
+pub(super) mod select;
+mod turns;
+pub(super) mod view;

@@ -1,0 +1,175 @@
+//! Typed reads of a partition's records, from the newest state or from a view.
+
+use std::ops::ControlFlow;
+
+use serde::de::DeserializeOwned;
+
+use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
+use crate::command::OpOutcome;
+use crate::edges::{EdgeRecord, EdgeValue, RecordError};
+use crate::index::VectorId;
+use crate::keys::{self, KeyRange};
+use crate::storage::{Family, Order, Reader, Records, StorageError};
+use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, RequestId};
+
+/// The record under a key.
+pub fn record<T: DeserializeOwned>(
+    reader: &dyn Reader,
+    family: Family,
+    key: &[u8],
+    what: &str,
+) -> Result<Option<T>, StorageError> {
+    let bytes = reader.get(family, key)?;
+    bytes
+        .map(|bytes| keys::decode(&bytes).map_err(|error| error.at(what)))
+        .transpose()
+}
+
+pub fn memory(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    hash: MemoryHash,
+) -> Result<Option<MemoryRecord>, StorageError> {
+    let bytes = reader.get(Family::Memories, &keys::memory(partition, hash))?;
+    bytes.map(|bytes| MemoryRecord::decode(&bytes)).transpose()
+}
+
+pub fn vector(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    id: VectorId,
+) -> Result<Option<VectorRecord>, StorageError> {
+    let bytes = reader.get(Family::Vectors, &keys::vector(partition, id.0))?;
+    bytes.map(|bytes| VectorRecord::decode(&bytes)).transpose()
+}
+
+pub fn edge(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    key: &EdgeKey,
+) -> Result<Option<EdgeRecord>, StorageError> {
+    let bytes = reader.get(Family::Edges, &keys::edge(partition, key))?;
+    bytes.map(|bytes| decode_edge(&bytes)).transpose()
+}
+
+/// The further edges that are stored with the ends and the type of this one.
+pub fn parallel_edges(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    first: &EdgeKey,
+) -> Result<Vec<EdgeKey>, StorageError> {
+    let (mut prefix, start) = (Vec::new(), first.relation.parallel_prefix());
+    keys::put_edge(&mut prefix, partition, (first.from, first.to), &start);
+    let mut found = Vec::new();
+    for entry in range(reader, Family::Edges, &KeyRange::of_prefix(prefix)) {
+        let key = keys::parse_edge(&entry?.0).ok_or_else(|| bad_key("an edge"))?;
+        found.extend(key.relation.is_of(&first.relation).then_some(key));
+    }
+    Ok(found)
+}
+
+pub fn decode_edge(bytes: &[u8]) -> Result<EdgeRecord, StorageError> {
+    EdgeRecord::decode(bytes).map_err(|error| bad_edge(&error))
+}
+
+fn bad_edge(error: &RecordError) -> StorageError {
+    StorageError::Corrupt {
+        what: "an edge record".into(),
+        reason: error.to_string(),
+    }
+}
+
+/// An edge record as the log has it, borrowed from the store.
+pub struct LoggedEdge<'a> {
+    pub from: MemoryHash,
+    pub to: MemoryHash,
+    pub to_id: &'a str,
+    pub relation: &'a Relation,
+    pub value: EdgeValue,
+}
+
+/// As [`visit`], for ranges of edge records.
+pub fn visit_edges<E: From<StorageError>>(
+    reader: &dyn Reader,
+    ranges: &[KeyRange],
+    mut each: impl FnMut(usize, LoggedEdge<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    // Runs of one relation are common.
+    let mut last: Option<Relation> = None;
+    visit(reader, Family::Edges, ranges, |number, key, value| {
+        let (from, to, name) = keys::split_edge(key).ok_or_else(|| bad_key("an edge"))?;
+        if last.as_ref().map(|last| last.as_str().as_bytes()) != Some(name) {
+            last = keys::parse_relation(name);
+        }
+        let relation = last.as_ref().ok_or_else(|| bad_key("an edge"))?;
+        let (to_id, state) = EdgeRecord::decode_parts(value).map_err(|error| bad_edge(&error))?;
+        let edge = LoggedEdge {
+            from,
+            to,
+            to_id,
+            relation,
+            value: state.value(),
+        };
+        each(number, edge)
+    })
+}
+
+/// Lends each record of ascending, disjoint ranges, with the number of its range, until one fails.
+pub fn visit<E: From<StorageError>>(
+    reader: &dyn Reader,
+    family: Family,
+    ranges: &[KeyRange],
+    mut each: impl FnMut(usize, &[u8], &[u8]) -> Result<(), E>,
+) -> Result<(), E> {
+    let ranges: Vec<_> = ranges.iter().map(|it| &*it.start..&*it.end).collect();
+    let mut outcome = Ok(());
+    reader.visit(family, &ranges, &mut |number, key, value| {
+        let Err(error) = each(number, key, value) else {
+            return ControlFlow::Continue(());
+        };
+        outcome = Err(error);
+        ControlFlow::Break(())
+    })?;
+    outcome
+}
+
+pub fn source_removals(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    from: MemoryHash,
+) -> Result<Option<SourceRemovals>, StorageError> {
+    let key = keys::source_removals(partition, from);
+    record(
+        reader,
+        Family::Edges,
+        &key,
+        "the pending removals of a memory",
+    )
+}
+
+/// Whether the log has applied this request, a change of an edge, as far as the table of requests
+/// remembers. What was accepted beside the log for it then is the same change once more, also when
+/// what the log had of it was removed since.
+pub fn is_applied(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    request: RequestId,
+) -> Result<bool, StorageError> {
+    let key = keys::request(partition, request.client, request.counter);
+    let known: Option<RequestRecord> =
+        record(reader, Family::Metadata, &key, "the outcomes of a request")?;
+    Ok(known.is_some_and(|known| known.outcome(request.index) == Some(&OpOutcome::EdgeChanged)))
+}
+
+/// All records of a range, in key order.
+pub fn range<'a>(reader: &'a dyn Reader, family: Family, range: &KeyRange) -> Records<'a> {
+    reader.scan(family, &range.start, &range.end, Order::Ascending)
+}
+
+/// A key that no part of this program writes.
+pub fn bad_key(what: &str) -> StorageError {
+    StorageError::Corrupt {
+        what: what.to_owned(),
+        reason: "its key is malformed".into(),
+    }
+}

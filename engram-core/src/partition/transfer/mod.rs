@@ -1,0 +1,6 @@
+//! A whole partition in or out: snapshots between replicas, backups and bulk loads.
+
+pub(super) mod backup;
+pub(crate) mod load;
+pub(super) mod snapshot;
+mod snapshot_check;

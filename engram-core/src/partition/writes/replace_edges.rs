@@ -1,0 +1,209 @@
+//! The edge writes that log order decides (ADR 0022): put, replace by source, and detach.
+//!
+//! They carry no context: each removes all the evidence that the log has when it is applied. The
+//! leader first brings what it holds of their edges in its overlay into the log
+//! ([`Partition::adoptions_before`]).
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::step::Step;
+use super::step_edges::{Evidence, has_evidence};
+use crate::command::{
+    Detach, Op, OpOutcome, OverlayDelta, PartitionCommand, PutEdge, Rejection, ReplaceEdges,
+    RestoreEdge, Write,
+};
+use crate::edges::{Properties, SOURCE, check_properties};
+use crate::keys;
+use crate::limits::EDGES_PER_DETACH_MAX;
+use crate::partition::Partition;
+use crate::partition::overlay::delta_bytes;
+use crate::partition::records::read;
+use crate::storage::{Family, StorageError};
+use crate::types::{EdgeKey, MemoryHash, Value, Values};
+
+/// Estimated size at which the deltas for one write are cut into another log entry.
+const ADOPTION_BYTES: usize = 128 << 10;
+
+type Outcome = Result<Result<OpOutcome, Rejection>, StorageError>;
+
+impl Step<'_> {
+    pub fn put_edge(&mut self, put: &PutEdge, evidence: Evidence<'_>) -> Outcome {
+        let key = EdgeKey::of(&put.from, &put.edge.to, &put.edge.relation);
+        if self.collides_at(&key, &put.edge.to)? {
+            return Ok(Err(Rejection::HashCollision));
+        }
+        if put.replace {
+            self.clear_edge(&key)?;
+        } else {
+            let mut merged = self.properties(&key)?.into_values();
+            merged.extend(put.properties.clone());
+            if check_properties(&merged).is_err() {
+                return Ok(Ok(OpOutcome::OverLimit));
+            }
+        }
+        self.set_properties(&key, &put.properties)?;
+        let added = self.contribute_at(&key, &put.edge, evidence)?;
+        Ok(added.map(|()| OpOutcome::EdgeChanged))
+    }
+
+    pub fn replace_edges(&mut self, replace: &ReplaceEdges, evidence: Evidence<'_>) -> Outcome {
+        let ReplaceEdges {
+            from,
+            source,
+            edges,
+        } = replace;
+        for (edge, _) in edges {
+            if self.collides(from, edge)? {
+                return Ok(Err(Rejection::HashCollision));
+            }
+        }
+        let mut removed = BTreeSet::new();
+        for key in self.out_edges(from.hash())? {
+            if self.properties(&key)?.has_source(source) {
+                self.clear_edge(&key)?;
+                removed.insert(key);
+            }
+        }
+        let mut skipped = Vec::new();
+        let provenance = Values::from([(SOURCE.to_owned(), Value::Text(source.clone()))]);
+        for (position, (edge, properties)) in (0..).zip(edges) {
+            let key = EdgeKey::of(from, &edge.to, &edge.relation);
+            if self.is_live(&key)? || self.contribute(from, edge, evidence)?.is_err() {
+                skipped.push(position);
+                continue;
+            }
+            self.set_properties(&key, properties)?;
+            self.set_properties(&key, &provenance)?;
+            removed.remove(&key);
+        }
+        let removed = removed.len() as u64;
+        Ok(Ok(OpOutcome::EdgesReplaced { removed, skipped }))
+    }
+
+    pub fn detach(&mut self, detach: &Detach) -> Result<OpOutcome, StorageError> {
+        let mut found = self.live_in_edges(&detach.targets, EDGES_PER_DETACH_MAX + 1)?;
+        let mut complete = found.len() <= EDGES_PER_DETACH_MAX;
+        found.truncate(EDGES_PER_DETACH_MAX);
+        for key in &found {
+            self.clear_edge(key)?;
+        }
+        if detach.purge {
+            let (erased, is_all) =
+                self.erase_in_edges(&detach.targets, &found, EDGES_PER_DETACH_MAX)?;
+            complete &= is_all;
+            // Earlier entries of this log hold the target's id and the edges' properties.
+            if found.len() + erased > 0 || detach.targets.is_empty() {
+                self.purge();
+            }
+        }
+        let removed = found.len() as u64;
+        Ok(OpOutcome::Detached { removed, complete })
+    }
+
+    pub fn restore_edge_with(&mut self, restore: &RestoreEdge, properties: &Values) -> Outcome {
+        let restored = self.restore_edge(restore)?;
+        if restored == Ok(true) && !properties.is_empty() {
+            let key = EdgeKey::of(&restore.from, &restore.to, &restore.relation);
+            self.set_properties(&key, properties)?;
+        }
+        Ok(restored.map(|fresh| OpOutcome::Restored { fresh }))
+    }
+
+    /// Up to `limit` distinct edges with evidence that point to the targets.
+    fn live_in_edges(
+        &mut self,
+        targets: &BTreeSet<MemoryHash>,
+        limit: usize,
+    ) -> Result<Vec<EdgeKey>, StorageError> {
+        let (reader, partition) = (self.reader, self.partition);
+        let touched = self.edges.keys().filter(|key| targets.contains(&key.to));
+        let touched: Vec<_> = touched.cloned().map(Ok).collect();
+        let stored = targets.iter().flat_map(|target| {
+            let entries = read::range(reader, Family::Edges, &keys::in_edges(partition, *target));
+            entries.map(|entry| {
+                keys::parse_reverse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))
+            })
+        });
+        let mut found = BTreeSet::new();
+        for key in touched.into_iter().chain(stored) {
+            let key = key?;
+            if self.is_live(&key)? && found.insert(key) && found.len() == limit {
+                break;
+            }
+        }
+        Ok(found.into_iter().collect())
+    }
+
+    fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
+        self.load_edge(key)?;
+        let record = self.edges.get(key).and_then(|touched| touched.now());
+        Ok(record.is_some_and(|record| has_evidence(&record.state)))
+    }
+
+    pub fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
+        self.load_edge(key)?;
+        self.change_found(key, |state| state.clear());
+        self.change_properties(key, |properties| *properties = Properties::default())
+    }
+
+    fn set_properties(&mut self, key: &EdgeKey, values: &Values) -> Result<(), StorageError> {
+        let sequence = self.sequence();
+        self.change_properties(key, |properties| properties.set(sequence, values))
+    }
+}
+
+impl Partition {
+    /// The overlay deltas that a leader must propose before this write, so that the write meets
+    /// them in the log. Each list fits one log entry.
+    #[must_use]
+    pub fn adoptions_before(&self, write: &Write) -> Vec<Vec<OverlayDelta>> {
+        self.adoptions_for(write, BTreeSet::new())
+    }
+
+    /// As [`Self::adoptions_before`], for any command.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adoptions_before_command(&self, command: &PartitionCommand) -> Vec<Vec<OverlayDelta>> {
+        let edited = command.commit().into_iter().flat_map(|it| &it.edges);
+        let edited = edited.map(|(key, _)| key.clone()).collect();
+        (command.write()).map_or_else(Vec::new, |write| self.adoptions_for(write, edited))
+    }
+
+    fn adoptions_for(&self, write: &Write, mut edges: BTreeSet<EdgeKey>) -> Vec<Vec<OverlayDelta>> {
+        if edges.is_empty() && !write.ops.iter().any(|(_, op)| op.follows_adoption()) {
+            return Vec::new();
+        }
+        let overlay = self.published.read().overlay.view();
+        if overlay.is_empty() {
+            return Vec::new();
+        }
+        for (_, op) in write.ops.iter().filter(|(_, op)| op.follows_adoption()) {
+            match op {
+                Op::PutEdge(PutEdge { from, edge, .. }) => {
+                    edges.insert(EdgeKey::of(from, &edge.to, &edge.relation));
+                }
+                Op::ReplaceEdges(replace) => {
+                    edges.extend(overlay.out_edges(replace.from.hash()).cloned());
+                }
+                Op::Detach(Detach { targets, .. }) => {
+                    edges.extend(targets.iter().flat_map(|to| overlay.in_edges(*to)).cloned());
+                }
+                _ => unreachable!("an operation that follows adoption names its edges"),
+            }
+        }
+        let deltas = edges.iter().flat_map(|key| overlay.of_edge(key));
+        let by_dot: BTreeMap<_, _> = deltas.map(|delta| (delta.dot, delta)).collect();
+        let (mut entries, mut bytes) = (Vec::<Vec<OverlayDelta>>::new(), 0);
+        for delta in by_dot.into_values() {
+            bytes += delta_bytes(delta);
+            match entries.last_mut() {
+                Some(entry) if bytes <= ADOPTION_BYTES => entry.push(delta.clone()),
+                _ => {
+                    bytes = delta_bytes(delta);
+                    entries.push(vec![delta.clone()]);
+                }
+            }
+        }
+        entries
+    }
+}

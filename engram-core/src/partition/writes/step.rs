@@ -1,0 +1,362 @@
+//! One command on its way: what it has changed so far, over what the commands before it left. Operations of one
+//! command see the changes of those before them. Nothing is written and nothing in memory changes
+//! until the whole command went through.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::touched::Touched;
+use crate::edges::{EdgeRecord, Properties};
+use crate::index::{Crew, VectorId, gather};
+use crate::keys;
+use crate::limits;
+use crate::partition::Applier;
+use crate::partition::history::{History, Recording};
+use crate::partition::indexes::attributes::{Indexed, MemoryChange};
+use crate::partition::indexes::text_index::TextChange;
+use crate::partition::maintenance::reembed::ReembedRecord;
+use crate::partition::records::{
+    ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord, digest,
+    read,
+};
+use crate::partition::transfer::load::Loading;
+use crate::planted::Limit;
+use crate::storage::{Batch, Family, Reader, StorageError};
+use crate::text::BatchAnalyser;
+use crate::types::{
+    Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Release, Sequence,
+};
+
+/// Memories that are worth a thread of a crew.
+pub const MEMORIES_PER_PIECE: Limit = crate::checkpoint::scaled(256, 1);
+
+pub struct Step<'a> {
+    pub partition: PartitionId,
+    pub reader: &'a dyn Reader,
+    /// The release whose rules apply the command.
+    pub release: Release,
+    /// As it will be after the command; the sequence is the command's already.
+    pub state: StateRecord,
+    /// What the log covers, this command included.
+    pub log: EdgeContext,
+    pub batch: Batch,
+    /// Boxed: most commands have one, and the map takes room for eleven.
+    pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
+    pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
+    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
+    pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
+    pub inserted: Vec<(VectorId, VectorRecord)>,
+    pub killed: Vec<VectorId>,
+    /// A branch has replaced or removed a vector of its parent.
+    pub hides_inherited: bool,
+    pub history: History,
+    pub recording: Recording,
+    /// Every change of a memory, in order, for the attribute index.
+    pub changes: Vec<MemoryChange>,
+    /// The same for the text index.
+    pub text_changes: Vec<TextChange>,
+    /// Purges asked for so far; this command may add some.
+    pub purges: PurgeRecord,
+    /// The index has stand-ins from this command on.
+    pub begins_stand_ins: bool,
+    pub reembed: Arc<ReembedRecord>,
+    /// A generation begins, worn out or not.
+    pub renews: bool,
+    /// Overlay dots that this command brings into the log.
+    pub adopting: Vec<OverlayDot>,
+    /// Memories that come, go, or whose out-edges change.
+    pub graph_touched: Vec<MemoryHash>,
+    /// Memories to which an edge changes.
+    pub graph_targets: Vec<MemoryHash>,
+    /// What folding made undecidable for this command, in its order.
+    pub conflicts: Vec<ConflictRecord>,
+    /// A load, which storage takes in before the batch.
+    pub load: Option<Loading>,
+    /// Edges among those touched that had a base before.
+    pub folded_before: BTreeSet<EdgeKey>,
+    edge_changes: u32,
+    analyser: BatchAnalyser,
+}
+
+impl<'a> Step<'a> {
+    /// The next command over `state`, which is what `reader` holds.
+    pub(in crate::partition) fn new(
+        partition: PartitionId,
+        reader: &'a dyn Reader,
+        state: &StateRecord,
+        covered: &EdgeContext,
+        applier: &Applier,
+    ) -> Self {
+        let state = StateRecord {
+            sequence: state.sequence.next(),
+            ..state.clone()
+        };
+        let log = EdgeContext {
+            sequence: state.sequence,
+            overlay: covered.overlay.clone(),
+        };
+        Self {
+            partition,
+            reader,
+            release: applier.release,
+            state,
+            log,
+            batch: Batch::new(),
+            memories: BTreeMap::new(),
+            edges: BTreeMap::new(),
+            edge_properties: BTreeMap::new(),
+            removals: BTreeMap::new(),
+            inserted: Vec::new(),
+            killed: Vec::new(),
+            changes: Vec::new(),
+            text_changes: Vec::new(),
+            purges: PurgeRecord::default(),
+            begins_stand_ins: false,
+            reembed: Arc::clone(&applier.reembed),
+            hides_inherited: false,
+            history: applier.history.clone(),
+            recording: Recording::default(),
+            renews: false,
+            adopting: Vec::new(),
+            graph_touched: Vec::new(),
+            graph_targets: Vec::new(),
+            conflicts: Vec::new(),
+            load: None,
+            folded_before: BTreeSet::new(),
+            edge_changes: 0,
+            analyser: BatchAnalyser::default(),
+        }
+    }
+
+    /// Another step for the same command, which can be discarded. This one has changed nothing yet.
+    pub(in crate::partition) fn again(&self, applier: &Applier) -> Self {
+        Self {
+            state: self.state.clone(),
+            log: self.log.clone(),
+            purges: self.purges,
+            ..Self::new(self.partition, self.reader, &self.state, &self.log, applier)
+        }
+    }
+
+    pub fn sequence(&self) -> Sequence {
+        self.state.sequence
+    }
+
+    /// The mark of the command's next change to edges.
+    pub fn next_dot(&mut self) -> Dot {
+        let index = self.edge_changes;
+        self.edge_changes += 1;
+        Dot::Log {
+            partition: self.partition,
+            sequence: self.sequence(),
+            index,
+        }
+    }
+
+    pub fn memory(&mut self, hash: MemoryHash) -> Result<Option<&MemoryRecord>, StorageError> {
+        if !self.memories.contains_key(&hash) {
+            let touched = self.load_memory(hash)?;
+            self.memories.insert(hash, Box::new(touched));
+        }
+        Ok(self.memories.get(&hash).and_then(|touched| touched.now()))
+    }
+
+    fn load_memory(&mut self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
+        let key = keys::memory(self.partition, hash);
+        let Some(bytes) = self.reader.get(Family::Memories, &key)? else {
+            return Ok(Touched::absent());
+        };
+        let record = MemoryRecord::decode(&bytes)?;
+        let mut digest = 0;
+        if !self.history.settings.inherits(record.memory.version) {
+            let embedding = record.vector.map(|id| self.components(id)).transpose()?;
+            digest = digest::of_record(&key, &bytes, &embedding.unwrap_or_default());
+        }
+        if self.history.settings.is_on {
+            self.recording.note_stored(hash, &record, bytes);
+        }
+        Ok(Touched::found(record, digest, true))
+    }
+
+    /// The embedding under an id, stored or inserted by this command.
+    pub fn components(&self, id: VectorId) -> Result<Vec<f32>, StorageError> {
+        // Ids are given in order, so those of this command are one run.
+        let first = self.inserted.first().map_or(id, |(first, _)| *first);
+        let place = id.0.checked_sub(first.0).map(|place| place as usize);
+        if let Some((_, record)) = place.and_then(|place| self.inserted.get(place)) {
+            return Ok(record.components.clone());
+        }
+        let stored = read::vector(self.reader, self.partition, id)?;
+        let record = stored.ok_or_else(|| StorageError::Corrupt {
+            what: format!("vector {id}"),
+            reason: "a memory refers to it, but it is missing".into(),
+        })?;
+        Ok(record.components)
+    }
+
+    /// Stores or removes a memory whose record was read through [`Self::memory`] before.
+    pub fn set_memory(&mut self, hash: MemoryHash, record: Option<MemoryRecord>) {
+        let touched = self.memories.get_mut(&hash);
+        assert!(touched.is_some(), "a memory is read before it is written");
+        if let Some(touched) = touched {
+            let after = record.as_ref().map(Indexed::of);
+            let before = touched.now().map(Indexed::of);
+            self.changes.push(MemoryChange {
+                hash,
+                before,
+                after,
+            });
+            let text_change =
+                TextChange::in_batch(hash, [touched.now(), record.as_ref()], &mut self.analyser);
+            self.text_changes.extend(text_change);
+            touched.set(record);
+        }
+    }
+
+    /// Gives an embedding the next vector id.
+    pub fn insert_vector(&mut self, owner: MemoryHash, components: Vec<f32>) -> VectorId {
+        let id = VectorId(self.state.next_vector);
+        self.state.next_vector += 1;
+        let record = VectorRecord {
+            inserted: self.sequence(),
+            owner,
+            components,
+        };
+        self.inserted.push((id, record));
+        id
+    }
+
+    pub fn kill_vector(&mut self, id: VectorId) {
+        match id.0 < self.history.settings.first_vector {
+            true => self.hides_inherited = true,
+            false => self.killed.push(id),
+        }
+    }
+
+    /// Gives each record that a branch writes a vector of its own, so that no purge in the parent can
+    /// take it away. To be called once, after the command's operations.
+    pub fn copy_inherited_vectors(&mut self) -> Result<(), StorageError> {
+        let first = self.history.settings.first_vector;
+        let changed = self
+            .memories
+            .iter()
+            .filter(|(_, it)| first > 0 && it.is_changed());
+        let records = changed.filter_map(|(hash, touched)| Some((*hash, touched.now()?.clone())));
+        for (hash, mut record) in Vec::from_iter(records) {
+            if let Some(id) = record.vector.filter(|id| id.0 < first) {
+                self.kill_vector(id);
+                record.vector = Some(self.insert_vector(hash, self.components(id)?));
+                self.set_memory(hash, Some(record));
+            }
+        }
+        Ok(())
+    }
+
+    /// Notes that what this command forgets is to leave the index, too.
+    pub fn purge(&mut self) {
+        self.purges = PurgeRecord {
+            asked: self.purges.asked + 1,
+            last: self.sequence(),
+        };
+    }
+
+    /// Moves all changes into the batch, with the state record but for what the caller adds.
+    /// `conflicts_before` were reported by earlier commands.
+    pub fn finish(&mut self, conflicts_before: u64, crew: &dyn Crew) -> Result<(), StorageError> {
+        self.write_conflicts(conflicts_before);
+        self.write_memories(crew)?;
+        self.write_edges();
+        self.write_edge_properties();
+        self.write_removals();
+        for (id, record) in &self.inserted {
+            let key = keys::vector(self.partition, id.0);
+            self.batch.put(Family::Vectors, key, keys::encode(record));
+        }
+        for id in &self.killed {
+            let key = keys::death(self.partition, id.0);
+            self.batch
+                .put(Family::Metadata, key, keys::encode(&self.state.sequence));
+        }
+        if self.purges.last == self.sequence() {
+            let value = keys::encode(&self.purges);
+            self.batch
+                .put(Family::Metadata, keys::purges(self.partition), value);
+        }
+        if !self.adopting.is_empty() {
+            let value = keys::encode(&self.log.overlay);
+            self.batch
+                .put(Family::Metadata, keys::adopted(self.partition), value);
+        }
+        Ok(())
+    }
+
+    /// Keeps the newest conflicts; the number of the last one says how many there ever were.
+    fn write_conflicts(&mut self, before: u64) {
+        for (number, record) in (before + 1..).zip(&self.conflicts) {
+            let key = keys::conflict(self.partition, number);
+            self.batch.put(Family::Metadata, key, keys::encode(record));
+            if number > limits::CONFLICTS_KEPT {
+                let old = keys::conflict(self.partition, number - limits::CONFLICTS_KEPT);
+                self.batch.delete(Family::Metadata, old);
+            }
+        }
+    }
+
+    /// A memory's record as it is stored, and its share in the digest.
+    fn encode_memory(
+        &self,
+        key: &[u8],
+        record: &MemoryRecord,
+    ) -> Result<(Vec<u8>, u128), StorageError> {
+        let value = record.encode();
+        let embedding = record.vector.map(|id| self.components(id)).transpose()?;
+        let share = digest::of_record(key, &value, &embedding.unwrap_or_default());
+        Ok((value, share))
+    }
+
+    fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
+        let touched = std::mem::take(&mut self.memories).into_iter();
+        let changed = Vec::from_iter(touched.filter(|(_, it)| it.is_changed()));
+        let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE.get(), &|place| {
+            let (hash, touched) = &changed[place];
+            let key = keys::memory(self.partition, *hash);
+            let stored = touched.now().map(|record| self.encode_memory(&key, record));
+            (key, stored.transpose())
+        });
+        for ((hash, touched), (key, stored)) in changed.into_iter().zip(encoded) {
+            if touched.existed() != touched.now().is_some() {
+                self.graph_touched.push(hash);
+            }
+            self.unstage_outdated(hash, touched.now())?;
+            let mut after = 0;
+            match stored? {
+                Some((value, share)) => {
+                    after = share;
+                    self.batch.put(Family::Memories, key, value);
+                }
+                None => self.batch.delete(Family::Memories, key),
+            }
+            count(
+                &mut self.state.memories,
+                touched.was_counted(),
+                touched.now().is_some(),
+            );
+            replace(&mut self.state.memory_digest, touched.digest(), after);
+        }
+        Ok(())
+    }
+}
+
+/// Counts one thing more or less.
+pub fn count(counter: &mut u64, before: bool, after: bool) {
+    assert!(
+        *counter > 0 || !before,
+        "more was removed than was ever counted"
+    );
+    *counter = *counter + u64::from(after) - u64::from(before);
+}
+
+/// Replaces what one record gives to a digest.
+pub fn replace(digest: &mut u128, before: u128, after: u128) {
+    *digest = digest.wrapping_sub(before).wrapping_add(after);
+}
