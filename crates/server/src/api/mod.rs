@@ -7,82 +7,16 @@
 //! What must hold: bad input changes nothing; an error says what may have happened; whatever is
 //! held for a call (permits, running spreads) is released at its deadline.
 
-pub(crate) mod access;
-mod add;
-mod admission;
-pub mod auth;
-mod backup;
-mod bolt_routes;
-mod cluster;
-mod codes;
-mod conflicts;
-mod consolidate;
-mod context;
-mod controls;
-mod conversations;
-mod count;
-pub(crate) mod cypher;
-mod derived;
-mod detach;
-mod disk;
-mod edges;
-mod expiry;
-mod export;
-mod extensions;
-pub(crate) mod failure;
-mod fitness;
-mod forget;
-mod forget_where;
-mod get;
+pub(crate) mod admin;
+pub(crate) mod base;
+mod graph;
 mod history;
-mod import;
-mod import_attempts;
-mod index_keywords;
-mod input;
-mod list;
-mod load;
-mod missing;
-mod names;
-mod neighbors;
+mod memories;
 mod pack;
-mod partition_read;
 mod peers;
-mod placement;
-mod probe;
-mod put_edge;
-mod reach;
-mod reads;
-mod recall;
-mod reembed;
-mod released_clients;
-mod releases;
-mod remember;
-mod replace_edges;
-pub(crate) mod replies;
-mod residency;
-mod scaling;
-mod schemas;
-pub(crate) mod scopes;
-mod search;
+pub(crate) mod query;
 mod services;
-mod spaces;
-mod split;
-mod spread;
-pub(crate) mod status;
-mod supersede;
-mod survey;
-mod sync;
-mod text_answers;
-mod text_reads;
-mod text_writes;
-mod token;
-mod update;
-mod usage;
-mod vectors;
-pub(crate) mod verification;
-mod verify;
-mod walk;
-mod writes;
+mod text;
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -92,16 +26,21 @@ use engram_proto::peer;
 use futures::Stream;
 use tonic::Status;
 
-use self::partition_read::reader;
+use self::admin::{codes, usage};
+use self::base::partition_read::reader;
+use self::base::scopes;
+use self::memories::{export, purge};
+use self::text::{conversations, search};
 
-pub use access::Access;
-pub(crate) use admission::parse_timeout;
-pub use controls::{ControlFailure, Controls};
+pub use self::base::access::Access;
+pub(crate) use self::base::admission::parse_timeout;
+pub use self::base::auth;
+pub use self::base::controls::{ControlFailure, Controls};
+pub(crate) use self::base::status::request_timed_out;
 #[doc(hidden)]
-pub use cypher::install_procedures;
+pub use self::query::install_procedures;
 pub use peers::peer_services;
 pub use services::{Parts, Services};
-pub(crate) use status::request_timed_out;
 
 /// How long a call may take that names no deadline.
 pub const WAIT_DEFAULT: Duration = Duration::from_secs(10);
@@ -127,8 +66,8 @@ const READERS: &[Reader] = &[
     reader::<peer::TextQuery>(),
     reader::<codes::CodesQuery>(),
     reader::<conversations::LastMessages>(),
-    reader::<derived::HistoryPurges>(),
-    reader::<derived::SyncVersions>(),
+    reader::<purge::HistoryPurges>(),
+    reader::<purge::SyncVersions>(),
     reader::<export::ScopeExport>(),
     reader::<history::MergeGrowthQuery>(),
     reader::<scopes::ScopeSize>(),

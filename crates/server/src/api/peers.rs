@@ -16,10 +16,10 @@ use tonic::service::Routes;
 use tonic::{Request, Status};
 
 use super::Services;
-use super::access::StewardService;
-use super::bolt_routes::BoltAddressService;
-use super::disk::NodeDiskService;
-use super::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+use super::admin::disk::NodeDiskService;
+use super::base::access::StewardService;
+use super::graph::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+use super::query::bolt_routes::BoltAddressService;
 
 /// The methods that are also called over a stream.
 struct Streamed {

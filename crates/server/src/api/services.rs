@@ -21,10 +21,10 @@ use engram_core::types::NodeId;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::{
-    Access, Controls, REQUESTS_IN_FLIGHT_MAX, admission, consolidate, cypher, history, load, reach,
-    spread,
-};
+use super::base::admission;
+use super::graph::{reach, spread};
+use super::memories::{consolidate, load};
+use super::{Access, Controls, REQUESTS_IN_FLIGHT_MAX, history, query};
 use crate::embedding::Embedders;
 
 /// Everything the services work with. Cheap to clone.
@@ -45,13 +45,13 @@ pub(super) struct Inner {
     pub overlay: OverlayService,
     pub requests: Arc<Semaphore>,
     pub own: admission::OwnRequests,
-    pub imports: super::import_attempts::Attempts,
+    pub imports: super::memories::import_attempts::Attempts,
     pub loads: Semaphore,
     pub watches: Arc<Semaphore>,
     pub feeds: history::Feeds,
     pub consolidations: consolidate::Consolidations,
     pub reach_indexes: reach::Indexes,
-    pub queries: cypher::Queries,
+    pub queries: query::Queries,
     pub room: Arc<load::Room>,
     pub replicas: Arc<Replicas>,
     pub staging: Staging,
@@ -157,7 +157,7 @@ impl Services {
                 consolidations: consolidate::Consolidations::default(),
                 imports: Default::default(),
                 reach_indexes: reach::Indexes::default(),
-                queries: cypher::Queries::new(memory),
+                queries: query::Queries::new(memory),
                 room,
                 replicas,
                 staging,

@@ -601,7 +601,7 @@ impl Parts {
         let purging = Purging::new(services.router().clone(), consensus(), replicas);
         seams.spawn("purging", purging.run(stop()));
         let replicas = Arc::clone(&core.replicas);
-        api::verification::start(services, consensus(), replicas, &self.config);
+        api::admin::verification::start(services, consensus(), replicas, &self.config);
         let logs = consensus();
         let tables = staging::keep(
             core.replicas.staging().clone(),

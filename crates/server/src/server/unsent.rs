@@ -8,7 +8,7 @@ use http_body::{Frame, SizeHint};
 use tonic::Status;
 use tonic::body::Body;
 
-use crate::api::cypher::ReplyMemory;
+use crate::api::query::ReplyMemory;
 
 /// Moves the memory of a reply from the extensions of its response to the bytes of its body.
 pub fn count_until_sent(mut response: http::Response<Body>) -> http::Response<Body> {

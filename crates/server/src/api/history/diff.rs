@@ -12,8 +12,9 @@ use engram_proto::v1;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::{HistoryFailure, linearizable};
-use crate::api::failure::Failure;
-use crate::api::{Answers, Services, WAIT_DEFAULT, input};
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::{Answers, Services, WAIT_DEFAULT};
 
 struct Comparison {
     services: Services,

@@ -14,9 +14,9 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 
-use crate::api::failure::Failure;
-use crate::api::reads::Reading;
-use crate::api::token::{Freshness, Positions};
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
 use crate::api::{Services, WAIT_DEFAULT};
 
 /// A feed that has caught up pauses this long, so that a busy partition sends pages, not single changes.

@@ -14,12 +14,12 @@ use tokio::sync::oneshot;
 
 use super::linearizable;
 use crate::api::Services;
-use crate::api::access::rules::stored_bytes;
-use crate::api::access::{Amount, Reservation};
-use crate::api::failure::Failure;
-use crate::api::partition_read::{Named, PartitionRead};
-use crate::api::reads::{Reading, unfit};
-use crate::api::token::Positions;
+use crate::api::base::access::rules::stored_bytes;
+use crate::api::base::access::{Amount, Reservation};
+use crate::api::base::failure::Failure;
+use crate::api::base::partition_read::{Named, PartitionRead};
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::token::Positions;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct MergeGrowthQuery {

@@ -10,9 +10,11 @@ use futures::future::join_all;
 
 use super::merge_job::Applied;
 use super::merge_plan::Plan;
-use super::{HistoryFailure, POINT_SEPARATOR, linearizable};
-use crate::api::failure::Failure;
-use crate::api::{Services, input};
+use super::{HistoryFailure, linearizable};
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::past::POINT_SEPARATOR;
 
 const MERGE_RULES_MAX: usize = 256;
 const MERGE_RESOLUTIONS_MAX: usize = 4_096;

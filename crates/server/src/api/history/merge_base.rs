@@ -8,9 +8,10 @@ use engram_core::types::{Release, Sequence};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{HistoryFailure, POINT_SEPARATOR, linearizable};
+use super::{HistoryFailure, linearizable};
 use crate::api::Services;
-use crate::api::failure::{Failure, InputError};
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::past::POINT_SEPARATOR;
 
 const PARENT: usize = 0;
 const BRANCH: usize = 1;

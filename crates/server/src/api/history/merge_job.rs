@@ -9,9 +9,9 @@ use futures::future::{join_all, try_join_all};
 
 use super::merge_plan::Plan;
 use crate::api::Services;
-use crate::api::failure::Failure;
-use crate::api::reads::unfit;
-use crate::api::token::Positions;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::unfit;
+use crate::api::base::token::Positions;
 
 #[derive(Default)]
 pub struct Applied {

@@ -13,9 +13,9 @@ use prost::Message as _;
 
 use super::HistoryFailure;
 use crate::api::Services;
-use crate::api::add::MergedDocument;
-use crate::api::failure::Failure;
-use crate::api::reads::Reading;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::memories::documents::MergedDocument;
 
 /// Changes of one side that the plan of a merge holds.
 pub const MERGE_CHANGES_MAX: usize = 4_000_000;

@@ -15,10 +15,10 @@ use engram_core::types::{Release, Sequence};
 use super::linearizable;
 use super::merge_plan::Plan;
 use crate::api::Services;
-use crate::api::derived::{key_of, removal_of, restoration_of};
-use crate::api::failure::Failure;
-use crate::api::reads::Reading;
-use crate::api::token::Positions;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+use crate::api::memories::purge::{key_of, removal_of, restoration_of};
 
 /// The states that a merge has combined.
 pub struct MergeSides<'a> {

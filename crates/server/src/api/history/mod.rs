@@ -1,6 +1,5 @@
 //! The change feed, revisions, tags, branches and merges (ADR 0026).
 
-mod anchors;
 mod diff;
 mod feeds;
 mod growth;
@@ -10,9 +9,8 @@ mod merge_job;
 mod merge_plan;
 mod merge_repair;
 mod pins;
-mod purge;
 mod retention;
-mod revisions;
+pub(super) mod sync;
 mod upkeep;
 mod watch;
 
@@ -33,14 +31,13 @@ pub(super) use feeds::Feeds;
 pub(super) use growth::MergeGrowthQuery;
 pub(super) use merge_repair::MergeSides;
 pub(super) use retention::{retention_in, retention_to_api};
-pub(super) use revisions::POINT_SEPARATOR;
 pub(super) use watch::WATCHES_MAX;
 
 use super::Services;
-use super::failure::Failure;
-use super::reads::{Reading, unfit};
-use super::token::Freshness;
-use super::writes::only_outcome;
+use super::base::failure::Failure;
+use super::base::reads::{Reading, unfit};
+use super::base::token::Freshness;
+use super::base::writes::only_outcome;
 use engram_cluster::control::{
     ControlCommand, HistoryChange, PartitionRecord, SpaceHistory, SpaceRecord,
 };
@@ -77,7 +74,7 @@ pub enum HistoryFailure {
     Stopping,
 }
 
-fn history_of(space: &SpaceRecord) -> Result<&SpaceHistory, HistoryFailure> {
+pub(super) fn history_of(space: &SpaceRecord) -> Result<&SpaceHistory, HistoryFailure> {
     space.history.as_deref().ok_or(HistoryFailure::Off)
 }
 
@@ -140,7 +137,7 @@ impl Services {
             OpOutcome::History(HistoryOutcome::Off) => Err(HistoryFailure::Off.into()),
             OpOutcome::History(HistoryOutcome::Expired) => Err(HistoryFailure::Expired.into()),
             OpOutcome::History(outcome) => Ok((outcome, applied.sequence)),
-            other => Err(super::writes::unfit(&other)),
+            other => Err(super::base::writes::unfit(&other)),
         }
     }
 
@@ -186,7 +183,7 @@ impl Services {
     }
 
     /// As [`Self::confirmed_space`], for a read: it adds nothing to the control log.
-    async fn space_as_read(
+    pub(super) async fn space_as_read(
         &self,
         space: &SpaceRecord,
         deadline: Deadline,
@@ -209,7 +206,7 @@ impl Services {
     }
 
     /// The same space in this node's newest map.
-    fn current_space(&self, space: &SpaceRecord) -> Result<SpaceRecord, Failure> {
+    pub(super) fn current_space(&self, space: &SpaceRecord) -> Result<SpaceRecord, Failure> {
         let found = self.router().map().spaces.get(&space.config.space).cloned();
         let found = found.map(|now| now.narrowed_to(space.scope()));
         found.ok_or_else(|| Failure::UnknownSpace {

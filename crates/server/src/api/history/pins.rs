@@ -9,11 +9,12 @@ use engram_core::limits::REVISION_NAME_BYTES_MAX;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{HistoryFailure, POINT_SEPARATOR, linearizable};
+use super::{HistoryFailure, linearizable};
 use crate::api::Services;
-use crate::api::failure::Failure;
-use crate::api::reads::unfit;
-use crate::api::token::Positions;
+use crate::api::base::failure::Failure;
+use crate::api::base::past::POINT_SEPARATOR;
+use crate::api::base::reads::unfit;
+use crate::api::base::token::Positions;
 
 pub(super) fn api_tag(name: &str, cursor: &Cursor) -> v1::Tag {
     v1::Tag {

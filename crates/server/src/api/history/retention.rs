@@ -11,7 +11,7 @@ use futures::future::try_join_all;
 
 use super::pins::api_tag;
 use crate::api::Services;
-use crate::api::failure::{Failure, InputError};
+use crate::api::base::failure::{Failure, InputError};
 
 /// Retention of a new space that names none, in milliseconds: 24 hours.
 const RETENTION_DEFAULT_MILLIS: u64 = 24 * 60 * 60 * 1_000;

@@ -15,8 +15,9 @@ use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
 use super::{HistoryFailure, linearizable};
-use crate::api::failure::{Failure, InputError};
-use crate::api::{Answers, Services, input};
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input;
+use crate::api::{Answers, Services};
 
 /// Watches that one node serves at once.
 pub const WATCHES_MAX: usize = 4_096;

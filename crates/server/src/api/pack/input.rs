@@ -13,12 +13,12 @@ use engram_proto::convert::encode_record;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
-use crate::api::cypher::Remote;
-use crate::api::failure::{Failure, InputError};
-use crate::api::import::BATCH_WAIT;
-use crate::api::reads::{Reading, unfit};
-use crate::api::scopes::{Way, translate_marks_in};
-use crate::api::token::Freshness;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::scopes::{Way, translate_marks_in};
+use crate::api::base::token::Freshness;
+use crate::api::memories::import::BATCH_WAIT;
+use crate::api::query::Remote;
 use crate::api::{Answers, Services};
 
 struct Input {

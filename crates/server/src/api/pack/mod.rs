@@ -18,9 +18,9 @@ use engram_pack::Pack;
 use engram_proto::peer::read_query::Query;
 use engram_proto::v1;
 
-use super::failure::{Failure, InputError};
-use super::history::POINT_SEPARATOR;
-use super::spaces::api_space_of;
+use super::admin::spaces::api_space_of;
+use super::base::failure::{Failure, InputError};
+use super::base::past::POINT_SEPARATOR;
 use super::{Services, WAIT_DEFAULT};
 
 /// The operations that read only through the pack or the cluster map.

@@ -21,13 +21,14 @@ use http::{HeaderMap, HeaderValue};
 
 use super::BoltDoor;
 use super::errors::{self, Circumstances};
-use crate::api::access::Principal;
-use crate::api::access::rules::{self, Need};
-use crate::api::cypher::{
+use crate::api::base::access::Principal;
+use crate::api::base::access::rules::{self, Need};
+use crate::api::base::failure;
+use crate::api::query::{
     Memory, QueryFailure, Ran, Reply, SYSTEM_DATABASE, SessionStatement, SessionTransaction,
     Target, new_database,
 };
-use crate::api::{Services, WAIT_DEFAULT, failure};
+use crate::api::{Services, WAIT_DEFAULT};
 
 /// The methods whose roles and names the calls have.
 const QUERY: &str = "/engram.v1.Cypher/Query";

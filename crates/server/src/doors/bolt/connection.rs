@@ -15,7 +15,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::BoltDoor;
 use super::client::Client;
-use crate::api::cypher::Memory;
+use crate::api::query::Memory;
 
 const READ_BYTES: usize = 16 << 10;
 /// While a call runs, so much is read in search of a `RESET` or of the end of the connection.

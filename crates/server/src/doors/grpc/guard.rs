@@ -17,7 +17,7 @@ use tonic::transport::server::TcpConnectInfo;
 use tower::Service;
 
 use crate::api::Services;
-use crate::api::access::{AccessFailure, Principal};
+use crate::api::base::access::{AccessFailure, Principal};
 
 /// How often the key of an open stream is checked. With the lease on keys, it stays below 2 seconds.
 const RECHECK_PERIOD: Duration = Duration::from_millis(250);

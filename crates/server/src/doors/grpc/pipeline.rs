@@ -20,8 +20,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Status, Streaming};
 
 use crate::api::Answers;
-use crate::api::access::{Principal, rules};
-use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services, replies, status};
+use crate::api::base::access::{Principal, rules};
+use crate::api::base::{replies, status};
+use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services};
 
 /// Calls of one stream under way, answers that wait for their turn included, above which no more are read. One
 /// client leaves room for others.

@@ -7,8 +7,9 @@ use futures::future::BoxFuture;
 use tonic::service::Routes;
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::api::access::{Principal, rules};
-use crate::api::{Answers, Services, operations, replies};
+use crate::api::base::access::{Principal, rules};
+use crate::api::base::replies;
+use crate::api::{Answers, Services, operations};
 
 type Reply<T> = Result<Response<T>, Status>;
 

@@ -9,7 +9,7 @@ use tonic::body::Body;
 use tonic::{Code, Status};
 
 use super::Response;
-use crate::api::cypher::ReplyMemory;
+use crate::api::query::ReplyMemory;
 
 const PREFIX_BYTES: usize = 5;
 

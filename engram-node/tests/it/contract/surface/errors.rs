@@ -64,7 +64,7 @@ fn is_code(file: &SourceFile, at: usize, word: &str) -> bool {
 }
 
 impl Reported {
-    /// Reads the verdict around the code at `at`, in the style of `api/status.rs`.
+    /// Reads the verdict around the code at `at`, in the style of `api/base/status.rs`.
     fn add(&mut self, text: &str, at: usize) {
         let before = &text[text[..at].rfind("fn ").unwrap_or(0)..at];
         let after = text[at..].split("\n}\n").next().unwrap_or_default();

@@ -1,0 +1,147 @@
+//! Disk space: refusing what a full disk cannot take, and `Compact`.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use engram_cluster::replica::Reclaimer;
+use engram_cluster::routing::Deadline;
+use engram_cluster::staging::Staging;
+use engram_core::types::NodeId;
+use engram_proto::peer::node_disk_client::NodeDiskClient;
+use engram_proto::peer::node_disk_server::NodeDisk;
+use engram_proto::peer::{GetRoomRequest, GetRoomResponse};
+use engram_proto::v1;
+use futures::future::join_all;
+use tonic::{Request, Response, Status};
+
+use crate::api::Services;
+use crate::api::base::access::Principal;
+use crate::api::base::failure::Failure;
+
+/// A write is in the log and in the records, and for a while in the write-ahead log of both.
+const COPIES_OF_A_WRITE: u64 = 3;
+/// How long a node may take to say how far its compaction is.
+const NODE_WAIT: Duration = Duration::from_secs(5);
+/// And to say how much room it has. Writers may be waiting meanwhile.
+const ROOM_WAIT: Duration = Duration::from_secs(1);
+
+impl Services {
+    /// Refuses to add `bytes` to a space if one of its partitions has no majority of replicas with room, or to a
+    /// space that does not exist yet if no node has any.
+    pub(in crate::api) fn check_disks(&self, space: &str, bytes: u64) -> Result<(), Failure> {
+        let mut full = self.inner.beats.full_nodes();
+        let room = self.inner.staging.storage().room();
+        if room.is_some_and(|room| room.spare_bytes < bytes.saturating_mul(COPIES_OF_A_WRITE)) {
+            full.insert(self.router().local());
+        }
+        if full.is_empty() {
+            return Ok(());
+        }
+        let map = self.router().map();
+        let root = space.split(['@', ':']).next().unwrap_or(space);
+        let node = match map.space(root) {
+            Some(space) => space.partitions.iter().find_map(|place| {
+                let replicas = map.replicas(place.group);
+                let lacking = Vec::from_iter(replicas.iter().filter(|it| full.contains(it)));
+                let lacks_majority = 2 * lacking.len() >= replicas.len();
+                lacking.first().filter(|_| lacks_majority).map(|it| **it)
+            }),
+            None if map.nodes.keys().all(|it| full.contains(it)) => full.first().copied(),
+            None => None,
+        };
+        node.map_or(Ok(()), |node| Err(Failure::DiskFull { node }))
+    }
+
+    #[allow(clippy::unused_async, reason = "the form of every handler")]
+    pub(crate) async fn describe_disks(
+        &self,
+        _request: v1::DescribeDisksRequest,
+        _deadline: Deadline,
+        _viewer: &Principal,
+    ) -> Result<v1::DescribeDisksResponse, Failure> {
+        let full = self.inner.beats.full_nodes();
+        let full_nodes = full.into_iter().map(|node| node.0).collect();
+        Ok(v1::DescribeDisksResponse { full_nodes })
+    }
+
+    /// `None` if the node does not tell.
+    pub(in crate::api) async fn spare_bytes_of(&self, node: NodeId) -> Option<u64> {
+        if node == self.router().local() {
+            return Some(self.inner.staging.storage().room()?.spare_bytes);
+        }
+        let mut client = NodeDiskClient::new(self.inner.links.channel(node)?);
+        let asked = Box::pin(client.get_room(GetRoomRequest {}));
+        let answer = self.router().seams().timeout(ROOM_WAIT, asked).await;
+        answer.ok()?.ok()?.into_inner().spare_bytes
+    }
+
+    pub(crate) fn reclaimer(&self) -> &Reclaimer {
+        &self.inner.reclaimer
+    }
+
+    pub(crate) async fn compact(
+        &self,
+        request: v1::CompactRequest,
+        _deadline: Deadline,
+    ) -> Result<v1::CompactResponse, Failure> {
+        let nodes = Vec::from_iter(self.router().map().nodes.keys().copied());
+        let nodes = join_all(nodes.into_iter().map(|node| self.compact_on(node, request)));
+        Ok(v1::CompactResponse { nodes: nodes.await })
+    }
+
+    async fn compact_on(&self, node: NodeId, request: v1::CompactRequest) -> v1::NodeCompaction {
+        let progress = match node == self.router().local() {
+            true => Ok(self.reclaimer().compact(request.run).await),
+            false => self.ask_to_compact(node, request).await,
+        };
+        let progress = progress.unwrap_or_else(|problem| v1::NodeCompaction {
+            finished: true,
+            problem,
+            ..Default::default()
+        });
+        v1::NodeCompaction {
+            node: node.0,
+            ..progress
+        }
+    }
+
+    async fn ask_to_compact(
+        &self,
+        node: NodeId,
+        request: v1::CompactRequest,
+    ) -> Result<v1::NodeCompaction, String> {
+        let channel = self.inner.links.channel(node);
+        let mut client = NodeDiskClient::new(channel.ok_or("its address is not known")?);
+        let asked = (self.router().seams()).timeout(NODE_WAIT, client.compact_node(request));
+        match asked.await {
+            Ok(Ok(answer)) => Ok(answer.into_inner()),
+            Ok(Err(status)) if status.code() == tonic::Code::Unimplemented => {
+                Err("it runs a release before 0.3".into())
+            }
+            Ok(Err(status)) => Err(format!("it cannot be reached: {}", status.message())),
+            Err(timed_out) => Err(format!("it cannot be reached: {timed_out}")),
+        }
+    }
+}
+
+/// What other nodes ask of this one's disk.
+pub(in crate::api) struct NodeDiskService(pub Reclaimer, pub Staging);
+
+#[async_trait]
+impl NodeDisk for NodeDiskService {
+    async fn compact_node(
+        &self,
+        request: Request<v1::CompactRequest>,
+    ) -> Result<Response<v1::NodeCompaction>, Status> {
+        let run = request.into_inner().run;
+        Ok(Response::new(self.0.compact(run).await))
+    }
+
+    async fn get_room(
+        &self,
+        _request: Request<GetRoomRequest>,
+    ) -> Result<Response<GetRoomResponse>, Status> {
+        let spare_bytes = self.1.storage().room().map(|room| room.spare_bytes);
+        Ok(Response::new(GetRoomResponse { spare_bytes }))
+    }
+}

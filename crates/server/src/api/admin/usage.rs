@@ -1,0 +1,59 @@
+//! Usage: what the bytes of a space and its branches are made of.
+
+use engram_cluster::control::tenancy::root_space;
+use engram_cluster::routing::{self, Deadline, Refusal};
+use engram_core::partition::Partition;
+use engram_core::state::UsagePart;
+use engram_core::types::Release;
+use engram_proto::v1;
+
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::partition_read::{Named, PartitionRead};
+use crate::api::history::linearizable;
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub(in crate::api) struct UsageQuery {}
+
+impl Named for UsageQuery {
+    const NAME: &'static str = "usage";
+    type Reply = v1::GetUsageResponse;
+}
+
+impl PartitionRead for UsageQuery {
+    fn answer(&self, partition: &Partition) -> Result<v1::GetUsageResponse, Refusal> {
+        let usage = routing::usage(partition)?;
+        let part = |part: &UsagePart| v1::UsagePart {
+            name: part.text().to_owned(),
+            bytes: usage.of(*part),
+        };
+        let parts = UsagePart::ALL.iter().map(part).collect();
+        Ok(v1::GetUsageResponse { parts })
+    }
+}
+
+impl Services {
+    pub(crate) async fn get_usage(
+        &self,
+        request: v1::GetUsageRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetUsageResponse, Failure> {
+        let name = root_space(&request.space);
+        self.space(name, deadline).await?;
+        self.require_nodes_of(Release::THIRD, "the parts of the usage")?;
+        let (map, mut parts) = (self.router().map(), Vec::<v1::UsagePart>::new());
+        let spaces = Vec::from_iter(map.family_named(name));
+        for space in spaces {
+            let reading = linearizable(space, deadline);
+            for (_, read) in self.read_all(&reading, UsageQuery {}).await {
+                for part in read?.answer.parts {
+                    match parts.iter_mut().find(|it| it.name == part.name) {
+                        Some(sum) => sum.bytes += part.bytes,
+                        None => parts.push(part),
+                    }
+                }
+            }
+        }
+        Ok(v1::GetUsageResponse { parts })
+    }
+}

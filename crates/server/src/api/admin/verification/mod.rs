@@ -1,0 +1,47 @@
+//! Background verification (ADR 0030). Each node checks its own replicas, and rebuilds no other.
+//!
+//! [`scrubber`] reads records and links at a bounded rate. [`comparer`] collects the digests and
+//! scrub results of a group's replicas, and acts on what the pure [`decision`] makes of them.
+
+mod comparer;
+mod decision;
+mod scrubber;
+
+use std::sync::Arc;
+
+use engram_cluster::config::Config;
+use engram_cluster::consensus::Consensus;
+use engram_cluster::replica::Replicas;
+
+use crate::api::Services;
+
+/// Starts both loops. They end when the node takes no new calls.
+pub(crate) fn start(
+    services: &Services,
+    consensus: Consensus,
+    replicas: Arc<Replicas>,
+    config: &Config,
+) {
+    metrics::gauge!("engram_verification_alarms").set(0);
+    let (seams, stops) = (services.router().seams(), services.stops());
+    let scrubber = scrubber::Scrubber {
+        seams: seams.clone(),
+        replicas: Arc::clone(&replicas),
+        config: config.verification,
+        // A rebuild waits for these scrubs, and then reads as much at this rate.
+        requested_bytes_per_second: (config.snapshot_bytes_per_second)
+            .max(config.verification.scrub_bytes_per_second),
+    };
+    let scrubbing = stops.clone().run_until_cancelled_owned(scrubber.run());
+    seams.spawn("scrubber", async move { _ = Box::pin(scrubbing).await });
+    if let Some(interval) = config.verification.interval {
+        let comparer = comparer::Comparer {
+            services: services.clone(),
+            consensus,
+            replicas,
+            interval,
+        };
+        let comparing = stops.clone().run_until_cancelled_owned(comparer.run());
+        seams.spawn("comparer", async move { _ = Box::pin(comparing).await });
+    }
+}

@@ -1,0 +1,452 @@
+//! Quotas: setting them, measuring what spaces use, and refusing writes that would exceed them.
+//!
+//! Partitions keep their usage as it changes, so a measurement only asks them. One node (`steward`) adds the writes that
+//! it has admitted since (`meter`), and measures again whenever the answer could depend on what those have really added.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
+use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
+use engram_core::command::Op;
+use engram_core::device_sync::{Model, Push, SyncCommand};
+use engram_core::limits::CONTENT_BYTES_MAX;
+use engram_core::types::Release;
+use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
+use engram_proto::peer::StatusQuery;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::v1;
+use futures::future::OptionFuture;
+use parking_lot::Mutex;
+
+use super::AccessFailure;
+use super::keys::{can_begin_space_name, invalid};
+use super::meter::{Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Room, SharedMeter, Unit, Verdict};
+use super::rules::{Growth, Need, stored_bytes};
+use super::steward::{Claim, Reservation};
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::unfit;
+use crate::api::base::token::Positions;
+use crate::api::history::linearizable;
+
+const MEASURE_LIMIT: Duration = Duration::from_secs(60);
+/// The pause after a failed measurement, and before a refused write is worth repeating.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+/// A node of 0.2 reads all records to measure bytes, so the pause after that is this many times as long.
+const SCAN_PAUSE_FACTOR: u32 = 20;
+/// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
+const GROWTH_FACTOR: u64 = 16;
+/// The same for a write whose records and vectors have been counted.
+const PLANNED_GROWTH_FACTOR: u64 = 4;
+/// Forgets in branches add to history, but should work over quota. They end at this many times the limit of bytes.
+const BRANCH_FORGETS_FACTOR: u64 = 2;
+/// A text may become a chunk or a name for so many of its bytes.
+const TEXT_BYTES_PER_MEMORY: u64 = 128;
+
+/// By the name of the space.
+#[derive(Default)]
+pub(super) struct Meters(Mutex<BTreeMap<String, (bool, Arc<SharedMeter>)>>);
+
+impl Meters {
+    /// A meter measures bytes only if it was started for a limit on them.
+    fn of(&self, space: &str, quota: Quota, quotas: &BTreeMap<String, Quota>) -> Arc<SharedMeter> {
+        let (mut meters, has_bytes) = (self.0.lock(), quota.bytes > 0);
+        if let Some((_, meter)) = meters.get(space).filter(|(of, _)| *of == has_bytes) {
+            return Arc::clone(meter);
+        }
+        meters.retain(|space, _| quotas.contains_key(space));
+        let meter = Arc::<SharedMeter>::default();
+        meters.insert(space.to_owned(), (has_bytes, Arc::clone(&meter)));
+        meter
+    }
+}
+
+/// A page of a push that only removes is allowed over quota.
+fn growth_of_push(record: &[u8]) -> Amount {
+    let Ok((_, push)) = decode_record::<(Model, Push)>(record) else {
+        return Amount::default();
+    };
+    let written = push.memories.iter().filter(|it| it.state.image.is_some());
+    let memories = written.count() as u64;
+    match memories > 0 || push.edges.iter().any(|it| it.addition.is_some()) {
+        true => Amount {
+            memories,
+            bytes: record.len() as u64,
+        },
+        false => Amount::default(),
+    }
+}
+
+/// A record that does not decode is refused later, with its cause.
+fn growth_of_device(record: &[u8]) -> Amount {
+    let command = decode_record::<SyncCommand>(record).ok();
+    let states = command.iter().flat_map(SyncCommand::states);
+    Amount {
+        memories: states.filter(|it| it.image.is_some()).count() as u64,
+        bytes: record.len() as u64,
+    }
+}
+
+impl Need<'_> {
+    /// Whether it is a push that only removes. It decodes the whole record.
+    pub(super) fn pushes_only_removals(&self) -> bool {
+        let removes = |record| growth_of_push(record) == Amount::default();
+        matches!(self.effect, super::rules::Effect::Write(Growth::Push(record)) if removes(record))
+    }
+}
+
+fn api_quota(quota: Quota) -> v1::Quota {
+    v1::Quota {
+        memories: quota.memories,
+        bytes: quota.bytes,
+    }
+}
+
+impl Services {
+    pub(crate) async fn set_quota(
+        &self,
+        request: v1::SetQuotaRequest,
+        deadline: Deadline,
+    ) -> Result<v1::Quota, Failure> {
+        self.require_finished_upgrade("a quota")?;
+        let v1::SetQuotaRequest {
+            space,
+            memories,
+            bytes,
+        } = request;
+        if space.is_empty() || !can_begin_space_name(&space) {
+            return Err(invalid(
+                "a quota belongs to the name of one space, without a branch or a '*'",
+            ));
+        }
+        let change = TenancyChange::SetQuota {
+            space: space.clone(),
+            memories,
+            bytes,
+        };
+        self.change_tenancy(change, deadline).await?;
+        let known = self.quota_of(&space);
+        Ok(v1::Quota {
+            memories: memories.unwrap_or(known.memories),
+            bytes: bytes.unwrap_or(known.bytes),
+        })
+    }
+
+    pub(crate) async fn get_quota(
+        &self,
+        request: v1::GetQuotaRequest,
+        deadline: Deadline,
+    ) -> Result<v1::GetQuotaResponse, Failure> {
+        self.confirm_keys().await?;
+        let space = root_space(&request.space);
+        let quota = self.quota_of(space);
+        if quota == Quota::default() {
+            self.space(space, deadline).await?;
+        }
+        let used = self.measure(space, quota, deadline).await?;
+        Ok(v1::GetQuotaResponse {
+            quota: Some(api_quota(quota)),
+            used_memories: used.memories,
+            used_bytes: (quota.bytes > 0).then_some(used.bytes),
+        })
+    }
+
+    fn quota_of(&self, space: &str) -> Quota {
+        let quota = self.router().map().tenancy.quotas.get(space).copied();
+        quota.unwrap_or_default()
+    }
+
+    /// Admits a write, and holds its room for as long as the reservation lives.
+    pub(super) async fn check_quota(
+        &self,
+        revision: &str,
+        need: &Need<'_>,
+        growth: Growth<'_>,
+    ) -> Result<Option<Reservation>, Failure> {
+        let space = root_space(revision);
+        let quota = self.quota_of(space);
+        let likely = match growth {
+            _ if quota == Quota::default() => return Ok(None),
+            Growth::None => Amount::default(),
+            Growth::Known { memories, bytes } | Growth::Preview { memories, bytes } => {
+                Amount { memories, bytes }
+            }
+            Growth::Push(record) => growth_of_push(record),
+            Growth::Device(record) => growth_of_device(record),
+            Growth::Chunk(chunk) => Box::pin(self.growth_of_chunk(revision, chunk)).await,
+            Growth::Inherited => Amount {
+                memories: 0,
+                bytes: quota.bytes.min(1),
+            },
+        };
+        if likely == Amount::default() {
+            return Ok(None);
+        }
+        let estimate = self.estimate(revision, need, likely);
+        let (held, factor) = match growth {
+            Growth::Preview { .. } => (Estimate::default(), 1),
+            Growth::Inherited => (estimate, BRANCH_FORGETS_FACTOR),
+            _ => (estimate, 1),
+        };
+        let reserved = self.reserve(Claim::new(space, quota, estimate.likely, held), factor);
+        Box::pin(reserved).await.map(Some)
+    }
+
+    /// Whether an operation has to work out what it adds, for [`Self::reserve_planned`].
+    pub(in crate::api) fn has_quota(&self, space: &SpaceRecord) -> bool {
+        self.quota_of(space.root_name()) != Quota::default()
+    }
+
+    /// Holds room for an operation whose request does not tell what it adds. It also removes `freed` memories, but
+    /// maybe only afterwards. The call must hold no other room, or it would wait for itself.
+    pub(in crate::api) async fn reserve_planned(
+        &self,
+        space: &SpaceRecord,
+        added: Amount,
+        freed: u64,
+    ) -> Result<Option<Reservation>, Failure> {
+        let (name, quota) = (space.root_name(), self.quota_of(space.root_name()));
+        if quota == Quota::default() || added == Amount::default() {
+            return Ok(None);
+        }
+        let checked = Amount {
+            memories: added.memories.saturating_sub(freed),
+            ..added
+        };
+        let held = Estimate {
+            likely: added,
+            possible: Amount {
+                bytes: added.bytes.saturating_mul(PLANNED_GROWTH_FACTOR),
+                ..added
+            },
+        };
+        let reserved = self.reserve(Claim::new(name, quota, checked, held), 1);
+        Box::pin(reserved).await.map(Some)
+    }
+
+    /// Holds room for the memories that an admitted write derives.
+    pub(in crate::api) async fn reserve_more(
+        &self,
+        space: &SpaceRecord,
+        memories: u64,
+    ) -> Result<Reservation, Failure> {
+        let (name, likely) = (space.root_name(), Amount { memories, bytes: 0 });
+        let possible = likely;
+        let claim = Claim {
+            is_more: true,
+            ..Claim::new(
+                name,
+                self.quota_of(name),
+                likely,
+                Estimate { likely, possible },
+            )
+        };
+        Box::pin(self.reserve(claim, 1)).await
+    }
+
+    /// `factor` raises the limit of bytes.
+    async fn reserve(&self, mut claim: Claim, factor: u64) -> Result<Reservation, Failure> {
+        claim.quota.bytes = claim.quota.bytes.saturating_mul(factor);
+        let space = claim.space.clone();
+        self.claim(claim).await.map_err(|verdict| match verdict {
+            Verdict::Refuse((used, more, limit, unit)) => AccessFailure::Quota {
+                space,
+                used,
+                more,
+                limit: limit / factor,
+                unit: match unit {
+                    Unit::Memories => "memories",
+                    Unit::Bytes => "bytes",
+                },
+                wait: RETRY_PAUSE,
+            }
+            .into(),
+            Verdict::Admit | Verdict::Undecided => Failure::Busy {
+                what: "writes to a space that is close to its quota",
+                limit: 1,
+            },
+        })
+    }
+
+    fn meter_of(&self, claim: &Claim) -> Arc<SharedMeter> {
+        let (meters, map) = (&self.inner.access.meters, self.router().map());
+        meters.of(&claim.space, claim.quota, &map.tenancy.quotas)
+    }
+
+    /// Decides as the steward.
+    pub(super) async fn claim_here(&self, claim: &Claim) -> Result<Room, Verdict> {
+        let (shared, write) = (self.meter_of(claim), claim.held);
+        match Box::pin(self.decide(&shared, claim)).await {
+            Verdict::Admit => Ok(Room { shared, write }),
+            other => Err(other),
+        }
+    }
+
+    /// For a write that another steward has admitted.
+    pub(super) fn take_over(&self, claim: &Claim) -> Room {
+        let (shared, write) = (self.meter_of(claim), claim.held);
+        shared.meter.send_modify(|meter| meter.open(write));
+        Room { shared, write }
+    }
+
+    /// A restore leaves the memories alone that exist, and may send them again. A chunk that does not decode is
+    /// refused later, with its cause.
+    async fn growth_of_chunk(&self, revision: &str, chunk: &[u8]) -> Amount {
+        let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
+        let restored = |op: &Op| match op {
+            Op::RestoreMemory(it) | Op::RestoreText(it, _) => Some(it.memory.id.to_string()),
+            _ => None,
+        };
+        let (map, mut existing) = (self.router().map(), BTreeSet::new());
+        if let Some(space) = map.space(revision) {
+            let reading = linearizable(space, self.router().deadline(QUOTA_WAIT));
+            let (ids, positions) = (
+                Vec::from_iter(ops.iter().filter_map(restored)),
+                &mut Positions::default(),
+            );
+            existing = (self.existing(&reading, ids, positions).await).unwrap_or_default();
+        }
+        let (mut new, mut memories) = (ChunkBuilder::default(), 0);
+        for op in ops
+            .iter()
+            .filter(|op| restored(op).is_none_or(|id| !existing.contains(&id)))
+        {
+            new.push(op);
+            memories += u64::from(op.memory().is_some());
+        }
+        let bytes = match new.records() {
+            0 => 0,
+            records => stored_bytes(records, new.finish().len()),
+        };
+        Amount { memories, bytes }
+    }
+
+    fn estimate(&self, revision: &str, need: &Need<'_>, mut likely: Amount) -> Estimate {
+        let map = self.router().map();
+        let embedded =
+            (map.space(revision)).filter(|it| need.texts.embeds && it.embedder().is_some());
+        let vector_bytes = embedded.map_or(0, |it| u64::from(it.config.dimension) * 4);
+        let derived = u64::from(need.texts.stores) * likely.bytes / TEXT_BYTES_PER_MEMORY;
+        likely.bytes += likely.memories * vector_bytes;
+        let possible = Amount {
+            memories: likely.memories + derived,
+            bytes: likely.bytes * GROWTH_FACTOR + need.updates * CONTENT_BYTES_MAX as u64,
+        };
+        Estimate { likely, possible }
+    }
+
+    /// Waits until it is known whether a claim fits, but no longer than [`QUOTA_WAIT`]. If it is admitted,
+    /// what it holds is open in the meter.
+    async fn decide(&self, shared: &Arc<SharedMeter>, claim: &Claim) -> Verdict {
+        let (space, quota, growth) = (claim.space.as_str(), claim.quota, claim.checked);
+        let seams = self.router().seams();
+        let arrived = seams.clock.monotonic();
+        let attempt = || {
+            let (now, mut verdict, mut needs_task) =
+                (seams.clock.monotonic(), Verdict::Undecided, false);
+            shared.meter.send_if_modified(|meter| {
+                verdict = match claim.is_more {
+                    true => meter.verdict_on_more(quota, growth, arrived, now),
+                    false => meter.verdict(quota, growth, arrived, now),
+                };
+                if verdict == Verdict::Admit {
+                    meter.admit(claim.held, arrived, now);
+                }
+                if meter.needs_measurement(verdict, arrived) {
+                    meter.is_wanted = true;
+                    needs_task = !std::mem::replace(&mut meter.has_task, true);
+                }
+                false
+            });
+            if needs_task {
+                let (services, shared) = (self.clone(), Arc::clone(shared));
+                seams.spawn(
+                    "quota",
+                    services.keep_measuring(shared, space.to_owned(), quota),
+                );
+            }
+            verdict
+        };
+        let mut changes = shared.meter.subscribe();
+        let first = attempt();
+        if first != Verdict::Undecided {
+            return first;
+        }
+        let waiting = async {
+            // Those in the queue may be waiting for this very write.
+            let _turn = OptionFuture::from((!claim.is_more).then(|| shared.turn.lock())).await;
+            loop {
+                let verdict = attempt();
+                if verdict != Verdict::Undecided || changes.changed().await.is_err() {
+                    return verdict;
+                }
+            }
+        };
+        let waited = seams.timeout(QUOTA_WAIT, waiting).await;
+        waited.unwrap_or_else(|_| attempt())
+    }
+
+    /// Measures until no call has asked for more.
+    async fn keep_measuring(self, shared: Arc<SharedMeter>, space: String, quota: Quota) {
+        let (clock, meter) = (&self.router().seams().clock, &shared.meter);
+        let mut goes_on = true;
+        while goes_on {
+            let next_begins = meter.borrow().next_begins;
+            clock
+                .sleep(next_begins.saturating_sub(clock.monotonic()))
+                .await;
+            let (began, deadline) = (clock.monotonic(), self.router().deadline(MEASURE_LIMIT));
+            meter.send_modify(|meter| meter.begin_measurement(began));
+            let measured = self.across_splits(|| Box::pin(self.measure(&space, quota, deadline)));
+            let (measured, ended) = (measured.await, clock.monotonic());
+            let scans = quota.bytes > 0 && self.require_nodes_of(Release::THIRD, "").is_err();
+            let pause = match &measured {
+                Ok(_) if scans => ((ended - began) * SCAN_PAUSE_FACTOR).min(MEASURE_LIMIT),
+                Ok(_) => MEASURE_PAUSE,
+                Err(error) => {
+                    tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
+                    RETRY_PAUSE
+                }
+            };
+            meter.send_modify(|meter| {
+                meter.end_measurement(measured.ok());
+                meter.next_begins = ended + pause;
+                meter.has_task = meter.is_wanted;
+                goes_on = meter.is_wanted;
+            });
+        }
+    }
+
+    /// The usage of a space and its branches, one partition after the other. Bytes are 0 unless they
+    /// are limited.
+    async fn measure(
+        &self,
+        name: &str,
+        quota: Quota,
+        deadline: Deadline,
+    ) -> Result<Amount, Failure> {
+        let (map, mut usage) = (self.router().map(), Amount::default());
+        let spaces = Vec::from_iter(map.family_named(name));
+        for space in spaces {
+            let reading = linearizable(space, deadline);
+            for place in &space.partitions {
+                let query = Query::Status(StatusQuery {
+                    measures_records: quota.bytes > 0,
+                });
+                let (_, read) = self.ask(&reading, *place, query).await?;
+                let Answer::Status(status) = read.answer else {
+                    return Err(unfit("a status"));
+                };
+                usage = usage.plus(Amount {
+                    memories: status.memories,
+                    bytes: status.record_bytes,
+                });
+            }
+        }
+        Ok(usage)
+    }
+}

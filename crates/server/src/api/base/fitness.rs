@@ -1,0 +1,40 @@
+//! Whether this node may serve at all. It may not once its data directory is gone, or once it has left its cluster.
+
+use std::sync::atomic::Ordering;
+
+use engram_core::types::NodeId;
+
+use super::failure::Failure;
+use crate::api::Services;
+
+/// What `cluster decommission` asks while it waits, possibly of the node that leaves.
+const ANSWERED_AFTER_LEAVING: [&str; 2] = ["list_nodes", "list_moves"];
+
+impl Services {
+    /// `operation` is the name of the handler, or empty.
+    pub(crate) fn check_fitness(&self, operation: &str) -> Result<(), Failure> {
+        let (map, node) = (self.router().map(), self.router().local());
+        let other = || -> Option<NodeId> {
+            let candidates = self.inner.controls.leader().into_iter();
+            let mut candidates = candidates.chain(map.nodes.keys().copied());
+            candidates.find(|it| *it != node)
+        };
+        if self.inner.staging.storage().is_gone() {
+            return Err(Failure::DirectoryGone { other: other() });
+        }
+        let has_left =
+            map.left.contains_key(&node) || self.inner.is_removed.load(Ordering::Relaxed);
+        match has_left && !ANSWERED_AFTER_LEAVING.contains(&operation) {
+            true => Err(Failure::NodeLeft {
+                node,
+                other: other(),
+            }),
+            false => Ok(()),
+        }
+    }
+
+    /// For a node that was down when it was removed, and whose map will never show it.
+    pub(crate) fn note_removal(&self) {
+        self.inner.is_removed.store(true, Ordering::Relaxed);
+    }
+}

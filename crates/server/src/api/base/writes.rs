@@ -1,0 +1,175 @@
+//! One operation, or many of one request, to the partitions that own them.
+
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::{Deadline, WriteError};
+use engram_core::command::{Op, OpOutcome, PartitionCommand, Write};
+use engram_core::types::{Hlc, PartitionId};
+use engram_proto::v1;
+use futures::future::join_all;
+
+use super::failure::Failure;
+use super::input::Requester;
+use super::releases::op_for;
+use super::schemas::outcome_without_write;
+use super::token::Positions;
+use crate::api::Services;
+
+impl Services {
+    /// The outcome of a request's only operation.
+    pub(in crate::api) async fn write_one(
+        &self,
+        space: &SpaceRecord,
+        requester: Requester,
+        op: Op,
+        deadline: Deadline,
+    ) -> Result<(OpOutcome, v1::SessionToken), Failure> {
+        let op = op_for(self.router().map().release, op)?;
+        let place = home_of(space, &op);
+        let write = write_of(requester, vec![(0, op)]);
+        let written = self.write_to(place, write, deadline).await?;
+        Ok((
+            only_outcome(place.id, written.outcomes)?,
+            written.positions.token(),
+        ))
+    }
+
+    /// Every write outside a transaction passes here, so none changes a schema.
+    pub(in crate::api) async fn write_to(
+        &self,
+        place: PartitionRecord,
+        mut write: Write,
+        deadline: Deadline,
+    ) -> Result<Written, WriteError> {
+        let mut unwritten = Vec::new();
+        write.ops.retain(|(index, op)| {
+            let Some(outcome) = outcome_without_write(op) else {
+                return true;
+            };
+            unwritten.push((*index, outcome));
+            false
+        });
+        let mut written = match write.ops.is_empty() && !unwritten.is_empty() {
+            true => Written::default(),
+            false => self.propose_write(place, write, deadline).await?,
+        };
+        if !unwritten.is_empty() {
+            written.outcomes.extend(unwritten);
+            written.outcomes.sort_by_key(|(index, _)| *index);
+        }
+        Ok(written)
+    }
+
+    /// Applies a write in a partition, or in those that a split puts in its place meanwhile. They
+    /// know the parent's request ids, so nothing applies twice.
+    pub(in crate::api) async fn propose_write(
+        &self,
+        place: PartitionRecord,
+        write: Write,
+        deadline: Deadline,
+    ) -> Result<Written, WriteError> {
+        let mut command = PartitionCommand::Write(write);
+        let error = match self.router().pursue(place, &mut command, deadline).await {
+            Ok(applied) => {
+                return Ok(Written {
+                    positions: Positions::written(place.id, applied.sequence),
+                    outcomes: applied.outcomes,
+                });
+            }
+            Err(error) => error,
+        };
+        match (command, self.router().successors(place.id)) {
+            (PartitionCommand::Write(write), Some(children)) => {
+                Box::pin(self.write_to_children(&children, &write, error, deadline)).await
+            }
+            _ => Err(error),
+        }
+    }
+
+    /// `earlier` is why the parent did not answer.
+    async fn write_to_children(
+        &self,
+        children: &[PartitionRecord],
+        write: &Write,
+        earlier: WriteError,
+        deadline: Deadline,
+    ) -> Result<Written, WriteError> {
+        let parts = children.iter().filter_map(|child| {
+            let ops = write
+                .ops
+                .iter()
+                .filter(|(_, op)| child.slots.contains(op.home()));
+            let ops = Vec::from_iter(ops.cloned());
+            (!ops.is_empty()).then(|| self.propose_write(*child, Write { ops, ..*write }, deadline))
+        });
+        let (mut whole, mut failure) = (Written::default(), None);
+        let mut may_be_applied = matches!(earlier, WriteError::Unknown { .. });
+        for part in join_all(parts).await {
+            may_be_applied |= matches!(part, Ok(_) | Err(WriteError::Unknown { .. }));
+            match part {
+                Ok(part) => {
+                    whole.positions.join(&part.positions);
+                    whole.outcomes.extend(part.outcomes);
+                }
+                Err(error) => failure = Some(error),
+            }
+        }
+        whole.outcomes.sort_by_key(|(index, _)| *index);
+        match failure {
+            None => Ok(whole),
+            Some(error @ WriteError::Unknown { .. }) => Err(error),
+            Some(error) if may_be_applied => Err(WriteError::Unknown {
+                partition: children[0].id,
+                waited: Default::default(),
+                cause: error.to_string(),
+                leader: None,
+            }),
+            Some(error) => Err(error),
+        }
+    }
+}
+
+/// What the partitions have answered to a write.
+#[derive(Default)]
+pub(in crate::api) struct Written {
+    pub outcomes: Vec<(u32, OpOutcome)>,
+    pub positions: Positions,
+}
+
+/// The partition that takes an operation.
+pub fn home_of(space: &SpaceRecord, op: &Op) -> PartitionRecord {
+    space.partition_of(op.home())
+}
+
+/// A write whose stamp and contexts the proposing leader fills in.
+pub fn write_of(requester: Requester, ops: Vec<(u32, Op)>) -> Write {
+    let Requester {
+        client,
+        counter,
+        retried,
+    } = requester;
+    Write {
+        client,
+        counter,
+        retried,
+        stamp: Hlc::default(),
+        ops,
+    }
+}
+
+/// The outcome of a write of one operation; a rejection is a failure.
+pub fn only_outcome(
+    partition: PartitionId,
+    outcomes: Vec<(u32, OpOutcome)>,
+) -> Result<OpOutcome, Failure> {
+    match outcomes.into_iter().next() {
+        Some((_, OpOutcome::Rejected(rejection))) => Err(rejection.into()),
+        Some((_, outcome)) => Ok(outcome),
+        None => Err(Failure::Internal(format!(
+            "partition {partition} returned no result for the write"
+        ))),
+    }
+}
+
+pub fn unfit(outcome: &OpOutcome) -> Failure {
+    Failure::Internal(format!("unexpected result for the operation: {outcome:?}"))
+}

@@ -1,0 +1,198 @@
+//! Neighbors: the associations of one memory.
+
+use engram_cluster::routing::{Deadline, Refusal, api_edge};
+use engram_core::limits::NEIGHBORS_MAX;
+use engram_core::partition::{self, Partition};
+use engram_core::planted;
+use engram_proto::convert::DecodeError;
+use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
+use engram_proto::v1::{self, neighbors_request::Direction};
+use prost::Message as _;
+
+use crate::api::Services;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input;
+use crate::api::base::partition_read::{PartitionRead, check_size, relations};
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
+
+/// Edges of one answer about neighbours that names no limit.
+const NEIGHBORS_DEFAULT: usize = 100;
+
+impl Services {
+    pub(crate) async fn neighbors(
+        &self,
+        request: v1::NeighborsRequest,
+        deadline: Deadline,
+    ) -> Result<v1::NeighborsResponse, Failure> {
+        input::memory_id("the memory's id", &request.id)?;
+        request
+            .relations
+            .iter()
+            .try_for_each(|name| input::relation(name).map(drop))?;
+        let limit = match request.limit as usize {
+            0 => NEIGHBORS_DEFAULT,
+            limit => limit,
+        };
+        input::at_most("the limit", "edges", limit, NEIGHBORS_MAX)?;
+        let direction = match Direction::try_from(request.direction) {
+            Ok(Direction::Unspecified) => Direction::Out,
+            Ok(direction) => direction,
+            Err(_) => {
+                let error = DecodeError::NotUnderstood("the direction");
+                return Err(InputError::Decode(error).into());
+            }
+        };
+        let freshness = Freshness::of(request.consistency, request.token)?;
+        let space = self.space_for(&request.space, &freshness, deadline).await?;
+        let reading = Reading::new(&space, &freshness, deadline);
+        let query = NeighborsQuery {
+            id: request.id,
+            incoming: false,
+            relations: request.relations,
+            limit: 0,
+            now_millis: self.router().seams().clock.wall_millis(),
+        };
+        self.visible_neighbors(&reading, query, direction, limit)
+            .await
+    }
+
+    /// Edges whose ends both exist. A partition hides an edge when an end of its own is missing;
+    /// the others are looked up here. More are fetched as long as one that was left out could be
+    /// stronger than the last of the answer.
+    async fn visible_neighbors(
+        &self,
+        reading: &Reading<'_>,
+        query: NeighborsQuery,
+        direction: Direction,
+        limit: usize,
+    ) -> Result<v1::NeighborsResponse, Failure> {
+        let mut fetch = v1::Edge::to_fetch(limit);
+        loop {
+            let fetched = NeighborsQuery {
+                limit: fetch as u32,
+                ..query.clone()
+            };
+            let mut positions = Positions::default();
+            let (mut edges, left_out) = self
+                .fetch_neighbors(reading, &fetched, direction, &mut positions)
+                .await?;
+            let ends = edges
+                .iter()
+                .flat_map(|edge| [edge.from.clone(), edge.to.clone()]);
+            let mut apart = Positions::default();
+            let met = match planted!("neighbours-token-without-ends") {
+                true => &mut apart,
+                false => &mut positions,
+            };
+            let there = self.existing(reading, ends, met).await?;
+            edges.retain(|edge| there.contains(&edge.from) && there.contains(&edge.to));
+            let is_known = match (&left_out, edges.get(limit - 1)) {
+                (None, _) => true,
+                (Some(weight), Some(last)) => last.weight >= *weight,
+                (Some(_), None) => false,
+            };
+            if is_known || fetch >= NEIGHBORS_MAX {
+                let truncated = left_out.is_some() || edges.len() > limit;
+                edges.truncate(limit);
+                edges.iter_mut().for_each(v1::Edge::show_decimals);
+                let token = Some(positions.token());
+                return Ok(v1::NeighborsResponse {
+                    edges,
+                    truncated,
+                    token,
+                });
+            }
+            fetch = fetch.saturating_mul(4).min(NEIGHBORS_MAX);
+        }
+    }
+
+    /// The strongest associations in both directions that fit an answer, without decay.
+    pub(in crate::api) async fn associations_of(
+        &self,
+        reading: &Reading<'_>,
+        id: &str,
+    ) -> Result<Vec<v1::Edge>, Failure> {
+        let mut query = NeighborsQuery {
+            id: id.to_owned(),
+            limit: NEIGHBORS_MAX as u32,
+            ..Default::default()
+        };
+        loop {
+            let mut positions = Positions::default();
+            let fetched = self
+                .fetch_neighbors(reading, &query, Direction::Both, &mut positions)
+                .await;
+            match fetched {
+                Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
+                fetched => return Ok(fetched?.0),
+            }
+        }
+    }
+
+    /// Strongest first; and, when there are more, what none of those weighs more than.
+    async fn fetch_neighbors(
+        &self,
+        reading: &Reading<'_>,
+        query: &NeighborsQuery,
+        direction: Direction,
+        positions: &mut Positions,
+    ) -> Result<(Vec<v1::Edge>, Option<f64>), Failure> {
+        let mut asked = Vec::new();
+        if direction != Direction::In {
+            let slot = input::memory_id("the memory's id", &query.id)?.hash_slot();
+            asked.push((reading.space.partition_of(slot), query.clone()));
+        }
+        if direction != Direction::Out {
+            // Incoming edges are indexed where they begin, which can be any partition.
+            let incoming = NeighborsQuery {
+                incoming: true,
+                ..query.clone()
+            };
+            let most = match planted!("in-edges-of-one-partition") {
+                true => 1,
+                false => reading.space.partitions.len(),
+            };
+            let places = reading.space.partitions.iter().take(most);
+            asked.extend(places.map(|place| (*place, incoming.clone())));
+        }
+        let (mut edges, mut left_out): (Vec<v1::Edge>, Option<f64>) = (Vec::new(), None);
+        for answer in self.read_each(reading, asked, positions).await? {
+            let last = answer.edges.last().filter(|_| answer.truncated);
+            left_out = left_out
+                .into_iter()
+                .chain(last.map(|edge| edge.weight))
+                .reduce(f64::max);
+            edges.extend(answer.edges);
+        }
+        v1::Edge::rank(&mut edges);
+        Ok((edges, left_out))
+    }
+}
+
+impl PartitionRead for NeighborsQuery {
+    fn answer(&self, partition: &Partition) -> Result<NeighborsAnswer, Refusal> {
+        let view = partition.view();
+        let found = view.neighbors(&partition::NeighborsQuery {
+            id: &input::memory_id("the memory's id", &self.id)?,
+            direction: match self.incoming {
+                true => partition::Direction::In,
+                false => partition::Direction::Out,
+            },
+            relations: &relations(&self.relations)?,
+            now_millis: self.now_millis,
+            limit: self.limit as usize,
+        })?;
+        let (mut edges, mut bytes) = (Vec::new(), 0);
+        for edge in &found.edges {
+            let edge = api_edge(&view, edge)?;
+            bytes += edge.encoded_len();
+            check_size(bytes)?;
+            edges.push(edge);
+        }
+        Ok(NeighborsAnswer {
+            edges,
+            truncated: found.left_out > 0,
+        })
+    }
+}

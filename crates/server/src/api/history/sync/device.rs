@@ -1,0 +1,373 @@
+//! The calls that a sync makes to the device's own space.
+
+use std::collections::BTreeSet;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use engram_core::derivation::Derivation;
+use engram_core::device_sync::{
+    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, EdgeOp, MemoryState, Model, Pending,
+    Receive, Received, SyncCommand, SyncOutcome, SyncQuestion, Ticks,
+};
+use engram_core::history::Policy;
+use engram_core::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
+use engram_core::types::MemoryHash;
+use engram_proto::v1;
+use futures::future::try_join_all;
+
+use super::incoming::Copies;
+use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::token::Positions;
+use crate::api::history::linearizable;
+
+/// Longest registration of a device, in bytes.
+const LINK_BYTES_MAX: usize = 256 << 10;
+
+fn not_reattached(cause: impl std::fmt::Display) -> Failure {
+    Failure::Incomplete {
+        what: "the conflicts are decided, but their incoming associations follow with the next sync",
+        cause: cause.to_string(),
+    }
+}
+
+fn check_policy(policy: &Policy) -> Result<(), Failure> {
+    check_items(policy.rules.len() + policy.by_memory.len())
+}
+
+impl Services {
+    pub(crate) async fn read_device(
+        &self,
+        request: v1::SyncRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        let read: DeviceRead = asked(&request)?;
+        let space = self.synced_space(&request.space, deadline).await?;
+        let reading = linearizable(&space, deadline);
+        Ok(match read {
+            DeviceRead::Status => respond(&(
+                self.device_status(&reading).await?,
+                Model::of(&space.config),
+            )),
+            DeviceRead::Pending(ticks) => respond(&self.pending(&reading, ticks).await?),
+            DeviceRead::Conflicts(after) => respond(&self.sync_conflicts(&reading, after).await?),
+            DeviceRead::Records(after) => respond(&self.sync_records(&reading, after).await?),
+            _ => return Err(invalid("this release does not know the request")),
+        })
+    }
+
+    /// The answer is a `SyncOutcome`; after `Again`, the client goes on.
+    pub(crate) async fn write_device(
+        &self,
+        request: v1::SyncRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        let command: SyncCommand = match asked(&request) {
+            Ok(command) => command,
+            Err(refusal) => {
+                // A resolution that is followed by documents settles these.
+                let Ok((SyncCommand::Resolve { .. }, documents)) = asked(&request) else {
+                    return Err(refusal);
+                };
+                return Box::pin(self.settle(&request.space, documents, deadline)).await;
+            }
+        };
+        let space = self.synced_space(&request.space, deadline).await?;
+        let outcome = match command {
+            SyncCommand::SaveLink { ref link, .. } => {
+                input::at_most("the registration", "bytes", link.len(), LINK_BYTES_MAX)?;
+                self.command_sync(space.partitions[0], command, deadline)
+                    .await?
+            }
+            SyncCommand::BecomeDevice { .. } | SyncCommand::Unregister => {
+                let outcomes = self.command_all(&space, &command, deadline).await?;
+                let unfinished = outcomes.into_iter().find(|it| *it == SyncOutcome::Again);
+                unfinished.unwrap_or(SyncOutcome::Done)
+            }
+            SyncCommand::Receive(model, receive) => {
+                same_model(&Model::of(&space.config), &model)?;
+                SyncOutcome::Received(self.receive(&space, (&model, receive), deadline).await?)
+            }
+            SyncCommand::Resolve { policy, .. } => {
+                let resolved = Box::pin(self.resolve_and_relink(&space, &policy, deadline)).await?;
+                SyncOutcome::Resolved(resolved, None)
+            }
+            SyncCommand::Rejoin(rejoin) => {
+                self.rejoin(&space, rejoin, deadline).await?;
+                SyncOutcome::Done
+            }
+            SyncCommand::Restore(records) => {
+                self.restore_sync_records(&space, records, deadline).await?;
+                SyncOutcome::Done
+            }
+            _ => return Err(invalid("the command is not one for a device")),
+        };
+        Ok(respond(&outcome))
+    }
+
+    /// Answers with the documents that still have a conflict, and the ids of those that lack chunks.
+    async fn settle(
+        &self,
+        space: &str,
+        mut documents: Vec<MemoryHash>,
+        deadline: Deadline,
+    ) -> Result<v1::SyncResponse, Failure> {
+        check_items(documents.len())?;
+        let space = self.synced_space(space, deadline).await?;
+        let reading = linearizable(&space, deadline);
+        let open = self.documents_in_conflict(&reading).await?;
+        let open = BTreeSet::from_iter(open.iter().map(|id| MemoryHash::of(id)));
+        let open = Vec::from_iter(documents.extract_if(.., |hash| open.contains(&*hash)));
+        let incomplete = Box::pin(self.settle_documents(&reading, &documents)).await?;
+        Ok(respond(&(open, incomplete)))
+    }
+
+    pub(in crate::api) async fn device_status(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<DeviceStatus, Failure> {
+        let places = reading.space.partitions.iter();
+        let asked = places.map(|place| self.ask_sync(reading, *place, &SyncQuestion::Status));
+        let statuses: Vec<DeviceStatus> = try_join_all(asked).await?;
+        // The first partition has the link.
+        let total = statuses.into_iter().reduce(|mut total, status| {
+            total.pending_memories += status.pending_memories;
+            total.pending_edges += status.pending_edges;
+            total.conflicts += status.conflicts;
+            total
+        });
+        Ok(total.unwrap_or_default())
+    }
+
+    /// A page. It goes on through the partitions, so that a purge arrives together with its names.
+    async fn pending(
+        &self,
+        reading: &Reading<'_>,
+        mut ticks: Ticks,
+    ) -> Result<(Pending, Ticks), Failure> {
+        let (mut page, mut bytes, is_first) = (Pending::default(), 0, ticks.is_empty());
+        if is_first {
+            Box::pin(self.settle_incoming(reading, Copies::MayGo)).await?;
+        }
+        for place in &reading.space.partitions {
+            let items = page.memories.len() + page.edges.len();
+            page.has_more |= items >= sync_page_items_max() || bytes >= SYNC_PAGE_BYTES / 4;
+            if page.has_more {
+                break;
+            }
+            let question = SyncQuestion::Pending(ticks.get(&place.id).copied().unwrap_or(0));
+            let part: Pending = self.ask_sync(reading, *place, &question).await?;
+            ticks.insert(place.id, part.next);
+            let memories = part.memories.iter().map(|it| it.state.bytes());
+            bytes += (memories.chain(part.edges.iter().map(EdgeOp::bytes))).sum::<usize>();
+            (page.next, page.has_more) = (part.next, part.has_more);
+            page.memories.extend(part.memories);
+            page.edges.extend(part.edges);
+        }
+        // The hub may have accepted forgets since the first page.
+        if !is_first && !page.has_more {
+            page.has_more = Box::pin(self.settle_incoming(reading, Copies::Wait)).await?;
+        }
+        Ok((page, ticks))
+    }
+
+    async fn sync_conflicts(
+        &self,
+        reading: &Reading<'_>,
+        after: ConflictsAfter,
+    ) -> Result<(Vec<Conflict>, ConflictsAfter), Failure> {
+        let places = reading.space.partitions.iter();
+        let mut places = places.skip_while(|place| after.is_some_and(|(id, _)| id != place.id));
+        let Some(place) = places.next() else {
+            return Ok((Vec::new(), None));
+        };
+        let question = SyncQuestion::Conflicts(after.and_then(|(_, hash)| hash));
+        let (page, has_more): (Vec<Conflict>, bool) =
+            self.ask_sync(reading, *place, &question).await?;
+        let next = match has_more {
+            true => Some((place.id, page.last().map(|conflict| conflict.theirs.hash))),
+            false => places.next().map(|place| (place.id, None)),
+        };
+        Ok((page, next))
+    }
+
+    async fn receive(
+        &self,
+        space: &SpaceRecord,
+        (model, mut receive): (&Model, Receive),
+        deadline: Deadline,
+    ) -> Result<Received, Failure> {
+        use std::mem::take;
+        let (accepted, wanted) = (take(&mut receive.accepted), take(&mut receive.wanted));
+        let (mut memories, edges) = (take(&mut receive.memories), take(&mut receive.edges));
+        check_items(accepted.len() + wanted.len() + memories.len() + edges.len())?;
+        check_policy(&receive.policy)?;
+        let reading = linearizable(space, deadline);
+        Box::pin(self.screen_received(&reading, &mut memories)).await?;
+        Box::pin(self.contest_incoming(&reading, &memories)).await?;
+        let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
+        let (opposed, targets) = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
+        let documents = memories.iter().filter_map(|state| state.document());
+        let documents = Vec::from_iter(documents.map(ToString::to_string));
+        let mut shares = Shares::new(space, receive);
+        for version in accepted {
+            shares.of(version.1)?.accepted.push(version);
+        }
+        for memory in wanted {
+            shares.of(memory.1)?.wanted.push(memory);
+        }
+        for state in self.prepare_states(space, memories, |state| state).await? {
+            shares.of(state.slot)?.memories.push(state);
+        }
+        for edge in edges {
+            edge.0.check()?;
+            shares.of(edge.0.slot)?.edges.push(edge);
+        }
+        let shares = shares.into_iter();
+        let commands =
+            shares.map(|(place, receive)| (place, SyncCommand::Receive(model.clone(), receive)));
+        let commands = Vec::from_iter(commands);
+        let links = Box::pin(self.spread_purges(&reading, &commands)).await?;
+        let mut received = Received::default();
+        for outcome in self.command_each(commands, deadline).await? {
+            let SyncOutcome::Received(part) = outcome else {
+                return Err(unfit("the changes of a sync"));
+            };
+            received.add(part);
+        }
+        let purged = Box::pin(self.purge_dropped(&reading, dropped)).await;
+        purged.map_err(|cause| Failure::Incomplete {
+            what: "the changes are stored, but history has parts of purged memories",
+            cause: cause.to_string(),
+        })?;
+        let restored = Box::pin(self.restore_links(&reading, links)).await;
+        restored.map_err(not_relinked)?;
+        if received.resolved > 0 {
+            let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
+            settled.map_err(not_reattached)?;
+            let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
+            relinked.map_err(not_relinked)?;
+            Box::pin(self.relink_decided(&reading, &opposed, &targets)).await?;
+        }
+        Ok(received)
+    }
+
+    /// The memories that the device has changed and the hub has forgotten, and what they link to.
+    async fn opposed_by_forgets(
+        &self,
+        reading: &Reading<'_>,
+        states: &[MemoryState],
+    ) -> Result<(Vec<String>, Vec<MemoryHash>), Failure> {
+        if reading.space.text.is_none() {
+            return Ok(Default::default());
+        }
+        let is_forget = |it: &&MemoryState| it.image.is_none() && !it.is_outside;
+        let asked = Vec::from_iter(states.iter().filter(is_forget).map(|it| (it.hash, it.slot)));
+        let mut versions = self.sync_versions(reading, &asked).await?;
+        versions.retain(|_, it| it.is_pending);
+        let (changed, positions) = (
+            Vec::from_iter(versions.into_keys()),
+            &mut Positions::default(),
+        );
+        let ids = self.ids_of(reading, &changed, positions).await?;
+        Ok((ids, self.targets_of(reading, &changed).await?))
+    }
+
+    /// Links documents after their conflicts. `targets` are what they linked to before: no read shows the links of
+    /// one that has lost against a forget.
+    async fn relink_decided(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[String],
+        targets: &[MemoryHash],
+    ) -> Result<(), Failure> {
+        let positions = &mut Positions::default();
+        let relinked = Box::pin(self.relink(reading, documents, positions)).await;
+        relinked.map_err(not_relinked)?;
+        let forgotten = self.forget_unused_names(reading, (targets, &[]), false, positions);
+        Box::pin(forgotten).await.map_err(not_relinked)
+    }
+
+    /// Each side of a conflict has linked its own text, and the links of both have combined.
+    async fn resolve_and_relink(
+        &self,
+        space: &SpaceRecord,
+        policy: &Policy,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        let reading = linearizable(space, deadline);
+        let before = self.documents_in_conflict(&reading).await?;
+        let hashes = Vec::from_iter(before.iter().map(|id| MemoryHash::of(id)));
+        let targets = self.targets_of(&reading, &hashes).await?;
+        let resolved = self.resolve_conflicts(space, policy, deadline).await?;
+        let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
+        settled.map_err(not_reattached)?;
+        if !before.is_empty() {
+            let open = self.documents_in_conflict(&reading).await;
+            let decided = Vec::from_iter(before.difference(&open.map_err(not_relinked)?).cloned());
+            Box::pin(self.relink_decided(&reading, &decided, &targets)).await?;
+        }
+        Ok(resolved)
+    }
+
+    async fn documents_in_conflict(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let (mut documents, mut after) = (BTreeSet::new(), None);
+        if reading.space.text.is_none() {
+            return Ok(documents);
+        }
+        loop {
+            let (page, next) = self.sync_conflicts(reading, after).await?;
+            for conflict in &page {
+                let document = conflict.ours.document().or(conflict.theirs.document());
+                documents.extend(document.map(ToString::to_string));
+                let derivation = conflict.ours.derivation().or(conflict.theirs.derivation());
+                if let Some(Derivation::Chunk(document)) = derivation {
+                    documents.insert(document.to_string());
+                }
+            }
+            after = next;
+            if after.is_none() {
+                return Ok(documents);
+            }
+        }
+    }
+
+    async fn resolve_conflicts(
+        &self,
+        space: &SpaceRecord,
+        policy: &Policy,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        check_policy(policy)?;
+        let mut total = 0;
+        for place in &space.partitions {
+            let mut after: Option<MemoryHash> = None;
+            loop {
+                let policy = policy.clone();
+                let outcome =
+                    self.command_sync(*place, SyncCommand::Resolve { policy, after }, deadline);
+                let outcome = outcome.await.map_err(|cause| match total {
+                    0 => cause,
+                    _ => Failure::Incomplete {
+                        what: "not all conflicts were decided",
+                        cause: cause.to_string(),
+                    },
+                })?;
+                let SyncOutcome::Resolved(resolved, next) = outcome else {
+                    return Err(unfit("a resolution"));
+                };
+                (total, after) = (total + resolved, next);
+                if after.is_none() {
+                    break;
+                }
+            }
+        }
+        Ok(total)
+    }
+}

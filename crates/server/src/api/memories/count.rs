@@ -1,0 +1,63 @@
+//! Count: how many memories pass a filter.
+
+use engram_cluster::routing::{Deadline, Refusal, parse_filter};
+use engram_core::partition::Partition;
+use engram_core::types::Release;
+use engram_proto::peer::{CountAnswer, CountQuery};
+use engram_proto::v1;
+
+use super::content::names::without_names;
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
+
+impl Services {
+    pub(crate) async fn count(
+        &self,
+        request: v1::CountRequest,
+        deadline: Deadline,
+    ) -> Result<v1::CountResponse, Failure> {
+        input::filter(&request.filter)?;
+        let freshness = Freshness::of(request.consistency, request.token)?;
+        let space = self.space_for(&request.space, &freshness, deadline).await?;
+        self.require_nodes_of(Release::SECOND, "counting")?;
+        let schemas = self.count_schemas_for_0_3(&space, &request.filter, deadline);
+        if let Some(count) = Box::pin(schemas).await? {
+            return Ok(v1::CountResponse {
+                count,
+                ..Default::default()
+            });
+        }
+        let reading = Reading::new(&space, &freshness, deadline);
+        let (filter, mut positions) = (without_names(&space, request.filter), Positions::default());
+        let query = CountQuery { filter };
+        let mut total = self.gather(&reading, query, &mut positions).await?;
+        total.token = Some(positions.token());
+        Ok(total)
+    }
+}
+
+impl PartitionRead for CountQuery {
+    fn answer(&self, partition: &Partition) -> Result<CountAnswer, Refusal> {
+        let counted = partition.select(parse_filter(&self.filter)?).count()?;
+        Ok(CountAnswer {
+            count: counted.matches,
+            scanned: counted.scanned,
+        })
+    }
+}
+
+impl FanOut for CountQuery {
+    type Merged = v1::CountResponse;
+
+    fn merge(&self, parts: Vec<Part<Self>>) -> Result<v1::CountResponse, Failure> {
+        Ok(v1::CountResponse {
+            count: parts.iter().map(|part| part.answer.count).sum(),
+            scanned: parts.iter().map(|part| part.answer.scanned).sum(),
+            ..Default::default()
+        })
+    }
+}

@@ -1,0 +1,189 @@
+//! Makes documents whole after a merge.
+//!
+//! A merge combines chunks and links one by one. Where both sides changed a document, the side that
+//! wins the conflict over its first chunk decides all of it.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_core::command::{Expected, Op};
+use engram_core::text::document::{DOCUMENT, PROPERTY};
+use engram_core::types::{MemoryHash, Value};
+use engram_proto::v1;
+
+use super::document::{claim_link, is_first_chunk, is_part_of_document, mark, marks_of};
+use super::relink::{MEMORIES_PER_READ, has_found_links};
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+
+/// A document that differs between the sides of a conflict.
+pub struct MergedDocument {
+    pub id: String,
+    /// One side has several chunks.
+    is_chunked: bool,
+    /// The conflict is over the first chunk's content, and not only over its marks.
+    is_over_content: bool,
+}
+
+impl MergedDocument {
+    pub fn of(conflict: &v1::MergeConflict) -> Option<Self> {
+        let (ours, theirs) = (conflict.ours.as_ref(), conflict.theirs.as_ref());
+        let sides = || ours.into_iter().chain(theirs);
+        let is_same = ours.zip(theirs).is_some_and(|(a, b)| has_same_text(a, b));
+        (!is_same && sides().any(is_first_chunk)).then(|| Self {
+            id: conflict.id.clone(),
+            is_chunked: sides().any(is_part_of_document),
+            is_over_content: conflict.fields.iter().any(|field| field == "content"),
+        })
+    }
+
+    fn is_won_by(&self, side: Option<&v1::Memory>, merged: Option<&v1::Memory>) -> bool {
+        match (side, merged) {
+            (Some(side), Some(merged)) if self.is_over_content => side.content == merged.content,
+            (Some(side), Some(merged)) => marks_of(side) == marks_of(merged),
+            (side, merged) => side.is_none() && merged.is_none(),
+        }
+    }
+}
+
+fn has_same_text(one: &v1::Memory, other: &v1::Memory) -> bool {
+    one.content == other.content && marks_of(one) == marks_of(other)
+}
+
+impl Services {
+    /// `sides` are the target before the merge, and the source. `dropped` are the chunks whose links to
+    /// names the merge has dropped. They come back: the other side had only forgotten a name that it did not use.
+    pub(in crate::api) async fn settle_merged(
+        &self,
+        target: &Reading<'_>,
+        sides: [&Reading<'_>; 2],
+        (documents, dropped): (&[MergedDocument], &[MemoryHash]),
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        if target.space.text.is_none() {
+            return Ok(());
+        }
+        let mut unlinked = BTreeSet::new();
+        for document in documents {
+            if document.is_chunked {
+                Box::pin(self.keep_winner(target, sides, document, positions)).await?;
+            }
+            Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
+            unlinked.insert(document.id.clone());
+        }
+        for chunks in dropped.chunks(MEMORIES_PER_READ) {
+            let ids = self.ids_of(target, chunks, positions).await?;
+            for chunk in self.stored(target, &ids, false, positions).await?.values() {
+                if let Some(Value::Text(document)) = mark(chunk, DOCUMENT) {
+                    unlinked.insert(document);
+                }
+            }
+        }
+        let unlinked = Vec::from_iter(unlinked);
+        self.relink(target, &unlinked, positions).await?;
+        for document in documents {
+            Box::pin(self.forget_names_of_sides(target, sides, &document.id, positions)).await?;
+        }
+        Ok(())
+    }
+
+    /// An earlier attempt may have stopped between a link and its name. The sides still lead to the name.
+    async fn forget_names_of_sides(
+        &self,
+        target: &Reading<'_>,
+        sides: [&Reading<'_>; 2],
+        document: &str,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (mut names, read) = (BTreeSet::new(), &mut Positions::default());
+        for side in sides {
+            let chunks = self.all_chunks(side, document, false, read).await?;
+            let chunks = Vec::from_iter(chunks.iter().map(|it| MemoryHash::of(&it.id)));
+            names.extend(self.targets_of(side, &chunks).await?);
+        }
+        let names = Vec::from_iter(names);
+        Box::pin(self.forget_unused_names(target, (&names, &[]), false, positions)).await
+    }
+
+    /// A link that the source removed and the target wrote again survives a merge without its `source`
+    /// property, so nothing would replace it.
+    async fn reclaim_links(
+        &self,
+        target: &Reading<'_>,
+        before: &Reading<'_>,
+        document: &str,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let merged = self.all_chunks(target, document, false, positions).await?;
+        let mut read = Positions::default();
+        let ours = self.all_chunks(before, document, false, &mut read).await?;
+        if !merged.iter().any(has_found_links) || !ours.iter().any(has_found_links) {
+            return Ok(());
+        }
+        let kept = BTreeSet::from_iter(merged.into_iter().map(|chunk| chunk.id));
+        let mut ops = Vec::new();
+        for (from, edges) in self.links_of(vec![ours]).await? {
+            if kept.contains(from.as_str()) {
+                ops.extend(edges.into_iter().map(|edge| claim_link(&from, edge)));
+            }
+        }
+        self.write_or_fail(target, ops, positions).await
+    }
+
+    async fn keep_winner(
+        &self,
+        target: &Reading<'_>,
+        sides: [&Reading<'_>; 2],
+        document: &MergedDocument,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (id, ids) = (&document.id, std::slice::from_ref(&document.id));
+        let merged = self.stored(target, ids, false, positions).await?;
+        for side in sides {
+            let mut read = Positions::default();
+            let first = self.stored(side, ids, false, &mut read).await?;
+            if document.is_won_by(first.get(id), merged.get(id)) {
+                let chunks = self.all_chunks(side, id, true, &mut read).await?;
+                return Box::pin(self.set_chunks(target, id, chunks, positions)).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// The first chunk keeps the labels and properties that the merge gave it.
+    async fn set_chunks(
+        &self,
+        target: &Reading<'_>,
+        document: &str,
+        wanted: Vec<v1::Memory>,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (space, deadline) = (target.space, target.deadline);
+        let stored = self.all_chunks(target, document, false, positions).await?;
+        let mut stored = BTreeMap::from_iter(stored.into_iter().map(|it| (it.id.clone(), it)));
+        let (request, mut ops) = (self.requester(None)?.request_id(0), Vec::new());
+        for mut chunk in wanted {
+            match stored.remove(&chunk.id) {
+                Some(merged) if has_same_text(&merged, &chunk) => continue,
+                Some(mut merged) if merged.id == document => {
+                    merged.values.extend(chunk.values.remove_entry(PROPERTY));
+                    chunk = v1::Memory {
+                        content: chunk.content,
+                        embedding: chunk.embedding,
+                        embedding_model: chunk.embedding_model,
+                        ..merged
+                    };
+                }
+                _ => {}
+            }
+            let memory = input::remember(&space.config, request, chunk, &[], Expected::Anything)?;
+            ops.push(Op::Remember(memory));
+        }
+        let ops = Box::pin(self.prepare(space, ops, deadline)).await?.ops;
+        self.write_or_fail(target, ops, positions).await?;
+        let gone = Vec::from_iter(stored.values());
+        self.forget_chunks(target, &gone, positions).await
+    }
+}

@@ -1,0 +1,189 @@
+//! Gives stored documents the links of their present text, after a write other than `add`.
+
+mod synced;
+
+use std::collections::{BTreeSet, HashMap};
+
+use engram_core::command::{Op, OpOutcome, OutEdge};
+use engram_core::derivation::is_name_id;
+use engram_core::limits::LIST_LIMIT_MAX;
+use engram_core::text::is_name_link;
+use engram_core::types::MemoryId;
+use engram_core::walk::Heading;
+use engram_proto::v1;
+
+use super::document::{
+    Links, chunks_of, found_links, is_first_chunk, is_part_of_document, replace_links,
+};
+use crate::api::Services;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+use crate::api::memories::list::PageQuery;
+
+/// Memories that one read takes, so that its answer fits a message.
+pub(super) const MEMORIES_PER_READ: usize = 32;
+/// Times that a document is linked while other calls keep changing it.
+const LINK_ATTEMPTS_MAX: usize = 4;
+/// Associations of a first chunk that are checked for stale links.
+const CHECKED_EDGES_MAX: usize = 1_024;
+
+/// Whether the memory begins a document whose links follow from its text.
+pub(super) fn has_found_links(memory: &v1::Memory) -> bool {
+    is_first_chunk(memory) && Links::of(memory) == Links::Found
+}
+
+impl Services {
+    /// A document that is gone loses its links. Names that lose their last link are forgotten.
+    pub(in crate::api) async fn relink(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[String],
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        for ids in documents.chunks(MEMORIES_PER_READ) {
+            let mut ids = ids.to_vec();
+            let mut firsts = self.stored(reading, &ids, false, positions).await?;
+            // Links carry no version. Whoever writes them last reads the newest text afterwards.
+            for _ in 0..LINK_ATTEMPTS_MAX {
+                Box::pin(self.link(reading, &ids, &firsts, positions)).await?;
+                let now = self.stored(reading, &ids, false, positions).await?;
+                ids.retain(|id| {
+                    now.get(id).map(|it| &it.content) != firsts.get(id).map(|it| &it.content)
+                });
+                if ids.is_empty() {
+                    break;
+                }
+                firsts = now;
+            }
+        }
+        Ok(())
+    }
+
+    /// As [`Self::relink`], for those documents that link to a name which their text does not have.
+    pub(in crate::api) async fn relink_stale(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[String],
+    ) -> Result<(), Failure> {
+        if reading.space.text.is_none() {
+            return Ok(());
+        }
+        let (mut stale, mut positions) = (Vec::new(), Positions::default());
+        for ids in documents.chunks(MEMORIES_PER_READ) {
+            let mut stored = self.stored(reading, ids, false, &mut positions).await?;
+            let mut firsts = Vec::new();
+            for id in ids {
+                firsts.extend(stored.remove(id).filter(has_found_links).map(|it| vec![it]));
+            }
+            let links = self.links_of(firsts).await?;
+            let hashes = Vec::from_iter(links.iter().map(|(id, _)| id.hash()));
+            let asked = (hashes.as_slice(), CHECKED_EDGES_MAX);
+            let around = self
+                .surroundings(reading, "", asked, &mut positions)
+                .await?;
+            for ((id, found), around) in links.iter().zip(around) {
+                let found = BTreeSet::from_iter(found.iter().map(|edge| edge.to.hash()));
+                let has_stale_link = around.edges.iter().any(|edge| {
+                    edge.heading != Heading::In
+                        && is_name_link(&edge.relation)
+                        && !found.contains(&edge.other)
+                });
+                if has_stale_link {
+                    stale.push(id.to_string());
+                }
+            }
+        }
+        self.relink(reading, &stale, &mut positions).await
+    }
+
+    async fn link(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[String],
+        firsts: &HashMap<String, v1::Memory>,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (mut links, mut short) = (Vec::new(), Vec::new());
+        for id in ids {
+            match firsts.get(id) {
+                None => links.push((input::memory_id("id", id)?, Vec::new())),
+                Some(first) if !has_found_links(first) => {}
+                Some(first) if is_part_of_document(first) => {
+                    let chunks = self.all_chunks(reading, id, false, positions).await?;
+                    links.extend(self.links_of(vec![chunks]).await?);
+                }
+                Some(first) => short.push(vec![first.clone()]),
+            }
+        }
+        links.extend(self.links_of(short).await?);
+        let (mut hashes, mut names, mut ops) = (Vec::new(), BTreeSet::new(), Vec::new());
+        for (from, edges) in &links {
+            hashes.push(from.hash());
+            names.extend(edges.iter().map(|edge| edge.to.clone()));
+            ops.push(replace_links(from, edges));
+        }
+        names.retain(|id| is_name_id(id.as_str()));
+        let targets = self.targets_of(reading, &hashes).await?;
+        let names = self.missing_names(reading, names, positions).await?;
+        // A name that is refused was created by another call meanwhile.
+        self.write_all(reading.space, names, reading.deadline, positions)
+            .await?;
+        self.write_or_fail(reading, ops, positions).await?;
+        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+            .await
+    }
+
+    /// The links of each chunk of each document.
+    pub(super) async fn links_of(
+        &self,
+        documents: Vec<Vec<v1::Memory>>,
+    ) -> Result<Vec<(MemoryId, Vec<OutEdge>)>, InputError> {
+        let find = move || {
+            let links = documents.into_iter().map(found_links);
+            links.collect::<Result<Vec<_>, InputError>>()
+        };
+        let links = self.router().seams().blocking(find).await?;
+        Ok(links.into_iter().flatten().collect())
+    }
+
+    pub(in crate::api) async fn all_chunks(
+        &self,
+        reading: &Reading<'_>,
+        document: &str,
+        with_embedding: bool,
+        positions: &mut Positions,
+    ) -> Result<Vec<v1::Memory>, Failure> {
+        let mut query = PageQuery {
+            filter: &chunks_of(document),
+            after: None,
+            limit: LIST_LIMIT_MAX,
+            with_embedding,
+        };
+        let mut chunks = Vec::new();
+        loop {
+            let page = self.page(reading, &query, positions).await?;
+            chunks.extend(page.memories);
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(chunks);
+            }
+        }
+    }
+
+    pub(in crate::api) async fn write_or_fail(
+        &self,
+        reading: &Reading<'_>,
+        ops: Vec<Op>,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let outcomes = self.write_all(reading.space, ops, reading.deadline, positions);
+        for outcome in outcomes.await? {
+            if let OpOutcome::Rejected(rejection) = outcome {
+                return Err(rejection.into());
+            }
+        }
+        Ok(())
+    }
+}

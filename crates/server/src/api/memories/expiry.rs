@@ -1,0 +1,104 @@
+//! The sweep that removes expired memories through the log.
+//!
+//! Reads hide a memory from its expiry on, so the sweep only frees its space. The leader of each
+//! partition proposes the removals, and each replica checks the time again by the write's stamp.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_core::command::{Op, OpOutcome};
+use engram_core::partition::{Partition, ReadError};
+use engram_core::types::MemoryId;
+
+use super::content::names::is_name;
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::token::Positions;
+use crate::api::base::writes::write_of;
+use crate::api::history::linearizable;
+
+const SWEEP_PERIOD: Duration = Duration::from_secs(1);
+const SWEEP_WAIT: Duration = Duration::from_secs(5);
+/// Expired memories that one log entry removes.
+const EXPIRED_PER_SWEEP_MAX: usize = 1_024;
+
+impl Services {
+    /// Runs until the node stops.
+    pub(in crate::api) async fn sweep_expired(self) {
+        let sweeping = async {
+            loop {
+                self.router().seams().until_next_look(SWEEP_PERIOD).await;
+                while self.sweep_partitions().await {}
+            }
+        };
+        self.stops().run_until_cancelled(Box::pin(sweeping)).await;
+    }
+
+    /// Says whether a partition may have more to remove at once.
+    pub(crate) async fn sweep_partitions(&self) -> bool {
+        let (here, mut has_more) = (self.router().here(), false);
+        let now_millis = self.router().seams().clock.wall_millis();
+        for (group, partition) in here.open_partitions() {
+            if !partition.has_expired(now_millis) || !here.leads(group) {
+                continue;
+            }
+            let id = partition.id();
+            match self.sweep(partition, now_millis).await {
+                Ok(removed) => {
+                    metrics::counter!("engram_memories_expired_total").increment(removed as u64);
+                    has_more |= removed == EXPIRED_PER_SWEEP_MAX;
+                }
+                Err(error) => tracing::debug!(partition = %id, %error, "the expiry sweep failed"),
+            }
+        }
+        has_more
+    }
+
+    async fn sweep(&self, partition: Arc<Partition>, now_millis: u64) -> Result<usize, Failure> {
+        let router = self.router();
+        let map = router.map();
+        let Some((space, place)) = map.partition(partition.id()) else {
+            return Ok(0);
+        };
+        let has_text = space.text.is_some();
+        let find = move || {
+            let ids = partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX)?;
+            let linking = Vec::from_iter(ids.iter().filter(|_| has_text).map(MemoryId::hash));
+            Ok((ids, partition.former_targets(&linking, is_name)?))
+        };
+        let found: Result<_, ReadError> = router.seams().blocking(find).await;
+        let (ids, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
+        if !names.is_empty() {
+            // Another partition that is down must not keep the memories.
+            let forgotten = Box::pin(self.forget_names_of_expired(space, &names)).await;
+            if let Err(error) = forgotten {
+                tracing::debug!(partition = %place.id, %error, "names of expired memories stay");
+            }
+        }
+        let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
+        let write = write_of(self.requester(None)?, ops);
+        let applied = router
+            .write(place, write, router.deadline(SWEEP_WAIT))
+            .await?;
+        let removed =
+            |(_, outcome): &&(u32, OpOutcome)| *outcome == OpOutcome::Forgotten { existed: true };
+        Ok(applied.outcomes.iter().filter(removed).count())
+    }
+
+    /// Comes first: once the links are gone, not even a purge finds the names. A device gets this from its hub,
+    /// which may have put the expiry off.
+    async fn forget_names_of_expired(
+        &self,
+        space: &SpaceRecord,
+        names: &[MemoryId],
+    ) -> Result<(), Failure> {
+        let reading = linearizable(space, self.router().deadline(SWEEP_WAIT));
+        if !self.device_status(&reading).await?.link.is_empty() {
+            return Ok(());
+        }
+        let names = Vec::from_iter(names.iter().map(MemoryId::hash));
+        let positions = &mut Positions::default();
+        Box::pin(self.forget_unused_names(&reading, (&names, &[]), false, positions)).await
+    }
+}

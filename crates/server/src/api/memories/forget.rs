@@ -1,0 +1,234 @@
+//! Forget: removes one memory, its out-edges and, on request, the associations that point to it.
+
+use std::collections::BTreeSet;
+
+use engram_cluster::routing::Deadline;
+use engram_core::command::{Expected, Forget, Op, OpOutcome, Rejection};
+use engram_core::planted;
+use engram_core::types::MemoryHash;
+use engram_proto::v1;
+
+use super::documents::chunks_of;
+use super::purge::Spared;
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::reads::Reading;
+use crate::api::base::schemas::check_unreserved;
+use crate::api::base::token::{Freshness, Positions};
+use crate::api::base::writes::unfit;
+use crate::api::graph::detach::Detaching;
+
+impl Services {
+    pub(crate) async fn forget(
+        &self,
+        request: v1::ForgetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetResponse, Failure> {
+        if let Some(response) = Box::pin(self.forget_schema_for_0_3(&request, deadline)).await? {
+            return Ok(response);
+        }
+        check_unreserved(&request.id, [])?;
+        let v1::ForgetAndDetachResponse { existed, token, .. } =
+            self.forget_one(request, false, deadline).await?;
+        Ok(v1::ForgetResponse { existed, token })
+    }
+
+    pub(crate) async fn forget_and_detach(
+        &self,
+        request: v1::ForgetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetAndDetachResponse, Failure> {
+        check_unreserved(&request.id, [])?;
+        self.forget_one(request, true, deadline).await
+    }
+
+    /// The memory goes first, so that a compare-and-set that fails changes nothing.
+    pub(in crate::api) async fn forget_one(
+        &self,
+        request: v1::ForgetRequest,
+        detach: bool,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetAndDetachResponse, Failure> {
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        let purge = request.purge && !(requester.retried && planted!("retried-purge-only-forgets"));
+        let forget = input::forget(&request.id, request.expected_version, purge)?;
+        let detaching = self.detaches(detach, purge)?.then(|| Detaching {
+            space: &space,
+            requester,
+            targets: [forget.id.hash()].into(),
+            purge,
+            deadline,
+        });
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
+        let targets = Box::pin(self.targets_of(&reading, &[forget.id.hash()])).await?;
+        if purge && forget.expected == Expected::Anything {
+            // Also before: a repetition cannot find the names of a memory that is gone.
+            let (leaving, mut positions) = ([forget.id.hash()], Positions::default());
+            Box::pin(self.forget_unused_names(
+                &reading,
+                (&targets, &leaving),
+                purge,
+                &mut positions,
+            ))
+            .await?;
+        }
+        let (mut branches, mut former_names) = (BTreeSet::new(), Vec::new());
+        let spared = Spared::default();
+        if purge {
+            former_names = Box::pin(self.former_names(&reading, &[forget.id.hash()])).await?;
+        }
+        if purge && forget.expected == Expected::Anything {
+            Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
+            Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
+        }
+        Box::pin(self.trace_message(&reading, &request)).await;
+        let op = Op::Forget(forget.clone());
+        let written = self.write_one(&space, requester, op, deadline).await;
+        let (existed, token) = match (written, &detaching) {
+            (Ok((OpOutcome::Forgotten { existed }, token)), _) => (existed, token),
+            (Ok((other, _)), _) => return Err(unfit(&other)),
+            (Err(mismatch @ Failure::Rejected(Rejection::VersionMismatch { .. })), Some(rest)) => {
+                return self.resume_detaching(rest, forget).await?.ok_or(mismatch);
+            }
+            (Err(cause), _) if !branches.is_empty() => {
+                return Err(Failure::Incomplete {
+                    what: "the memory was purged from the branches, but maybe not from the space",
+                    cause: cause.to_string(),
+                });
+            }
+            (Err(failure), _) => return Err(failure),
+        };
+        let mut positions = Positions::from_token(Some(token))?;
+        if space.text.is_some() {
+            let rest = self.forget_derived(&reading, &forget, (&targets, detach), &mut positions);
+            Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was forgotten, but not all of its chunks and names",
+                cause: cause.to_string(),
+            })?;
+        }
+        if purge {
+            let rest = async {
+                self.purge_in_branches(&reading, &request.id, &mut branches)
+                    .await?;
+                let id = std::slice::from_ref(&request.id);
+                Box::pin(self.purge_semantics_of(&reading, id, &spared)).await?;
+                Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await
+            };
+            Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was purged, but not from all branches, semantic memories and history",
+                cause: cause.to_string(),
+            })?;
+        }
+        let detached = match &detaching {
+            Some(detaching) => self.detach(detaching, &mut positions).await?,
+            None => 0,
+        };
+        Ok(v1::ForgetAndDetachResponse {
+            existed,
+            detached,
+            token: Some(positions.token()),
+        })
+    }
+
+    /// Forgets the other chunks of the document whose first chunk is gone, and the names that only it
+    /// linked to.
+    pub(in crate::api) async fn forget_derived(
+        &self,
+        reading: &Reading<'_>,
+        forget: &Forget,
+        (targets, detach): (&[MemoryHash], bool),
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        // A delayed repetition must not take apart a document that was added again.
+        let id = [forget.id.to_string()];
+        if !self
+            .existing(reading, id.clone(), positions)
+            .await?
+            .is_empty()
+        {
+            return Ok(());
+        }
+        if forget.purge {
+            Box::pin(self.purge_parts(reading, &id, &Spared::default(), positions)).await?;
+        } else {
+            Box::pin(self.forget_later_chunks(reading, forget, detach, positions)).await?;
+        }
+        self.forget_unused_names(reading, (targets, &[]), forget.purge, positions)
+            .await
+    }
+
+    async fn forget_later_chunks(
+        &self,
+        reading: &Reading<'_>,
+        forget: &Forget,
+        detach: bool,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let chunks = v1::ForgetWhereRequest {
+            space: reading.space.scoped_name(),
+            filter: chunks_of(forget.id.as_str()),
+            purge: false,
+            detach,
+        };
+        loop {
+            let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;
+            positions.join(&Positions::from_token(forgotten.token)?);
+            if forgotten.complete {
+                return Ok(());
+            }
+            if reading.deadline.has_passed(self.router().seams()) {
+                return Err(Failure::Internal("the deadline has passed".into()));
+            }
+        }
+    }
+
+    /// A call with an expected version that is repeated after a failure finds its memory gone. It
+    /// removes the associations that are left. `None`: the memory exists, or nothing was left.
+    async fn resume_detaching(
+        &self,
+        detaching: &Detaching<'_>,
+        forget: Forget,
+    ) -> Result<Option<v1::ForgetAndDetachResponse>, Failure> {
+        let (space, deadline) = (detaching.space, detaching.deadline);
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let mut positions = Positions::default();
+        let id = [forget.id.as_str().to_owned()];
+        if !self
+            .existing(&reading, id, &mut positions)
+            .await?
+            .is_empty()
+        {
+            return Ok(None);
+        }
+        let detached = self.detach(detaching, &mut positions).await?;
+        if space.text.is_some() {
+            Box::pin(self.forget_derived(&reading, &forget, (&[], true), &mut positions)).await?;
+        }
+        if forget.purge {
+            let id = [forget.id.to_string()];
+            Box::pin(self.purge_semantics_of(&reading, &id, &Spared::default())).await?;
+        }
+        if detached == 0 {
+            return Ok(None);
+        }
+        if forget.purge {
+            Box::pin(self.purge_in_branches(&reading, forget.id.as_str(), &mut BTreeSet::new()))
+                .await?;
+            // Another call may have removed the memory without a purge.
+            let expected = Expected::Absent;
+            let op = Op::Forget(Forget { expected, ..forget });
+            let purged = self.write_one(space, self.requester(None)?, op, deadline);
+            purged.await.map_err(|cause| Failure::Incomplete {
+                what: "the memory was detached, but its purge did not start",
+                cause: cause.to_string(),
+            })?;
+        }
+        Ok(Some(v1::ForgetAndDetachResponse {
+            existed: false,
+            detached,
+            token: Some(positions.token()),
+        }))
+    }
+}

@@ -1,0 +1,670 @@
+//! Import: a stream of batches of memories and associations.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
+use engram_core::limits::OPS_PER_COMMAND_MAX;
+use engram_core::planted;
+use engram_core::transaction::is_schema_id;
+use engram_core::types::{Hlc, PartitionId, Release};
+use engram_proto::v1;
+use futures::StreamExt as _;
+use futures::future::try_join_all;
+use tokio::sync::oneshot;
+use tonic::Status;
+
+use super::content::text_writes::Prepared;
+use super::documents::{Door, Revisions};
+use crate::api::base::access::Reservation;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input::{self, Requester};
+use crate::api::base::releases::op_for;
+use crate::api::base::scopes::records;
+use crate::api::base::token::Positions;
+use crate::api::base::writes::{home_of, write_of};
+use crate::api::base::{schemas, status};
+use crate::api::graph::put_edge::edge_write;
+use crate::api::{Answers, Services};
+
+/// Batches of one import stream that are worked on at once.
+const IMPORT_BATCHES_IN_FLIGHT_MAX: usize = 4;
+/// Memories and edges of one batch.
+const IMPORT_BATCH_ITEMS_MAX: usize = 65_536;
+/// Estimated size at which a partition's part of a batch is cut into another log entry.
+const COMMAND_BYTES_TARGET: planted::Limit = planted::limit(2 << 20, 256);
+/// How long one batch, or one page of an export, may take.
+pub(in crate::api) const BATCH_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
+
+/// A batch after its items were checked.
+#[derive(Default)]
+struct Sorted {
+    /// Operations by the partition that takes them, each with its index within the request.
+    by_place: BTreeMap<PartitionId, (PartitionRecord, Vec<(u32, Op)>)>,
+    rejected: Vec<v1::ImportReject>,
+    /// Operations before this index are memories, the others edges.
+    memories: u32,
+    /// The schemas among the memories, which wait for [`Self::take_schemas`].
+    schemas: Vec<(u32, Remember)>,
+}
+
+/// A batch that is ready for the log.
+struct Checked {
+    space: SpaceRecord,
+    requester: Requester,
+    sorted: Sorted,
+    /// The number of truncated memories.
+    truncated: u64,
+    /// The embedder has made vectors for it, which exist nowhere else.
+    is_embedded: bool,
+    revisions: Revisions,
+}
+
+/// What became of the operations of a batch, by their index.
+type Written = (Positions, Vec<(u32, OpOutcome)>);
+
+impl Services {
+    /// Acknowledgements come in the order of the batches. The first failure ends the stream; what
+    /// was not acknowledged can be sent again under the same request ids.
+    pub(crate) fn import_stream(
+        &self,
+        batches: Answers<(v1::ImportBatch, Option<Reservation>)>,
+    ) -> Answers<v1::ImportAck> {
+        let services = self.clone();
+        let acks = batches
+            .map(move |batch| {
+                let services = services.clone();
+                async move { services.import_aside(batch?).await }
+            })
+            .buffered(IMPORT_BATCHES_IN_FLIGHT_MAX);
+        Box::pin(acks)
+    }
+
+    /// In a task of its own: what a batch holds while it waits, it holds no longer than it takes, however
+    /// slowly the client reads its acknowledgements.
+    async fn import_aside(
+        &self,
+        (batch, room): (v1::ImportBatch, Option<Reservation>),
+    ) -> Result<v1::ImportAck, Status> {
+        use std::ops::ControlFlow::{Break, Continue};
+
+        let services = self.clone();
+        let (mut done, acknowledged) = oneshot::channel();
+        self.router().seams().spawn("import-batch", async move {
+            let checking = async {
+                // A batch takes the place of one call; it waits for it, which slows the sender.
+                let place = services.place().await?;
+                let deadline = services.router().deadline(BATCH_WAIT);
+                let attempt = Box::pin(services.begin_attempt(&batch, deadline)).await?;
+                if let Some(ack) = attempt.stored() {
+                    return Ok(Break(ack));
+                }
+                let checked = services.check_batch(batch, deadline).await?;
+                Ok::<_, Failure>(Continue((place, attempt, checked, deadline)))
+            };
+            let checked = tokio::select! {
+                biased;
+                checked = checking => checked,
+                () = done.closed() => return,
+            };
+            let ended = match checked {
+                Err(failure) => Err(services.status(&failure)),
+                Ok(Break(ack)) => Ok(ack),
+                Ok(Continue((_place, attempt, checked, deadline))) => {
+                    // An earlier batch's failure ends the stream too. Giving up then would have a provider bill the repetition.
+                    let may_give_up = !checked.is_embedded;
+                    tokio::select! {
+                        biased;
+                        ended = services.store_batch(checked, deadline) => ended.inspect(|ack| attempt.finish(ack)),
+                        () = done.closed(), if may_give_up => return,
+                    }
+                }
+            };
+            drop(room);
+            drop(done.send(ended));
+        });
+        let ended = acknowledged.await;
+        ended.unwrap_or_else(|_| Err(Status::unavailable("the node is shutting down")))
+    }
+
+    async fn store_batch(
+        &self,
+        checked: Checked,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Status> {
+        let Checked {
+            space,
+            requester,
+            mut sorted,
+            truncated,
+            revisions,
+            ..
+        } = checked;
+        let written = self.write_sorted(requester, &mut sorted, deadline).await;
+        let ack = async {
+            let mut written = written?;
+            Box::pin(self.settle_schemas(&space, &mut sorted, &mut written.1, deadline)).await?;
+            sorted.acknowledge(requester, written)
+        };
+        let ack = ack.await;
+        // Other partitions may have stored their part.
+        let mut ack = ack.map_err(|failure| status::interrupted(&failure))?;
+        let token = self.finish_revisions(&space, revisions, ack.token.take(), deadline);
+        ack.token = token.await.map_err(|failure| self.status(&failure))?;
+        Ok(v1::ImportAck { truncated, ..ack })
+    }
+
+    /// An imported schema counts as stored if the space now has it, and is refused otherwise.
+    async fn settle_schemas(
+        &self,
+        space: &SpaceRecord,
+        sorted: &mut Sorted,
+        outcomes: &mut Vec<(u32, OpOutcome)>,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let mut imported = std::mem::take(&mut sorted.schemas);
+        if imported.is_empty() {
+            return Ok(());
+        }
+        // Only a schema is restored in a batch without a chunk.
+        let mut present = BTreeSet::new();
+        for (index, outcome) in outcomes.iter_mut() {
+            if let OpOutcome::Restored { fresh } = outcome
+                && !std::mem::replace(fresh, true)
+            {
+                present.insert(*index);
+            }
+        }
+        imported.retain(|(index, _)| present.contains(index));
+        let differing = self.differing_schemas(space, &imported, deadline).await?;
+        outcomes.retain(|(index, _)| differing.binary_search(index).is_err());
+        for index in differing {
+            sorted.reject(index, &schemas::has_another().into());
+        }
+        Ok(())
+    }
+
+    /// All that comes before the first write.
+    async fn check_batch(
+        &self,
+        batch: v1::ImportBatch,
+        deadline: Deadline,
+    ) -> Result<Checked, Failure> {
+        let items = batch.memories.len() + batch.edges.len();
+        input::at_most("the batch", "items", items, IMPORT_BATCH_ITEMS_MAX)?;
+        if !batch.chunk.is_empty() {
+            // Of a chunk nothing is taken when anything of it is wrong.
+            input::at_most("items beside a chunk", "items", items, 0)?;
+        }
+        let space = self.space(&batch.space, deadline).await?;
+        let requester = self.requester(batch.request.as_ref())?;
+        // A repeated batch may have been applied, so a refusal could not say that it was not.
+        let grows_index = !batch.chunk.is_empty()
+            || batch
+                .memories
+                .iter()
+                .any(|it| !it.embedding.is_empty() || space.embedder().is_some());
+        if grows_index && !requester.retried {
+            self.inner.room.admit_embeddings().await?;
+        }
+        let release = self.router().map().release;
+        let mut sorted = if batch.chunk.is_empty() {
+            sort(&space, release, requester, batch.memories, batch.edges)
+        } else {
+            let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
+            let ops: Result<_, _> = ops
+                .map(|op| op_for(release, records::enter(op, space.scope())?))
+                .collect();
+            sort_chunk(&space, ops?)
+        };
+        let (prepared, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let now = Hlc::from_millis(self.router().seams().clock.wall_millis());
+        sorted.take_schemas(&space, (release, now));
+        Ok(Checked {
+            space,
+            requester,
+            sorted,
+            truncated: prepared.truncated,
+            is_embedded: prepared.embedded > 0,
+            revisions,
+        })
+    }
+
+    /// Gives the memories their terms and vectors, and chunks those that replace a document. The operations
+    /// go back to `sorted`, and their counts are returned.
+    async fn prepare_sorted(
+        &self,
+        space: &SpaceRecord,
+        sorted: &mut Sorted,
+        deadline: Deadline,
+    ) -> Result<(Prepared, Revisions), Failure> {
+        if space.text.is_none() {
+            return Ok(Default::default());
+        }
+        let parts = std::mem::take(&mut sorted.by_place).into_values();
+        let mut ops = Vec::from_iter(parts.flat_map(|(_, ops)| ops));
+        let mut revisions = Box::pin(self.revise(space, &mut ops, Door::Import, deadline)).await?;
+        for (index, why) in &revisions.refused {
+            sorted.reject(*index, why);
+        }
+        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
+        let mut prepared = self
+            .prepare_revised(space, ops, &mut revisions, deadline)
+            .await?;
+        for (index, op) in indexes.into_iter().zip(std::mem::take(&mut prepared.ops)) {
+            sorted.take(space, index, Ok(op));
+        }
+        Ok((prepared, revisions))
+    }
+
+    /// Writes operations of the server's own. Those of one partition apply in their order, and the
+    /// outcomes are in the order of the operations.
+    pub(in crate::api) async fn write_all(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<Op>,
+        deadline: Deadline,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let (count, request) = (ops.len(), (self.requester(None)?, deadline));
+        let ops = Vec::from_iter((0..).zip(ops));
+        let outcomes = self.write_numbered(space, ops, request, positions).await?;
+        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
+        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
+            return Err(Rejection::RequestTooOld.into());
+        }
+        Ok(outcomes.into_values().collect())
+    }
+
+    /// Writes the operations of one request, each under its index in that request.
+    pub(super) async fn write_numbered(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<(u32, Op)>,
+        (requester, deadline): (Requester, Deadline),
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
+        let mut sorted = Sorted::default();
+        for (index, op) in ops {
+            sorted.take(space, index, Ok(op));
+        }
+        let (position, outcomes) = self.write_sorted(requester, &mut sorted, deadline).await?;
+        positions.join(&position);
+        Ok(outcomes.into_iter().collect())
+    }
+
+    /// One batch of associations that may have properties, or replace.
+    pub(crate) async fn import_edges(
+        &self,
+        request: v1::ImportEdgesRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ImportAck, Failure> {
+        input::at_most(
+            "the batch",
+            "items",
+            request.edges.len(),
+            IMPORT_BATCH_ITEMS_MAX,
+        )?;
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        // For the whole batch: a later item must not add to an edge whose replacement was refused.
+        self.require_finished_upgrade("an association with properties, or its replacement")?;
+        let mut sorted = Sorted::default();
+        for (index, edge) in (0..).zip(request.edges) {
+            sorted.take(&space, index, edge_write(edge));
+        }
+        let written = self.write_sorted(requester, &mut sorted, deadline).await;
+        let written = written.map_err(|cause| Failure::Incomplete {
+            what: "the batch may have been stored in part",
+            cause: cause.to_string(),
+        })?;
+        sorted.acknowledge(requester, written)
+    }
+
+    async fn write_sorted(
+        &self,
+        requester: Requester,
+        sorted: &mut Sorted,
+        deadline: Deadline,
+    ) -> Result<Written, Failure> {
+        let parts = std::mem::take(&mut sorted.by_place).into_values();
+        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
+        let (mut positions, mut outcomes) = (Positions::default(), Vec::new());
+        for (position, some) in try_join_all(parts).await? {
+            positions.join(&position);
+            outcomes.extend(some);
+        }
+        Ok((positions, outcomes))
+    }
+
+    /// What falls to one partition, in as many log entries as it takes, one after the other.
+    async fn import_part(
+        &self,
+        requester: Requester,
+        place: PartitionRecord,
+        ops: Vec<(u32, Op)>,
+        deadline: Deadline,
+    ) -> Result<Written, Failure> {
+        let mut positions = Positions::default();
+        let mut outcomes = Vec::with_capacity(ops.len());
+        for part in cut(ops) {
+            let write = write_of(requester, part);
+            let written = self.write_to(place, write, deadline).await?;
+            positions.join(&written.positions);
+            outcomes.extend(written.outcomes);
+        }
+        Ok((positions, outcomes))
+    }
+}
+
+impl Sorted {
+    fn acknowledge(
+        mut self,
+        requester: Requester,
+        (positions, outcomes): Written,
+    ) -> Result<v1::ImportAck, Failure> {
+        let mut ack = v1::ImportAck {
+            counter: requester.counter,
+            token: Some(positions.token()),
+            ..Default::default()
+        };
+        for (index, outcome) in outcomes {
+            match outcome {
+                // Its outcome is unknown, so it must not be listed as refused.
+                OpOutcome::Rejected(it @ Rejection::RequestTooOld) => return Err(it.into()),
+                OpOutcome::Rejected(rejection) => self.reject(index, &Failure::from(rejection)),
+                OpOutcome::OverLimit => self.reject(index, &InputError::EdgeOverLimit.into()),
+                OpOutcome::Restored { fresh: false } => ack.present += 1,
+                _ if index < self.memories => ack.memories += 1,
+                _ => ack.edges += 1,
+            }
+        }
+        ack.rejected = self.rejected;
+        ack.rejected.sort_by_key(|it| (it.edge, it.position));
+        Ok(ack)
+    }
+
+    fn reject(&mut self, index: u32, failure: &Failure) {
+        let edge = index >= self.memories;
+        self.rejected.push(v1::ImportReject {
+            edge,
+            position: if edge { index - self.memories } else { index },
+            code: status::code(failure).to_owned(),
+            reason: failure.to_string(),
+        });
+    }
+
+    /// Adds the operations that store each schema where there is none.
+    fn take_schemas(&mut self, space: &SpaceRecord, (release, now): (Release, Hlc)) {
+        if self.schemas.is_empty() {
+            return;
+        }
+        for (index, schema) in self.schemas.clone() {
+            let op = schemas::creation(space, schema, now);
+            self.take(space, index, op_for(release, op));
+        }
+        for (_, ops) in self.by_place.values_mut() {
+            ops.sort_by_key(|(index, _)| *index);
+        }
+    }
+
+    fn take(&mut self, space: &SpaceRecord, index: u32, op: Result<Op, InputError>) {
+        match op {
+            Ok(op) => {
+                let place = home_of(space, &op);
+                let ops = self
+                    .by_place
+                    .entry(place.id)
+                    .or_insert_with(|| (place, Vec::new()));
+                ops.1.push((index, op));
+            }
+            Err(error) => self.reject(index, &Failure::Input(error)),
+        }
+    }
+}
+
+/// Checks every item; those in order go to the partitions that own them. The index of an item
+/// depends on its place in the batch only, so a repeated batch repeats its request ids.
+fn sort(
+    space: &SpaceRecord,
+    release: Release,
+    requester: Requester,
+    memories: Vec<v1::Memory>,
+    edges: Vec<v1::ImportEdge>,
+) -> Sorted {
+    let mut sorted = Sorted {
+        memories: memories.len() as u32,
+        ..Sorted::default()
+    };
+    let mut index = 0;
+    for mut memory in memories {
+        let request = requester.request_id(index);
+        input::name_in_scope(space.scope(), request, &mut memory);
+        match schemas::imported(&space.config, request, memory) {
+            Ok(schema) if is_schema_id(schema.id.as_str()) => sorted.schemas.push((index, schema)),
+            memory => {
+                let op = memory.and_then(|memory| op_for(release, Op::Remember(memory)));
+                sorted.take(space, index, op);
+            }
+        }
+        index += 1;
+    }
+    for edge in edges {
+        sorted.take(space, index, import_edge(edge).map(Op::Associate));
+        index += 1;
+    }
+    sorted
+}
+
+/// The records of a chunk come as memories, then edges.
+fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
+    let is_memory = |op: &&Op| op.memory().is_some();
+    let mut sorted = Sorted {
+        memories: ops.iter().take_while(is_memory).count() as u32,
+        ..Sorted::default()
+    };
+    for (index, op) in (0..).zip(ops) {
+        sorted.take(space, index, schemas::restored(op));
+    }
+    sorted
+}
+
+fn import_edge(edge: v1::ImportEdge) -> Result<Associate, InputError> {
+    let v1::ImportEdge {
+        from,
+        to,
+        relation,
+        weight,
+        confidence,
+    } = edge;
+    input::associate(
+        Some(&v1::EdgeRef { from, to, relation }),
+        weight,
+        confidence,
+    )
+}
+
+/// Parts that each fit one log entry, in order. The cut depends on the operations alone.
+fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
+    let mut parts: Vec<Vec<(u32, Op)>> = Vec::new();
+    let mut bytes = 0;
+    for (index, op) in ops {
+        let size = op.estimated_bytes();
+        let fits = |part: &Vec<_>| {
+            bytes + size <= COMMAND_BYTES_TARGET.get() && part.len() < OPS_PER_COMMAND_MAX
+        };
+        match parts.last_mut().filter(|part| fits(part)) {
+            Some(part) => {
+                part.push((index, op));
+                bytes += size;
+            }
+            None => {
+                parts.push(vec![(index, op)]);
+                bytes = size;
+            }
+        }
+    }
+    parts
+}
+
+#[cfg(test)]
+mod tests {
+    use engram_core::types::{
+        ClientId, Decay, GroupId, IndexParameters, Metric, SlotRange, SpaceConfig, SpaceId,
+    };
+
+    use super::*;
+
+    fn space(parts: u32) -> SpaceRecord {
+        let config = SpaceConfig {
+            space: SpaceId(1),
+            name: "s".into(),
+            dimension: 2,
+            metric: Metric::L2,
+            index: IndexParameters::new(1),
+            embedding_model: String::new(),
+            decay: Decay::None,
+        };
+        let place = |(n, slots): (usize, SlotRange)| PartitionRecord {
+            id: PartitionId(n as u64),
+            group: GroupId(n as u64 + 1),
+            slots,
+        };
+        let partitions = SlotRange::split_evenly(parts)
+            .into_iter()
+            .enumerate()
+            .map(place);
+        SpaceRecord {
+            config,
+            replicas: 1,
+            partitions: partitions.collect(),
+            local_fallback: Default::default(),
+            history: None,
+            extensions: Default::default(),
+            as_of: None,
+            text: None,
+        }
+    }
+
+    fn memory(id: &str, embedding: Vec<f32>) -> v1::Memory {
+        v1::Memory {
+            id: id.into(),
+            embedding,
+            ..Default::default()
+        }
+    }
+
+    fn edge(from: &str, relation: &str) -> v1::ImportEdge {
+        let (from, to, relation) = (from.into(), "b".into(), relation.into());
+        v1::ImportEdge {
+            from,
+            to,
+            relation,
+            weight: None,
+            confidence: None,
+        }
+    }
+
+    fn requester() -> Requester {
+        Requester {
+            client: ClientId([1; 16]),
+            counter: 5,
+            retried: false,
+        }
+    }
+
+    #[test]
+    fn items_keep_their_index_wherever_they_go() {
+        let memories = vec![
+            memory("a", vec![]),
+            memory("", vec![1.0]),
+            memory("c", vec![]),
+        ];
+        let edges = vec![edge("a", ""), edge("a", "r")];
+        let mut sorted = sort(&space(4), Release::SECOND, requester(), memories, edges);
+        let mut indexes: Vec<u32> = Vec::new();
+        for (place, ops) in sorted.by_place.values() {
+            assert!(
+                ops.iter()
+                    .all(|(_, op)| home_of(&space(4), op).id == place.id)
+            );
+            assert!(
+                ops.is_sorted_by_key(|(index, _)| *index),
+                "as the log wants them"
+            );
+            indexes.extend(ops.iter().map(|(index, _)| *index));
+        }
+        indexes.sort_unstable();
+        assert_eq!(indexes, [0, 2, 4]);
+        sorted
+            .rejected
+            .sort_by_key(|reject| (reject.edge, reject.position));
+        let rejected: Vec<_> = sorted
+            .rejected
+            .iter()
+            .map(|r| (r.edge, r.position, r.code.as_str()))
+            .collect();
+        assert_eq!(
+            rejected,
+            [(false, 1, "WRONG_DIMENSION"), (true, 0, "INVALID_RELATION")]
+        );
+    }
+
+    #[test]
+    fn an_item_of_unknown_outcome_is_not_listed_as_refused() {
+        let answer = |rejection| {
+            let outcomes = vec![(0, OpOutcome::Rejected(rejection))];
+            Sorted::default().acknowledge(requester(), (Positions::default(), outcomes))
+        };
+        let ack = answer(Rejection::HashCollision).unwrap();
+        assert_eq!(ack.rejected[0].code, "HASH_COLLISION");
+        let failure = answer(Rejection::RequestTooOld).unwrap_err();
+        assert_eq!(status::code(&failure), "REQUEST_TOO_OLD");
+    }
+
+    #[test]
+    fn large_parts_are_cut_in_order() {
+        let content = "x".repeat(COMMAND_BYTES_TARGET.get() / 3);
+        let memories: Vec<v1::Memory> = (0..7)
+            .map(|n| v1::Memory {
+                content: content.clone(),
+                ..memory(&n.to_string(), vec![])
+            })
+            .collect();
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories,
+            Vec::new(),
+        );
+        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
+        let parts = cut(ops);
+        let sizes: Vec<usize> = parts.iter().map(Vec::len).collect();
+        assert_eq!(sizes, [2, 2, 2, 1]);
+        let indexes: Vec<u32> = parts.iter().flatten().map(|(index, _)| *index).collect();
+        assert_eq!(indexes, [0, 1, 2, 3, 4, 5, 6]);
+    }
+
+    #[test]
+    fn properties_count_as_the_rest_does() {
+        let text = v1::PropertyValue {
+            value: Some(v1::property_value::Value::Text("x".repeat(100_000))),
+        };
+        let memories = (0..60).map(|n| v1::Memory {
+            properties: [("p".to_owned(), text.clone())].into(),
+            ..memory(&n.to_string(), vec![])
+        });
+        let mut sorted = sort(
+            &space(1),
+            Release::SECOND,
+            requester(),
+            memories.collect(),
+            Vec::new(),
+        );
+        assert!(sorted.rejected.is_empty());
+        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
+        assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET.get());
+    }
+}

@@ -1,0 +1,223 @@
+//! From tables on this node to partitions that hold them: the replicas fetch them, and when a majority
+//! has them, the command that takes them in is proposed.
+//!
+//! The log itself sees to it that no replica takes the command without its tables ([`engram_cluster::staging`]);
+//! fetching them before only keeps the log from waiting. So a replica that is slow, or has just become
+//! the primary, costs time and nothing else.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
+
+use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::WriteError;
+use engram_core::command::{Applied, Load, OpOutcome, PartitionCommand};
+use engram_core::storage::TableRef;
+use engram_core::types::{NodeId, PartitionId};
+use engram_proto::peer::StageTablesRequest;
+use engram_proto::peer::tables_client::TablesClient;
+use engram_proto::v1::bulk_load_progress::Phase;
+use futures::future::join_all;
+use parking_lot::Mutex;
+
+use super::Counts;
+use super::rows::Table;
+use super::told::Told;
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+
+/// Between two questions how much a replica still lacks, and how long one may take.
+const ASK_EVERY: Duration = Duration::from_millis(200);
+const ASK_WAIT: Duration = Duration::from_secs(5);
+/// How long one attempt at the log may take: taking in many tables is seconds.
+const COMMIT_WAIT: Duration = Duration::from_secs(30);
+/// How long a partition may make no progress before it is given up.
+const STALL_MAX: Duration = Duration::from_secs(120);
+
+/// Tables on their way into their partitions.
+pub struct Filling<'a> {
+    services: &'a Services,
+    told: &'a Told,
+    tables: Vec<Table>,
+    /// Bytes that each replica lacks.
+    left: Mutex<BTreeMap<(PartitionId, NodeId), u64>>,
+    total: u64,
+}
+
+type Filled = (PartitionRecord, Result<Counts, Failure>);
+
+impl<'a> Filling<'a> {
+    pub fn new(services: &'a Services, told: &'a Told, tables: Vec<Table>) -> Self {
+        let map = services.router().map();
+        let mut left = BTreeMap::new();
+        for table in &tables {
+            let bytes: u64 = table.load.tables.iter().map(|table| table.bytes).sum();
+            for node in map.replicas(table.place.group) {
+                if *node != services.router().local() {
+                    left.insert((table.place.id, *node), bytes);
+                }
+            }
+        }
+        let total = left.values().sum();
+        Self {
+            services,
+            told,
+            tables,
+            left: Mutex::new(left),
+            total,
+        }
+    }
+
+    /// Fills all partitions at once: what they wait for is a node that fetches one table after the other.
+    pub async fn run(&self) -> Vec<Filled> {
+        self.told.enter(Phase::Copying, self.total);
+        let staging = self.tables.iter().map(|table| self.stage(table));
+        let staged = tokio::select! {
+            biased;
+            staged = join_all(staging) => staged,
+            // Replicas that have all would let go of it while others are copied to.
+            never = self.ask_on(&self.tables) => match never {},
+        };
+        self.told.enter(Phase::Committing, self.tables.len() as u64);
+        let filling = self.tables.iter().zip(staged);
+        join_all(filling.map(|(table, staged)| self.take_in(table, staged))).await
+    }
+
+    async fn take_in(&self, table: &Table, staged: Result<(), Failure>) -> Filled {
+        let filled = match staged {
+            Ok(()) => self.commit(table).await,
+            Err(failure) => Err(failure),
+        };
+        self.told.advance(1);
+        (table.place, filled)
+    }
+
+    /// Returns when a majority of the replicas, the primary among them, has the tables.
+    async fn stage(&self, table: &Table) -> Result<(), Failure> {
+        let router = self.services.router();
+        let (id, group) = (table.place.id, table.place.group);
+        let clock = &router.seams().clock;
+        let (mut least, mut since) = (u64::MAX, clock.monotonic());
+        loop {
+            let replicas = router.map().replicas(group).to_vec();
+            if replicas.is_empty() {
+                return Err(WriteError::Gone { partition: id }.into());
+            }
+            let lacking = self.ask_all(table, &replicas).await;
+            let complete = lacking.iter().filter(|left| **left == 0).count();
+            let leader = router.believed_leader(group);
+            let primary = replicas.iter().position(|node| Some(*node) == leader);
+            if complete * 2 > replicas.len() && primary.is_none_or(|at| lacking[at] == 0) {
+                return Ok(());
+            }
+            let left = lacking
+                .iter()
+                .fold(0, |sum: u64, left| sum.saturating_add(*left));
+            if left < least {
+                (least, since) = (left, clock.monotonic());
+            }
+            if clock.monotonic().saturating_sub(since) > STALL_MAX {
+                return Err(Failure::NotCopied {
+                    partition: id,
+                    waited: STALL_MAX,
+                });
+            }
+            clock.sleep(ASK_EVERY).await;
+        }
+    }
+
+    /// Has the replicas fetch what they lack, and answers how much that is of each.
+    async fn ask_all(&self, table: &Table, replicas: &[NodeId]) -> Vec<u64> {
+        let ask = |node: &NodeId| self.ask(*node, table.place.id, &table.load);
+        join_all(replicas.iter().map(ask)).await
+    }
+
+    /// Has a replica fetch what it lacks, and answers how much that is.
+    async fn ask(&self, node: NodeId, partition: PartitionId, load: &Load) -> u64 {
+        let services = self.services;
+        let router = services.router();
+        if node == router.local() {
+            return 0;
+        }
+        let request = StageTablesRequest {
+            from: router.local().0,
+            tables: load.tables.iter().map(Into::into).collect(),
+        };
+        let answer = match services.inner.links.channel(node) {
+            None => None,
+            Some(channel) => {
+                let mut client = TablesClient::new(channel);
+                let asking = client.stage_tables(request);
+                let answer = router.seams().timeout(ASK_WAIT, asking).await;
+                answer.ok().and_then(Result::ok)
+            }
+        };
+        let mut left = self.left.lock();
+        let bytes = |tables: &[TableRef]| -> u64 { tables.iter().map(|table| table.bytes).sum() };
+        let known = left
+            .entry((partition, node))
+            .or_insert_with(|| bytes(&load.tables));
+        if let Some(answer) = answer {
+            *known = answer.into_inner().bytes_left;
+        }
+        let known = *known;
+        let all: u64 = left.values().sum();
+        self.told.set_done(self.total.saturating_sub(all));
+        known
+    }
+
+    /// Does not end: what nobody asks for is neither fetched nor kept for long.
+    async fn ask_on(&self, tables: &[Table]) -> Infallible {
+        let router = self.services.router();
+        loop {
+            router.seams().clock.sleep(ASK_EVERY * 5).await;
+            let asking = tables.iter().map(|table| async move {
+                let replicas = router.map().replicas(table.place.group).to_vec();
+                self.ask_all(table, &replicas).await;
+            });
+            join_all(asking).await;
+        }
+    }
+
+    /// Has the log take the command, once, however often it is tried.
+    async fn commit(&self, table: &Table) -> Result<Counts, Failure> {
+        let router = self.services.router();
+        let clock = &router.seams().clock;
+        let started = clock.monotonic();
+        loop {
+            let command = PartitionCommand::Load(table.load.clone());
+            let deadline = router.deadline(COMMIT_WAIT);
+            let taken = tokio::select! {
+                biased;
+                taken = router.command(table.place, command, deadline) => taken,
+                // The next leader may be one that has not fetched all yet.
+                never = self.ask_on(std::slice::from_ref(table)) => match never {},
+            };
+            let failure = match taken {
+                Ok(applied) => return counts(applied),
+                Err(error @ (WriteError::Invalid(_) | WriteError::Gone { .. })) => {
+                    return Err(error.into());
+                }
+                Err(error) => error,
+            };
+            tracing::info!(partition = %table.place.id, error = %failure, "a bulk load is tried again");
+            if clock.monotonic().saturating_sub(started) > STALL_MAX {
+                return Err(failure.into());
+            }
+            // Somebody else may lead now, who lacks the tables.
+            self.stage(table).await?;
+        }
+    }
+}
+
+fn counts(applied: Applied) -> Result<Counts, Failure> {
+    match applied.outcomes.into_iter().next() {
+        Some((_, OpOutcome::Loaded { memories, edges })) => Ok(Counts {
+            memories,
+            edges,
+            sequence: applied.sequence,
+        }),
+        Some((_, OpOutcome::Rejected(rejection))) => Err(rejection.into()),
+        _ => Err(Failure::Internal("the bulk load returned no result".into())),
+    }
+}

@@ -1,0 +1,42 @@
+//! Remember: stores one memory with its out-edges.
+
+use engram_cluster::routing::Deadline;
+use engram_core::command::{Op, OpOutcome};
+use engram_proto::v1;
+
+use crate::api::Services;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input;
+use crate::api::base::writes::unfit;
+
+impl Services {
+    pub(crate) async fn remember(
+        &self,
+        request: v1::RememberRequest,
+        deadline: Deadline,
+    ) -> Result<v1::RememberResponse, Failure> {
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        let mut memory = request.memory.ok_or(InputError::Missing("the memory"))?;
+        let expected = input::expected(request.expected_version);
+        let (id, config) = (requester.request_id(0), &space.config);
+        input::name_in_scope(space.scope(), id, &mut memory);
+        let op = input::remember(config, id, memory, &request.edges, expected)?;
+        let id = op.id.as_str().to_owned();
+        let (op, revisions, truncated) =
+            self.prepare_one(&space, Op::Remember(op), deadline).await?;
+        let (outcome, token) = self.write_one(&space, requester, op, deadline).await?;
+        match outcome {
+            OpOutcome::Remembered { version, created } => Ok(v1::RememberResponse {
+                id,
+                version: version.0,
+                created,
+                token: self
+                    .finish_revisions(&space, revisions, Some(token), deadline)
+                    .await?,
+                truncated,
+            }),
+            other => Err(unfit(&other)),
+        }
+    }
+}

@@ -1,0 +1,131 @@
+//! Which nodes a Bolt client should use. The cluster map has no Bolt addresses, so the nodes are asked for theirs.
+
+use std::convert::Infallible;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use engram_cluster::control::tenancy::root_space;
+use engram_cluster::seams::BoxFuture;
+use engram_core::scope::split_space;
+use engram_core::types::NodeId;
+use futures::future::{join_all, ready};
+use http::uri::PathAndQuery;
+use tonic::body::Body;
+use tonic::{Request, Response, Status};
+use tonic_prost::ProstCodec;
+
+use crate::api::Services;
+use crate::api::base::access::Principal;
+
+/// The nodes in one routing table.
+const ROUTED_NODES_MAX: usize = 9;
+/// A node that takes longer to tell its address is left out.
+const ADDRESS_WAIT: Duration = Duration::from_secs(1);
+/// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port.
+const METHOD: &str = "/engram.peer.v1.Bolt/GetAddress";
+
+/// Every node forwards what it cannot answer, so none of these can be wrong.
+pub(crate) struct BoltRoutes {
+    pub routers: Vec<String>,
+    /// Those with a replica, if any serves Bolt.
+    pub readers: Vec<String>,
+    /// The primary, if it serves Bolt.
+    pub writer: Option<String>,
+}
+
+impl Services {
+    /// From now on this node tells others that it serves Bolt at this address.
+    pub(crate) fn advertise_bolt(&self, address: String) {
+        self.inner.bolt_address.get_or_init(|| address);
+    }
+
+    /// A space that the caller may not see is routed like one that does not exist.
+    pub(crate) async fn bolt_routes(&self, name: &str, caller: &Principal) -> BoltRoutes {
+        let (replicas, others) = self.nodes_for(root_space(split_space(name).0), caller);
+        let mut nodes = Vec::new();
+        for node in replicas.iter().copied().chain(others) {
+            if nodes.len() < ROUTED_NODES_MAX
+                && !nodes.contains(&node)
+                && self.inner.beats.is_alive(node)
+            {
+                nodes.push(node);
+            }
+        }
+        let addresses = join_all(nodes.iter().map(|node| self.bolt_address_of(*node))).await;
+        let (mut routers, mut readers) = (Vec::new(), Vec::new());
+        for (node, address) in nodes.iter().zip(addresses) {
+            readers.extend(address.clone().filter(|_| replicas.contains(node)));
+            routers.extend(address);
+        }
+        if readers.is_empty() {
+            readers.clone_from(&routers);
+        }
+        BoltRoutes {
+            writer: readers.first().cloned(),
+            routers,
+            readers,
+        }
+    }
+
+    /// The replicas of the space's first partition, the primary first; and all nodes, this one first.
+    fn nodes_for(&self, space: &str, caller: &Principal) -> (Vec<NodeId>, Vec<NodeId>) {
+        let (router, map) = (self.router(), self.router().map());
+        let space = map.space(space).filter(|_| caller.sees_part_of(space));
+        let group = space.and_then(|it| Some(it.partitions.first()?.group));
+        let mut replicas = Vec::from_iter(group.and_then(|it| router.believed_leader(it)));
+        replicas.extend(group.iter().flat_map(|it| map.replicas(*it)));
+        let all = [router.local()].into_iter();
+        (replicas, all.chain(map.nodes.keys().copied()).collect())
+    }
+
+    fn own_bolt_address(&self) -> Option<String> {
+        let serves = !self.stops().is_cancelled() && self.check_fitness("").is_ok();
+        self.inner.bolt_address.get().filter(|_| serves).cloned()
+    }
+
+    async fn bolt_address_of(&self, node: NodeId) -> Option<String> {
+        if node == self.router().local() {
+            return self.own_bolt_address();
+        }
+        let mut client = tonic::client::Grpc::new(self.inner.links.channel(node)?);
+        let asked = Box::pin(async {
+            client.ready().await.ok()?;
+            let (path, codec) = (PathAndQuery::from_static(METHOD), ProstCodec::default());
+            let answer: Response<String> =
+                client.unary(Request::new(()), path, codec).await.ok()?;
+            Some(answer.into_inner())
+        });
+        let address = self.router().seams().timeout(ADDRESS_WAIT, asked).await;
+        address.ok().flatten().filter(|it| !it.is_empty())
+    }
+}
+
+/// Answers [`METHOD`] on the peer port.
+#[derive(Clone)]
+pub(in crate::api) struct BoltAddressService(pub Services);
+
+impl tonic::server::NamedService for BoltAddressService {
+    const NAME: &'static str = "engram.peer.v1.Bolt";
+}
+
+impl tower::Service<http::Request<Body>> for BoltAddressService {
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
+        let address = self.0.own_bolt_address().unwrap_or_default();
+        Box::pin(async move {
+            if request.uri().path() != METHOD {
+                return Ok(Status::unimplemented("").into_http());
+            }
+            let answer = move |_: Request<()>| ready(Ok(Response::new(address.clone())));
+            let mut server = tonic::server::Grpc::new(ProstCodec::<String, ()>::default());
+            Ok(server.unary(tower::service_fn(answer), request).await)
+        })
+    }
+}

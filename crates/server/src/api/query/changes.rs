@@ -1,0 +1,455 @@
+//! From the changes of a transaction to the operations of its commit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use engram_cluster::control::SpaceRecord;
+use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
+use engram_core::derivation::is_name_id;
+use engram_core::edges::check_properties;
+use engram_core::limits::{COMMAND_BYTES_MAX, INDEXED_VALUES_MAX};
+use engram_core::text::document::PROPERTY;
+use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
+use engram_core::types::{
+    EdgeKey, Embedding, MemoryHash, MemoryId, Unit, Value as Stored, Values,
+    check_parts_with_values, set_property, values_bytes,
+};
+use engram_cypher::schema::SchemaChange;
+use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS};
+use engram_cypher::transaction::{NodeChange, RelationshipChange};
+use engram_cypher::{Changes, Error, ErrorKind, Store as _, Value};
+
+use super::documents::Chunks;
+use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIGHT};
+use super::values::{from_stored, packed, to_stored};
+use super::{QueryFailure, schema};
+use crate::api::base::failure::InputError;
+use crate::api::base::input;
+use crate::api::base::scopes::{Way, translate_marks_in};
+
+/// What an edit of an edge takes in the log, beside its relation and properties.
+const EDIT_BYTES: usize = 36;
+
+/// A commit before its texts have their terms and vectors.
+pub struct Draft {
+    pub space: SpaceRecord,
+    pub premises: Premises,
+    pub edges: Vec<(EdgeKey, EdgeEdit)>,
+    pub ops: Vec<Op>,
+    /// The updates of chunks to which the rules of documents apply.
+    pub revised: Vec<Op>,
+    pub orphans: Orphans,
+    /// About what it takes in the log.
+    pub bytes: usize,
+}
+
+/// What the deleted nodes leave behind, and is forgotten after the commit.
+#[derive(Default)]
+pub struct Orphans {
+    /// Their later chunks.
+    pub documents: BTreeSet<MemoryId>,
+    /// Unless something else links to them.
+    pub names: BTreeSet<MemoryHash>,
+}
+
+type Properties = BTreeMap<Arc<str>, Value>;
+
+/// `None` if nothing changes.
+pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Error> {
+    let mut builder = Builder {
+        store,
+        draft: Draft {
+            space: store.snapshot().space.clone(),
+            premises: Premises::default(),
+            edges: Vec::new(),
+            ops: Vec::new(),
+            revised: Vec::new(),
+            orphans: Orphans::default(),
+            bytes: 0,
+        },
+        changed: Chunks::default(),
+        deleted: Chunks::default(),
+    };
+    builder.add(changes)?;
+    let mut draft = builder.draft;
+    if draft.ops.is_empty() && draft.revised.is_empty() && draft.edges.is_empty() {
+        return Ok(None);
+    }
+    draft.premises = store.premises()?;
+    Ok(Some(draft))
+}
+
+struct Builder<'a> {
+    store: &'a EngineStore,
+    draft: Draft,
+    changed: Chunks,
+    deleted: Chunks,
+}
+
+impl Builder<'_> {
+    fn add(&mut self, changes: &Changes) -> Result<(), Error> {
+        self.schema(&changes.schema)?;
+        for it in &changes.deleted_relationships {
+            self.edit(self.store.edge_key(&it.identity)?, EdgeEdit::Remove)?;
+        }
+        for it in &changes.deleted_nodes {
+            self.forget(&it.element_id)?;
+        }
+        for it in &changes.created_nodes {
+            self.push(Op::Remember(self.remember(it)?))?;
+        }
+        for it in &changes.changed_nodes {
+            self.update(it)?;
+        }
+        for it in &changes.created_relationships {
+            self.put_edge(it, &Values::new(), true)?;
+        }
+        for it in &changes.changed_relationships {
+            let before = self.store.stored_edge(&it.key.identity)?;
+            self.put_edge(it, &before, false)?;
+        }
+        match self.draft.space.text {
+            Some(_) => self.follow_documents(changes),
+            None => Ok(()),
+        }
+    }
+
+    /// Finds what has to be done beyond the commit, as for `update` and `forget`.
+    fn follow_documents(&mut self, changes: &Changes) -> Result<(), Error> {
+        let revised = std::mem::take(&mut self.draft.revised);
+        let partial = self.changed.partial();
+        for op in revised {
+            let is_plain = matches!(&op, Op::Update(it) if it.content.is_none()
+                && !it.set_properties.contains_key(PROPERTY)
+                && !it.unset_properties.contains(PROPERTY)
+                && !partial.contains(&it.id));
+            match is_plain {
+                true => self.draft.ops.push(op),
+                false => self.draft.revised.push(op),
+            }
+        }
+        self.draft.orphans.documents = self.deleted.partial();
+        let deleted = BTreeSet::from_iter(changes.deleted_nodes.iter().map(|it| &it.element_id));
+        for it in &changes.deleted_relationships {
+            if is_name_id(&it.end) && deleted.contains(&it.start) && !deleted.contains(&it.end) {
+                let name = self.store.edge_key(&it.identity)?.to;
+                self.draft.orphans.names.insert(name);
+            }
+        }
+        Ok(())
+    }
+
+    fn checked<T>(&self, result: Result<T, impl Into<InputError>>) -> Result<T, Error> {
+        result.map_err(|error| self.store.link.fail(error.into()))
+    }
+
+    fn count(&mut self, bytes: usize) -> Result<(), Error> {
+        self.draft.bytes += bytes;
+        match self.draft.bytes {
+            // The estimates err upwards, and the leader checks the exact size.
+            bytes if bytes > 6 * COMMAND_BYTES_MAX => {
+                Err(self.store.link.fail(QueryFailure::TooLarge { bytes }))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    fn push(&mut self, op: Op) -> Result<(), Error> {
+        self.count(op.estimated_bytes())?;
+        self.draft.ops.push(op);
+        Ok(())
+    }
+
+    fn edit(&mut self, key: EdgeKey, edit: EdgeEdit) -> Result<(), Error> {
+        let properties = match &edit {
+            EdgeEdit::Properties(values) => values_bytes(values),
+            EdgeEdit::Remove => 0,
+        };
+        self.count(EDIT_BYTES + key.relation.as_str().len() + properties)?;
+        self.draft.edges.push((key, edit));
+        Ok(())
+    }
+
+    fn schema(&mut self, changes: &[SchemaChange]) -> Result<(), Error> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let mut schema = Arc::unwrap_or_clone(self.store.schema()?);
+        changes.iter().for_each(|change| schema.apply(change));
+        let space = &self.draft.space;
+        let adds_constraint = |change: &SchemaChange| matches!(change, SchemaChange::Create(it) if it.is_constraint());
+        if space.scope().is_none()
+            && space.target_partitions() > 1
+            && changes.iter().any(adds_constraint)
+        {
+            return Err(self.store.link.fail(QueryFailure::SpansPartitions {
+                space: self.store.link.space.clone(),
+                partitions: space.target_partitions(),
+            }));
+        }
+        let id = self.store.stored_id(SCHEMA_ID)?;
+        if schema.definitions.is_empty() {
+            return self.push(Op::Forget(self.checked(input::forget(
+                id.as_str(),
+                None,
+                false,
+            ))?));
+        }
+        let labels = BTreeSet::from([SCHEMA_LABEL.to_owned()]);
+        self.push(Op::Remember(self.memory(
+            id,
+            labels,
+            schema::encode(&schema)?,
+            "",
+        )?))
+    }
+
+    fn forget(&mut self, element_id: &str) -> Result<(), Error> {
+        let id = self.store.stored_id(element_id)?;
+        if self.draft.space.text.is_some() {
+            let stored = self.store.stored_node(&id)?;
+            self.deleted.note(&id, &stored.properties);
+        }
+        self.push(Op::Forget(self.checked(input::forget(
+            id.as_str(),
+            None,
+            false,
+        ))?))
+    }
+
+    fn memory(
+        &self,
+        id: MemoryId,
+        labels: BTreeSet<String>,
+        mut given: Values,
+        content: &str,
+    ) -> Result<Remember, Error> {
+        translate_marks_in(&mut given, self.draft.space.scope().map(Way::In));
+        self.checked(input::check_values(&given))?;
+        let (mut properties, mut values) = Default::default();
+        for (key, value) in given {
+            set_property(&mut properties, &mut values, key, value);
+        }
+        self.checked(check_parts_with_values(
+            content,
+            &labels,
+            &properties,
+            &values,
+        ))?;
+        Ok(Remember {
+            id,
+            content: content.to_owned(),
+            embedding: None,
+            embedding_model: String::new(),
+            labels,
+            properties,
+            confidence: Unit::ONE,
+            edges: Vec::new(),
+            expected: Expected::Anything,
+            values,
+            expires_at_millis: None,
+        })
+    }
+
+    fn remember(&self, node: &NodeChange) -> Result<Remember, Error> {
+        let id = self.store.stored_id(&node.identity.element_id)?;
+        let mut fields = Update::new(id.clone());
+        self.set_fields(&mut fields, &node.properties, &Values::new())?;
+        let properties = merged(&node.properties, &Values::new(), &NODE_FIELDS)?;
+        let content = fields.content.unwrap_or_default();
+        Ok(Remember {
+            embedding: fields.embedding.flatten(),
+            embedding_model: fields.embedding_model,
+            confidence: fields.confidence.unwrap_or(Unit::ONE),
+            expires_at_millis: fields.expires_at_millis.flatten(),
+            ..self.memory(
+                id,
+                self.labels(node, &BTreeSet::new())?,
+                properties,
+                &content,
+            )?
+        })
+    }
+
+    fn labels(
+        &self,
+        node: &NodeChange,
+        before: &BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, Error> {
+        let labels = BTreeSet::from_iter(node.labels.iter().map(|it| it.to_string()));
+        match labels.contains(SCHEMA_LABEL) && !before.contains(SCHEMA_LABEL) {
+            true => self.checked(Err(InputError::Reserved(format!(
+                "the label {SCHEMA_LABEL}"
+            )))),
+            false => Ok(labels),
+        }
+    }
+
+    /// Names only what differs, so that the rest keeps its stored form.
+    fn update(&mut self, node: &NodeChange) -> Result<(), Error> {
+        let id = self.store.stored_id(&node.identity.element_id)?;
+        let mut before = self.store.stored_node(&id)?;
+        let is_chunk =
+            self.draft.space.text.is_some() && self.changed.note(&id, &before.properties);
+        let scope = self.draft.space.scope();
+        translate_marks_in(&mut before.properties, scope.map(Way::Out));
+        let (nothing, labels) = (Update::new(id), self.labels(node, &before.labels)?);
+        let mut update = nothing.clone();
+        self.set_fields(&mut update, &node.properties, &before.properties)?;
+        update.content.take_if(|it| *it == before.content);
+        let mut after = merged(&node.properties, &before.properties, &NODE_FIELDS)?;
+        self.checked(input::check_values(&after))?;
+        let content = update.content.as_deref().unwrap_or_default();
+        self.checked(check_parts_with_values(
+            content,
+            &labels,
+            &BTreeMap::new(),
+            &after,
+        ))?;
+        update.add_labels = &labels - &before.labels;
+        update.remove_labels = &before.labels - &labels;
+        let unset = before
+            .properties
+            .keys()
+            .filter(|it| !after.contains_key(*it));
+        update.unset_properties = unset.cloned().collect();
+        after.retain(|key, value| before.properties.get(key) != Some(value));
+        translate_marks_in(&mut after, scope.map(Way::In));
+        update.set_properties = after;
+        if update == nothing {
+            return Ok(());
+        }
+        let op = Op::Update(update);
+        self.count(op.estimated_bytes())?;
+        match is_chunk {
+            true => self.draft.revised.push(op),
+            false => self.draft.ops.push(op),
+        }
+        Ok(())
+    }
+
+    /// A stored property with the name of a field takes its place.
+    fn set_fields(
+        &self,
+        update: &mut Update,
+        written: &Properties,
+        stored: &Values,
+    ) -> Result<(), Error> {
+        let field = |name: &str| written.get(name).filter(|_| !stored.contains_key(name));
+        if let Some(value) = field(CONTENT) {
+            let content = nullable(CONTENT, "a string", value, Value::as_str)?;
+            update.content = Some(content.unwrap_or_default().to_owned());
+        }
+        if let Some(value) = field(EMBEDDING) {
+            update.embedding = Some(self.embedding(value)?);
+            if !value.is_null() {
+                (update.embedding_model).clone_from(&self.draft.space.config.embedding_model);
+            }
+        }
+        if let Some(value) = field(CONFIDENCE) {
+            let confidence = nullable(CONFIDENCE, "a number", value, Value::as_number)?;
+            update.confidence = Some(self.checked(input::unit(CONFIDENCE, confidence))?);
+        }
+        if let Some(value) = field(EXPIRES_AT) {
+            let millis = |value: &Value| match value {
+                Value::DateTime(time) => i64::try_from(time.epoch_nanos() / 1_000_000).ok(),
+                other => other.as_int(),
+            };
+            let millis = nullable(EXPIRES_AT, "a datetime or milliseconds", value, millis)?;
+            update.expires_at_millis = Some(self.checked(input::expiry(millis))?);
+        }
+        Ok(())
+    }
+
+    fn embedding(&self, value: &Value) -> Result<Option<Embedding>, Error> {
+        let components = nullable(EMBEDDING, "a list of numbers", value, vector_of)?;
+        let config = &self.draft.space.config;
+        let checked = components.map(|it| input::embedding(config, it, &config.embedding_model));
+        self.checked(checked.transpose())
+    }
+
+    fn put_edge(
+        &mut self,
+        it: &RelationshipChange,
+        before: &Values,
+        is_new: bool,
+    ) -> Result<(), Error> {
+        let key = self.store.edge_key(&it.key.identity)?;
+        let mut properties = merged(&it.properties, before, &RELATIONSHIP_FIELDS)?;
+        if check_properties(&properties).is_err() {
+            // Packed vectors have room of their own.
+            let lists = (it.properties.iter()).filter_map(|(key, it)| Some((key, it.as_list()?)));
+            let lists = lists.filter(|it| it.1.len() > INDEXED_VALUES_MAX);
+            properties.extend(lists.filter_map(|(key, it)| Some((key.to_string(), packed(it)?))));
+        }
+        self.checked(input::check_values(&properties))?;
+        self.checked(check_properties(&properties).map_err(|_| InputError::EdgeOverLimit))?;
+        let weight = it
+            .properties
+            .get(WEIGHT)
+            .filter(|_| !before.contains_key(WEIGHT));
+        if weight.is_none() && !is_new {
+            return match properties == *before {
+                true => Ok(()),
+                false => self.edit(key, EdgeEdit::Properties(properties)),
+            };
+        }
+        let weight = weight.unwrap_or(&Value::Null);
+        let weight = nullable(WEIGHT, "a number", weight, Value::as_number)?;
+        self.push(Op::PutEdge(PutEdge {
+            from: self.store.stored_id(&it.key.start)?,
+            edge: OutEdge {
+                to: self.store.stored_id(&it.key.end)?,
+                relation: key.relation,
+                weight: self.checked(input::unit(WEIGHT, weight))?,
+                confidence: Unit::ONE,
+            },
+            properties,
+            replace: true,
+        }))
+    }
+}
+
+pub fn vector_of(value: &Value) -> Option<Vec<f32>> {
+    let items = value.as_list()?.iter();
+    items.map(|it| it.as_number().map(|it| it as f32)).collect()
+}
+
+fn nullable<'v, T>(
+    field: &str,
+    expected: &str,
+    value: &'v Value,
+    read: impl FnOnce(&'v Value) -> Option<T>,
+) -> Result<Option<T>, Error> {
+    match read(value) {
+        None if !value.is_null() => {
+            let message = format!("{field} must be {expected}, not {}", value.type_name());
+            Err(Error::new(ErrorKind::Type, "InvalidPropertyType", message))
+        }
+        read => Ok(read),
+    }
+}
+
+/// The stored properties after a write. One that Cypher does not show, or shows as it was written, keeps its form.
+fn merged(written: &Properties, before: &Values, fields: &[&str]) -> Result<Values, Error> {
+    let is_field = |key: &str| fields.contains(&key);
+    let unseen = (before.iter()).filter(|(key, it)| is_field(key) || **it == Stored::Null);
+    let mut after = Values::from_iter(unseen.map(|(key, it)| (key.clone(), it.clone())));
+    for (key, value) in written {
+        let stored = before.get(&**key);
+        if is_field(key) && stored.is_none() {
+            continue;
+        }
+        if value.is_null() {
+            after.remove(&**key);
+            continue;
+        }
+        let value = to_stored(value)?;
+        let is_same = |it: &&Stored| {
+            **it == value || to_stored(&from_stored((*it).clone())).is_ok_and(|it| it == value)
+        };
+        let kept = stored.filter(is_same).cloned();
+        after.insert(key.to_string(), kept.unwrap_or(value));
+    }
+    Ok(after)
+}

@@ -1,0 +1,150 @@
+//! Commits a transaction: quota and embedder, then one command for the log.
+
+use engram_cluster::routing::{Deadline, WriteError};
+use engram_core::command::{Op, OpOutcome, PartitionCommand, Rejection};
+use engram_core::history::HistoryOutcome;
+use engram_core::limits::COMMAND_BYTES_MAX;
+use engram_core::transaction::Commit;
+use engram_proto::log;
+use prost::Message as _;
+
+use super::QueryFailure;
+use super::changes::{Draft, Orphans};
+use super::link::Link;
+use crate::api::Services;
+use crate::api::base::access::rules;
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
+use crate::api::base::writes::{only_outcome, unfit, write_of};
+use crate::api::memories::documents::Door;
+use crate::api::memories::update::over_limit;
+
+/// What the leader adds to a command: its envelope, and a context for each removal.
+const LEADER_BYTES: usize = 64 << 10;
+
+impl Link {
+    pub async fn commit(&self, draft: Draft) -> Result<Positions, Failure> {
+        let services = &self.services;
+        let ops = draft.ops.iter().chain(&draft.revised);
+        let need = rules::commits(&self.space, ops, &draft.edges);
+        let receipt = services.authorize_step(&self.caller, need).await?;
+        let committed = Box::pin(services.commit_draft(draft, self.deadline)).await;
+        if matches!(committed, Err(Failure::Query(QueryFailure::Conflict))) {
+            self.set_first_attempt(false);
+        }
+        receipt.finish(
+            committed
+                .as_ref()
+                .err()
+                .map(|it| services.status(it))
+                .as_ref(),
+        );
+        committed
+    }
+}
+
+impl Services {
+    async fn commit_draft(
+        &self,
+        mut draft: Draft,
+        deadline: Deadline,
+    ) -> Result<Positions, Failure> {
+        let space = draft.space.clone();
+        let embeds = |op: &Op| op.has_embedding() || space.embedder().is_some() && has_content(op);
+        if draft.ops.iter().chain(&draft.revised).any(embeds) {
+            self.inner.room.admit_embeddings().await?;
+        }
+        let mut revised = Vec::from_iter((0..).zip(std::mem::take(&mut draft.revised)));
+        let mut revisions =
+            Box::pin(self.revise(&space, &mut revised, Door::Edit, deadline)).await?;
+        if let Some((_, why)) = revisions.refused.pop_first() {
+            return Err(why);
+        }
+        let mut ops = std::mem::take(&mut draft.ops);
+        ops.extend(revised.into_iter().map(|(_, op)| op));
+        let prepared = self.prepare_revised(&space, ops, &mut revisions, deadline);
+        draft.ops = prepared.await?.ops;
+        let orphans = std::mem::take(&mut draft.orphans);
+        let mut positions = self.propose_commit(draft, deadline).await?;
+        let rest = async {
+            if !orphans.documents.is_empty() || !orphans.names.is_empty() {
+                let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
+                Box::pin(self.forget_orphans(&reading, &orphans, &mut positions)).await?;
+            }
+            let token = Some(positions.token());
+            let token = self.finish_revisions(&space, revisions, token, deadline);
+            Ok::<_, Failure>(Positions::from_token(token.await?)?)
+        };
+        rest.await.map_err(|cause| {
+            let what = "the transaction was committed, but the chunks and names of its documents are not up to date";
+            let cause = cause.to_string();
+            QueryFailure::PartlyCommitted { what, cause }.into()
+        })
+    }
+
+    async fn forget_orphans(
+        &self,
+        reading: &Reading<'_>,
+        orphans: &Orphans,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        for id in &orphans.documents {
+            let forget = input::forget(id.as_str(), None, false)?;
+            Box::pin(self.forget_derived(reading, &forget, (&[], true), positions)).await?;
+        }
+        let names = Vec::from_iter(orphans.names.iter().copied());
+        Box::pin(self.forget_unused_names(reading, (&names, &[]), false, positions)).await
+    }
+
+    async fn propose_commit(&self, draft: Draft, deadline: Deadline) -> Result<Positions, Failure> {
+        let place = draft.space.partitions[0];
+        // The operations now have their terms and vectors.
+        let estimate = draft.bytes + draft.ops.iter().map(Op::estimated_bytes).sum::<usize>();
+        let mut command = PartitionCommand::from(Commit {
+            premises: draft.premises,
+            edges: draft.edges,
+            write: write_of(self.requester(None)?, (0..).zip(draft.ops).collect()),
+        });
+        if estimate > COMMAND_BYTES_MAX / 4 {
+            let bytes = log::PartitionCommand::from(&command).encoded_len() + LEADER_BYTES;
+            if bytes > COMMAND_BYTES_MAX {
+                return Err(QueryFailure::TooLarge { bytes }.into());
+            }
+        }
+        let was_split = || self.router().successors(place.id).is_some();
+        let applied = match self.router().pursue(place, &mut command, deadline).await {
+            Ok(applied) => applied,
+            Err(unknown @ WriteError::Unknown { .. }) => {
+                return Err(QueryFailure::CommitUnknown(unknown.to_string()).into());
+            }
+            Err(WriteError::NotApplied { .. }) if was_split() => {
+                return Err(QueryFailure::Conflict.into());
+            }
+            Err(error) => return Err(error.into()),
+        };
+        match only_outcome(place.id, applied.outcomes) {
+            Ok(OpOutcome::History(HistoryOutcome::Done)) => {
+                Ok(Positions::written(place.id, applied.sequence))
+            }
+            Ok(OpOutcome::History(HistoryOutcome::Conflict)) => {
+                metrics::counter!("engram_transaction_conflicts_total").increment(1);
+                Err(QueryFailure::Conflict.into())
+            }
+            Ok(OpOutcome::OverLimit) => Err(over_limit().into()),
+            Ok(other) => Err(unfit(&other)),
+            Err(old @ Failure::Rejected(Rejection::RequestTooOld)) => {
+                Err(QueryFailure::CommitUnknown(old.to_string()).into())
+            }
+            Err(failure) => Err(failure),
+        }
+    }
+}
+
+fn has_content(op: &Op) -> bool {
+    match op {
+        Op::Update(update) => update.content.is_some(),
+        _ => op.memory().is_some_and(|it| !it.content.is_empty()),
+    }
+}

@@ -1,0 +1,156 @@
+//! What a statement on a blocking thread has of its call: the deadline, the caller, and a way to wait for tasks.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use engram_cluster::routing::Deadline;
+use engram_cluster::seams::Seams;
+use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
+use parking_lot::Mutex;
+
+use super::QueryFailure;
+use crate::api::Services;
+use crate::api::base::access::Principal;
+use crate::api::base::failure::Failure;
+use crate::api::base::token::Freshness;
+
+/// Cheap to clone.
+#[derive(Clone)]
+pub struct Link(Arc<Call>);
+
+pub struct Call {
+    pub services: Services,
+    /// As the request names it.
+    pub space: String,
+    pub freshness: Freshness,
+    pub caller: Principal,
+    pub deadline: Deadline,
+    is_cancelled: AtomicBool,
+    has_committed: AtomicBool,
+    is_first_attempt: AtomicBool,
+    /// The executor carries only its own errors, so the cause of one waits here.
+    failure: Mutex<Option<Failure>>,
+}
+
+impl std::ops::Deref for Link {
+    type Target = Call;
+
+    fn deref(&self) -> &Call {
+        &self.0
+    }
+}
+
+/// Ends the statement when its call is dropped.
+pub struct Cancel(Link);
+
+impl Drop for Cancel {
+    fn drop(&mut self) {
+        self.0.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Link {
+    pub fn new(
+        services: &Services,
+        (space, freshness): (&str, &Freshness),
+        caller: &Principal,
+        deadline: Deadline,
+    ) -> (Self, Cancel) {
+        let link = Self(Arc::new(Call {
+            services: services.clone(),
+            space: space.to_owned(),
+            freshness: freshness.clone(),
+            caller: caller.clone(),
+            deadline,
+            is_cancelled: AtomicBool::new(false),
+            has_committed: AtomicBool::new(false),
+            is_first_attempt: AtomicBool::new(false),
+            failure: Mutex::default(),
+        }));
+        (link.clone(), Cancel(link))
+    }
+
+    pub fn seams(&self) -> &Seams {
+        self.services.router().seams()
+    }
+
+    /// Whether a batch of `CALL { .. } IN TRANSACTIONS` was committed.
+    pub fn has_committed(&self) -> bool {
+        self.has_committed.load(Ordering::Relaxed)
+    }
+
+    pub fn note_committed_batch(&self) {
+        self.has_committed.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node would repeat the statement after a conflict, and has not had to.
+    pub fn is_first_attempt(&self) -> bool {
+        self.is_first_attempt.load(Ordering::Relaxed)
+    }
+
+    pub fn set_first_attempt(&self, is_first: bool) {
+        self.is_first_attempt.store(is_first, Ordering::Relaxed);
+    }
+
+    pub fn check_interrupt(&self) -> Result<(), Error> {
+        match self.is_cancelled.load(Ordering::Relaxed) || self.deadline.has_passed(self.seams()) {
+            true => Err(self.fail(QueryFailure::Timeout)),
+            false => Ok(()),
+        }
+    }
+
+    /// The error that ends the statement with this failure.
+    pub fn fail(&self, failure: impl Into<Failure>) -> Error {
+        let failure = failure.into();
+        let (kind, code) = match failure {
+            Failure::Query(QueryFailure::Timeout) => (ErrorKind::Interrupted, "Failure"),
+            Failure::Query(QueryFailure::TooLarge { .. }) => (ErrorKind::Store, COMMIT_TOO_LARGE),
+            _ => (ErrorKind::Store, "Failure"),
+        };
+        let error = Error::new(kind, code, failure.to_string());
+        *self.failure.lock() = Some(failure);
+        error
+    }
+
+    /// The reverse of [`Self::fail`].
+    pub fn cause_of(&self, error: Error) -> Failure {
+        let is_own = matches!(error.kind(), ErrorKind::Interrupted | ErrorKind::Store);
+        let kept = self.failure.lock().take().filter(|_| is_own);
+        kept.unwrap_or_else(|| error.into())
+    }
+
+    /// Runs a statement's work on a blocking thread, once it has a place.
+    pub async fn off_thread<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let (seams, places) = (self.seams(), &self.services.inner.queries.places);
+        let key = self.caller.key().map(|it| it.name.as_str());
+        let place = seams.timeout(self.deadline.left(seams), places.take(key));
+        let place = place.await.map_err(|_| QueryFailure::Timeout)?;
+        let done = seams.blocking(move || {
+            let _place = place;
+            work()
+        });
+        done.await.map_err(|error| self.cause_of(error))
+    }
+
+    /// Blocks until a task has done the work. The work must end by the deadline.
+    pub fn wait<T, F>(&self, work: impl FnOnce(Self) -> F) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        self.check_interrupt()?;
+        let busy = |what| self.fail(Failure::Busy { what, limit: 0 });
+        if !self.seams().tasks.work_can_wait() {
+            return Err(busy("statements that wait for other nodes"));
+        }
+        let ((done, result), work) = (std::sync::mpsc::sync_channel(1), work(self.clone()));
+        (self.seams()).spawn("query-step", async move { drop(done.send(work.await)) });
+        match result.recv() {
+            Ok(result) => result.map_err(|failure| self.fail(failure)),
+            Err(_) => Err(self.fail(QueryFailure::Timeout)),
+        }
+    }
+}

@@ -1,0 +1,253 @@
+//! Cypher statements and transactions (ADR 0050).
+//!
+//! ```text
+//! statements   parse and check, or take from the cache
+//! snapshot     one pinned state of each partition, here or on another node
+//! running      the executor on a blocking thread: it reads through `store`, and buffers its writes
+//! commit       `changes` as one log command, which validates what was read
+//! ```
+//!
+//! What must hold: a caller without the role `write` runs no statement that can write; a statement that fails has
+//! changed nothing, unless its error says otherwise.
+
+pub(super) mod bolt_routes;
+mod changes;
+mod commit;
+mod databases;
+mod documents;
+mod duplicates;
+mod failure;
+mod indexes;
+mod installed;
+mod link;
+mod memory;
+mod places;
+mod procedures;
+mod reply;
+mod running;
+mod schema;
+mod session;
+mod snapshot;
+mod statements;
+mod store;
+mod transactions;
+mod turns;
+mod values;
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::memory::MemoryBudget;
+use engram_cluster::routing::{Deadline, Pauses};
+use engram_core::transaction::SCHEMA_ID;
+use engram_core::types::{HashSlot, Release};
+use engram_cypher::{Map, Prepared};
+use engram_proto::v1;
+use tokio::sync::RwLock;
+
+pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
+pub use self::failure::QueryFailure;
+pub use self::installed::install_procedures;
+use self::link::Link;
+pub(crate) use self::memory::{Memory, ReplyMemory};
+pub(crate) use self::reply::{QueryReply, Reply};
+use self::running::Running;
+pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
+pub(super) use self::snapshot::Remote;
+use super::Services;
+use super::base::access::{Principal, rules};
+use super::base::failure::{Failure, InputError};
+use super::base::token::Freshness;
+use super::history::HistoryFailure;
+
+/// Partitions share so many turns, by their ids.
+const TURNS: usize = 64;
+/// How long a statement waits for its turn. Then it goes ahead, since the commit alone decides.
+const TURN_WAIT: Duration = Duration::from_millis(250);
+
+/// What the statements of one node share.
+pub(super) struct Queries {
+    prepared: statements::Cache,
+    warm: store::WarmCaches,
+    indexes: indexes::Indexes,
+    memory: Arc<memory::Pool>,
+    places: places::Places,
+    /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
+    turns: [Arc<RwLock<()>>; TURNS],
+    contended: turns::Contended,
+    transactions: transactions::Registry,
+    /// Random. The tags of the parallel relationships that this node creates come from it.
+    tag_seed: OnceLock<u64>,
+}
+
+impl Queries {
+    pub fn new(memory: MemoryBudget) -> Self {
+        Self {
+            prepared: statements::Cache::default(),
+            warm: store::WarmCaches::default(),
+            indexes: indexes::Indexes::new(memory),
+            memory: Arc::new(memory::Pool::new(memory)),
+            places: places::Places::default(),
+            turns: std::array::from_fn(|_| Arc::default()),
+            contended: turns::Contended::default(),
+            transactions: transactions::Registry::default(),
+            tag_seed: OnceLock::new(),
+        }
+    }
+}
+
+/// A statement with its parameters.
+#[derive(Clone)]
+struct Statement {
+    prepared: Arc<Prepared>,
+    parameters: Map,
+}
+
+impl Services {
+    pub(crate) async fn query(
+        &self,
+        mut request: v1::QueryRequest,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<QueryReply, Failure> {
+        self.require_nodes_of(Release::THIRD, "Cypher")?;
+        if !request.transaction.is_empty() {
+            return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
+        }
+        if let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await? {
+            return Ok(none);
+        }
+        let statement = self.statement(&mut request, caller).await?;
+        let freshness = match statement.prepared.writes() {
+            true => Freshness::Linearizable,
+            false => Freshness::of(request.consistency, request.token.take())?,
+        };
+        let (link, _cancel) = Link::new(self, (&request.space, &freshness), caller, deadline);
+        self.run_alone(&link, &statement).await
+    }
+
+    async fn run_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
+        let attempt = || Box::pin(self.query_alone(link, statement));
+        match statement.prepared.writes() {
+            true => attempt().await,
+            false => self.across_splits(attempt).await,
+        }
+    }
+
+    /// The statement of a request, if the caller may run it.
+    async fn statement(
+        &self,
+        request: &mut v1::QueryRequest,
+        caller: &Principal,
+    ) -> Result<Statement, Failure> {
+        let prepared = self.prepared(std::mem::take(&mut request.text)).await?;
+        if prepared.writes() {
+            if request.read_only {
+                return Err(QueryFailure::ReadOnly.into());
+            }
+            self.permit_writing(&request.space, caller).await?;
+        }
+        let parameters = values::parameters(std::mem::take(&mut request.parameters))?;
+        Ok(Statement {
+            prepared,
+            parameters,
+        })
+    }
+
+    async fn permit_writing(&self, space: &str, caller: &Principal) -> Result<(), Failure> {
+        self.permit(caller, &rules::may_write(space)).await?;
+        match self.router().map().release < Release::THIRD {
+            true => Err(InputError::UpgradePending("a statement that writes").into()),
+            false => Ok(()),
+        }
+    }
+
+    /// Runs a statement as a transaction of its own, again and again while its commit meets conflicts.
+    async fn query_alone<R: Reply>(
+        &self,
+        link: &Link,
+        statement: &Statement,
+    ) -> Result<R, Failure> {
+        let (seams, deadline) = (self.router().seams(), link.deadline);
+        let (mut pauses, mut conflicts) = (Pauses::default(), 0);
+        link.set_first_attempt(true);
+        loop {
+            let space = self.space_for(&link.space, &link.freshness, deadline);
+            let mut space = space.await?;
+            if !statement.prepared.writes() {
+                let running = Running::open(link, space, false).await?;
+                return running.execute_alone(statement).await.map(|it| it.0);
+            }
+            if statement.prepared.changes_index() {
+                narrow_to_schema(&mut space);
+            }
+            check_writable(&space, &link.space)?;
+            let turn = &self.inner.queries.turns[space.partitions[0].id.0 as usize % TURNS];
+            let wait = deadline.left(seams).min(TURN_WAIT);
+            let _turn = match conflicts {
+                0 => (seams.timeout(wait, turn.read()).await.ok(), None),
+                _ => (None, seams.timeout(wait, turn.write()).await.ok()),
+            };
+            match Box::pin(self.write_alone(link, space, statement)).await {
+                Err(failure) if link.has_committed() => {
+                    let what = "earlier batches of the statement were committed";
+                    let cause = failure.to_string();
+                    return Err(QueryFailure::PartlyCommitted { what, cause }.into());
+                }
+                Err(Failure::Query(QueryFailure::Conflict)) if !deadline.has_passed(seams) => {}
+                Err(Failure::Query(QueryFailure::Timeout)) if conflicts > 0 => {
+                    return Err(QueryFailure::Conflict.into());
+                }
+                result => return result,
+            }
+            metrics::counter!("engram_transaction_retries_total").increment(1);
+            drop(_turn);
+            conflicts += 1;
+            // The other writer is then on another node.
+            if conflicts > 1 {
+                pauses.pause(seams, deadline).await;
+            }
+        }
+    }
+
+    async fn write_alone<R: Reply>(
+        &self,
+        link: &Link,
+        space: SpaceRecord,
+        statement: &Statement,
+    ) -> Result<R, Failure> {
+        let running = Running::open(link, space, true).await?;
+        let (mut response, draft) = running.execute_alone::<R>(statement).await?;
+        if let Some(draft) = draft {
+            response.set_token(Box::pin(link.commit(draft)).await?.token());
+        }
+        Ok(response)
+    }
+}
+
+/// Leaves the one partition that a change of an index reads and writes.
+fn narrow_to_schema(space: &mut SpaceRecord) {
+    if space.partitions.len() > 1 {
+        space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
+    }
+}
+
+/// `name` is the space as the request names it.
+fn check_writable(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+    if space.as_of.is_some() {
+        return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
+    }
+    check_one_partition(space, name)
+}
+
+fn check_one_partition(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+    match space.partitions.len() {
+        1 => Ok(()),
+        partitions => Err(QueryFailure::SpansPartitions {
+            space: name.to_owned(),
+            partitions,
+        }
+        .into()),
+    }
+}

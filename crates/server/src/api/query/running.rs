@@ -1,0 +1,220 @@
+//! A transaction between its first read and its commit. Its statements run on blocking threads.
+
+use std::cell::RefCell;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Pauses;
+use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Transaction};
+use engram_proto::v1;
+
+use super::changes::{Draft, draft};
+use super::installed::installed;
+use super::link::Link;
+use super::memory::Grant;
+use super::procedures::Retrieval;
+use super::snapshot::Snapshot;
+use super::store::EngineStore;
+use super::{QueryFailure, Reply, Statement};
+use crate::api::base::failure::Failure;
+
+/// Nodes and relationships that one transaction creates, changes or deletes.
+const ENTITIES_WRITTEN_MAX: usize = 100_000;
+
+pub struct Running {
+    store: EngineStore,
+    transaction: Transaction,
+    /// For the executor's buffers and the transaction's writes.
+    memory: Grant,
+    may_write: bool,
+}
+
+/// Whether a statement may commit in batches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Batches {
+    Allowed,
+    Refused,
+}
+
+impl Running {
+    /// `may_write`: it records its reads.
+    pub async fn open(
+        link: &Link,
+        space: SpaceRecord,
+        may_write: bool,
+    ) -> Result<Box<Self>, Failure> {
+        let snapshot = Snapshot::open(link, space).await?;
+        Ok(Box::new(Self {
+            store: EngineStore::new(link.clone(), snapshot, may_write),
+            transaction: Transaction::new(),
+            memory: Grant::new(&link.services.inner.queries.memory),
+            may_write,
+        }))
+    }
+
+    pub fn space(&self) -> SpaceRecord {
+        self.store.snapshot().space.clone()
+    }
+
+    pub fn token(&self) -> v1::SessionToken {
+        self.store.snapshot().positions.token()
+    }
+
+    /// Runs the only statement, and returns its result with what is left to commit.
+    pub async fn execute_alone<R: Reply>(
+        self: Box<Self>,
+        statement: &Statement,
+    ) -> Result<(R, Option<Draft>), Failure> {
+        let statement = statement.clone();
+        self.off_thread(move |mut running| {
+            let response = running.execute_here(&statement, Batches::Allowed)?;
+            Ok((response, running.finish_here()?))
+        })
+        .await
+    }
+
+    /// Runs one statement of several, for the call of `link`.
+    pub async fn execute<R: Reply>(
+        mut self: Box<Self>,
+        link: &Link,
+        statement: Statement,
+    ) -> Result<(R, Box<Self>), Failure> {
+        self.store.link = link.clone();
+        self.off_thread(move |mut running| {
+            let response = running.execute_here(&statement, Batches::Refused)?;
+            // The client may stay away for long, and others need the memory.
+            running.store.rest();
+            if !running.transaction.has_writes() {
+                running.memory.shrink(0);
+            }
+            Ok((response, running))
+        })
+        .await
+    }
+
+    /// Lets go of the snapshot, and returns what is left to commit.
+    pub async fn finish(mut self: Box<Self>, link: &Link) -> Result<Option<Draft>, Failure> {
+        self.store.link = link.clone();
+        // One that cannot write leaves what it has read to later statements.
+        match self.transaction.has_writes() || !self.may_write {
+            true => self.off_thread(|running| running.finish_here()).await,
+            false => Ok(None),
+        }
+    }
+
+    async fn off_thread<T: Send + 'static>(
+        self: Box<Self>,
+        work: impl FnOnce(Box<Self>) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let link = self.store.link.clone();
+        link.off_thread(move || work(self)).await
+    }
+
+    fn execute_here<R: Reply>(
+        &mut self,
+        statement: &Statement,
+        batches: Batches,
+    ) -> Result<R, Error> {
+        let (store, link) = (&self.store, &self.store.link);
+        let entropy = RefCell::new(None);
+        let random = || {
+            let mut entropy = entropy.borrow_mut();
+            let stream = entropy.get_or_insert_with(|| {
+                let mut seed = blake3::Hasher::new();
+                seed.update(&link.seams().random_id()).finalize_xof()
+            });
+            let mut bits = [0; 8];
+            stream.fill(&mut bits);
+            u64::from_le_bytes(bits)
+        };
+        let now_nanos = i128::from(link.seams().clock.wall_millis()) * 1_000_000;
+        let interrupt = || link.check_interrupt();
+        let memory = |bytes| {
+            let covered = self.memory.cover(bytes).or_else(|_| {
+                link.services.inner.queries.warm.clear();
+                self.memory.cover(bytes)
+            });
+            covered.map_err(|it| link.fail(it))
+        };
+        let pauses = RefCell::new(Pauses::default());
+        let commit_batch = |changes| {
+            // A batch that was too large runs again in halves, and their commits must validate their reads.
+            let committed = commit_batch(store, &changes, &mut pauses.borrow_mut());
+            committed.inspect_err(|_| store.forget_reads())
+        };
+        let (own, installed) = (Retrieval(store), installed());
+        let mut options = Options::new(now_nanos, &random);
+        options.parameters = statement.parameters.clone();
+        (options.interrupt, options.memory) = (&interrupt, &memory);
+        options.limits = limits(link);
+        options.procedures = Some(match &installed {
+            Some(installed) => &*installed.1,
+            None => &own,
+        });
+        if batches == Batches::Allowed {
+            options.commit_batch = Some(&commit_batch);
+        }
+        let outcome = (self.transaction).execute(store, &statement.prepared, &options);
+        // A damaged index may be the cause of an error, too.
+        store.snapshot().check().map_err(|it| link.fail(it))?;
+        let mut response = R::of(outcome?, &statement.prepared, &link.services)?;
+        response.set_token(self.token());
+        Ok(response)
+    }
+
+    fn finish_here(self: Box<Self>) -> Result<Option<Draft>, Error> {
+        if !self.transaction.has_writes() {
+            self.store.keep_warm();
+            return Ok(None);
+        }
+        let changes = self.transaction.finish(&self.store)?;
+        draft(&self.store, &changes)
+    }
+}
+
+pub fn limits(link: &Link) -> Limits {
+    let mut limits = Limits::default();
+    limits.memory_bytes_max = link.services.inner.queries.memory.statement_bytes_max();
+    limits.entities_written_max = ENTITIES_WRITTEN_MAX;
+    limits
+}
+
+/// After a conflict of the first batch, the whole statement runs again. After that of a later one, only the batch.
+fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> Result<(), Error> {
+    let Some(draft) = draft(store, changes)? else {
+        return Ok(());
+    };
+    let pause = pauses.next(store.link.seams());
+    let (snapshot, is_committed) = store.link.wait(|link| async move {
+        let space = draft.space.clone();
+        let was_split = || {
+            (link.services.router())
+                .successors(space.partitions[0].id)
+                .is_some()
+        };
+        let is_committed = match Box::pin(link.commit(draft)).await {
+            Ok(_) => true,
+            Err(Failure::Query(QueryFailure::Conflict)) if link.has_committed() && !was_split() => {
+                false
+            }
+            Err(failure) => return Err(failure),
+        };
+        if is_committed {
+            link.note_committed_batch();
+        } else {
+            metrics::counter!("engram_transaction_retries_total").increment(1);
+            let seams = link.seams();
+            seams
+                .clock
+                .sleep(pause.min(link.deadline.left(seams)))
+                .await;
+        }
+        Ok((Snapshot::open(&link, space).await?, is_committed))
+    })?;
+    store.move_to(snapshot);
+    if !is_committed {
+        let message = QueryFailure::Conflict.to_string();
+        return Err(Error::new(ErrorKind::Conflict, "BatchConflict", message));
+    }
+    *pauses = Pauses::default();
+    store.retire_deleted(changes)
+}

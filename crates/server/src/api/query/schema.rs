@@ -1,0 +1,148 @@
+//! Indexes and constraints as the properties of one record.
+
+use std::sync::Arc;
+
+use engram_cluster::control::{ControlRefusal, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::transaction::{DEFINITIONS_PROPERTY, SCHEMA_ID, UNIQUE_PROPERTY, UniqueKey};
+use engram_core::types::{Value as Stored, Values};
+use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema};
+use engram_cypher::{Error, Value};
+use engram_proto::v1::value::Kind;
+
+use super::values::{from_stored, to_stored};
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Freshness;
+
+/// The names are stored.
+const KINDS: [(DefinitionKind, &str); 7] = [
+    (DefinitionKind::RangeIndex, "range"),
+    (DefinitionKind::TextIndex, "text"),
+    (DefinitionKind::PointIndex, "point"),
+    (DefinitionKind::LookupIndex, "lookup"),
+    (DefinitionKind::FullTextIndex, "fulltext"),
+    (DefinitionKind::VectorIndex, "vector"),
+    (DefinitionKind::UniqueConstraint, "unique"),
+];
+const ENTITIES: [(EntityKind, &str); 2] = [
+    (EntityKind::Node, "node"),
+    (EntityKind::Relationship, "relationship"),
+];
+
+fn name_of<T: PartialEq>(table: &[(T, &'static str)], wanted: &T) -> Value {
+    let found = table.iter().find(|(it, _)| it == wanted);
+    found.map(|(_, name)| *name).into()
+}
+
+fn named<T: Copy>(table: &[(T, &str)], name: Option<&Value>) -> Option<T> {
+    let name = name?.as_str()?;
+    table.iter().find(|it| it.1 == name).map(|it| it.0)
+}
+
+/// An entry of another form is no definition.
+pub fn decode(mut properties: Values) -> Schema {
+    let mut list = |key: &str, read: fn(&Value) -> Option<Definition>| {
+        let entries = properties.remove(key).map(from_stored);
+        let entries = entries.iter().filter_map(Value::as_list).flatten();
+        Vec::from_iter(entries.filter_map(read))
+    };
+    let mut definitions = list(DEFINITIONS_PROPERTY, definition);
+    // A merge or a sync can take the two lists from different sides. This is the one that the partitions enforce.
+    let mut enforced = list(UNIQUE_PROPERTY, constraint);
+    let is_same = |a: &Definition, b: &Definition| {
+        (&a.name, a.kind, a.entity, &a.labels, &a.properties)
+            == (&b.name, b.kind, b.entity, &b.labels, &b.properties)
+    };
+    definitions.retain(|a| !a.is_constraint() || enforced.iter().any(|b| is_same(a, b)));
+    enforced.retain(|a| !definitions.iter().any(|b| is_same(a, b)));
+    definitions.extend(enforced);
+    Schema::new(definitions)
+}
+
+/// The reverse of [`UniqueKey::to_entry`].
+fn constraint(entry: &Value) -> Option<Definition> {
+    let items: &[Value] = entry.as_list()?;
+    let ([name, entity, label], keys) = items.split_first_chunk()?;
+    let text = |it: &Value| it.as_str().map(Arc::from);
+    let keys: Vec<_> = keys.iter().map(text).collect::<Option<_>>()?;
+    let (name, labels) = (text(name)?, vec![text(label)?]);
+    let entity = named(&ENTITIES, Some(entity))?;
+    let kind = DefinitionKind::UniqueConstraint;
+    (!keys.is_empty()).then(|| Definition::new(name, kind, entity, labels, keys))
+}
+
+fn definition(entry: &Value) -> Option<Definition> {
+    let entry = entry.as_map()?;
+    let names = |key| -> Option<Vec<Arc<str>>> {
+        let items = entry.get(key)?.as_list()?.iter();
+        items.map(|it| it.as_str().map(Arc::from)).collect()
+    };
+    let mut definition = Definition::new(
+        entry.get("name")?.as_str()?.into(),
+        named(&KINDS, entry.get("kind"))?,
+        named(&ENTITIES, entry.get("entity"))?,
+        names("labels")?,
+        names("properties")?,
+    );
+    definition.options = entry.get("options")?.as_map()?.iter().cloned().collect();
+    Some(definition)
+}
+
+pub fn encode(schema: &Schema) -> Result<Values, Error> {
+    let entry = |it: &Definition| {
+        let names = |names: &[Arc<str>]| Value::List(names.iter().cloned().collect());
+        let fields = [
+            ("name", Value::from(Arc::clone(&it.name))),
+            ("kind", name_of(&KINDS, &it.kind)),
+            ("entity", name_of(&ENTITIES, &it.entity)),
+            ("labels", names(&it.labels)),
+            ("properties", names(&it.properties)),
+            (
+                "options",
+                Value::Map(it.options.clone().into_iter().collect()),
+            ),
+        ];
+        Value::Map(fields.into_iter().collect())
+    };
+    let definitions = Value::List(schema.definitions.iter().map(entry).collect());
+    let unique = schema.definitions.iter().filter_map(|it| {
+        let key = UniqueKey {
+            name: it.name.to_string(),
+            is_on_edges: it.entity == EntityKind::Relationship,
+            label: it.labels.first()?.to_string(),
+            keys: it.properties.iter().map(|key| key.to_string()).collect(),
+        };
+        it.is_constraint().then(|| key.to_entry())
+    });
+    Ok(Values::from([
+        (DEFINITIONS_PROPERTY.to_owned(), to_stored(&definitions)?),
+        (UNIQUE_PROPERTY.to_owned(), Stored::List(unique.collect())),
+    ]))
+}
+
+impl Services {
+    /// No partition could check a constraint alone after a split. Those of a scope stay with the scope.
+    pub(in crate::api) async fn check_no_constraint(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let ids = [SCHEMA_ID.to_owned()];
+        let stored = self.stored_schemas(&reading, &ids).await?;
+        let unique = stored
+            .values()
+            .filter_map(|it| it.values.get(UNIQUE_PROPERTY));
+        let mut lists = unique.filter_map(|it| it.kind.as_ref());
+        if !lists.any(|it| matches!(it, Kind::List(list) if !list.items.is_empty())) {
+            return Ok(());
+        }
+        let name = &space.config.name;
+        let reason = format!(
+            "space {name:?} has unique constraints, which need one partition; drop them first (SHOW CONSTRAINTS)"
+        );
+        Err(ControlRefusal::NotPossible { reason }.into())
+    }
+}

@@ -1,0 +1,235 @@
+//! Statements and transactions for a door whose connection holds its transaction, and whose clients name databases.
+//!
+//! Such a transaction pins its snapshot with its first statement, which decides whether it waits for a turn.
+
+use engram_cluster::routing::Deadline;
+use engram_core::types::Release;
+use engram_cypher::Map;
+use engram_proto::v1;
+
+use super::databases::{Change, SYSTEM_DATABASE};
+use super::link::Link;
+use super::transactions::Purpose;
+use super::turns::{Opening, Turn};
+use super::{QueryFailure, Reply, Statement};
+use crate::api::Services;
+use crate::api::base::access::Principal;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::token::Freshness;
+
+/// Where statements run.
+#[derive(Clone)]
+pub(crate) struct Target {
+    /// A space, as any request names it, or [`SYSTEM_DATABASE`].
+    pub database: String,
+    pub is_read_only: bool,
+}
+
+pub(crate) struct SessionStatement<'a> {
+    pub text: String,
+    pub parameters: Map,
+    /// The database that `SHOW DATABASES` calls the default.
+    pub default_database: &'a str,
+}
+
+pub(crate) struct Ran<R> {
+    pub reply: R,
+    /// The databases that it creates and drops.
+    pub database_changes: usize,
+}
+
+/// Dropping it rolls it back.
+pub(crate) struct SessionTransaction {
+    services: Services,
+    target: Target,
+    /// Once a statement has used the graph.
+    open: Option<Open>,
+    database_changes: Vec<Change>,
+}
+
+struct Open {
+    id: String,
+    purpose: Purpose,
+    opening: Opening,
+    _turn: Option<Turn>,
+}
+
+impl SessionTransaction {
+    pub fn target(&self) -> &Target {
+        &self.target
+    }
+
+    /// Its client is not idle.
+    pub fn keep(&self) {
+        if let Some(open) = &self.open {
+            self.services.keep_transaction(&open.id);
+        }
+    }
+
+    pub async fn run<R: Reply>(
+        &mut self,
+        asked: SessionStatement<'_>,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<Ran<R>, Failure> {
+        let (services, target) = (&self.services, &self.target);
+        let (name, default) = (&*target.database, asked.default_database);
+        let opening = Opening::of(name, &asked.text);
+        let statement = services.session_statement(target, asked, caller).await?;
+        if !self.database_changes.is_empty()
+            || self.open.is_some() && statement.prepared.changes_databases()
+        {
+            let why = "a transaction that creates or drops a database can have no other statement";
+            return Err(InputError::Invalid(why.into()).into());
+        }
+        if is_for_catalog(target, &statement) {
+            let (link, _cancel) =
+                Link::new(services, (name, &Freshness::Linearizable), caller, deadline);
+            let (reply, changes) = services.run_on_catalog(&link, statement, default).await?;
+            self.database_changes = changes;
+            return Ok(Ran {
+                reply,
+                database_changes: self.database_changes.len(),
+            });
+        }
+        let open = match &mut self.open {
+            Some(open) => open,
+            none => {
+                let (purpose, turn) = if target.is_read_only {
+                    (Purpose::Reads, None)
+                } else {
+                    let space = services.space_for(name, &Freshness::Linearizable, deadline);
+                    let space = Box::pin(space).await?;
+                    let turn = services.take_turn(&space, (opening, &statement.prepared), deadline);
+                    match statement.prepared.changes_index() && space.partitions.len() > 1 {
+                        true => (Purpose::Indexes, turn.await),
+                        false => (Purpose::WritesIfPossible, turn.await),
+                    }
+                };
+                let id = services.open_transaction(name.to_owned(), purpose, deadline, caller);
+                none.insert(Open {
+                    id: Box::pin(id).await?,
+                    purpose,
+                    opening,
+                    _turn: turn,
+                })
+            }
+        };
+        if open.purpose == Purpose::Indexes && !statement.prepared.changes_index() {
+            let why = "on several partitions, a transaction that creates or drops indexes can have no other statement";
+            return Err(InputError::Invalid(why.into()).into());
+        }
+        let borrowed = services.borrow_transaction(&open.id, name)?;
+        let reply = services.execute_borrowed(borrowed, name, statement, deadline, caller);
+        Ok(Ran {
+            reply: Box::pin(reply).await?,
+            database_changes: 0,
+        })
+    }
+
+    /// Returns the positions that it read or wrote, if it has used the graph.
+    pub async fn commit(
+        mut self,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<Option<v1::SessionToken>, Failure> {
+        let (changes, services) = (std::mem::take(&mut self.database_changes), &self.services);
+        let Some(open) = &self.open else {
+            let changed = services.change_databases(changes, deadline, caller);
+            return changed.await.map(|()| None);
+        };
+        let request = v1::TransactionRequest {
+            space: self.target.database.clone(),
+            transaction: open.id.clone(),
+        };
+        let committed = Box::pin(services.commit_transaction(request, deadline, caller)).await;
+        if committed == Err(QueryFailure::Conflict.into()) {
+            services.note_conflict(open.opening);
+        }
+        Ok(committed?.token)
+    }
+}
+
+impl Drop for SessionTransaction {
+    fn drop(&mut self) {
+        if let Some(open) = &self.open {
+            self.services.discard_transaction(&open.id);
+        }
+    }
+}
+
+fn is_for_catalog(target: &Target, statement: &Statement) -> bool {
+    target.database == SYSTEM_DATABASE || statement.prepared.concerns_databases()
+}
+
+impl Services {
+    /// Fails unless the name is that of a space, or of one of its branches, points or scopes.
+    pub(crate) async fn require_database(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let space = self.space_for(name, &Freshness::Linearizable, deadline);
+        Box::pin(space).await.map(drop)
+    }
+
+    pub(crate) async fn begin_session_transaction(
+        &self,
+        target: Target,
+        deadline: Deadline,
+    ) -> Result<SessionTransaction, Failure> {
+        if target.database != SYSTEM_DATABASE {
+            self.require_database(&target.database, deadline).await?;
+        }
+        Ok(SessionTransaction {
+            services: self.clone(),
+            target,
+            open: None,
+            database_changes: Vec::new(),
+        })
+    }
+
+    /// Runs a statement as a transaction of its own.
+    pub(crate) async fn run_session_statement<R: Reply>(
+        &self,
+        target: &Target,
+        asked: SessionStatement<'_>,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<Ran<R>, Failure> {
+        let default = asked.default_database;
+        let statement = self.session_statement(target, asked, caller).await?;
+        let named = (&*target.database, &Freshness::Linearizable);
+        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let (reply, changes) = match is_for_catalog(target, &statement) {
+            true => Box::pin(self.run_on_catalog(&link, statement, default)).await?,
+            false => (self.run_alone(&link, &statement).await?, Vec::new()),
+        };
+        let database_changes = changes.len();
+        self.change_databases(changes, deadline, caller).await?;
+        Ok(Ran {
+            reply,
+            database_changes,
+        })
+    }
+
+    async fn session_statement(
+        &self,
+        target: &Target,
+        asked: SessionStatement<'_>,
+        caller: &Principal,
+    ) -> Result<Statement, Failure> {
+        self.require_nodes_of(Release::THIRD, "Cypher")?;
+        let statement = Statement {
+            prepared: self.prepared(asked.text).await?,
+            parameters: asked.parameters,
+        };
+        if statement.prepared.writes() && target.is_read_only {
+            return Err(QueryFailure::ReadOnly.into());
+        }
+        if statement.prepared.writes() && !is_for_catalog(target, &statement) {
+            self.permit_writing(&target.database, caller).await?;
+        }
+        Ok(statement)
+    }
+}

@@ -1,0 +1,422 @@
+//! A snapshot as the executor's store: handles, caches, and the record of what was read.
+//!
+//! What must hold: every answer that the executor gets is covered by an observation, and no order depends on the layout.
+
+mod by_value;
+mod caches;
+mod estimates;
+mod lookups;
+mod nodes;
+mod observed;
+mod regions;
+mod relationships;
+mod subjects;
+mod topology;
+mod warm;
+
+use std::cell::{Ref, RefCell};
+use std::sync::Arc;
+
+use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::transaction::{Observation, schema_hash};
+use engram_cypher::schema::Schema;
+use engram_cypher::store::{
+    Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token, Topology,
+    scan_names,
+};
+use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
+
+use self::caches::{Caches, Handles};
+use self::observed::Observed;
+pub use self::regions::Region;
+pub use self::warm::WarmCaches;
+use self::warm::{Key, Warm};
+use super::link::Link;
+use super::memory::Grant;
+use super::schema;
+use super::snapshot::Snapshot;
+use crate::api::base::reads::unfit;
+
+pub const CONTENT: &str = "_content";
+pub const EMBEDDING: &str = "_embedding";
+pub const CONFIDENCE: &str = "_confidence";
+pub const EXPIRES_AT: &str = "_expires_at";
+pub const WEIGHT: &str = "_weight";
+
+/// What an open transaction keeps of its reads while no statement runs.
+const RESTING_CACHE_BYTES: usize = 512 << 10;
+
+/// Records, and lists of neighbours, that one question to another node reads ahead.
+const RECORDS_AHEAD: u64 = 256;
+const LISTS_AHEAD: u64 = 32;
+/// The pages in which one hint or read-ahead fetches records, of all parts together.
+const PAGES_AHEAD: usize = 2;
+
+pub struct EngineStore {
+    /// Of the call that uses the store at present.
+    pub link: Link,
+    snapshot: RefCell<Snapshot>,
+    handles: RefCell<Handles>,
+    caches: RefCell<Caches>,
+    /// `None` in a transaction that cannot write.
+    observed: Option<RefCell<Observed>>,
+    memory: Grant,
+}
+
+impl EngineStore {
+    pub fn new(link: Link, snapshot: Snapshot, may_write: bool) -> Self {
+        let queries = &link.services.inner.queries;
+        // What is cached is not observed again.
+        let key = Key::of(&snapshot).filter(|_| !may_write);
+        let warm = key.and_then(|key| queries.warm.take(&key));
+        let warm = warm.unwrap_or_else(|| Warm {
+            handles: Handles::default(),
+            caches: Caches::default(),
+            memory: Grant::new(&queries.memory),
+        });
+        Self {
+            link,
+            snapshot: RefCell::new(snapshot),
+            handles: RefCell::new(warm.handles),
+            caches: RefCell::new(warm.caches),
+            observed: may_write.then(RefCell::default),
+            memory: warm.memory,
+        }
+    }
+
+    /// Leaves what it has read to later statements. May block.
+    pub fn keep_warm(self) {
+        let Some(key) = Key::of(&self.snapshot()).filter(|_| self.observed.is_none()) else {
+            return;
+        };
+        let mut warm = Warm {
+            handles: self.handles.into_inner(),
+            caches: self.caches.into_inner(),
+            memory: self.memory,
+        };
+        warm.handles.make_room_for_labels();
+        warm.caches.end_statement();
+        self.link.services.keep_warm(key, warm);
+    }
+
+    /// Between the statements of a transaction.
+    pub fn rest(&self) {
+        let mut caches = self.caches.borrow_mut();
+        caches.trim(RESTING_CACHE_BYTES);
+        (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
+    }
+
+    pub fn snapshot(&self) -> Ref<'_, Snapshot> {
+        self.snapshot.borrow()
+    }
+
+    /// Goes on with a later state, as a new transaction. Handles keep their meaning.
+    pub fn move_to(&self, snapshot: Snapshot) {
+        self.snapshot.replace(snapshot);
+        self.forget_reads();
+    }
+
+    /// After a batch has committed. The handles of what it has deleted must not name what is later created in its place.
+    pub fn retire_deleted(&self, changes: &Changes) -> Result<()> {
+        for it in &changes.deleted_relationships {
+            let key = self.edge_key(&it.identity)?;
+            self.handles.borrow_mut().retire_relationship(&key);
+        }
+        for it in &changes.deleted_nodes {
+            let hash = self.stored_id(&it.element_id)?.hash();
+            self.handles.borrow_mut().retire_node(hash);
+        }
+        Ok(())
+    }
+
+    pub fn forget_reads(&self) {
+        self.caches.take();
+        self.handles.borrow_mut().forget_labels();
+        self.observed.iter().for_each(|it| drop(it.take()));
+    }
+
+    pub fn scope(&self) -> Option<String> {
+        let snapshot = self.snapshot();
+        snapshot.space.scope().map(|it| it.name().to_owned())
+    }
+
+    pub fn ask(&self, part: usize, question: GraphQuestion) -> Result<GraphAnswer> {
+        self.snapshot().ask(&self.link, part, question)
+    }
+
+    pub fn ask_all(&self, question: &GraphQuestion) -> Result<Vec<GraphAnswer>> {
+        self.snapshot().ask_all(&self.link, question)
+    }
+
+    /// Asks each part about its items, until it has answered for all. The answers are in the order of the items.
+    pub fn ask_about<I: Clone, T>(
+        &self,
+        items: &[(usize, I)],
+        question: impl Fn(Vec<I>) -> GraphQuestion,
+        unpack: impl Fn(GraphAnswer) -> Option<Vec<T>>,
+    ) -> Result<Vec<T>> {
+        let answers = self.ask_in_rounds(items, usize::MAX, question, unpack)?;
+        Ok(answers.into_iter().flatten().collect())
+    }
+
+    /// As [`Self::ask_about`], but it gives up after so many rounds. In each, a part answers with one page.
+    fn ask_in_rounds<I: Clone, T>(
+        &self,
+        items: &[(usize, I)],
+        mut rounds: usize,
+        question: impl Fn(Vec<I>) -> GraphQuestion,
+        unpack: impl Fn(GraphAnswer) -> Option<Vec<T>>,
+    ) -> Result<Vec<Option<T>>> {
+        let mut answers: Vec<Option<T>> = items.iter().map(|_| None).collect();
+        let mut waiting = Vec::from_iter(0..items.len());
+        waiting.sort_by_key(|at| items[*at].0);
+        while !waiting.is_empty() && rounds > 0 {
+            rounds -= 1;
+            let groups = Vec::from_iter(waiting.chunk_by(|a, b| items[*a].0 == items[*b].0));
+            let questions = groups.iter().map(|group| {
+                let asked = group.iter().map(|at| items[*at].1.clone());
+                (items[group[0]].0, question(asked.collect()))
+            });
+            let replies = self.snapshot().ask_each(&self.link, questions.collect())?;
+            for (group, reply) in groups.into_iter().zip(replies) {
+                let reply = unpack(reply).filter(|it| !it.is_empty());
+                for (at, answer) in group.iter().zip(reply.ok_or_else(|| self.unfit())?) {
+                    answers[*at] = Some(answer);
+                }
+            }
+            waiting.retain(|at| answers[*at].is_none());
+        }
+        Ok(answers)
+    }
+
+    /// The handles to read along with one that is missing. Handles are numbered as they are found, so a statement that
+    /// reads one from another node usually reads the next ones soon. A transaction that may write reads only what it needs.
+    fn read_ahead(&self, handle: u64, handles: usize, most: u64) -> std::ops::Range<u64> {
+        // What does not fit into the caches would be read again for each handle.
+        let most = (most >> (2 * self.caches.borrow().floods.min(16))).max(1);
+        match self.observed.is_none() && !self.snapshot().is_local() {
+            true => handle..(handle + most).min(handles as u64),
+            false => handle..handle + 1,
+        }
+    }
+
+    pub fn unfit(&self) -> Error {
+        self.link.fail(unfit("a question about a snapshot"))
+    }
+
+    /// To be called after handles or caches have grown.
+    fn account(&self) -> Result<()> {
+        let mut caches = self.caches.borrow_mut();
+        caches.trim(self.memory.cache_bytes_max());
+        let bytes = self.handles.borrow().bytes();
+        let covered = self.memory.cover(bytes + caches.bytes).or_else(|_| {
+            caches.trim(0);
+            self.link.services.inner.queries.warm.clear();
+            self.memory.cover(bytes)
+        });
+        covered.map_err(|it| self.link.fail(it))
+    }
+}
+
+impl Store for EngineStore {
+    fn token(&self, name: &str) -> Result<Token> {
+        Ok(self.handles.borrow_mut().token(name))
+    }
+
+    fn name(&self, token: Token) -> Result<Arc<str>> {
+        Ok(Arc::clone(self.handles.borrow().name(token)))
+    }
+
+    fn nodes(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        self.select(selection)
+    }
+
+    fn node_by_element_id(&self, element_id: &str) -> Result<Option<NodeId>> {
+        match self.plain_to_stored(element_id) {
+            Ok(id) => Ok(self.nodes_by_stored_id(&[id.as_str()])?[0]),
+            Err(_) => Ok(None),
+        }
+    }
+
+    fn node_by_id(&self, id: i64) -> Result<Option<NodeId>> {
+        self.node_by_number(id)
+    }
+
+    fn count_nodes(&self, label: Option<Token>) -> Result<Option<u64>> {
+        let lookup = self.lookup_of(label.as_slice());
+        self.observe(|| Observation::Lookup(lookup.clone()));
+        self.count(lookup).map(Some)
+    }
+
+    fn estimate(&self, selection: &Selection) -> Result<u64> {
+        match self.element_ids_of(selection) {
+            Some(ids) => Ok(ids.len() as u64),
+            None => self.count(self.lookup(selection)?),
+        }
+    }
+
+    fn estimate_relationships(&self, kind: Option<Token>) -> Result<u64> {
+        self.estimate_all(kind)
+    }
+
+    fn estimate_incident(
+        &self,
+        label: Token,
+        direction: Direction,
+        kind: Token,
+    ) -> Result<Option<u64>> {
+        self.estimate_at(Some(label), direction, Some(kind))
+            .map(Some)
+    }
+
+    fn has_label(&self, node: NodeId, label: Token) -> Result<bool> {
+        self.is_labelled(node, label)
+    }
+
+    fn labels(&self, node: NodeId) -> Result<Vec<Token>> {
+        Ok(self.record(node)?.labels.clone())
+    }
+
+    fn property(&self, node: NodeId, key: Token) -> Result<Value> {
+        self.property_or_field(node, key)
+    }
+
+    fn properties(&self, node: NodeId) -> Result<Vec<(Token, Value)>> {
+        Ok(self.record(node)?.properties.without_fields())
+    }
+
+    fn element_id(&self, node: NodeId) -> Result<Arc<str>> {
+        Ok(Arc::clone(&self.unobserved_record(node)?.element_id))
+    }
+
+    fn id(&self, node: NodeId) -> Result<i64> {
+        Ok(nodes::number_of(self.place_of(node).1))
+    }
+
+    fn relationships(
+        &self,
+        node: NodeId,
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        self.neighbors(node, direction, types, found)
+    }
+
+    fn relationships_between(
+        &self,
+        node: NodeId,
+        other: NodeId,
+        direction: Direction,
+        types: &[Token],
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        self.neighbors_between((node, other), direction, types, found)
+    }
+
+    fn relationships_with(
+        &self,
+        kind: Token,
+        key: Token,
+        value: &Value,
+    ) -> Result<Vec<RelationshipId>> {
+        self.relationships_by_value(kind, key, value)
+    }
+
+    fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>> {
+        self.find_relationship(element_id)
+    }
+
+    fn ends(&self, relationship: RelationshipId) -> Result<Ends> {
+        Ok(self.handles.borrow().ends(relationship))
+    }
+
+    fn relationship_property(&self, relationship: RelationshipId, key: Token) -> Result<Value> {
+        let record = self.edge_record(relationship)?;
+        Ok(match record.properties.get(key) {
+            None if key == caches::WEIGHT_TOKEN => record.weight.into(),
+            stored => stored.cloned().unwrap_or_default(),
+        })
+    }
+
+    fn relationship_properties(&self, relationship: RelationshipId) -> Result<Vec<(Token, Value)>> {
+        Ok(self.edge_record(relationship)?.properties.without_fields())
+    }
+
+    fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>> {
+        Ok(relationships::identity_of(&self.key_of(relationship)?.1).element_id)
+    }
+
+    fn relationship_id(&self, relationship: RelationshipId) -> Result<i64> {
+        Ok(relationships::identity_of(&self.key_of(relationship)?.1).id)
+    }
+
+    fn wants_prefetch(&self) -> bool {
+        !self.snapshot().is_local()
+    }
+
+    fn prefetch_nodes(&self, nodes: &[NodeId]) -> Result<()> {
+        self.load_records(nodes)
+    }
+
+    fn prefetch_relationships(
+        &self,
+        nodes: &[NodeId],
+        direction: Direction,
+        types: &[Token],
+    ) -> Result<()> {
+        self.load_neighbors(nodes, direction, types)
+    }
+
+    fn new_node(&self, element_id: Option<&str>) -> Result<Identity> {
+        self.name_node(element_id)
+    }
+
+    fn new_relationship(&self, start: &str, kind: &str, end: &str) -> Result<Identity> {
+        self.name_relationship(start, kind, end)
+    }
+
+    fn initial_field(&self, field: &str) -> Value {
+        match field {
+            CONFIDENCE | WEIGHT => 1.0.into(),
+            _ => Value::Null,
+        }
+    }
+
+    fn schema(&self) -> Result<Arc<Schema>> {
+        if let Some(schema) = &self.caches.borrow().schema {
+            return Ok(Arc::clone(schema));
+        }
+        self.observe(|| Observation::Version(schema_hash(self.scope().as_deref())));
+        let slot = self
+            .stored_id(engram_core::transaction::SCHEMA_ID)?
+            .hash_slot();
+        let part = self.snapshot().part_of(slot);
+        let GraphAnswer::Nodes(mut found) = self.ask(part, GraphQuestion::Schema)? else {
+            return Err(self.unfit());
+        };
+        let properties = found.pop().flatten().map(|it| it.properties);
+        let schema = Arc::new(schema::decode(properties.unwrap_or_default()));
+        self.caches.borrow_mut().schema = Some(Arc::clone(&schema));
+        Ok(schema)
+    }
+
+    fn names_in_use(
+        &self,
+        kind: NameKind,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Vec<Token>> {
+        match kind {
+            NameKind::Label if self.scope().is_none() => self.labels_in_use(progress),
+            _ => scan_names(self, kind, progress),
+        }
+    }
+
+    fn topology(
+        &self,
+        projection: &Projection,
+        progress: &mut dyn FnMut(usize) -> Result<()>,
+    ) -> Result<Topology> {
+        self.gather_topology(projection, progress)
+    }
+}

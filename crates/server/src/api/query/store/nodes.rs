@@ -1,0 +1,234 @@
+//! Memories as nodes: their ids, labels, properties and fields.
+
+use std::sync::Arc;
+
+use engram_core::partition::{GraphAnswer, GraphNode, GraphQuestion};
+use engram_core::scope::{id_in, split_id};
+use engram_core::transaction::{Observation, SCHEMA_ID};
+use engram_core::types::{HashSlot, MemoryHash, MemoryId, MemoryIdError};
+use engram_cypher::store::{Identity, Token};
+use engram_cypher::{Error, ErrorKind, NodeId, Result, Value};
+
+use super::caches::{
+    CONFIDENCE_TOKEN, CONTENT_TOKEN, EMBEDDING_TOKEN, ENTRY_BYTES, EXPIRES_AT_TOKEN, ID_TOKEN,
+    NodeRecord, is_node_field,
+};
+use super::{EngineStore, PAGES_AHEAD, RECORDS_AHEAD};
+use crate::api::base::failure::InputError;
+use crate::api::base::scopes::{Way, translate_marks_in};
+
+/// The first 63 bits, so that numbers are in the order of hashes.
+pub fn number_of(hash: MemoryHash) -> i64 {
+    (u128::from_be_bytes(hash.0) >> 65) as i64
+}
+
+pub fn gone(entity: &str) -> Error {
+    let message =
+        format!("a {entity} was deleted after an earlier batch of the statement had read it");
+    Error::new(ErrorKind::EntityNotFound, "DeletedEntityAccess", message)
+}
+
+impl EngineStore {
+    #[inline]
+    pub(super) fn place_of(&self, node: NodeId) -> (usize, MemoryHash) {
+        self.handles.borrow().place(node)
+    }
+
+    pub(super) fn plain_to_stored(&self, element_id: &str) -> Result<MemoryId, MemoryIdError> {
+        id_in(self.snapshot().space.scope(), MemoryId::new(element_id)?)
+    }
+
+    /// The id under which the node with this element id is stored.
+    pub fn stored_id(&self, element_id: &str) -> Result<MemoryId> {
+        let invalid = |why| self.link.fail(InputError::MemoryId { what: "_id", why });
+        self.plain_to_stored(element_id).map_err(invalid)
+    }
+
+    pub fn nodes_by_stored_id(&self, ids: &[&str]) -> Result<Vec<Option<NodeId>>> {
+        let place = |id: &&str| {
+            (
+                self.snapshot().part_of(HashSlot::of(id)),
+                MemoryHash::of(id),
+            )
+        };
+        let places = Vec::from_iter(ids.iter().map(place));
+        (places.iter()).for_each(|(_, hash)| self.observe(|| Observation::Exists(*hash)));
+        self.existing(&places)
+    }
+
+    /// The handles of those memories that exist in the given parts.
+    pub(super) fn existing(&self, places: &[(usize, MemoryHash)]) -> Result<Vec<Option<NodeId>>> {
+        let exist = self.ask_about(places, GraphQuestion::Exist, |answer| match answer {
+            GraphAnswer::Exist(exist) => Some(exist),
+            _ => None,
+        })?;
+        let mut handles = self.handles.borrow_mut();
+        let found = places.iter().zip(exist);
+        let found = found.map(|((part, hash), exists)| exists.then(|| handles.node(*part, *hash)));
+        Ok(found.collect())
+    }
+
+    #[inline]
+    pub(super) fn is_labelled(&self, node: NodeId, label: Token) -> Result<bool> {
+        if let Some(known) = self.handles.borrow_mut().known_label(node, label) {
+            return Ok(known);
+        }
+        let (part, hash) = self.place_of(node);
+        self.observe(|| Observation::Version(hash));
+        let here = (self.snapshot().parts[part].view())
+            .map(|view| view.has_label(hash, self.handles.borrow().name(label)));
+        let is_present = match here {
+            Some(is_present) => is_present,
+            None => self.record(node)?.labels.contains(&label),
+        };
+        (self.handles.borrow_mut()).note_label(node, label, is_present);
+        Ok(is_present)
+    }
+
+    #[inline]
+    pub(super) fn record(&self, node: NodeId) -> Result<Arc<NodeRecord>> {
+        self.observe(|| Observation::Version(self.place_of(node).1));
+        self.unobserved_record(node)
+    }
+
+    /// For what never changes in a record.
+    #[inline]
+    pub(super) fn unobserved_record(&self, node: NodeId) -> Result<Arc<NodeRecord>> {
+        if let Some(record) = self.caches.borrow().records.get(&node) {
+            return Ok(Arc::clone(record));
+        }
+        let ahead = self.read_ahead(node.0, self.handles.borrow().node_count(), RECORDS_AHEAD);
+        if ahead.end > node.0 + 1 {
+            self.load_records(&Vec::from_iter(ahead.map(NodeId)))?;
+            if let Some(record) = self.caches.borrow().records.get(&node) {
+                return Ok(Arc::clone(record));
+            }
+        }
+        let record = self.keep(node, self.fetch(self.place_of(node), false)?);
+        self.account()?;
+        Ok(record)
+    }
+
+    fn fetch(&self, (part, hash): (usize, MemoryHash), with_embeddings: bool) -> Result<GraphNode> {
+        let question = GraphQuestion::Nodes {
+            memories: vec![hash],
+            with_embeddings,
+        };
+        match self.ask(part, question)? {
+            GraphAnswer::Nodes(mut found) => found.pop().flatten().ok_or_else(|| gone("node")),
+            _ => Err(self.unfit()),
+        }
+    }
+
+    /// A memory of the only partition, as it is stored.
+    pub fn stored_node(&self, id: &MemoryId) -> Result<GraphNode> {
+        self.observe(|| Observation::Version(id.hash()));
+        self.fetch((0, id.hash()), false)
+    }
+
+    pub(super) fn load_records(&self, nodes: &[NodeId]) -> Result<()> {
+        let mut missing = nodes.to_vec();
+        missing.retain(|node| {
+            let is_remote = self.snapshot().parts[self.place_of(*node).0]
+                .view()
+                .is_none();
+            is_remote && !self.caches.borrow().records.contains_key(node)
+        });
+        missing.sort_unstable();
+        missing.dedup();
+        let places = Vec::from_iter(missing.iter().map(|node| self.place_of(*node)));
+        let question = |memories| GraphQuestion::Nodes {
+            memories,
+            with_embeddings: false,
+        };
+        let rounds = PAGES_AHEAD.div_ceil(self.snapshot().parts.len());
+        let found = self.ask_in_rounds(&places, rounds, question, |answer| match answer {
+            GraphAnswer::Nodes(found) => Some(found),
+            _ => None,
+        })?;
+        for (node, stored) in missing.into_iter().zip(found) {
+            stored.flatten().map(|stored| self.keep(node, stored));
+        }
+        self.account()
+    }
+
+    fn keep(&self, node: NodeId, mut stored: GraphNode) -> Arc<NodeRecord> {
+        let snapshot = self.snapshot();
+        translate_marks_in(&mut stored.properties, snapshot.space.scope().map(Way::Out));
+        let mut handles = self.handles.borrow_mut();
+        let id = stored.id.as_str();
+        let plain_id = snapshot.space.scope().and_then(|it| it.plain_id(id));
+        let record = Arc::new(NodeRecord {
+            element_id: plain_id.unwrap_or(id).into(),
+            labels: stored.labels.iter().map(|it| handles.token(it)).collect(),
+            content: (!stored.content.is_empty()).then(|| stored.content.as_str().into()),
+            confidence: stored.confidence.to_decimal(),
+            expires_at_millis: stored.expires_at_millis.and_then(|it| it.try_into().ok()),
+            properties: handles.properties(stored.properties, is_node_field),
+        });
+        let mut caches = self.caches.borrow_mut();
+        caches.bytes += ENTRY_BYTES + size_of::<NodeRecord>() + id.len();
+        caches.bytes += stored.content.len() + record.properties.bytes();
+        caches.records.insert(node, Arc::clone(&record));
+        record
+    }
+
+    /// A stored property with the name of a field takes its place.
+    pub(super) fn property_or_field(&self, node: NodeId, key: Token) -> Result<Value> {
+        let record = self.record(node)?;
+        Ok(match (record.properties.get(key), key) {
+            (Some(value), _) => value.clone(),
+            (None, ID_TOKEN) => Arc::clone(&record.element_id).into(),
+            (None, CONTENT_TOKEN) => record.content.clone().into(),
+            (None, EMBEDDING_TOKEN) => self.embedding(node)?,
+            (None, CONFIDENCE_TOKEN) => record.confidence.into(),
+            (None, EXPIRES_AT_TOKEN) => record.expires_at_millis.into(),
+            (None, _) => Value::Null,
+        })
+    }
+
+    fn embedding(&self, node: NodeId) -> Result<Value> {
+        if let Some(known) = self.caches.borrow().embeddings.get(&node) {
+            return Ok(known.clone());
+        }
+        let components = self.fetch(self.place_of(node), true)?.embedding;
+        let list = components.map(|it| Value::List(it.into_iter().map(f64::from).collect()));
+        let value = list.unwrap_or_default();
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += ENTRY_BYTES + value.size_bytes();
+            caches.embeddings.insert(node, value.clone());
+        }
+        self.account().map(|()| value)
+    }
+
+    pub(super) fn name_node(&self, given: Option<&str>) -> Result<Identity> {
+        let element_id: Arc<str> = given.map_or_else(|| self.draw_id().into(), Arc::from);
+        let id = self.stored_id(&element_id)?;
+        if split_id(id.as_str()).1 == SCHEMA_ID {
+            return Err(self
+                .link
+                .fail(InputError::Reserved(format!("the id {SCHEMA_ID}"))));
+        }
+        if given.is_none() {
+            self.caches.borrow_mut().drawn.insert(id.hash());
+        } else if self.nodes_by_stored_id(&[id.as_str()])?[0].is_some() {
+            let message = format!("a node with the _id {element_id:?} exists already; use MERGE");
+            let kind = ErrorKind::ConstraintVerificationFailed;
+            return Err(Error::new(kind, "UniquenessViolated", message));
+        }
+        let id = number_of(id.hash());
+        Ok(Identity { element_id, id })
+    }
+
+    /// They ascend within a millisecond too.
+    fn draw_id(&self) -> String {
+        let (seams, mut random) = (self.link.seams(), [0; 10]);
+        seams.entropy.fill(&mut random);
+        let builder = uuid::Builder::from_unix_timestamp_millis(seams.clock.wall_millis(), &random);
+        let drawn = builder.into_uuid().as_u128();
+        let last = &mut self.caches.borrow_mut().last_drawn;
+        *last = drawn.max(*last + 1 + u128::from(drawn as u32));
+        uuid::Uuid::from_u128(*last).to_string()
+    }
+}

@@ -1,0 +1,275 @@
+//! Explicit transactions. Each lives on the node that began it, and holds no lock, so one that is abandoned delays nobody.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use engram_cluster::routing::Deadline;
+use engram_cluster::routing::snapshots::SNAPSHOT_IDLE_MAX;
+use engram_core::types::{NodeId, Release};
+use engram_proto::v1;
+use parking_lot::Mutex;
+
+use super::link::Link;
+use super::running::Running;
+use super::{
+    QueryFailure, QueryReply, Reply, Statement, check_one_partition, check_writable,
+    narrow_to_schema,
+};
+use crate::api::Services;
+use crate::api::base::access::Principal;
+use crate::api::base::failure::Failure;
+use crate::api::base::token::Freshness;
+
+/// Transactions that are open on one node.
+const TRANSACTIONS_MAX: usize = 1_024;
+/// Those of them that one API key may have.
+const TRANSACTIONS_PER_KEY_MAX: usize = 512;
+/// How long a transaction stays open without a statement.
+const TRANSACTION_IDLE_MAX: Duration = Duration::from_secs(60);
+/// How long a transaction stays open. A purge waits for its snapshot.
+const TRANSACTION_AGE_MAX: Duration = Duration::from_secs(600);
+const SWEEP_EVERY: Duration = Duration::from_secs(5);
+
+const _: () = assert!(TRANSACTION_IDLE_MAX.as_secs() < SNAPSHOT_IDLE_MAX.as_secs());
+
+#[derive(Default)]
+pub struct Registry(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    open: BTreeMap<String, Entry>,
+    is_swept: bool,
+}
+
+struct Entry {
+    /// As `Begin` named it. Each later call is authorized for the space that it names.
+    space: String,
+    /// The name of the key that began it.
+    key: Option<String>,
+    /// `None` while a statement runs.
+    running: Option<Box<Running>>,
+    begun: Duration,
+    used: Duration,
+}
+
+/// What a transaction is opened for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// Its space must have one partition.
+    Writes,
+    /// On several partitions, and in the past, it can only read.
+    WritesIfPossible,
+    /// The caller gives it no statement that writes.
+    Reads,
+    /// The caller gives it only statements that change indexes, since it sees only the partition with the schema.
+    Indexes,
+}
+
+/// A transaction while a call has it. Unless it is given back, it has ended.
+pub struct Borrowed<'a> {
+    registry: &'a Registry,
+    id: Option<&'a str>,
+}
+
+impl Borrowed<'_> {
+    /// Fails if the transaction was rolled back meanwhile.
+    fn give_back(mut self, running: Box<Running>, now: Duration) -> Result<(), QueryFailure> {
+        let mut state = self.registry.0.lock();
+        let entry = self.id.take().and_then(|id| state.open.get_mut(id));
+        let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
+        (entry.running, entry.used) = (Some(running), now);
+        Ok(())
+    }
+}
+
+impl Drop for Borrowed<'_> {
+    fn drop(&mut self) {
+        if let Some(id) = self.id {
+            self.registry.0.lock().open.remove(id);
+        }
+    }
+}
+
+impl Services {
+    pub(crate) async fn begin_transaction(
+        &self,
+        request: v1::BeginRequest,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<v1::BeginResponse, Failure> {
+        let id = self.open_transaction(request.space, Purpose::Writes, deadline, caller);
+        Ok(v1::BeginResponse {
+            transaction: id.await?,
+        })
+    }
+
+    /// Returns its id.
+    pub(super) async fn open_transaction(
+        &self,
+        name: String,
+        purpose: Purpose,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<String, Failure> {
+        self.require_nodes_of(Release::THIRD, "a transaction")?;
+        let freshness = &Freshness::Linearizable;
+        let (link, _cancel) = Link::new(self, (&name, freshness), caller, deadline);
+        let running = self.across_splits(|| async {
+            let mut space = self.space_for(&name, freshness, deadline).await?;
+            let may_write = match purpose {
+                Purpose::Writes => check_one_partition(&space, &name).map(|()| true)?,
+                Purpose::WritesIfPossible => check_writable(&space, &name).is_ok(),
+                Purpose::Reads => false,
+                Purpose::Indexes => {
+                    narrow_to_schema(&mut space);
+                    check_writable(&space, &name).map(|()| true)?
+                }
+            };
+            Running::open(&link, space, may_write).await
+        });
+        let running = Some(Box::pin(running).await?);
+        let seams = self.router().seams();
+        let secret = u128::from_be_bytes(seams.random_id());
+        let id = format!("{}-{secret:032x}", self.router().local());
+        let mut state = self.inner.queries.transactions.0.lock();
+        if state.open.len() >= TRANSACTIONS_MAX {
+            let (what, limit) = ("transactions", TRANSACTIONS_MAX);
+            return Err(Failure::Busy { what, limit });
+        }
+        let key = caller.key().map(|it| it.name.clone());
+        let own = state.open.values().filter(|it| it.key == key);
+        if key.is_some() && own.count() >= TRANSACTIONS_PER_KEY_MAX {
+            let (what, limit) = ("transactions of one key", TRANSACTIONS_PER_KEY_MAX);
+            return Err(Failure::Busy { what, limit });
+        }
+        let now = seams.clock.monotonic();
+        let entry = Entry {
+            space: name,
+            key,
+            running,
+            begun: now,
+            used: now,
+        };
+        state.open.insert(id.clone(), entry);
+        if !std::mem::replace(&mut state.is_swept, true) {
+            seams.spawn("transaction-sweep", self.clone().sweep_transactions());
+        }
+        Ok(id)
+    }
+
+    pub(super) async fn query_in_transaction(
+        &self,
+        mut request: v1::QueryRequest,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<QueryReply, Failure> {
+        let id = std::mem::take(&mut request.transaction);
+        let borrowed = self.borrow_transaction(&id, &request.space)?;
+        let statement = self.statement(&mut request, caller).await?;
+        (self.execute_borrowed(borrowed, &request.space, statement, deadline, caller)).await
+    }
+
+    pub(super) async fn execute_borrowed<R: Reply>(
+        &self,
+        (running, borrowed): (Box<Running>, Borrowed<'_>),
+        space: &str,
+        statement: Statement,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<R, Failure> {
+        if statement.prepared.writes() {
+            check_writable(&running.space(), space)?;
+        }
+        let named = (space, &Freshness::Linearizable);
+        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let (response, running) = running.execute(&link, statement).await?;
+        borrowed.give_back(running, self.router().seams().clock.monotonic())?;
+        Ok(response)
+    }
+
+    pub(crate) async fn commit_transaction(
+        &self,
+        request: v1::TransactionRequest,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<v1::CommitResponse, Failure> {
+        let (running, _ends) = self.borrow_transaction(&request.transaction, &request.space)?;
+        let named = (request.space.as_str(), &Freshness::Linearizable);
+        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let read = running.token();
+        let token = match running.finish(&link).await? {
+            Some(draft) => Box::pin(link.commit(draft)).await?.token(),
+            None => read,
+        };
+        Ok(v1::CommitResponse { token: Some(token) })
+    }
+
+    pub(crate) async fn roll_back(
+        &self,
+        request: v1::TransactionRequest,
+        _: Deadline,
+    ) -> Result<v1::RollbackResponse, Failure> {
+        self.check_holder(&request.transaction)?;
+        let open = &mut self.inner.queries.transactions.0.lock().open;
+        if (open.get(&request.transaction)).is_some_and(|it| it.space == request.space) {
+            open.remove(&request.transaction);
+        }
+        Ok(v1::RollbackResponse {})
+    }
+
+    pub(super) fn discard_transaction(&self, id: &str) {
+        let entry = self.inner.queries.transactions.0.lock().open.remove(id);
+        drop(entry);
+    }
+
+    /// Starts its idle time again.
+    pub(super) fn keep_transaction(&self, id: &str) {
+        if let Some(entry) = self.inner.queries.transactions.0.lock().open.get_mut(id) {
+            entry.used = self.router().seams().clock.monotonic();
+        }
+    }
+
+    fn check_holder(&self, id: &str) -> Result<(), QueryFailure> {
+        let holder = id.split_once('-').and_then(|(node, _)| node.parse().ok());
+        match holder.map(NodeId) {
+            Some(node) if node != self.router().local() => Err(QueryFailure::Elsewhere(node)),
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn borrow_transaction<'a>(
+        &'a self,
+        id: &'a str,
+        space: &str,
+    ) -> Result<(Box<Running>, Borrowed<'a>), QueryFailure> {
+        self.check_holder(id)?;
+        let registry = &self.inner.queries.transactions;
+        let mut state = registry.0.lock();
+        let entry = state.open.get_mut(id).filter(|it| it.space == space);
+        let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
+        let running = entry.running.take().ok_or(QueryFailure::InUse)?;
+        let id = Some(id);
+        Ok((running, Borrowed { registry, id }))
+    }
+
+    /// Ends when no transaction is left, so that an idle node has no timer.
+    async fn sweep_transactions(self) {
+        let clock = &self.router().seams().clock;
+        loop {
+            let stops = tokio::select! {
+                biased;
+                () = self.stops().cancelled() => true,
+                () = clock.sleep(SWEEP_EVERY) => false,
+            };
+            let (mut state, now) = (self.inner.queries.transactions.0.lock(), clock.monotonic());
+            state.open.retain(|_, it| {
+                let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
+                !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX
+            });
+            if state.open.is_empty() {
+                state.is_swept = false;
+                return;
+            }
+        }
+    }
+}

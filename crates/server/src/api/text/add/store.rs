@@ -1,0 +1,227 @@
+//! The writes of an `add`, in an order that any repetition can finish.
+//!
+//! 1. The names, so that no link points to nothing.
+//! 2. Each document's first chunk, which thereby loses the mark that the document is complete.
+//! 3. The other chunks, and the removal of those that are gone.
+//! 4. The mark, under compare-and-set: if another call has begun to write the document meanwhile,
+//!    it is not done.
+
+use std::collections::BTreeSet;
+
+use engram_core::command::{Expected, Op, OpOutcome, Rejection, Update};
+use engram_core::text::document::PROPERTY;
+use engram_core::types::{MemoryId, Value};
+use engram_proto::v1;
+
+use super::Change;
+use crate::api::Services;
+use crate::api::base::access::rules::stored_bytes;
+use crate::api::base::access::{Amount, Reservation};
+use crate::api::base::failure::Failure;
+use crate::api::base::input;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+use crate::api::base::writes::unfit;
+
+/// The operations of steps 1 to 3.
+#[derive(Default)]
+struct Steps {
+    names: BTreeSet<MemoryId>,
+    first: Vec<Op>,
+    others: Vec<Op>,
+    /// Stored chunks that are rewritten or removed.
+    replaced: Vec<MemoryId>,
+}
+
+impl Steps {
+    /// Takes the chunks that are ready. Returns the position of the first chunk in `first`, if it is one.
+    fn take(&mut self, change: &mut Change) -> Result<Option<usize>, Failure> {
+        let mut first = None;
+        for (chunk, memory) in change.ready.drain(..) {
+            // The memory comes after its links, since its digest vouches for them.
+            if chunk.id == change.document.id {
+                self.first.extend([chunk.links(), memory]);
+                first = Some(self.first.len() - 1);
+            } else {
+                self.others.extend([chunk.links(), memory]);
+            }
+            self.replaced.extend(change.stored.get(&chunk.id).cloned());
+            self.names.extend(chunk.names);
+        }
+        if change.waiting.is_empty() {
+            self.forget(&change.document.id, &change.gone)?;
+            self.replaced.extend_from_slice(&change.gone);
+        }
+        Ok(first)
+    }
+
+    fn forget(&mut self, document: &MemoryId, chunks: &[MemoryId]) -> Result<(), Failure> {
+        for id in chunks {
+            let step = if id == document {
+                &mut self.first
+            } else {
+                &mut self.others
+            };
+            step.push(Op::Forget(input::forget(id.as_str(), None, false)?));
+        }
+        Ok(())
+    }
+}
+
+impl Services {
+    /// Holds room in the quota for all that the changes have left to write, so that a document which does not fit
+    /// is not begun.
+    pub(super) async fn reserve_changes(
+        &self,
+        reading: &Reading<'_>,
+        changes: &[Change],
+    ) -> Result<Option<Reservation>, Failure> {
+        if !self.has_quota(reading.space) {
+            return Ok(None);
+        }
+        let dimension = reading
+            .space
+            .embedder()
+            .map_or(0, |_| reading.space.config.dimension);
+        let (mut names, mut created, mut gone) = (BTreeSet::new(), 0, 0);
+        let (mut records, mut bytes) = (0, 0);
+        for change in changes {
+            for chunk in change.ready.iter().map(|it| &it.0).chain(&change.waiting) {
+                created += usize::from(!change.stored.contains(&chunk.id));
+                records += 1 + chunk.names.len();
+                bytes += chunk.content.len() + change.document.copied_bytes(1);
+                bytes += dimension as usize * size_of::<f32>();
+                names.extend(chunk.names.iter().cloned());
+            }
+            gone += change.gone.len() as u64;
+        }
+        let positions = &mut Positions::default();
+        let names = self.missing_names(reading, names, positions).await?.len();
+        let added = Amount {
+            memories: (created + names) as u64,
+            bytes: stored_bytes(records + names, bytes),
+        };
+        self.reserve_planned(reading.space, added, gone).await
+    }
+
+    /// Writes the chunks that are ready. The changes that have more to write stay.
+    pub(super) async fn store(
+        &self,
+        reading: &Reading<'_>,
+        changes: &mut Vec<Change>,
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (mut steps, mut places) = (Steps::default(), Vec::new());
+        for change in changes.iter_mut() {
+            places.push(steps.take(change)?);
+        }
+        let first = self
+            .write_steps(reading, steps, response, positions)
+            .await?;
+        let (mut marks, mut marked) = (Vec::new(), Vec::new());
+        for (mut change, place) in std::mem::take(changes).into_iter().zip(places) {
+            match place.map(|place| &first[place]) {
+                None => {}
+                Some(OpOutcome::Remembered { version, .. }) => {
+                    change.begun = Some(Expected::Version(*version));
+                }
+                Some(other) => return Err(unfit(other)),
+            }
+            if !change.waiting.is_empty() {
+                changes.push(change);
+                continue;
+            }
+            response.documents[change.place].chunks = change.chunks as u32;
+            match change.begun.take().filter(|_| !change.is_atomic()) {
+                None => response.documents[change.place].done = true,
+                Some(expected) => {
+                    marks.push(mark_complete(&change, expected));
+                    marked.push(change.place);
+                }
+            }
+        }
+        let outcomes = self.write_all(reading.space, marks, reading.deadline, positions);
+        for (place, outcome) in marked.into_iter().zip(outcomes.await?) {
+            response.documents[place].done = match outcome {
+                OpOutcome::Remembered { .. } => true,
+                OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => false,
+                other => return Err(unfit(&other)),
+            };
+        }
+        Ok(())
+    }
+
+    pub(super) async fn remove_documents(
+        &self,
+        reading: &Reading<'_>,
+        documents: &[MemoryId],
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let mut steps = Steps::default();
+        for document in documents {
+            let chunks = self.stored_chunks(reading, document, positions).await?;
+            let chunks = Vec::from_iter(chunks.into_keys());
+            steps.forget(document, &chunks)?;
+            steps.replaced.extend(chunks);
+        }
+        self.write_steps(reading, steps, response, positions)
+            .await?;
+        Ok(())
+    }
+
+    /// Steps 1 to 3, and then the names that are no longer used go. Returns the outcomes of step 2.
+    async fn write_steps(
+        &self,
+        reading: &Reading<'_>,
+        steps: Steps,
+        response: &mut v1::AddResponse,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let (space, deadline) = (reading.space, reading.deadline);
+        let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
+        let targets = self.targets_of(reading, &replaced).await?;
+        let names = self.missing_names(reading, steps.names, positions).await?;
+        // A name that is refused was created by another call meanwhile.
+        self.write_all(space, names, deadline, positions).await?;
+        let first = self
+            .write_all(space, steps.first, deadline, positions)
+            .await?;
+        count(&first, response)?;
+        count(
+            &self
+                .write_all(space, steps.others, deadline, positions)
+                .await?,
+            response,
+        )?;
+        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+            .await?;
+        Ok(first)
+    }
+}
+
+fn count(outcomes: &[OpOutcome], response: &mut v1::AddResponse) -> Result<(), Failure> {
+    for outcome in outcomes {
+        match outcome {
+            OpOutcome::Remembered { .. } => response.chunks_written += 1,
+            OpOutcome::Forgotten { existed } => response.chunks_removed += u64::from(*existed),
+            OpOutcome::EdgesReplaced { .. } => {}
+            OpOutcome::Rejected(rejection) => return Err(rejection.clone().into()),
+            other => return Err(unfit(other)),
+        }
+    }
+    Ok(())
+}
+
+fn mark_complete(change: &Change, expected: Expected) -> Op {
+    let marks = change
+        .document
+        .completed(&change.first_marks, change.chunks);
+    let mut update = Update::new(change.document.id.clone());
+    update.expected = expected;
+    update
+        .set_properties
+        .insert(PROPERTY.into(), Value::Object(marks));
+    Op::Update(update)
+}

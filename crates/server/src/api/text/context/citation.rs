@@ -1,0 +1,53 @@
+//! What a context says about a passage beside its id, and the order of the turns of a conversation.
+
+use std::collections::BTreeMap;
+
+use engram_core::conversation::TurnKey;
+use engram_proto::v1;
+
+use crate::api::memories::documents::page_of;
+
+pub(super) struct Citation {
+    /// Empty, or a space and the date, the role and the like.
+    pub note: String,
+    /// The time that the memory states.
+    pub millis: Option<i64>,
+    turn: Option<TurnKey>,
+}
+
+impl Citation {
+    pub fn of(memory: &v1::Memory) -> Self {
+        let mut notes = Vec::from_iter(page_of(memory).map(|page| format!("page {page}")));
+        notes.extend(memory.time_notes());
+        Self {
+            note: match notes.is_empty() {
+                true => String::new(),
+                false => format!(" {}", notes.join(", ")),
+            },
+            millis: memory.stated_millis(),
+            turn: memory.message_marks().map(|it| it.turn),
+        }
+    }
+}
+
+/// The indexes of passages that are listed best first, with all messages where the best of them is, as they were spoken.
+pub(super) fn in_spoken_order(passages: &[&Citation]) -> Vec<usize> {
+    let mut starts = BTreeMap::new();
+    for (turn, millis) in passages
+        .iter()
+        .filter_map(|it| it.turn.as_ref().zip(it.millis))
+    {
+        let start = starts.entry(&turn.session).or_insert(millis);
+        *start = millis.min(*start);
+    }
+    let first = passages.iter().position(|it| it.turn.is_some());
+    let mut order = Vec::from_iter(0..passages.len());
+    order.sort_by_key(|at| match &passages[*at].turn {
+        None => (Some(*at), None),
+        Some(turn) => (
+            first,
+            Some((starts.get(&turn.session), turn, passages[*at].millis)),
+        ),
+    });
+    order
+}

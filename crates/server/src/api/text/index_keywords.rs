@@ -1,0 +1,121 @@
+//! IndexKeywords, and the backfill that gives terms to the memories that were stored without them:
+//! before the space had a keyword index, by a bulk load, or from an older backup.
+//!
+//! A space that has an index moves to the newest analyser, which needs no new terms (ADR 0038).
+//!
+//! The leader of each partition proposes the terms through the log. It keeps no state, so any later
+//! leader finishes the work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::control::{ControlCommand, SpaceRecord};
+use engram_cluster::routing::Deadline;
+use engram_core::command::{IndexText, Op};
+use engram_core::partition::Partition;
+use engram_core::planted;
+use engram_core::text::{MemoryText, NAME_LABEL};
+use engram_core::types::{Memory, MemoryHash};
+use engram_proto::v1;
+
+use crate::api::Services;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::content::text_writes::no_text;
+
+const BACKFILL_PERIOD: Duration = Duration::from_millis(500);
+const BACKFILL_WAIT: Duration = Duration::from_secs(10);
+/// Memories that one step of the backfill indexes.
+const BACKFILL_MEMORIES_MAX: planted::Limit = planted::limit(1_024, 3);
+/// Bytes of content after which one step of the backfill takes no further memory.
+const BACKFILL_BYTES_MAX: usize = 1 << 20;
+
+impl Services {
+    pub(crate) async fn index_keywords(
+        &self,
+        request: v1::IndexKeywordsRequest,
+        deadline: Deadline,
+    ) -> Result<v1::IndexKeywordsResponse, Failure> {
+        let space = self.space(&request.space, deadline).await?;
+        if space.analyser() != Some(self.router().map().newest_analyser()) {
+            self.require_finished_upgrade("a keyword index")?;
+            let space = space.config.space;
+            let wait = deadline.left(self.router().seams());
+            let command = ControlCommand::IndexKeywords { space };
+            let reply = self.inner.controls.execute(command, wait).await?;
+            reply.outcome?;
+            self.wait_for_map(deadline, |map| map.index >= reply.index)
+                .await;
+        }
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
+        let mut positions = Positions::default();
+        let statistics = self.term_statistics(&reading, &[], &mut positions);
+        let pending = statistics.await.map(|statistics| statistics.pending);
+        let pending = pending.map_err(|cause| Failure::Incomplete {
+            what: "the space has a keyword index, but its progress is unknown",
+            cause: cause.to_string(),
+        })?;
+        Ok(v1::IndexKeywordsResponse { pending })
+    }
+
+    /// Runs until the node stops.
+    pub(in crate::api) async fn backfill_keywords(self) {
+        let filling = async {
+            loop {
+                self.router().seams().until_next_look(BACKFILL_PERIOD).await;
+                self.backfill_partitions().await;
+            }
+        };
+        self.stops().run_until_cancelled(Box::pin(filling)).await;
+    }
+
+    async fn backfill_partitions(&self) {
+        let (here, map) = (self.router().here(), self.router().map());
+        for (group, partition) in here.open_partitions() {
+            let Some((space, _)) = map.partition(partition.id()) else {
+                continue;
+            };
+            let mut after = None;
+            while space.text.is_some() && partition.has_unindexed() && here.leads(group) {
+                match self.backfill(space, Arc::clone(&partition), after).await {
+                    Ok(None) => break,
+                    Ok(last) => after = last,
+                    Err(error) => {
+                        tracing::debug!(partition = %partition.id(), %error, "the keyword backfill failed");
+                        break;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Indexes the next memories behind `after`, and returns the last of them.
+    async fn backfill(
+        &self,
+        space: &SpaceRecord,
+        partition: Arc<Partition>,
+        after: Option<MemoryHash>,
+    ) -> Result<Option<MemoryHash>, Failure> {
+        let analyse = move || {
+            let found = partition.unindexed(after, BACKFILL_MEMORIES_MAX.get(), BACKFILL_BYTES_MAX);
+            let found = found.map_err(|error| Failure::Disk(error.to_string()))?;
+            let last = found.last().map(|memory| memory.id.hash());
+            Ok::<_, Failure>((Vec::from_iter(found.into_iter().map(index_text)), last))
+        };
+        let (ops, last) = self.router().seams().blocking(analyse).await?;
+        let (count, deadline) = (ops.len() as u64, self.router().deadline(BACKFILL_WAIT));
+        self.write_all(space, ops, deadline, &mut Positions::default())
+            .await?;
+        metrics::counter!("engram_keyword_backfilled_total").increment(count);
+        Ok(last)
+    }
+}
+
+fn index_text(memory: Memory) -> Op {
+    let text = match memory.labels.contains(NAME_LABEL) {
+        true => no_text(),
+        false => MemoryText::of(&memory.content),
+    };
+    Op::IndexText(IndexText::new(memory.id, memory.version, text))
+}

@@ -1,0 +1,280 @@
+//! Reembed: starts, watches or cancels the change of a space's model (ADR 0025). The call only
+//! changes the cluster map; [`driver`] does the work.
+
+mod driver;
+mod room;
+
+use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, SpaceRecord};
+use engram_cluster::routing::{Deadline, ReadError};
+use engram_core::command::{Op, ReembedPhase};
+use engram_core::limits::{DIMENSION_MAX, SWITCH_BYTES_MAX};
+use engram_core::types::Release;
+use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
+use engram_proto::v1;
+use futures::future::{join_all, try_join_all};
+
+use crate::api::Services;
+use crate::api::admin::spaces::in_range;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::token::Freshness;
+use crate::api::memories::update::set_and_unset;
+
+/// What a switch would do to one partition.
+#[derive(Clone, Copy, Default)]
+struct Tally {
+    embeddable: u64,
+    record_bytes: u64,
+    without_content: u64,
+}
+
+impl Tally {
+    fn switch_bytes(&self, target: &ReembedTarget) -> u64 {
+        self.record_bytes + self.embeddable * u64::from(target.dimension) * 4
+    }
+
+    fn add(&mut self, page: &UnstagedAnswer) {
+        self.embeddable += page.embeddable;
+        self.record_bytes += page.record_bytes;
+        self.without_content += page.without_content;
+    }
+}
+
+/// Whether partitions with these contents may switch.
+fn check(tallies: &[Tally], target: &ReembedTarget, release: Release) -> Result<(), Failure> {
+    let count: u64 = tallies.iter().map(|tally| tally.without_content).sum();
+    if count > 0 && !target.drops_vectors {
+        return Err(Failure::VectorsWithoutContent { count });
+    }
+    match tallies.iter().map(|it| it.switch_bytes(target)).max() {
+        Some(bytes) if bytes > SWITCH_BYTES_MAX && release < Release::THIRD => {
+            Err(Failure::SwitchTooLarge { bytes })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A space that has changed its model cannot tell which of them made a caller's unnamed vector.
+pub(in crate::api) fn require_model(space: &SpaceRecord, model: &str) -> Result<(), InputError> {
+    match space.is_reembedded() && model.is_empty() {
+        true => Err(InputError::ModelUnnamed(
+            space.config.embedding_model.clone(),
+        )),
+        false => Ok(()),
+    }
+}
+
+/// As [`require_model`], for the vector of a write.
+pub(in crate::api) fn require_model_of(space: &SpaceRecord, op: &Op) -> Result<(), InputError> {
+    (op.embedding_model()).map_or(Ok(()), |model| require_model(space, model))
+}
+
+impl Services {
+    pub(crate) async fn reembed(
+        &self,
+        request: v1::ReembedRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ReembedResponse, Failure> {
+        self.check_revision(request.revision, deadline).await?;
+        self.reach_revision(request.revision, deadline).await?;
+        let space = self.space(&request.space, deadline).await?;
+        let id = space.config.space;
+        let command = match (request.cancel, request.embedder.is_empty()) {
+            (true, false) => return Err(set_and_unset("embedder").into()),
+            (true, true) => ControlCommand::CancelReembed { space: id },
+            (false, false) => ControlCommand::StartReembed {
+                space: id,
+                target: self.reembed_target(&space, &request, deadline).await?,
+            },
+            (false, true) => return self.reembed_progress(&request.space, deadline).await,
+        };
+        self.require_finished_upgrade("a change of model")?;
+        let wait = deadline.left(self.router().seams());
+        let reply = self.inner.controls.execute(command, wait).await?;
+        reply.outcome?;
+        self.reach_revision(reply.index, deadline).await?;
+        self.reembed_progress(&request.space, deadline).await
+    }
+
+    /// Refuses a revision that the cluster has not reached, for which a wait would only run into the deadline.
+    async fn check_revision(&self, revision: u64, deadline: Deadline) -> Result<(), InputError> {
+        let router = self.router();
+        let is_ahead = || router.map().index < revision;
+        let wait = deadline.left(router.seams()) / 2;
+        if is_ahead() && Box::pin(router.confirm_map(wait)).await && is_ahead() {
+            return Err(InputError::Invalid(format!(
+                "this cluster has no revision {revision}; pass the revision of an earlier response, or 0"
+            )));
+        }
+        Ok(())
+    }
+
+    /// An older map would show a change that has just started as one that is over.
+    async fn reach_revision(&self, revision: u64, deadline: Deadline) -> Result<(), Failure> {
+        match self
+            .wait_for_map(deadline, |map| map.index >= revision)
+            .await
+        {
+            true => Ok(()),
+            false => Err(Failure::Incomplete {
+                what: "the progress of the change of model is unknown",
+                cause: "this node's cluster map is behind".into(),
+            }),
+        }
+    }
+
+    async fn reembed_target(
+        &self,
+        space: &SpaceRecord,
+        request: &v1::ReembedRequest,
+        deadline: Deadline,
+    ) -> Result<ReembedTarget, Failure> {
+        self.require_finished_upgrade("a change of model")?;
+        let model = self.model(&request.embedder, None, deadline).await?;
+        in_range(
+            "the embedder's dimension",
+            model.dimension,
+            1,
+            DIMENSION_MAX,
+        )?;
+        let mut target = ReembedTarget {
+            embedder: request.embedder.clone(),
+            model: model.identity,
+            dimension: model.dimension,
+            drops_vectors: request.drop_vectors_without_content,
+            total: 0,
+        };
+        if space.reembedding().is_none() && space.has_embedder(&target.embedder, &target.model) {
+            return Ok(target);
+        }
+        let counts = space.partitions.iter();
+        let tallies = try_join_all(counts.map(|place| self.tally(space, *place, deadline))).await?;
+        check(&tallies, &target, self.router().map().release)?;
+        target.total = tallies.iter().map(|tally| tally.embeddable).sum();
+        Ok(target)
+    }
+
+    async fn tally(
+        &self,
+        space: &SpaceRecord,
+        place: PartitionRecord,
+        deadline: Deadline,
+    ) -> Result<Tally, Failure> {
+        let (mut tally, mut query) = (Tally::default(), UnstagedQuery::default());
+        loop {
+            let page = self.unstaged(space, place, query.clone(), deadline).await?;
+            tally.add(&page);
+            if page.next.is_empty() {
+                return Ok(tally);
+            }
+            query.after = page.next;
+        }
+    }
+
+    async fn unstaged(
+        &self,
+        space: &SpaceRecord,
+        place: PartitionRecord,
+        query: UnstagedQuery,
+        deadline: Deadline,
+    ) -> Result<UnstagedAnswer, Failure> {
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let query = TextQuery {
+            filter: String::new(),
+            query: Some(text_query::Query::Unstaged(query)),
+        };
+        let answer = self.read_one(&reading, place, query).await?.answer;
+        answer
+            .unstaged
+            .ok_or_else(|| unfit("a search for contents to embed"))
+    }
+
+    async fn reembed_progress(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<v1::ReembedResponse, Failure> {
+        let map = self.router().map();
+        let unknown = || Failure::UnknownSpace { name: name.into() };
+        let space = map.space(name).ok_or_else(unknown)?;
+        let mut response = v1::ReembedResponse {
+            state: v1::ReembedState::Idle.into(),
+            embedder: space.embedder().unwrap_or_default().to_owned(),
+            embedding_model: space.config.embedding_model.clone(),
+            dimension: space.config.dimension,
+            revision: map.index,
+            ..Default::default()
+        };
+        let Some(job) = space.reembedding() else {
+            return Ok(response);
+        };
+        response.set_state(match job.phase {
+            ReembedPhase::Staging => v1::ReembedState::Embedding,
+            ReembedPhase::Sealed | ReembedPhase::Switching => v1::ReembedState::Switching,
+            ReembedPhase::Cancelling => v1::ReembedState::Cancelling,
+        });
+        response.target.clone_from(&job.target.embedder);
+        response.failure.clone_from(&job.failure);
+        response.embedded = match job.phase {
+            ReembedPhase::Switching => job.target.total,
+            _ => self.staged_vectors(space, deadline).await?,
+        };
+        response.total = job.target.total.max(response.embedded);
+        Ok(response)
+    }
+
+    /// A partition that does not answer counts as empty: the number only shows progress.
+    async fn staged_vectors(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        let router = self.router();
+        let deadline = router.deadline(deadline.left(router.seams()) / 4);
+        // No memory follows the greatest hash.
+        let query = UnstagedQuery {
+            after: vec![u8::MAX; 16].into(),
+            limit: 0,
+        };
+        let places = space.partitions.iter();
+        let asked = places.map(|place| self.unstaged(space, *place, query.clone(), deadline));
+        let staged = |page: Result<UnstagedAnswer, Failure>| match page {
+            Err(Failure::Read(ReadError::Unavailable { .. })) => Ok(0),
+            page => page.map(|page| page.staged),
+        };
+        join_all(asked).await.into_iter().map(staged).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_switch_is_refused_for_lost_vectors_and_for_its_size() {
+        let mut target = ReembedTarget {
+            embedder: "large".into(),
+            model: "m".into(),
+            dimension: 1_024,
+            drops_vectors: false,
+            total: 0,
+        };
+        let full = Tally {
+            embeddable: SWITCH_BYTES_MAX / 4_096,
+            record_bytes: 0,
+            without_content: 2,
+        };
+        let lost = Failure::VectorsWithoutContent { count: 4 };
+        assert_eq!(check(&[full, full], &target, Release::SECOND), Err(lost));
+        target.drops_vectors = true;
+        assert_eq!(check(&[full, full], &target, Release::SECOND), Ok(()));
+        let (record_bytes, bytes) = (1, SWITCH_BYTES_MAX + 1);
+        let over = Tally {
+            record_bytes,
+            ..full
+        };
+        assert_eq!(check(&[over], &target, Release::THIRD), Ok(()));
+        let over = check(&[full, over], &target, Release::SECOND);
+        assert_eq!(over, Err(Failure::SwitchTooLarge { bytes }));
+    }
+}

@@ -1,0 +1,478 @@
+//! Search: asks the partitions what [`Search`] needs, round by round.
+//!
+//! 1. Term statistics, summed so that scores do not depend on the layout.
+//! 2. The nearest vectors and the best keyword matches.
+//! 3. In graph mode, the associations at the seeds, and then at what those reach. For messages, their [`turns`].
+//! 4. The candidates themselves, which [`order`] puts in their final order.
+//!
+//! Only the first round proves freshness. The others read at least as far as it did.
+
+mod dated;
+mod options;
+mod order;
+mod turns;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY};
+pub(in crate::api) use engram_core::limits::SEARCH_LIMIT_MAX;
+use engram_core::limits::{QUESTION_BYTES_MAX, SEARCH_CHUNKS_MAX};
+use engram_core::partition::VertexKind;
+use engram_core::search::conversation::{self, LEG_DEPTH, Turns};
+use engram_core::search::relevance::{RELEVANT_FROM, Scale};
+use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size};
+use engram_core::text::{KeywordQuery, KeywordQuestion, Terms, is_name_link};
+use engram_core::types::{MemoryHash, Metric, Release};
+use engram_proto::convert::{DecodeError, fixed, hashes_to_peer, question_to_peer};
+use engram_proto::peer::text_query::Query;
+use engram_proto::peer::{self, ScoredMemory};
+use engram_proto::v1;
+
+use self::options::Options;
+pub(in crate::api) use self::turns::TurnsQuery;
+use crate::api::Services;
+use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input;
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::content::vectors::Embedder;
+use crate::api::memories::recall::score;
+use crate::embedding::Purpose;
+
+/// Hits of a search that names no limit.
+const SEARCH_LIMIT_DEFAULT: usize = 10;
+
+/// What the first round finds out.
+struct Survey {
+    keywords: KeywordQuery,
+    scale: Scale,
+    has_messages: bool,
+    has_validity: bool,
+}
+
+/// What the rounds after the first share.
+struct Rounds<'a> {
+    reading: Reading<'a>,
+    /// Its filter includes the conditions on time.
+    request: &'a v1::RetrievalRequest,
+    options: Options,
+    mode: Mode,
+    question: peer::Question,
+    survey: Survey,
+    /// The exact similarity is needed. It costs a read for each candidate.
+    wants_relevance: bool,
+}
+
+/// The ranked hits, and what was read of their memories.
+struct Ranked {
+    hits: Vec<Hit>,
+    memories: BTreeMap<MemoryHash, ScoredMemory>,
+    turns: Turns,
+}
+
+impl Services {
+    pub(crate) async fn search(
+        &self,
+        request: v1::SearchRequest,
+        deadline: Deadline,
+    ) -> Result<v1::SearchResponse, Failure> {
+        Ok(self.find(request.into(), false, deadline).await?.into())
+    }
+
+    pub(crate) async fn retrieve(
+        &self,
+        request: v1::RetrievalRequest,
+        deadline: Deadline,
+    ) -> Result<v1::RetrievalResponse, Failure> {
+        self.find(request, true, deadline).await
+    }
+
+    async fn find(
+        &self,
+        mut request: v1::RetrievalRequest,
+        with_relevance: bool,
+        deadline: Deadline,
+    ) -> Result<v1::RetrievalResponse, Failure> {
+        let (mode, limit) = checked(&request)?;
+        let freshness = Freshness::of(request.consistency, request.token.take())?;
+        let space = self
+            .text_space(&request.space, &freshness, deadline)
+            .await?;
+        let clock = self.router().seams().clock.wall_millis();
+        let past = space.as_of.as_ref().map(|point| point.cursor.millis);
+        let past = past.or_else(|| self.pack()?.origin().past_millis());
+        let options = Options::checked(&request, past, clock)?;
+        if options.bounds_time() {
+            self.require_nodes_of(Release::THIRD, "a search with since or until")?;
+        }
+        let (vector, truncated) = self
+            .question_vector(&space, &request, mode, deadline)
+            .await?;
+        let reading = Reading::new(&space, &freshness, deadline);
+        let mut positions = Positions::default();
+        let survey = self.first_round(&reading, (&request, mode), &mut positions);
+        let survey = survey.await?;
+        options.narrow(&mut request.filter, survey.has_validity);
+        let states_times = survey.has_messages || survey.has_validity;
+        let wanted = options.candidates(limit, states_times, survey.has_validity);
+        let rounds = Rounds {
+            reading: Reading {
+                freshness: &Freshness::Session(positions.clone()),
+                ..reading
+            },
+            request: &request,
+            options,
+            mode,
+            question: question_to_peer(vector, &survey.keywords),
+            survey,
+            wants_relevance: with_relevance || request.explain || states_times,
+        };
+        let mut chunks = wanted;
+        let ranked = loop {
+            let mut ranked = Box::pin(self.rank(&rounds, chunks, &mut positions)).await?;
+            let is_exhausted = ranked.hits.len() < chunks || chunks == SEARCH_CHUNKS_MAX;
+            ranked.keep_best_of_each_document(wanted);
+            if ranked.hits.len() == wanted || is_exhausted {
+                break ranked;
+            }
+            chunks = (chunks * 3).min(SEARCH_CHUNKS_MAX);
+        };
+        let mut hits = self.hits(&rounds, ranked, &mut positions).await?;
+        Box::pin(self.order(&rounds, &mut hits, limit)).await?;
+        if request.explain {
+            Box::pin(self.explain_by_episodes(&rounds.reading, &mut hits, &mut positions)).await?;
+        }
+        // Keywords alone give too low a relevance to judge by.
+        let is_unrelated = |hit: &v1::RetrievalHit| {
+            !rounds.question.vector.is_empty() && hit.relevance() < RELEVANT_FROM
+        };
+        Ok(v1::RetrievalResponse {
+            nothing_relevant: hits.iter().all(is_unrelated),
+            hits,
+            truncated,
+            token: Some(positions.token()),
+        })
+    }
+
+    /// Empty if the search compares no vectors. Also says whether the question was truncated.
+    async fn question_vector(
+        &self,
+        space: &SpaceRecord,
+        request: &v1::RetrievalRequest,
+        mode: Mode,
+        deadline: Deadline,
+    ) -> Result<(Vec<f32>, bool), Failure> {
+        let (vector, truncated) = match Embedder::of(space) {
+            _ if !mode.has_vector_leg() => return Ok((Vec::new(), false)),
+            _ if !request.vector.is_empty() => (request.vector.clone(), false),
+            Some(embedder) => {
+                let texts = vec![request.query.clone()];
+                let embedded = self
+                    .embed(embedder, texts, Purpose::Query, deadline)
+                    .await?;
+                let embedded = embedded
+                    .into_iter()
+                    .next()
+                    .ok_or_else(|| unfit("an embedding"))?;
+                (embedded.vector, embedded.truncated)
+            }
+            None if mode == Mode::Vector => {
+                let name = space.config.name.clone();
+                return Err(Failure::NoEmbedder { name });
+            }
+            None => return Ok((Vec::new(), false)),
+        };
+        let checked = input::embedding(&space.config, vector, "")?;
+        Ok((checked.components().to_vec(), truncated))
+    }
+
+    async fn first_round(
+        &self,
+        reading: &Reading<'_>,
+        (request, mode): (&v1::RetrievalRequest, Mode),
+        positions: &mut Positions,
+    ) -> Result<Survey, Failure> {
+        let text = match mode.has_keyword_leg() {
+            true => request.query.as_str(),
+            false => "",
+        };
+        let question = KeywordQuestion::new(text, reading.space.analyser().unwrap_or_default());
+        let terms = question.terms().iter().map(|(term, _)| term);
+        let terms = Vec::from_iter(terms.chain([HAS_MESSAGES, HAS_VALIDITY]));
+        let mut statistics = self.term_statistics(reading, &terms, positions).await?;
+        if let pending @ 1.. = statistics.pending {
+            return Err(Failure::IndexBuilding { pending });
+        }
+        let mut probed = || statistics.frequencies.pop() > Some(0);
+        let (has_validity, has_messages) = (probed(), probed());
+        let keywords = question.weighted(&statistics);
+        Ok(Survey {
+            scale: Scale::new(&Terms::of(text), &keywords, &statistics),
+            keywords,
+            has_messages,
+            has_validity,
+        })
+    }
+
+    /// The nearest vectors and the best keyword matches.
+    async fn legs(
+        &self,
+        rounds: &Rounds<'_>,
+        (filter, depth): (&str, usize),
+        positions: &mut Positions,
+    ) -> Result<[Vec<Scored>; 2], Failure> {
+        let metric = rounds.reading.space.config.metric;
+        let query = Query::Candidates(peer::CandidatesQuery {
+            question: Some(rounds.question.clone()),
+            limit: depth as u32,
+        });
+        let (mut nearest, mut matching) = (Vec::new(), Vec::new());
+        for answer in self
+            .ask_text(&rounds.reading, filter, query, positions)
+            .await?
+        {
+            nearest.extend(leg(answer.nearest, |distance| {
+                score(metric, distance as f32)
+            })?);
+            matching.extend(leg(answer.matching, |score| score)?);
+        }
+        Ok([nearest, matching])
+    }
+
+    async fn rank(
+        &self,
+        rounds: &Rounds<'_>,
+        chunks: usize,
+        positions: &mut Positions,
+    ) -> Result<Ranked, Failure> {
+        let (reading, request) = (&rounds.reading, rounds.request);
+        let reads_turns = rounds.mode == Mode::Graph && rounds.survey.has_messages;
+        let depth = leg_size(rounds.mode, chunks).max(if reads_turns { LEG_DEPTH } else { 0 });
+        let legs = self
+            .legs(rounds, (&request.filter, depth), positions)
+            .await?;
+        let (turns, has_others) = match reads_turns {
+            true => Box::pin(self.turns(rounds, (&legs, depth), positions)).await?,
+            false => (Turns::new(), true),
+        };
+        let mut messages = rounds.conversation_question().rank(&turns);
+        messages.truncate(chunks);
+
+        let [nearest, matching] = if has_others { legs } else { Default::default() };
+        let asked = (
+            rounds.mode,
+            chunks,
+            if has_others {
+                request.query.as_str()
+            } else {
+                ""
+            },
+        );
+        let mut search = Search::in_scope(reading.space.scope(), asked, nearest, matching);
+        while let asks = search.edges_wanted()
+            && !asks.is_empty()
+        {
+            search.take_edges(self.edges(rounds, &asks, positions).await?);
+        }
+        let candidates = search.candidates();
+        let mut wanted = BTreeSet::from_iter(candidates.iter().copied());
+        wanted.extend(messages.iter().map(|it| it.memory));
+        let memories = self
+            .memories(rounds, &Vec::from_iter(wanted), positions)
+            .await?;
+        let metric = reading.space.config.metric;
+        let read = candidates
+            .iter()
+            .filter_map(|hash| Some(found(metric, *hash, memories.get(hash)?)));
+        let mut hits = conversation::merged(messages, search.finish(&Vec::from_iter(read)), &turns);
+        hits.truncate(chunks);
+        Ok(Ranked {
+            hits,
+            memories,
+            turns,
+        })
+    }
+
+    async fn memories(
+        &self,
+        rounds: &Rounds<'_>,
+        hashes: &[MemoryHash],
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<MemoryHash, ScoredMemory>, Failure> {
+        let mut question = rounds.question.clone();
+        if !rounds.wants_relevance {
+            question.vector.clear();
+        }
+        let query = Query::Scores(peer::ScoresQuery {
+            question: Some(question),
+            memories: hashes_to_peer(hashes),
+            with_content: rounds.request.with_content || rounds.orders_by_content(),
+            ..Default::default()
+        });
+        let answers = self.ask_text(&rounds.reading, &rounds.request.filter, query, positions);
+        let mut memories = BTreeMap::new();
+        for memory in answers.await?.into_iter().flat_map(|answer| answer.scored) {
+            memories.insert(input::memory_id("id", &memory.id)?.hash(), memory);
+        }
+        Ok(memories)
+    }
+
+    async fn edges(
+        &self,
+        rounds: &Rounds<'_>,
+        asks: &[EdgeAsk],
+        positions: &mut Positions,
+    ) -> Result<EdgeAnswer, Failure> {
+        let filter = &rounds.request.filter;
+        let around = self.surroundings_without_hubs(&rounds.reading, filter, asks, positions);
+        let mut answer = EdgeAnswer::default();
+        for (EdgeAsk { vertex, .. }, around) in asks.iter().zip(around.await?) {
+            // A name can be missing if it was removed while a new link to it was on its way.
+            let is_linked_as_name = || around.edges.iter().any(|it| is_name_link(&it.relation));
+            match around.kind {
+                VertexKind::Memory => answer.visible.push(*vertex),
+                VertexKind::Name => {}
+                VertexKind::Absent if is_linked_as_name() => {}
+                VertexKind::Absent | VertexKind::Hidden => {
+                    answer.hidden.push(*vertex);
+                    continue;
+                }
+            }
+            answer.edges.extend(around.edges);
+        }
+        Ok(answer)
+    }
+
+    async fn hits(
+        &self,
+        rounds: &Rounds<'_>,
+        ranked: Ranked,
+        positions: &mut Positions,
+    ) -> Result<Vec<v1::RetrievalHit>, Failure> {
+        let mut relevances = rounds.relevances(&ranked);
+        Box::pin(self.credit_dates(rounds, (&ranked, &mut relevances), positions)).await?;
+        let Ranked {
+            hits, mut memories, ..
+        } = ranked;
+        let explains = rounds.request.explain;
+        let mut ids = BTreeMap::new();
+        let paths = hits.iter().filter(|_| explains).flat_map(|hit| &hit.path);
+        let on_paths = paths.flat_map(|path| path.steps.iter().map(|it| it.to).chain([path.start]));
+        let named = Vec::from_iter(BTreeSet::from_iter(on_paths));
+        for id in self.ids_of(&rounds.reading, &named, positions).await? {
+            ids.insert(input::memory_id("id", &id)?.hash(), id);
+        }
+        let message = |(hit, relevance): (Hit, f64)| {
+            let stored = memories.remove(&hit.memory)?;
+            let signals = hit.signals.iter().filter(|_| explains);
+            Some(v1::RetrievalHit {
+                relevance: Some(relevance),
+                signals: signals
+                    .map(|(name, value)| order::signal(name, *value))
+                    .collect(),
+                id: shown_id(&stored).to_owned(),
+                score: hit.score,
+                memory: stored.memory,
+                explanation: explains.then(|| explanation(&hit, &ids)),
+            })
+        };
+        Ok(hits
+            .into_iter()
+            .zip(relevances)
+            .filter_map(message)
+            .collect())
+    }
+}
+
+impl Ranked {
+    fn keep_best_of_each_document(&mut self, limit: usize) {
+        let mut seen = BTreeSet::new();
+        let id = |hit: &Hit| self.memories.get(&hit.memory).map(shown_id);
+        self.hits
+            .retain(|hit| id(hit).is_some_and(|id| seen.insert(id)));
+        self.hits.truncate(limit);
+    }
+}
+
+fn checked(request: &v1::RetrievalRequest) -> Result<(Mode, usize), InputError> {
+    let mode = match v1::SearchMode::try_from(request.mode) {
+        Ok(v1::SearchMode::Unspecified | v1::SearchMode::Graph) => Mode::Graph,
+        Ok(v1::SearchMode::Vector) => Mode::Vector,
+        Ok(v1::SearchMode::Keyword) => Mode::Keyword,
+        Ok(v1::SearchMode::Fused) => Mode::Fused,
+        Err(_) => return Err(DecodeError::NotUnderstood("the search mode").into()),
+    };
+    input::at_most(
+        "the query",
+        "bytes",
+        request.query.len(),
+        QUESTION_BYTES_MAX,
+    )?;
+    if request.query.trim().is_empty() && (request.vector.is_empty() || !mode.has_vector_leg()) {
+        return Err(InputError::Missing("the query"));
+    }
+    input::at_most(
+        "the limit",
+        "hits",
+        request.limit as usize,
+        SEARCH_LIMIT_MAX,
+    )?;
+    input::filter(&request.filter)?;
+    Ok(match request.limit {
+        0 => (mode, SEARCH_LIMIT_DEFAULT),
+        limit => (mode, limit as usize),
+    })
+}
+
+fn leg(hits: Vec<peer::Candidate>, score: impl Fn(f64) -> f64) -> Result<Vec<Scored>, Failure> {
+    let scored = |hit: peer::Candidate| {
+        let memory = fixed("a hash", &hit.memory).map_err(|_| unfit("a search"))?;
+        Ok(Scored {
+            memory: MemoryHash(memory),
+            score: score(hit.score),
+        })
+    };
+    hits.into_iter().map(scored).collect()
+}
+
+fn found(metric: Metric, memory: MemoryHash, stored: &ScoredMemory) -> Found {
+    Found {
+        memory,
+        vector: stored.distance.map(|distance| score(metric, distance)),
+        terms: stored.terms.clone(),
+    }
+}
+
+fn shown_id(memory: &ScoredMemory) -> &str {
+    match memory.hit_id.as_str() {
+        "" => &memory.id,
+        document => document,
+    }
+}
+
+fn explanation(hit: &Hit, ids: &BTreeMap<MemoryHash, String>) -> v1::SearchExplanation {
+    let id = |hash| ids.get(&hash).cloned().unwrap_or_default();
+    let mut path = Vec::new();
+    if let Some(found) = &hit.path {
+        path.push(v1::WalkStep {
+            id: id(found.start),
+            ..Default::default()
+        });
+        path.extend(found.steps.iter().map(|step| v1::WalkStep {
+            id: id(step.to),
+            relation: step.edge.relation.to_string(),
+            weight: step.edge.weight.to_decimal(),
+            reversed: step.edge.is_reversed,
+        }));
+    }
+    v1::SearchExplanation {
+        vector: hit.vector,
+        keyword: hit.keyword,
+        relevance: hit.relevance,
+        activation: hit.activation,
+        path,
+        ..Default::default()
+    }
+}
