@@ -1,14 +1,18 @@
-//! The operations of `engram.v1`, one file each, and the lists of them. Every door reaches this code.
+//! The operations of `engram.v1`, in rooms by subject, and the lists of them. Every door reaches this code.
 //!
-//! A call is admitted ([`admission`]), its input checked ([`input`]), carried out through the router,
-//! and its failure given a code in one place ([`status`]). Operations hold no state of the data:
-//! everything they answer comes from partitions and the cluster map.
+//! From the bottom up, the rooms are [`base`], [`graph`], [`memories`], [`text`], [`history`], [`admin`], [`query`] and
+//! [`pack`]. Each has one type, whose methods are its operations and whose state is private. It dereferences to the
+//! room below, so it can call downward and never upward. [`Services`] is the top.
+//!
+//! A call is admitted, its input checked, carried out through the router, and its failure given a code in one place.
+//! Operations hold no state of the data: everything they answer comes from partitions and the cluster map.
 //!
 //! What must hold: bad input changes nothing; an error says what may have happened; whatever is
 //! held for a call (permits, running spreads) is released at its deadline.
 
 pub(crate) mod admin;
 pub(crate) mod base;
+mod compat;
 mod graph;
 mod history;
 mod memories;
@@ -26,11 +30,10 @@ use engram_proto::peer;
 use futures::Stream;
 use tonic::Status;
 
-use self::admin::{codes, usage};
+use self::admin::{codes, scope_size, usage};
 use self::base::partition_read::reader;
-use self::base::scopes;
-use self::memories::{export, purge};
-use self::text::{conversations, search};
+use self::memories::{export, purge, turns};
+use self::text::search;
 
 pub use self::base::access::Access;
 pub(crate) use self::base::admission::parse_timeout;
@@ -52,6 +55,29 @@ pub const REQUESTS_IN_FLIGHT_MAX: usize = 1_024;
 /// A stream of answers.
 pub(crate) type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
+/// Gives a room the operations of the room in its field `below`, and so of all lower ones. Their state stays private.
+macro_rules! stands_on {
+    ($room:ty, $below:ty) => {
+        #[doc(hidden)]
+        impl std::ops::Deref for $room {
+            type Target = $below;
+
+            fn deref(&self) -> &$below {
+                &self.below
+            }
+        }
+
+        /// Changes only this handle, never its clones.
+        #[doc(hidden)]
+        impl std::ops::DerefMut for $room {
+            fn deref_mut(&mut self) -> &mut $below {
+                std::sync::Arc::make_mut(&mut self.below)
+            }
+        }
+    };
+}
+use stands_on;
+
 /// The reads that this node's partitions answer.
 const READERS: &[Reader] = &[
     reader::<peer::CompareQuery>(),
@@ -65,12 +91,12 @@ const READERS: &[Reader] = &[
     reader::<peer::RecallQuery>(),
     reader::<peer::TextQuery>(),
     reader::<codes::CodesQuery>(),
-    reader::<conversations::LastMessages>(),
+    reader::<turns::LastMessages>(),
     reader::<purge::HistoryPurges>(),
     reader::<purge::SyncVersions>(),
     reader::<export::ScopeExport>(),
     reader::<history::MergeGrowthQuery>(),
-    reader::<scopes::ScopeSize>(),
+    reader::<scope_size::ScopeSize>(),
     reader::<search::TurnsQuery>(),
     reader::<usage::UsageQuery>(),
 ];
@@ -78,7 +104,7 @@ const READERS: &[Reader] = &[
 inventory::submit!(Readers(READERS));
 
 /// The table of all operations (ADR 0037). It passes itself to the macro `$consumer`: the gRPC door makes its
-/// services from it, [`auth`] the role of each method, and [`access::rules`] the rule of each request.
+/// services from it, [`auth`] the role of each method, and [`base::access::rules`] the rule of each request.
 ///
 /// ```text
 /// module::{Service, Server} with LIMITS {
@@ -88,7 +114,7 @@ inventory::submit!(Readers(READERS));
 ///
 /// - `LIMITS` are the server's message sizes that are raised to `MESSAGE_BYTES_MAX`.
 /// - `ROLE` is checked on the headers. `RULE` is checked on the message, and can only ask for more.
-/// - `handler` is a method of [`Services`]. Metrics and the audit log use its name. `handler for method`
+/// - `handler` is a method of a room. Metrics and the audit log use its name. `handler for method`
 ///   serves a method whose name another service has too.
 /// - `MODE` is `once`; `repeatable`, if the node may repeat the call after a split; `large`, which also checks
 ///   the size of the reply; `listing`, whose handler is told the caller; or `custom`, which the door serves and

@@ -17,8 +17,10 @@ use tonic::{Request, Status};
 
 use super::Services;
 use super::admin::disk::NodeDiskService;
+use super::base::Base;
 use super::base::access::StewardService;
 use super::graph::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+use super::query::QueryRoom;
 use super::query::bolt_routes::BoltAddressService;
 
 /// The methods that are also called over a stream.
@@ -50,26 +52,29 @@ impl CallHandler for Streamed {
 #[must_use]
 pub fn peer_services(routes: Routes, services: &Services) -> Routes {
     let here = services.router().here().clone();
-    let clocks = Arc::clone(&services.inner.clocks);
+    let clocks = Arc::clone(&services.for_peers.clocks);
     let forward = Arc::new(ForwardService::new(here, clocks));
     let streamed = Streamed {
         forward: Arc::clone(&forward),
-        rounds: services.inner.spreads.rounds().clone(),
+        rounds: services.for_peers.spreads.rounds().clone(),
     };
     let calls = CallService::server(services.router().seams().clone(), Arc::new(streamed));
     let forward = ForwardServer::from_arc(forward)
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let overlay = OverlayServer::new(services.inner.overlay.clone())
+    let overlay = OverlayServer::new(services.for_peers.overlay.clone())
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
-    let spread = SpreadServer::new(SpreadService::new(services.inner.spreads.clone()))
+    let spread = SpreadServer::new(SpreadService::new(services.for_peers.spreads.clone()))
         .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
-    let rounds = SpreadRoundsServer::new(services.inner.spreads.rounds().clone())
+    let rounds = SpreadRoundsServer::new(services.for_peers.spreads.rounds().clone())
         .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX);
-    let tables = TablesService::server(services.inner.staging.clone(), services.inner.pace.clone());
+    let tables = TablesService::server(
+        services.inner.staging.clone(),
+        services.for_peers.pace.clone(),
+    );
     let disk = NodeDiskServer::new(NodeDiskService(
         services.reclaimer().clone(),
         services.inner.staging.clone(),
@@ -79,8 +84,8 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
     routes
         .add_service(VolatileServer::from_arc(Arc::clone(volatile)))
         .add_service(disk)
-        .add_service(BoltAddressService(services.clone()))
-        .add_service(StewardService(services.clone()))
+        .add_service(BoltAddressService(QueryRoom::clone(services)))
+        .add_service(StewardService(Base::clone(services)))
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)

@@ -1,73 +1,53 @@
-//! What the operations work with, and the tasks that run beside them.
+//! Assembles the rooms, and starts the tasks that run beside the calls.
 
-use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, OnceLock};
+use std::borrow::Cow;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::config::BackupCuts;
 use engram_cluster::consensus::Consensus;
 use engram_cluster::control::plane::ControlPlane;
 use engram_cluster::liveness::{Clocks, Heartbeats};
-use engram_cluster::membership::{LivenessView, Membership};
+use engram_cluster::membership::Membership;
 use engram_cluster::overlay::{Handover, OverlayService};
 use engram_cluster::placement::mover::Overlays;
 use engram_cluster::replica::{Reclaimer, Replicas};
 use engram_cluster::routing::{Dialer, Groups, Here, Links, Router};
 use engram_cluster::seams::Seams;
-use engram_cluster::staging::Staging;
 use engram_cluster::telemetry::Telemetry;
 use engram_cluster::transport::{Pace, Peers};
 use engram_core::types::NodeId;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
+use tonic::metadata::MetadataMap;
 
-use super::base::admission;
-use super::graph::{reach, spread};
-use super::memories::{consolidate, load};
-use super::{Access, Controls, REQUESTS_IN_FLIGHT_MAX, history, query};
+use super::admin::AdminRoom;
+use super::base::{Base, Shared, budget};
+use super::graph::{GraphRoom, spread};
+use super::history::HistoryRoom;
+use super::memories::MemoriesRoom;
+use super::memories::released_clients::is_client_of_0_3;
+use super::pack::PackRoom;
+use super::query::QueryRoom;
+use super::text::TextRoom;
+use super::{Access, stands_on};
 use crate::embedding::Embedders;
 
-/// Everything the services work with. Cheap to clone.
+/// All operations of a node. Cheap to clone.
 #[derive(Clone)]
 pub struct Services {
-    pub(super) inner: Arc<Inner>,
-    /// Whether the call comes from the Rust client or the command line of release 0.3.
-    pub(super) serves_client_of_0_3: bool,
+    below: Arc<PackRoom>,
+    pub(super) for_peers: Arc<ForPeers>,
 }
 
-pub(super) struct Inner {
-    pub access: Access,
-    pub router: Router,
-    pub controls: Arc<dyn Controls>,
-    pub membership: Membership,
-    pub beats: Heartbeats,
-    pub links: Arc<dyn Links>,
+stands_on!(Services, PackRoom);
+
+/// What the services for other nodes are made of.
+pub(super) struct ForPeers {
     pub overlay: OverlayService,
-    pub requests: Arc<Semaphore>,
-    pub own: admission::OwnRequests,
-    pub imports: super::memories::import_attempts::Attempts,
-    pub loads: Semaphore,
-    pub watches: Arc<Semaphore>,
-    pub feeds: history::Feeds,
-    pub consolidations: consolidate::Consolidations,
-    pub reach_indexes: reach::Indexes,
-    pub queries: query::Queries,
-    pub room: Arc<load::Room>,
-    pub replicas: Arc<Replicas>,
-    pub staging: Staging,
-    pub reclaimer: Reclaimer,
-    /// What bulk transfers to other nodes keep to.
-    pub pace: Pace,
     pub spreads: spread::Registry,
     pub clocks: Arc<dyn Clocks>,
-    pub embedders: Arc<dyn Embedders>,
-    pub telemetry: Telemetry,
-    pub stops: CancellationToken,
-    pub is_removed: AtomicBool,
-    /// Set once the node serves Bolt.
-    pub bolt_address: OnceLock<String>,
-    /// Set if the node serves a pack, and nothing else.
-    pub pack: OnceLock<Arc<engram_pack::Pack>>,
+    /// What bulk transfers to other nodes keep to.
+    pub pace: Pace,
 }
 
 /// The parts of a node that the services are made of.
@@ -126,7 +106,7 @@ impl Services {
             Arc::clone(&clocks),
         ));
         let staging = replicas.staging().clone();
-        let room = Arc::new(load::Room::new(memory, Arc::clone(&replicas)));
+        let room = Arc::new(budget::Room::new(memory, Arc::clone(&replicas)));
         let here = Here::new(
             seams.clone(),
             node,
@@ -139,104 +119,77 @@ impl Services {
         let spreads =
             spread::Registry::new(router.clone(), Arc::clone(&links), spread_attempt_wait);
         let overlay = OverlayService::new(router.clone(), plane.cluster().0, fold_after);
+        let shared = Shared {
+            router,
+            controls: Arc::new(plane),
+            membership,
+            beats,
+            links,
+            staging,
+            room,
+            embedders,
+            telemetry,
+            stops,
+        };
+        let graph = GraphRoom::new(Base::new(shared, access), spreads.clone());
+        let text = TextRoom::new(MemoriesRoom::new(graph));
+        let admin = AdminRoom::new(HistoryRoom::new(text), replicas, reclaimer);
         Self {
-            serves_client_of_0_3: false,
-            inner: Arc::new(Inner {
-                access,
-                router,
-                controls: Arc::new(plane),
-                membership,
-                beats,
-                links,
+            below: Arc::new(PackRoom::new(QueryRoom::new(admin, memory))),
+            for_peers: Arc::new(ForPeers {
                 overlay,
-                requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
-                own: admission::OwnRequests::default(),
-                loads: Semaphore::new(load::LOADS_MAX),
-                watches: Arc::new(Semaphore::new(history::WATCHES_MAX)),
-                feeds: history::Feeds::default(),
-                consolidations: consolidate::Consolidations::default(),
-                imports: Default::default(),
-                reach_indexes: reach::Indexes::default(),
-                queries: query::Queries::new(memory),
-                room,
-                replicas,
-                staging,
-                reclaimer,
-                pace,
                 spreads,
                 clocks,
-                embedders,
-                telemetry,
-                stops,
-                is_removed: AtomicBool::new(false),
-                bolt_address: OnceLock::new(),
-                pack: OnceLock::new(),
+                pace,
             }),
         }
     }
 
-    /// Requests to partitions, wherever their leaders are.
-    #[must_use]
-    pub fn router(&self) -> &Router {
-        &self.inner.router
+    /// The handlers. On `Services` itself, the methods of the gRPC traits hide those of the same name.
+    pub(crate) fn rooms(&self) -> &PackRoom {
+        &self.below
     }
 
-    /// The models and providers of this node.
-    #[must_use]
-    pub fn embedders(&self) -> &dyn Embedders {
-        self.inner.embedders.as_ref()
-    }
-
-    pub(crate) fn telemetry(&self) -> &Telemetry {
-        &self.inner.telemetry
-    }
-
-    /// Who lives, as far as new replicas are concerned.
-    pub(super) fn hosts(&self) -> LivenessView {
-        self.inner
-            .beats
-            .without_failed(self.inner.membership.view())
-    }
-
-    /// Cancelled when the node takes no new calls: streams that live on have to end.
-    #[must_use]
-    pub fn stops(&self) -> &CancellationToken {
-        &self.inner.stops
+    /// Returns the services for a call with these headers.
+    pub(crate) fn for_client(&self, headers: &MetadataMap) -> Cow<'_, Self> {
+        let mut services = Cow::Borrowed(self);
+        if is_client_of_0_3(headers) {
+            services.to_mut().serve_client_of_0_3();
+        }
+        services
     }
 
     /// What placement brings to other replicas.
     #[must_use]
     pub fn overlays(&self) -> Arc<dyn Overlays> {
-        let Inner { overlay, links, .. } = &*self.inner;
+        let (overlay, links) = (&self.for_peers.overlay, &self.inner.links);
         Arc::new(Handover::new(overlay, Arc::clone(links)))
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
     /// expiry sweep, the keyword backfill, changes of model, splits, the upkeep of history, and closing partitions.
     pub fn start(&self) {
-        let Inner {
-            overlay,
-            links,
-            membership,
-            ..
+        let overlay = &self.for_peers.overlay;
+        let Shared {
+            links, membership, ..
         } = &*self.inner;
         engram_cluster::overlay::start(overlay, Arc::clone(links), membership.clone());
         self.start_access();
-        let sweep = self.clone().sweep_expired();
+        let sweep = MemoriesRoom::clone(self).sweep_expired();
         self.router().seams().spawn("expiry", sweep);
-        let backfill = self.clone().backfill_keywords();
+        let backfill = TextRoom::clone(self).backfill_keywords();
         self.router().seams().spawn("keyword-backfill", backfill);
-        let reembeds = self.clone().drive_reembeds();
+        let reembeds = TextRoom::clone(self).drive_reembeds();
         self.router().seams().spawn("reembeds", reembeds);
-        let upkeep = self.clone().keep_histories();
+        let upkeep = HistoryRoom::clone(self).keep_histories();
         self.router().seams().spawn("history", upkeep);
-        let splits = self.clone().keep_splits();
+        let splits = AdminRoom::clone(self).keep_splits();
         self.router().seams().spawn("splits", splits);
-        let large = self.clone().split_large_partitions();
+        let large = AdminRoom::clone(self).split_large_partitions();
         self.router().seams().spawn("automatic-splits", large);
-        let schedules = self.clone().run_schedules();
+        let schedules = MemoriesRoom::clone(self).run_schedules();
         self.router().seams().spawn("schedules", schedules);
-        let residency = self.clone().keep_residency();
+        let residency = AdminRoom::clone(self).keep_residency();
         self.router().seams().spawn("residency", residency);
     }
 }

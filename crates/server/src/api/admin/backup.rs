@@ -14,8 +14,8 @@ use engram_proto::peer::{BackUpOpenQuery, BackUpPageAnswer, BackUpPageQuery, Rea
 use engram_proto::v1::{self, back_up_event::Event};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
+use super::AdminRoom;
 use crate::api::Answers;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Freshness;
@@ -29,7 +29,7 @@ const VIEWS_LOST_MAX: u32 = 8;
 
 /// One backup of one partition on its way.
 struct Walk {
-    services: Services,
+    services: AdminRoom,
     space: SpaceRecord,
     place: PartitionRecord,
     known: bytes::Bytes,
@@ -51,7 +51,7 @@ struct View {
     totals: v1::BackUpDone,
 }
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn back_up(
         &self,
         request: v1::BackUpRequest,

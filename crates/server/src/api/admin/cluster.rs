@@ -7,12 +7,12 @@ use engram_cluster::membership::Liveness;
 use engram_cluster::routing::Deadline;
 use engram_proto::v1::{self, node::Liveness as ApiLiveness};
 
+use super::AdminRoom;
 use super::placement::api_state;
-use crate::api::Services;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::Failure;
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn cluster_status(
         &self,
         _request: v1::StatusRequest,

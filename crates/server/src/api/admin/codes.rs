@@ -14,10 +14,10 @@ use engram_proto::convert::DecodeError;
 use engram_proto::v1;
 use futures::future::join_all;
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::history::linearizable;
+use crate::api::base::reads::linearizable;
 
 /// Asks a partition for its codes. They are unspecified during a switch.
 #[derive(Clone, PartialEq, prost::Message)]
@@ -46,7 +46,7 @@ fn to_api(codes: IndexCodes) -> i32 {
     })
 }
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn set_codes(
         &self,
         request: v1::SetCodesRequest,

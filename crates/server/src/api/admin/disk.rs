@@ -1,4 +1,4 @@
-//! Disk space: refusing what a full disk cannot take, and `Compact`.
+//! DescribeDisks and Compact, and what other nodes ask of this one's disk.
 
 use std::time::Duration;
 
@@ -14,44 +14,14 @@ use engram_proto::v1;
 use futures::future::join_all;
 use tonic::{Request, Response, Status};
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::Failure;
 
-/// A write is in the log and in the records, and for a while in the write-ahead log of both.
-const COPIES_OF_A_WRITE: u64 = 3;
 /// How long a node may take to say how far its compaction is.
 const NODE_WAIT: Duration = Duration::from_secs(5);
-/// And to say how much room it has. Writers may be waiting meanwhile.
-const ROOM_WAIT: Duration = Duration::from_secs(1);
 
-impl Services {
-    /// Refuses to add `bytes` to a space if one of its partitions has no majority of replicas with room, or to a
-    /// space that does not exist yet if no node has any.
-    pub(in crate::api) fn check_disks(&self, space: &str, bytes: u64) -> Result<(), Failure> {
-        let mut full = self.inner.beats.full_nodes();
-        let room = self.inner.staging.storage().room();
-        if room.is_some_and(|room| room.spare_bytes < bytes.saturating_mul(COPIES_OF_A_WRITE)) {
-            full.insert(self.router().local());
-        }
-        if full.is_empty() {
-            return Ok(());
-        }
-        let map = self.router().map();
-        let root = space.split(['@', ':']).next().unwrap_or(space);
-        let node = match map.space(root) {
-            Some(space) => space.partitions.iter().find_map(|place| {
-                let replicas = map.replicas(place.group);
-                let lacking = Vec::from_iter(replicas.iter().filter(|it| full.contains(it)));
-                let lacks_majority = 2 * lacking.len() >= replicas.len();
-                lacking.first().filter(|_| lacks_majority).map(|it| **it)
-            }),
-            None if map.nodes.keys().all(|it| full.contains(it)) => full.first().copied(),
-            None => None,
-        };
-        node.map_or(Ok(()), |node| Err(Failure::DiskFull { node }))
-    }
-
+impl AdminRoom {
     #[allow(clippy::unused_async, reason = "the form of every handler")]
     pub(crate) async fn describe_disks(
         &self,
@@ -64,19 +34,8 @@ impl Services {
         Ok(v1::DescribeDisksResponse { full_nodes })
     }
 
-    /// `None` if the node does not tell.
-    pub(in crate::api) async fn spare_bytes_of(&self, node: NodeId) -> Option<u64> {
-        if node == self.router().local() {
-            return Some(self.inner.staging.storage().room()?.spare_bytes);
-        }
-        let mut client = NodeDiskClient::new(self.inner.links.channel(node)?);
-        let asked = Box::pin(client.get_room(GetRoomRequest {}));
-        let answer = self.router().seams().timeout(ROOM_WAIT, asked).await;
-        answer.ok()?.ok()?.into_inner().spare_bytes
-    }
-
     pub(crate) fn reclaimer(&self) -> &Reclaimer {
-        &self.inner.reclaimer
+        &self.state.reclaimer
     }
 
     pub(crate) async fn compact(

@@ -13,10 +13,9 @@ use engram_cluster::control::{
 use engram_cluster::placement::health::snapshot;
 use engram_cluster::placement::manager::start;
 use engram_cluster::placement::mover::active_moves;
-use engram_cluster::placement::planner::with_load;
 use engram_cluster::placement::planner::{
     BlockReason, Blocked, Health, Healths, Plan, PlannedMove, Sizes, Stopped, health_of, rebalance,
-    required, stopping_blocks,
+    required, stopping_blocks, with_load,
 };
 use engram_cluster::routing::Deadline;
 use engram_core::limits::REPLICAS_MAX;
@@ -24,16 +23,17 @@ use engram_core::types::{GroupId, NodeId, PartitionId};
 use engram_proto::v1;
 use futures::future::join_all;
 
-use super::spaces::{api_space_of, in_range};
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::access::Principal;
 use crate::api::base::controls::ControlFailure;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input::in_range;
+use crate::api::base::spaces::api_space_of;
 
 /// How long the leader of a group may take to say how far a move is.
 const PROGRESS_WAIT: Duration = Duration::from_millis(1_000);
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn set_node_state(
         &self,
         request: v1::SetNodeStateRequest,

@@ -12,13 +12,13 @@ use engram_proto::peer::{ReadQuery, StatusQuery};
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::failure::Failure;
 
 /// Partitions that are probed at once.
 const PROBES_IN_FLIGHT_MAX: usize = 16;
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn probe(
         &self,
         request: v1::ProbeRequest,

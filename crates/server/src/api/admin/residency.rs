@@ -14,8 +14,9 @@ use engram_core::partition::Partition;
 use engram_core::types::{PartitionId, Release};
 use futures::future::select;
 
-use crate::api::Services;
-use crate::api::history::{due_command, retention_in};
+use super::AdminRoom;
+use crate::api::base::spaces::retention_in;
+use crate::api::history::due_command;
 
 const ROUND_PERIOD: Duration = Duration::from_secs(1);
 /// Between two rounds while too many partitions are open.
@@ -95,10 +96,10 @@ fn with_closing(map: &ClusterMap, now_millis: u64, close: impl FnOnce(Closing<'_
     });
 }
 
-impl Services {
+impl AdminRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn keep_residency(self) {
-        let (seams, replicas) = (self.router().seams(), &self.inner.replicas);
+        let (seams, replicas) = (self.router().seams(), &self.state.replicas);
         let keeping = async {
             let (mut rounds, mut groups) = (Rounds::default(), 0);
             loop {
@@ -133,7 +134,7 @@ impl Services {
 
     /// Opens some of the closed partitions that hold expired memories, for a process that ends before its first round.
     pub(crate) async fn open_expired(&self) {
-        let (seams, replicas) = (self.router().seams(), Arc::clone(&self.inner.replicas));
+        let (seams, replicas) = (self.router().seams(), Arc::clone(&self.state.replicas));
         let now_millis = seams.clock.wall_millis();
         let open = move || {
             let expiry = |id: &PartitionId| replicas.summary(*id)?.wake.expiry_millis;
@@ -148,7 +149,7 @@ impl Services {
 
     /// For a node whose groups have stopped.
     pub(crate) async fn close_partitions(&self) {
-        let (seams, replicas) = (self.router().seams(), Arc::clone(&self.inner.replicas));
+        let (seams, replicas) = (self.router().seams(), Arc::clone(&self.state.replicas));
         let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
         if map.release >= Release::THIRD {
             let close = move || with_closing(&map, now_millis, |it| replicas.close_all(it));

@@ -9,7 +9,7 @@ use engram_core::scope::split_space;
 use engram_core::types::{NodeId, Release};
 use engram_proto::v1;
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::failure::{Failure, InputError};
 
 /// The smallest size at which partitions can be set to split, in bytes.
@@ -19,7 +19,7 @@ fn ids(nodes: impl IntoIterator<Item = NodeId>) -> Vec<u64> {
     nodes.into_iter().map(|node| node.0).collect()
 }
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn set_scaling(
         &self,
         request: v1::SetScalingRequest,

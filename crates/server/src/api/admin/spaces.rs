@@ -14,23 +14,21 @@ use engram_core::planted;
 use engram_core::types::{
     EmbeddingError, IndexCodes, IndexParameters, PartitionId, Release, SpaceConfig, SpaceId,
 };
-use engram_proto::convert::{
-    DecodeError, decay_from_api, decay_to_api, metric_from_api, quantization_from_api,
-};
+use engram_pack::Pack;
+use engram_proto::convert::{DecodeError, decay_from_api, metric_from_api, quantization_from_api};
 use engram_proto::v1;
-use futures::future::{join, join_all};
+use futures::future::join;
 
+use super::AdminRoom;
 use crate::api::ControlFailure;
-use crate::api::Services;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input::in_range;
+use crate::api::base::spaces::{api_space, api_space_of, retention_in};
 use crate::api::base::survey::status_query;
-use crate::api::history::{retention_in, retention_to_api};
 
 /// Replicas of a space that names none, where the cluster has so many nodes.
 const REPLICAS_DEFAULT: u32 = 3;
-/// How long the creation of a space waits for its partitions to have primaries.
-const READY_WAIT: Duration = Duration::from_secs(8);
 /// How long the description of a space waits for a majority to confirm that the space is there.
 const CONFIRM_WAIT: Duration = Duration::from_secs(2);
 
@@ -45,7 +43,7 @@ enum Standing {
     Gone,
 }
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn create_space(
         &self,
         request: v1::CreateSpaceRequest,
@@ -222,23 +220,6 @@ impl Services {
         }
     }
 
-    fn ready_wait(&self, deadline: Deadline) -> Duration {
-        deadline.left(self.router().seams()).min(READY_WAIT) * 9 / 10
-    }
-
-    /// Gives the partitions time to get their primaries, so that the first write finds them. It is
-    /// a courtesy: writes wait by themselves.
-    pub(in crate::api) async fn wait_ready(&self, space: &SpaceRecord, deadline: Deadline) {
-        let ready = self.router().deadline(self.ready_wait(deadline));
-        let query = status_query();
-        let places = space.partitions.iter();
-        let asked = places.map(|place| {
-            self.router()
-                .read(*place, &query, &ReadAt::Linearizable, ready)
-        });
-        join_all(asked).await;
-    }
-
     pub(crate) fn list_spaces(&self, viewer: &Principal) -> v1::ListSpacesResponse {
         let map = self.router().map();
         let spaces = map
@@ -383,30 +364,35 @@ impl Services {
         let alive = |node: &&engram_core::types::NodeId| view.get(node) == Some(&Liveness::Alive);
         map.nodes.keys().filter(alive).count() as u32
     }
+
+    pub(super) async fn describe_pack(
+        &self,
+        pack: &Pack,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<v1::DescribeSpaceResponse, Failure> {
+        let space = self.space(name, deadline).await?;
+        let (memories, edges) = self
+            .in_time(deadline, Box::pin(pack.size_of(space.scope())))
+            .await??;
+        Ok(v1::DescribeSpaceResponse {
+            space: Some(api_space_of(&space)),
+            partitions: vec![v1::Partition {
+                id: space.partitions[0].id.0,
+                ..Default::default()
+            }],
+            memories,
+            edges,
+            confirmed: true,
+            ..Default::default()
+        })
+    }
 }
 
 fn exists(name: &str) -> Failure {
     let reason =
         format!("{name:?}; set if_not_exists (--if-not-exists) to accept the existing space");
     ControlRefusal::SpaceExistsDifferent { reason }.into()
-}
-
-pub(in crate::api) fn in_range(
-    what: &'static str,
-    actual: u32,
-    min: u32,
-    max: u32,
-) -> Result<(), InputError> {
-    if (min..=max).contains(&actual) {
-        return Ok(());
-    }
-    let [actual, min, max] = [actual, min, max].map(f64::from);
-    Err(InputError::OutOfRange {
-        what,
-        actual,
-        min,
-        max,
-    })
 }
 
 fn local_fallback_of(request: &v1::CreateSpaceRequest) -> Result<LocalFallback, InputError> {
@@ -441,52 +427,6 @@ fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig,
     };
     config.check()?;
     Ok(config)
-}
-
-/// A space as the API shows it.
-pub fn api_space_of(space: &SpaceRecord) -> v1::Space {
-    let shape = (space.partitions.len(), space.replicas, space.local_fallback);
-    v1::Space {
-        refractory_millis: space.extensions.refractory_millis,
-        ..api_space(
-            &space.config,
-            shape,
-            space.text.as_ref(),
-            retention_in(space),
-        )
-    }
-}
-
-fn api_space(
-    config: &SpaceConfig,
-    (partitions, replicas, local_fallback): (usize, u32, LocalFallback),
-    text: Option<&TextSettings>,
-    retention: Option<u64>,
-) -> v1::Space {
-    v1::Space {
-        history_millis: retention_to_api(retention),
-        refractory_millis: 0,
-        id: config.space.0,
-        embedder: text
-            .and_then(|text| text.embedder.clone())
-            .unwrap_or_default(),
-        keywords: text.is_some(),
-        name: config.name.clone(),
-        dimension: config.dimension,
-        metric: v1::Metric::from(config.metric).into(),
-        partitions: partitions as u32,
-        replicas,
-        m: config.index.m,
-        ef_construction: config.index.ef_construction,
-        embedding_model: config.embedding_model.clone(),
-        decay: decay_to_api(config.decay),
-        quantization: v1::Quantization::from(config.index.quantization).into(),
-        local_fallback: match local_fallback {
-            LocalFallback::Allowed => v1::LocalFallback::Allowed,
-            LocalFallback::Refused => v1::LocalFallback::Refused,
-        }
-        .into(),
-    }
 }
 
 /// Whether a replica may still hold something of what was purged. One that does not answer may,

@@ -7,10 +7,10 @@ use engram_core::state::UsagePart;
 use engram_core::types::Release;
 use engram_proto::v1;
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::history::linearizable;
+use crate::api::base::reads::linearizable;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct UsageQuery {}
@@ -32,7 +32,7 @@ impl PartitionRead for UsageQuery {
     }
 }
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn get_usage(
         &self,
         request: v1::GetUsageRequest,

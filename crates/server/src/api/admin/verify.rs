@@ -16,13 +16,13 @@ use engram_proto::peer::{MarkDigests, MarkQuery, ReadQuery};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
 
-use crate::api::Services;
+use super::AdminRoom;
 use crate::api::base::failure::Failure;
 
 /// What a replica said at the mark, or why it did not.
 type Note = (NodeId, Result<MarkDigests, String>);
 
-impl Services {
+impl AdminRoom {
     pub(crate) async fn verify(
         &self,
         request: v1::VerifyRequest,

@@ -17,14 +17,13 @@ use tonic::{Request, Status};
 
 use super::access::rules::Need;
 use super::access::{Principal, Receipt};
-use super::failure::Failure;
+use super::failure::{Failure, HistoryFailure};
 use super::input::Requester;
 use super::past::POINT_SEPARATOR;
 use super::scopes::{self, Ids, ScopedRequest};
-use super::status;
 use super::token::Freshness;
-use crate::api::history::HistoryFailure;
-use crate::api::{REQUESTS_IN_FLIGHT_MAX, Services, WAIT_DEFAULT, WAIT_MAX};
+use super::{Base, status};
+use crate::api::{REQUESTS_IN_FLIGHT_MAX, WAIT_DEFAULT, WAIT_MAX};
 
 /// What a server keeps of a call's time, so that its answer arrives before the caller gives up.
 const RETURN_TRIP: Duration = Duration::from_millis(50);
@@ -48,7 +47,7 @@ pub struct Admitted {
 
 /// A call that was authorized and admitted.
 pub(crate) struct Call<'a> {
-    services: &'a Services,
+    services: &'a Base,
     operation: &'static str,
     receipt: Receipt,
     admitted: Admitted,
@@ -107,10 +106,10 @@ impl Call<'_> {
     }
 }
 
-impl Services {
+impl Base {
     /// # Errors
     /// When too many calls are under way.
-    pub fn admit<T>(&self, request: &Request<T>) -> Result<Admitted, Failure> {
+    pub(crate) fn admit<T>(&self, request: &Request<T>) -> Result<Admitted, Failure> {
         self.admit_for(given_wait(request))
     }
 
@@ -118,7 +117,7 @@ impl Services {
     ///
     /// # Errors
     /// When too many calls are under way.
-    pub fn admit_for(&self, wait: Option<Duration>) -> Result<Admitted, Failure> {
+    pub(crate) fn admit_for(&self, wait: Option<Duration>) -> Result<Admitted, Failure> {
         self.admit_operation("", wait)
     }
 
@@ -129,7 +128,7 @@ impl Services {
     ) -> Result<Admitted, Failure> {
         self.check_fitness(operation)?;
         let wait = wait_of(wait);
-        let permit = std::sync::Arc::clone(&self.inner.requests).try_acquire_owned();
+        let permit = std::sync::Arc::clone(&self.state.requests).try_acquire_owned();
         let permit = permit.map_err(|_| {
             metrics::counter!("engram_requests_refused_total").increment(1);
             Failure::Busy {
@@ -147,7 +146,7 @@ impl Services {
 
     /// The places of calls, to be counted.
     pub(crate) fn call_places(&self) -> std::sync::Arc<Semaphore> {
-        std::sync::Arc::clone(&self.inner.requests)
+        std::sync::Arc::clone(&self.state.requests)
     }
 
     /// A place among the calls under way, waited for.
@@ -155,7 +154,7 @@ impl Services {
     /// # Errors
     /// When the server is going away.
     pub(in crate::api) async fn place(&self) -> Result<OwnedSemaphorePermit, Failure> {
-        let places = std::sync::Arc::clone(&self.inner.requests);
+        let places = std::sync::Arc::clone(&self.state.requests);
         places.acquire_owned().await.map_err(|_| Failure::Busy {
             what: "requests",
             limit: REQUESTS_IN_FLIGHT_MAX,
@@ -200,7 +199,11 @@ impl Services {
     ///
     /// # Errors
     /// When there is none.
-    pub async fn space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
+    pub(crate) async fn space(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<SpaceRecord, Failure> {
         self.check_packed_name(name)?;
         let (name, scope) = scopes::parse(name)?;
         if let Some(space) = self.router().map().space(name) {
@@ -233,7 +236,7 @@ impl Services {
     ///
     /// # Errors
     /// When there is none, or the map does not come to know the partition in time.
-    pub async fn space_for(
+    pub(crate) async fn space_for(
         &self,
         name: &str,
         freshness: &Freshness,
@@ -258,7 +261,7 @@ impl Services {
     }
 
     /// Waits until this node's map is as wanted; false when the deadline came first.
-    pub async fn wait_for_map(
+    pub(crate) async fn wait_for_map(
         &self,
         deadline: Deadline,
         wanted: impl Fn(&ClusterMap) -> bool + Send,
@@ -274,11 +277,11 @@ impl Services {
     ///
     /// # Errors
     /// When the client's request id cannot be used.
-    pub fn requester(&self, id: Option<&v1::RequestId>) -> Result<Requester, Failure> {
+    pub(crate) fn requester(&self, id: Option<&v1::RequestId>) -> Result<Requester, Failure> {
         let seams = self.router().seams();
         match id {
             Some(id) => Ok(Requester::from_client(id, seams.clock.wall_millis())?),
-            None => Ok(self.inner.own.next(seams)),
+            None => Ok(self.state.own.next(seams)),
         }
     }
 }

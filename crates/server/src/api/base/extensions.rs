@@ -5,10 +5,10 @@ use engram_cluster::control::{ControlCommand, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::types::SpaceId;
 
+use super::Base;
 use super::failure::{Failure, InputError};
-use crate::api::Services;
 
-impl Services {
+impl Base {
     /// Returns the space once this node's map may show the change.
     pub(in crate::api) async fn change_extensions(
         &self,

@@ -1,6 +1,9 @@
 //! Everything that can go wrong with a client's request, by kind. [`super::status`] gives each its
 //! code; nobody else knows codes.
 
+pub(in crate::api) mod history;
+mod query;
+
 use std::time::Duration;
 
 use engram_cluster::control::ControlRefusal;
@@ -17,6 +20,8 @@ use engram_core::types::{
 };
 use engram_proto::convert::DecodeError;
 
+pub use self::history::{HistoryFailure, SyncFailure};
+pub use self::query::QueryFailure;
 use super::controls::ControlFailure;
 use crate::embedding::EmbedError;
 
@@ -59,11 +64,11 @@ pub enum Failure {
     #[error(transparent)]
     Access(#[from] super::access::AccessFailure),
     #[error(transparent)]
-    History(#[from] crate::api::history::HistoryFailure),
+    History(#[from] HistoryFailure),
     #[error(transparent)]
-    Sync(#[from] crate::api::history::sync::SyncFailure),
+    Sync(#[from] SyncFailure),
     #[error(transparent)]
-    Query(#[from] crate::api::query::QueryFailure),
+    Query(#[from] QueryFailure),
     #[error(transparent)]
     Embedder(#[from] EmbedError),
     /// A provider's rate limit.
@@ -137,7 +142,7 @@ pub enum Failure {
     #[error("invalid response from another node: {0}")]
     Internal(String),
     #[error(transparent)]
-    Pack(#[from] crate::api::pack::PackFailure),
+    Pack(#[from] super::packed::PackFailure),
 }
 
 impl Failure {

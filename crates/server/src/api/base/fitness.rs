@@ -4,13 +4,13 @@ use std::sync::atomic::Ordering;
 
 use engram_core::types::NodeId;
 
+use super::Base;
 use super::failure::Failure;
-use crate::api::Services;
 
 /// What `cluster decommission` asks while it waits, possibly of the node that leaves.
 const ANSWERED_AFTER_LEAVING: [&str; 2] = ["list_nodes", "list_moves"];
 
-impl Services {
+impl Base {
     /// `operation` is the name of the handler, or empty.
     pub(crate) fn check_fitness(&self, operation: &str) -> Result<(), Failure> {
         let (map, node) = (self.router().map(), self.router().local());
@@ -23,7 +23,7 @@ impl Services {
             return Err(Failure::DirectoryGone { other: other() });
         }
         let has_left =
-            map.left.contains_key(&node) || self.inner.is_removed.load(Ordering::Relaxed);
+            map.left.contains_key(&node) || self.state.is_removed.load(Ordering::Relaxed);
         match has_left && !ANSWERED_AFTER_LEAVING.contains(&operation) {
             true => Err(Failure::NodeLeft {
                 node,
@@ -35,6 +35,6 @@ impl Services {
 
     /// For a node that was down when it was removed, and whose map will never show it.
     pub(crate) fn note_removal(&self) {
-        self.inner.is_removed.store(true, Ordering::Relaxed);
+        self.state.is_removed.store(true, Ordering::Relaxed);
     }
 }

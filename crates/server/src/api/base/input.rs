@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::CHUNK_RECORDS_MAX;
 use engram_core::command::{Associate, Dissociate, Expected, Forget, Op, OutEdge, Remember};
 use engram_core::edges::check_properties;
@@ -328,6 +329,39 @@ fn check_direction(config: &SpaceConfig, row: &Embedding) -> Result<(), InputErr
         min: 1.0,
         max: 1.0,
     })
+}
+
+pub(in crate::api) fn in_range(
+    what: &'static str,
+    actual: u32,
+    min: u32,
+    max: u32,
+) -> Result<(), InputError> {
+    if (min..=max).contains(&actual) {
+        return Ok(());
+    }
+    let [actual, min, max] = [actual, min, max].map(f64::from);
+    Err(InputError::OutOfRange {
+        what,
+        actual,
+        min,
+        max,
+    })
+}
+
+/// A space that has changed its model cannot tell which of them made a caller's unnamed vector.
+pub(in crate::api) fn require_model(space: &SpaceRecord, model: &str) -> Result<(), InputError> {
+    match space.is_reembedded() && model.is_empty() {
+        true => Err(InputError::ModelUnnamed(
+            space.config.embedding_model.clone(),
+        )),
+        false => Ok(()),
+    }
+}
+
+/// As [`require_model`], for the vector of a write.
+pub(in crate::api) fn require_model_of(space: &SpaceRecord, op: &Op) -> Result<(), InputError> {
+    (op.embedding_model()).map_or(Ok(()), |model| require_model(space, model))
 }
 
 #[cfg(test)]

@@ -3,11 +3,17 @@
 pub(crate) mod access;
 pub(super) mod admission;
 pub mod auth;
+pub(super) mod budget;
 pub(super) mod controls;
+mod devices;
+mod disks;
+mod exists;
 pub(super) mod extensions;
 pub(crate) mod failure;
 mod fitness;
 pub(super) mod input;
+pub(super) mod nearest;
+pub(super) mod packed;
 pub(super) mod partition_read;
 pub(super) mod past;
 pub(super) mod reads;
@@ -15,7 +21,98 @@ pub(super) mod releases;
 pub(crate) mod replies;
 pub(super) mod schemas;
 pub(super) mod scopes;
+pub(super) mod spaces;
+mod splits;
 pub(crate) mod status;
 pub(super) mod survey;
 pub(super) mod token;
 pub(super) mod writes;
+
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+
+use engram_cluster::liveness::Heartbeats;
+use engram_cluster::membership::{LivenessView, Membership};
+use engram_cluster::routing::{Links, Router};
+use engram_cluster::staging::Staging;
+use engram_cluster::telemetry::Telemetry;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+use super::{Controls, REQUESTS_IN_FLIGHT_MAX};
+use crate::embedding::Embedders;
+
+/// The lowest room, which every other one reaches. Cheap to clone.
+#[derive(Clone)]
+pub struct Base {
+    pub(super) inner: Arc<Shared>,
+    state: Arc<State>,
+}
+
+/// The parts of a node that several rooms use.
+pub(super) struct Shared {
+    pub router: Router,
+    pub controls: Arc<dyn Controls>,
+    pub membership: Membership,
+    pub beats: Heartbeats,
+    pub links: Arc<dyn Links>,
+    pub staging: Staging,
+    pub room: Arc<budget::Room>,
+    pub embedders: Arc<dyn Embedders>,
+    pub telemetry: Telemetry,
+    pub stops: CancellationToken,
+}
+
+struct State {
+    access: access::Access,
+    requests: Arc<Semaphore>,
+    own: admission::OwnRequests,
+    is_removed: AtomicBool,
+    /// Set if the node serves a pack, and nothing else.
+    pack: OnceLock<packed::ServedPack>,
+}
+
+impl Base {
+    pub(super) fn new(shared: Shared, access: access::Access) -> Self {
+        let state = State {
+            access,
+            requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
+            own: Default::default(),
+            is_removed: AtomicBool::new(false),
+            pack: OnceLock::new(),
+        };
+        Self {
+            inner: Arc::new(shared),
+            state: Arc::new(state),
+        }
+    }
+
+    /// Requests to partitions, wherever their leaders are.
+    #[must_use]
+    pub(crate) fn router(&self) -> &Router {
+        &self.inner.router
+    }
+
+    pub(crate) fn telemetry(&self) -> &Telemetry {
+        &self.inner.telemetry
+    }
+
+    /// Who lives, as far as new replicas are concerned.
+    pub(super) fn hosts(&self) -> LivenessView {
+        self.inner
+            .beats
+            .without_failed(self.inner.membership.view())
+    }
+
+    /// Cancelled when the node takes no new calls: streams that live on have to end.
+    #[must_use]
+    pub(crate) fn stops(&self) -> &CancellationToken {
+        &self.inner.stops
+    }
+
+    /// The models and providers of this node.
+    #[must_use]
+    pub(crate) fn embedders(&self) -> &dyn Embedders {
+        self.inner.embedders.as_ref()
+    }
+}

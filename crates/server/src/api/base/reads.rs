@@ -10,11 +10,10 @@ use engram_proto::peer::{AsOf, ReadQuery};
 use futures::future::{join_all, try_join_all};
 
 use super::failure::{Failure, InputError};
-use super::input;
 use super::partition_read::shares::{share_of, unfinished};
 use super::partition_read::{FanOut, Part, PartitionRead};
 use super::token::{Freshness, Positions};
-use crate::api::Services;
+use super::{Base, input};
 
 /// One call's reads: its space, freshness and deadline, and the positions it met.
 #[derive(Clone, Copy)]
@@ -50,7 +49,7 @@ impl<'a> Reading<'a> {
     }
 }
 
-impl Services {
+impl Base {
     /// Asks all partitions the same, and merges their answers. It fails if any of them does.
     pub(in crate::api) async fn gather<R: FanOut>(
         &self,
@@ -147,7 +146,7 @@ impl Services {
         query: Query,
         uses_vectors: bool,
     ) -> Result<Read, Failure> {
-        if let Some(pack) = self.pack() {
+        if let Some(pack) = self.state.pack.get() {
             return Box::pin(self.read_pack(pack, &query, reading.deadline)).await;
         }
         let query = read_query(reading.space, place.id, query, uses_vectors);
@@ -172,7 +171,7 @@ impl Services {
     ) -> Vec<(PartitionId, Result<Read, Failure>)> {
         let (router, places) = (self.router(), &reading.space.partitions);
         let at = |partition| reading.at_id(partition);
-        let ready = match self.pack() {
+        let ready = match self.state.pack.get() {
             Some(_) => Default::default(),
             None => router.ready_here(places, at, reading.deadline).await,
         };
@@ -245,4 +244,8 @@ pub(in crate::api) fn by_partition(
             .push(id.clone());
     }
     Ok(places)
+}
+
+pub(in crate::api) fn linearizable(space: &SpaceRecord, deadline: Deadline) -> Reading<'_> {
+    Reading::new(space, &Freshness::Linearizable, deadline)
 }

@@ -3,10 +3,10 @@
 use engram_core::command::{Op, Remember, RestoreMemory};
 use engram_core::types::Release;
 
+use super::Base;
 use super::failure::InputError;
-use crate::api::Services;
 
-impl Services {
+impl Base {
     /// For what changes the log or the cluster map in a way that 0.1 does not read.
     pub(in crate::api) fn require_finished_upgrade(
         &self,

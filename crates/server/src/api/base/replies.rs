@@ -11,9 +11,9 @@ use prost::Message;
 use tonic::Response;
 use tonic::metadata::MetadataValue;
 
+use super::Base;
 use super::failure::Failure;
 use crate::api::Answers;
-use crate::api::Services;
 
 /// Replaces the reasons for which an acknowledgement has no room.
 const REASON_OMITTED: &str = "(omitted)";
@@ -44,7 +44,7 @@ pub(crate) fn with_size_hint<T: Message>(mut response: Response<T>) -> Response<
     response
 }
 
-impl Services {
+impl Base {
     /// Ends a spread whose result is too large with an error that says so.
     pub(crate) fn bounded_spread(
         &self,

@@ -3,18 +3,14 @@
 //! What must hold: outside a transaction, no write changes or removes a schema. A copy may bring one where there is none.
 
 use engram_cluster::control::SpaceRecord;
-use engram_cluster::routing::Deadline;
 use engram_core::command::{Expected, Op, OpOutcome, Rejection, Remember, RestoreMemory};
 use engram_core::transaction::{DEFINITIONS_PROPERTY, SCHEMA_ID, SCHEMA_LABEL, is_schema_id};
 use engram_core::types::{Hlc, RequestId, SpaceConfig, Value};
-use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 
-use super::failure::{Failure, InputError};
+use super::failure::InputError;
 use super::input;
-use crate::api::Services;
-use crate::api::history::linearizable;
-use crate::api::memories::content::text_writes::no_text;
+use super::writes::no_text;
 
 /// Refuses the id and the label of a schema in the write of a memory.
 pub fn check_unreserved<'a>(
@@ -116,29 +112,6 @@ pub fn creation(space: &SpaceRecord, schema: Remember, now: Hlc) -> Op {
     match space.text {
         Some(_) => Op::RestoreText(restore, no_text()),
         None => Op::RestoreMemory(restore),
-    }
-}
-
-impl Services {
-    /// Returns the indexes of the imported schemas that differ from the stored ones.
-    pub(in crate::api) async fn differing_schemas(
-        &self,
-        space: &SpaceRecord,
-        imported: &[(u32, Remember)],
-        deadline: Deadline,
-    ) -> Result<Vec<u32>, Failure> {
-        if imported.is_empty() {
-            return Ok(Vec::new());
-        }
-        let ids = Vec::from_iter(imported.iter().map(|(_, it)| it.id.to_string()));
-        let reading = linearizable(space, deadline);
-        let stored = self.stored_schemas(&reading, &ids).await?;
-        let is_stored = |schema: &Remember| {
-            let values = stored.get(schema.id.as_str()).map(|it| it.values.clone());
-            values.is_some_and(|it| values_from_api(it).is_ok_and(|it| it == schema.values))
-        };
-        let differing = imported.iter().filter(|(_, schema)| !is_stored(schema));
-        Ok(differing.map(|(index, _)| *index).collect())
     }
 }
 

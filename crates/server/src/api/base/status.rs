@@ -17,11 +17,10 @@ use engram_proto::v1::error_detail::Outcome;
 use tonic::{Code, Status};
 
 use super::access::AccessFailure;
-use super::failure::{Failure, InputError, SpreadFailure};
-use crate::api::history::HistoryFailure;
-use crate::api::history::sync::SyncFailure;
-use crate::api::pack::PackFailure;
-use crate::api::query::QueryFailure;
+use super::failure::{
+    Failure, HistoryFailure, InputError, QueryFailure, SpreadFailure, SyncFailure,
+};
+use super::packed::PackFailure;
 use crate::embedding::EmbedErrorKind;
 
 /// What a client is told besides the text.

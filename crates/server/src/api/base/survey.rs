@@ -13,7 +13,7 @@ use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 
-use crate::api::Services;
+use super::Base;
 
 /// How long a replica may take to say how it is doing.
 const SURVEY_WAIT: Duration = Duration::from_millis(1_000);
@@ -22,7 +22,7 @@ const SURVEY_SHARE: f64 = 0.6;
 /// Replicas that are asked at once.
 const SURVEYS_IN_FLIGHT_MAX: usize = 64;
 
-impl Services {
+impl Base {
     /// Partitions in the order given, with what their replicas say.
     pub(in crate::api) async fn survey(
         &self,

@@ -3,18 +3,19 @@
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Op, OpOutcome, PartitionCommand, Write};
+use engram_core::text::MemoryText;
 use engram_core::types::{Hlc, PartitionId};
 use engram_proto::v1;
 use futures::future::join_all;
 
+use super::Base;
 use super::failure::Failure;
 use super::input::Requester;
 use super::releases::op_for;
 use super::schemas::outcome_without_write;
 use super::token::Positions;
-use crate::api::Services;
 
-impl Services {
+impl Base {
     /// The outcome of a request's only operation.
     pub(in crate::api) async fn write_one(
         &self,
@@ -172,4 +173,9 @@ pub fn only_outcome(
 
 pub fn unfit(outcome: &OpOutcome) -> Failure {
     Failure::Internal(format!("unexpected result for the operation: {outcome:?}"))
+}
+
+/// The text of a memory whose content is not searched, such as a name.
+pub(in crate::api) fn no_text() -> MemoryText {
+    MemoryText::of("")
 }

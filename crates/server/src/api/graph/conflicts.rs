@@ -7,7 +7,7 @@ use engram_proto::peer::{ConflictsAnswer, ConflictsQuery};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, unfit};
@@ -18,7 +18,7 @@ const CONFLICTS_MAX: usize = engram_core::limits::CONFLICTS_KEPT as usize;
 /// And without a limit.
 const CONFLICTS_DEFAULT: u32 = 100;
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn list_conflicts(
         &self,
         request: v1::ListConflictsRequest,

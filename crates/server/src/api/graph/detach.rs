@@ -8,7 +8,7 @@ use engram_core::command::{Detach, Op, OpOutcome};
 use engram_core::types::{HashSlot, MemoryHash, Release};
 use futures::future::join_all;
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::Requester;
 use crate::api::base::reads::Reading;
@@ -24,7 +24,7 @@ pub(in crate::api) struct Detaching<'a> {
     pub deadline: Deadline,
 }
 
-impl Services {
+impl GraphRoom {
     /// Whether a call detaches. A purge does so only once the upgrade is finished.
     pub(in crate::api) fn detaches(&self, asked: bool, purge: bool) -> Result<bool, InputError> {
         if asked {

@@ -9,7 +9,7 @@ use engram_core::types::EdgeContext;
 use engram_proto::convert::DecodeError;
 use engram_proto::v1::{self, Durability};
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::token::Positions;
@@ -18,7 +18,7 @@ use crate::api::base::writes::{Written, home_of, only_outcome, unfit, write_of};
 /// Share of a call's time that the attempt at a majority may take; the rest is for one replica.
 const MAJORITY_SHARE: (u32, u32) = (4, 5);
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn associate(
         &self,
         request: v1::AssociateRequest,

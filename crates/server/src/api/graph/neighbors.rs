@@ -9,7 +9,7 @@ use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
 use engram_proto::v1::{self, neighbors_request::Direction};
 use prost::Message as _;
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::partition_read::{PartitionRead, check_size, relations};
@@ -19,7 +19,7 @@ use crate::api::base::token::{Freshness, Positions};
 /// Edges of one answer about neighbours that names no limit.
 const NEIGHBORS_DEFAULT: usize = 100;
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn neighbors(
         &self,
         request: v1::NeighborsRequest,

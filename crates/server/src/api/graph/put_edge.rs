@@ -10,12 +10,12 @@ use engram_core::types::Values;
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::writes::unfit;
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn put_edge(
         &self,
         request: v1::PutEdgeRequest,

@@ -19,12 +19,13 @@ use engram_proto::peer::{ReachAnswer, ReachQuery};
 use engram_proto::v1;
 use parking_lot::Mutex;
 
+use super::GraphRoom;
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::partition_read::{PartitionRead, relations};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::{Services, WAIT_DEFAULT};
 
 /// After a build, a node rests so many times as long, so that a space under writes cannot keep it building.
 const REST_FACTOR: u32 = 3;
@@ -90,7 +91,7 @@ impl Indexes {
     }
 }
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn reaches(
         &self,
         request: v1::ReachesRequest,
@@ -124,7 +125,7 @@ impl Services {
             (None, None) => self.current_key(&reading, &request.relations).await?,
         };
         if let Some(key) = &key {
-            if let Some(index) = self.inner.reach_indexes.get(key) {
+            if let Some(index) = self.state.reach_indexes.get(key) {
                 return Ok(self.answer_from(index, &ids, key).await);
             }
             self.build_in_background(&space, key);
@@ -206,7 +207,7 @@ impl Services {
 
     fn build_in_background(&self, space: &SpaceRecord, key: &Key) {
         let seams = self.router().seams();
-        let turn = Arc::clone(&self.inner.reach_indexes.builder)
+        let turn = Arc::clone(&self.state.reach_indexes.builder)
             .try_lock_owned()
             .ok();
         let Some(mut turn) = turn.filter(|it| seams.clock.monotonic() >= it.rests_until) else {
@@ -221,11 +222,11 @@ impl Services {
 
     /// Waits for a build that runs, and makes another if that was of something else.
     async fn built(&self, space: &SpaceRecord, key: &Key) -> Option<Arc<ReachIndex>> {
-        let mut turn = self.inner.reach_indexes.builder.lock().await;
-        if self.inner.reach_indexes.get(key).is_none() {
+        let mut turn = self.state.reach_indexes.builder.lock().await;
+        if self.state.reach_indexes.get(key).is_none() {
             self.build(space, key, &mut turn).await;
         }
-        self.inner.reach_indexes.get(key)
+        self.state.reach_indexes.get(key)
     }
 
     async fn build(&self, space: &SpaceRecord, key: &Key, builder: &mut Builder) {
@@ -237,7 +238,7 @@ impl Services {
         match self.graph_pages(space, key).await {
             Ok(Some(pages)) => {
                 let index = seams.blocking(|| ReachIndex::build(pages)).await;
-                self.inner
+                self.state
                     .reach_indexes
                     .insert(key.clone(), Arc::new(index));
             }

@@ -9,13 +9,13 @@ use engram_core::limits::EDGES_PER_REPLACE_MAX;
 use engram_core::types::Value;
 use engram_proto::v1;
 
+use super::GraphRoom;
 use super::put_edge::edge_properties;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::writes::unfit;
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn replace_edges(
         &self,
         request: v1::ReplaceEdgesRequest,

@@ -21,7 +21,7 @@ use engram_proto::v1::find_path_request::By;
 use engram_proto::v1::{self, neighbors_request::Direction};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::api::Services;
+use super::GraphRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::partition_read::{PartitionRead, relations};
@@ -48,7 +48,7 @@ pub(in crate::api) struct Rules {
     pub decay: Option<Decay>,
 }
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn neighborhood(
         &self,
         request: v1::NeighborhoodRequest,

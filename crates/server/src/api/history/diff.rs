@@ -11,13 +11,14 @@ use engram_core::transaction::is_schema_id;
 use engram_proto::v1;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use super::{HistoryFailure, linearizable};
-use crate::api::base::failure::Failure;
+use super::HistoryRoom;
+use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::input;
-use crate::api::{Answers, Services, WAIT_DEFAULT};
+use crate::api::base::reads::linearizable;
+use crate::api::{Answers, WAIT_DEFAULT};
 
 struct Comparison {
-    services: Services,
+    services: HistoryRoom,
     target: SpaceRecord,
     /// The base and the target, in slot order.
     parts: Vec<(Revision, Revision)>,
@@ -64,7 +65,7 @@ impl Comparison {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn diff(
         &self,
         request: v1::DiffRequest,

@@ -14,10 +14,11 @@ use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use parking_lot::Mutex;
 
+use super::HistoryRoom;
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::{Services, WAIT_DEFAULT};
 
 /// A feed that has caught up pauses this long, so that a busy partition sends pages, not single changes.
 const PAGE_PAUSE: Duration = Duration::from_millis(25);
@@ -42,7 +43,7 @@ struct Feed {
 }
 
 struct Source {
-    services: Services,
+    services: HistoryRoom,
     space: Arc<SpaceRecord>,
     place: PartitionRecord,
     key: FeedKey,
@@ -158,7 +159,7 @@ impl Feed {
 impl Drop for Feed {
     fn drop(&mut self) {
         let Source { services, key, .. } = &*self.source;
-        let mut feeds = services.inner.feeds.0.lock();
+        let mut feeds = services.state.feeds.0.lock();
         if feeds.get(key).is_some_and(|feed| feed.strong_count() == 0) {
             feeds.remove(key);
         }
@@ -219,7 +220,7 @@ impl Follower {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     pub(super) fn follow(
         &self,
         space: &Arc<SpaceRecord>,
@@ -228,7 +229,7 @@ impl Services {
         (position, anchor): Place,
     ) -> Follower {
         let key = (place.id, request.filter.clone(), request.with_embedding);
-        let mut feeds = self.inner.feeds.0.lock();
+        let mut feeds = self.state.feeds.0.lock();
         let feed = feeds.get(&key).and_then(Weak::upgrade).unwrap_or_else(|| {
             let source = Source {
                 services: self.clone(),

@@ -12,13 +12,12 @@ use engram_proto::peer::CountQuery;
 use futures::future::try_join_all;
 use tokio::sync::oneshot;
 
-use super::linearizable;
-use crate::api::Services;
+use super::HistoryRoom;
 use crate::api::base::access::rules::stored_bytes;
 use crate::api::base::access::{Amount, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::reads::{Reading, linearizable, unfit};
 use crate::api::base::token::Positions;
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -40,7 +39,7 @@ impl PartitionRead for MergeGrowthQuery {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     /// The state must be pinned already: writes that are under way could otherwise add to what the branch inherits.
     pub(super) async fn reserve_branch(
         &self,

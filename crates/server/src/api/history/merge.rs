@@ -8,13 +8,13 @@ use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
 use futures::future::join_all;
 
+use super::HistoryRoom;
 use super::merge_job::Applied;
 use super::merge_plan::Plan;
-use super::{HistoryFailure, linearizable};
-use crate::api::Services;
-use crate::api::base::failure::Failure;
+use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::input;
 use crate::api::base::past::POINT_SEPARATOR;
+use crate::api::base::reads::linearizable;
 
 const MERGE_RULES_MAX: usize = 256;
 const MERGE_RESOLUTIONS_MAX: usize = 4_096;
@@ -85,7 +85,7 @@ fn response(state: State, plan: Plan, applied: Option<&Applied>) -> v1::MergeRes
     }
 }
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn merge(
         &self,
         request: v1::MergeRequest,

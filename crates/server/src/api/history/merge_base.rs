@@ -8,15 +8,15 @@ use engram_core::types::{Release, Sequence};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{HistoryFailure, linearizable};
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::HistoryRoom;
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::past::POINT_SEPARATOR;
+use crate::api::base::reads::linearizable;
 
 const PARENT: usize = 0;
 const BRANCH: usize = 1;
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn get_merge_base(
         &self,
         request: v1::GetMergeBaseRequest,

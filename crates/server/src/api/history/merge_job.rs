@@ -7,8 +7,8 @@ use engram_core::history::{HistoryCommand, HistoryOutcome, MergeProgress, MergeS
 use engram_core::types::Sequence;
 use futures::future::{join_all, try_join_all};
 
+use super::HistoryRoom;
 use super::merge_plan::Plan;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::unfit;
 use crate::api::base::token::Positions;
@@ -39,7 +39,7 @@ fn is_passing(failure: &Failure) -> bool {
     )
 }
 
-impl Services {
+impl HistoryRoom {
     /// Adds to `applied` what the whole job has done. The repairs start anew with each attempt, so they
     /// have a deadline of their own.
     pub(super) async fn drive_merge(

@@ -11,14 +11,12 @@ use engram_proto::v1;
 use futures::future::try_join_all;
 use prost::Message as _;
 
-use super::HistoryFailure;
-use crate::api::Services;
-use crate::api::base::failure::Failure;
+use super::HistoryRoom;
+use crate::api::base::failure::history::MERGE_CHANGES_MAX;
+use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::reads::Reading;
 use crate::api::memories::documents::MergedDocument;
 
-/// Changes of one side that the plan of a merge holds.
-pub const MERGE_CHANGES_MAX: usize = 4_000_000;
 /// Conflicts, and dropped associations, that a reply lists.
 const MERGE_LISTED_MAX: usize = 1_000;
 /// Bytes after which a reply lists no further conflict.
@@ -100,7 +98,7 @@ impl Plan {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     /// Plans each partition's part, and puts the associations to drop into it.
     pub(super) async fn plan_merge(
         &self,

@@ -12,21 +12,13 @@ use engram_core::history::{Cursor, MergeKind};
 use engram_core::text::is_name_link;
 use engram_core::types::{Release, Sequence};
 
-use super::linearizable;
+use super::HistoryRoom;
 use super::merge_plan::Plan;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
+use crate::api::memories::consolidate::lineage::MergeSides;
 use crate::api::memories::purge::{key_of, removal_of, restoration_of};
-
-/// The states that a merge has combined.
-pub struct MergeSides<'a> {
-    /// The target before the merge.
-    pub ours: Reading<'a>,
-    pub theirs: Reading<'a>,
-    pub fork: Reading<'a>,
-}
 
 fn as_of(space: &SpaceRecord, cursor: Cursor) -> SpaceRecord {
     let mut space = space.clone();
@@ -34,7 +26,7 @@ fn as_of(space: &SpaceRecord, cursor: Cursor) -> SpaceRecord {
     space
 }
 
-impl Services {
+impl HistoryRoom {
     /// Only the call that has started the job has its plan.
     pub(super) async fn repair_merged(
         &self,

@@ -9,11 +9,10 @@ use engram_core::limits::REVISION_NAME_BYTES_MAX;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{HistoryFailure, linearizable};
-use crate::api::Services;
-use crate::api::base::failure::Failure;
+use super::HistoryRoom;
+use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::past::POINT_SEPARATOR;
-use crate::api::base::reads::unfit;
+use crate::api::base::reads::{linearizable, unfit};
 use crate::api::base::token::Positions;
 
 pub(super) fn api_tag(name: &str, cursor: &Cursor) -> v1::Tag {
@@ -47,7 +46,7 @@ fn check_name(name: &str) -> Result<(), HistoryFailure> {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     /// `None` unless the space is a branch.
     pub(super) async fn api_branch(
         &self,

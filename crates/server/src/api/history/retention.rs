@@ -9,28 +9,16 @@ use engram_core::types::Release;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
+use super::HistoryRoom;
 use super::pins::api_tag;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::spaces::{API_FOREVER, retention_in, retention_to_api};
 
 /// Retention of a new space that names none, in milliseconds: 24 hours.
 const RETENTION_DEFAULT_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 const RETENTION_MILLIS_MIN: i64 = 1_000;
-/// How the API writes [`FOREVER`].
-const API_FOREVER: i64 = -1;
 
-pub fn retention_in(space: &SpaceRecord) -> Option<u64> {
-    space
-        .history
-        .as_ref()
-        .map(|history| history.retention_millis)
-}
-
-pub fn retention_to_api(retention: Option<u64>) -> i64 {
-    retention.map_or(0, |millis| i64::try_from(millis).unwrap_or(API_FOREVER))
-}
-
-impl Services {
+impl HistoryRoom {
     /// The retention that a request asks for; `None`: no history.
     pub(in crate::api) fn retention_of(
         &self,

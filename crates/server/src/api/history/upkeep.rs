@@ -11,9 +11,10 @@ use engram_core::planted;
 use engram_core::types::SpaceId;
 use futures::future::join;
 
+use super::HistoryRoom;
 use super::merge_job::Applied;
-use super::retention_in;
-use crate::api::{Services, WAIT_DEFAULT, WAIT_MAX};
+use crate::api::base::spaces::retention_in;
+use crate::api::{WAIT_DEFAULT, WAIT_MAX};
 
 const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
 /// Rounds after which unused past states are freed.
@@ -23,7 +24,7 @@ const COMMANDS_PER_ROUND: usize = 256;
 /// A reservation that is older belongs to no call any more.
 const RESERVATION_KEPT: Duration = Duration::from_secs(2 * WAIT_MAX.as_secs());
 
-impl Services {
+impl HistoryRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn keep_histories(self) {
         let seams = self.router().seams();

@@ -1,30 +1,24 @@
-//! Watch, and the versions of one memory.
+//! Watch: the changes of a space, as a stream.
 //!
 //! A watch gets its next page only when the client has taken the last one. So a slow watcher holds
 //! no buffer and slows nobody; it falls behind until the history is trimmed past its cursor.
 
 use std::sync::Arc;
 
-use engram_cluster::routing::{Deadline, HistoryQuestion};
+use engram_cluster::routing::Deadline;
 use engram_core::filter::Filter;
-use engram_core::history::Position;
-use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::transaction::is_schema_id;
-use engram_core::types::Sequence;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
-use super::{HistoryFailure, linearizable};
-use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::input;
-use crate::api::{Answers, Services};
+use super::HistoryRoom;
+use crate::api::Answers;
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 
 /// Watches that one node serves at once.
 pub const WATCHES_MAX: usize = 4_096;
-/// Changes in a page of versions that names no limit.
-const VERSIONS_DEFAULT: usize = 100;
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn watch(
         &self,
         request: v1::WatchRequest,
@@ -40,7 +34,7 @@ impl Services {
             )
             .into());
         }
-        let permit = Arc::clone(&self.inner.watches).try_acquire_owned();
+        let permit = Arc::clone(&self.state.watches).try_acquire_owned();
         let permit = permit.map_err(|_| Failure::Busy {
             what: "watches",
             limit: WATCHES_MAX,
@@ -90,36 +84,5 @@ impl Services {
             Ok(v1::WatchResponse { changes, cursor })
         });
         Ok(Box::pin(stream::iter([Ok(first)]).chain(responses)))
-    }
-
-    pub(crate) async fn list_versions(
-        &self,
-        request: v1::ListVersionsRequest,
-        deadline: Deadline,
-    ) -> Result<v1::ListVersionsResponse, Failure> {
-        input::at_most("limit", "changes", request.limit as usize, LIST_LIMIT_MAX)?;
-        let id = input::memory_id("the memory's id", &request.id)?;
-        let space = self.space_with_history(&request.space, deadline).await?;
-        if is_schema_id(id.as_str()) {
-            return Ok(v1::ListVersionsResponse::default());
-        }
-        let question = HistoryQuestion::Versions {
-            memory: id.hash(),
-            until: (request.until > 0).then_some(Sequence(request.until)),
-            limit: match request.limit {
-                0 => VERSIONS_DEFAULT,
-                limit => limit as usize,
-            },
-        };
-        let (reading, place) = (
-            linearizable(&space, deadline),
-            space.partition_of(id.hash_slot()),
-        );
-        let ((next, has_more), answer): ((Position, bool), _) =
-            self.ask_history(&reading, place, (&question, None)).await?;
-        Ok(v1::ListVersionsResponse {
-            changes: answer.changes,
-            next_until: if has_more { next.sequence.0 } else { 0 },
-        })
     }
 }

@@ -6,15 +6,15 @@ use engram_core::types::Release;
 use engram_proto::peer::{CountAnswer, CountQuery};
 use engram_proto::v1;
 
+use super::MemoriesRoom;
 use super::content::names::without_names;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn count(
         &self,
         request: v1::CountRequest,

@@ -11,19 +11,19 @@ use engram_core::command::{Op, OpOutcome};
 use engram_core::partition::{Partition, ReadError};
 use engram_core::types::MemoryId;
 
+use super::MemoriesRoom;
 use super::content::names::is_name;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
+use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::write_of;
-use crate::api::history::linearizable;
 
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 const SWEEP_WAIT: Duration = Duration::from_secs(5);
 /// Expired memories that one log entry removes.
 const EXPIRED_PER_SWEEP_MAX: usize = 1_024;
 
-impl Services {
+impl MemoriesRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn sweep_expired(self) {
         let sweeping = async {

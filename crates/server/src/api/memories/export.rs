@@ -13,13 +13,14 @@ use engram_proto::peer::{ExportAnswer, ExportQuery};
 use engram_proto::v1;
 use futures::{TryStreamExt as _, stream};
 
+use super::MemoriesRoom;
 use super::import::BATCH_WAIT;
+use crate::api::Answers;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{Named, PartitionRead};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::scopes;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::{Answers, Services};
 
 /// Size of one page of an export.
 const EXPORT_PAGE_BYTES: planted::Limit<u64> = planted::limit(1 << 20, 512);
@@ -32,7 +33,7 @@ struct Export {
     left: VecDeque<(PartitionRecord, Bytes)>,
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Partition by partition, in the order of keys. Each page is read from the newest state, so
     /// an export of a space that changes meanwhile is no snapshot.
     pub(crate) async fn export(

@@ -8,9 +8,9 @@ use engram_core::planted;
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
+use super::MemoriesRoom;
 use super::documents::chunks_of;
 use super::purge::Spared;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -19,7 +19,7 @@ use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::writes::unfit;
 use crate::api::graph::detach::Detaching;
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn forget(
         &self,
         request: v1::ForgetRequest,

@@ -18,11 +18,11 @@ use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use futures::future::join_all;
 
+use super::MemoriesRoom;
 use super::content::names::without_names;
 use super::documents::{is_first_chunk, is_part_of_document};
 use super::list::PageQuery;
 use super::purge::{Spared, derivation_of};
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -41,7 +41,7 @@ struct Progress {
     positions: Positions,
 }
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn forget_where(
         &self,
         request: v1::ForgetWhereRequest,

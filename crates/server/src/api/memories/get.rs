@@ -11,14 +11,14 @@ use engram_proto::peer::{GetAnswer, GetQuery};
 use engram_proto::v1::{self};
 use prost::Message as _;
 
-use crate::api::Services;
+use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::partition_read::{PartitionRead, check_size, memory_ids};
 use crate::api::base::reads::{Reading, by_partition};
 use crate::api::base::token::{Freshness, Positions};
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn get(
         &self,
         request: v1::GetRequest,

@@ -9,24 +9,27 @@ use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{Hlc, PartitionId, Release};
+use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 use futures::StreamExt as _;
 use futures::future::try_join_all;
 use tokio::sync::oneshot;
 use tonic::Status;
 
+use super::MemoriesRoom;
 use super::content::text_writes::Prepared;
 use super::documents::{Door, Revisions};
+use crate::api::Answers;
 use crate::api::base::access::Reservation;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
+use crate::api::base::reads::linearizable;
 use crate::api::base::releases::op_for;
 use crate::api::base::scopes::records;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::{home_of, write_of};
 use crate::api::base::{schemas, status};
 use crate::api::graph::put_edge::edge_write;
-use crate::api::{Answers, Services};
 
 /// Batches of one import stream that are worked on at once.
 const IMPORT_BATCHES_IN_FLIGHT_MAX: usize = 4;
@@ -64,7 +67,7 @@ struct Checked {
 /// What became of the operations of a batch, by their index.
 type Written = (Positions, Vec<(u32, OpOutcome)>);
 
-impl Services {
+impl MemoriesRoom {
     /// Acknowledgements come in the order of the batches. The first failure ends the stream; what
     /// was not acknowledged can be sent again under the same request ids.
     pub(crate) fn import_stream(
@@ -355,6 +358,27 @@ impl Services {
             outcomes.extend(written.outcomes);
         }
         Ok((positions, outcomes))
+    }
+
+    /// Returns the indexes of the imported schemas that differ from the stored ones.
+    pub(in crate::api) async fn differing_schemas(
+        &self,
+        space: &SpaceRecord,
+        imported: &[(u32, Remember)],
+        deadline: Deadline,
+    ) -> Result<Vec<u32>, Failure> {
+        if imported.is_empty() {
+            return Ok(Vec::new());
+        }
+        let ids = Vec::from_iter(imported.iter().map(|(_, it)| it.id.to_string()));
+        let reading = linearizable(space, deadline);
+        let stored = self.stored_schemas(&reading, &ids).await?;
+        let is_stored = |schema: &Remember| {
+            let values = stored.get(schema.id.as_str()).map(|it| it.values.clone());
+            values.is_some_and(|it| values_from_api(it).is_ok_and(|it| it == schema.values))
+        };
+        let differing = imported.iter().filter(|(_, schema)| !is_stored(schema));
+        Ok(differing.map(|(index, _)| *index).collect())
     }
 }
 

@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use prost::Message as _;
 use tokio::sync::OwnedMutexGuard;
 
-use crate::api::Services;
+use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 
 /// Batches of spaces with an embedder whose acknowledgements a node keeps for a repetition.
@@ -47,7 +47,7 @@ struct Recent {
 /// The only attempt at its batch on this node, until it is dropped. Empty if a repetition would embed nothing.
 pub(in crate::api) struct Attempt(Option<OwnedMutexGuard<Option<v1::ImportAck>>>);
 
-impl Services {
+impl MemoriesRoom {
     /// Waits for an earlier attempt at the batch, which ends by its own deadline.
     pub(in crate::api) async fn begin_attempt(
         &self,
@@ -62,7 +62,7 @@ impl Services {
             return Ok(Attempt(None));
         }
         let requester = self.requester(batch.request.as_ref())?;
-        let slot = self.inner.imports.slot(BatchId {
+        let slot = self.state.imports.slot(BatchId {
             client: requester.client,
             counter: requester.counter,
             space: space.config.space,

@@ -13,8 +13,8 @@ use engram_proto::peer::{ListAnswer, ListQuery};
 use engram_proto::v1;
 use prost::Message as _;
 
+use super::MemoriesRoom;
 use super::content::names::without_names;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
@@ -43,7 +43,7 @@ pub(in crate::api) struct Page {
     pub sequences: Vec<(PartitionId, Sequence)>,
 }
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn list(
         &self,
         request: v1::ListRequest,

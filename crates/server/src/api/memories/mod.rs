@@ -1,8 +1,10 @@
 //! Memories: reading, writing and forgetting them, with all that a write must keep consistent.
 
 pub(super) mod consolidate;
+pub(super) mod constraints;
 pub(super) mod content;
 mod count;
+pub(super) mod cypher_values;
 pub(super) mod documents;
 mod expiry;
 pub(super) mod export;
@@ -16,7 +18,46 @@ pub(super) mod load;
 mod missing;
 pub(super) mod purge;
 pub(super) mod recall;
-mod released_clients;
+pub(super) mod released_clients;
 mod remember;
 pub(super) mod turns;
 pub(super) mod update;
+
+use std::sync::Arc;
+
+use tokio::sync::Semaphore;
+
+use super::graph::GraphRoom;
+use super::stands_on;
+
+/// The operations on memories.
+#[derive(Clone)]
+pub struct MemoriesRoom {
+    below: Arc<GraphRoom>,
+    state: Arc<State>,
+    /// Whether the call comes from the Rust client or the command line of release 0.3.
+    serves_client_of_0_3: bool,
+}
+
+stands_on!(MemoriesRoom, GraphRoom);
+
+struct State {
+    imports: import_attempts::Attempts,
+    loads: Semaphore,
+    consolidations: consolidate::Consolidations,
+}
+
+impl MemoriesRoom {
+    pub(super) fn new(below: GraphRoom) -> Self {
+        let state = State {
+            imports: Default::default(),
+            loads: Semaphore::new(load::LOADS_MAX),
+            consolidations: Default::default(),
+        };
+        Self {
+            below: Arc::new(below),
+            state: Arc::new(state),
+            serves_client_of_0_3: false,
+        }
+    }
+}

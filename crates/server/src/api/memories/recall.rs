@@ -1,33 +1,30 @@
 //! Recall: all partitions are asked at once, their answers merged by distance.
 
-use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::index::DEFAULT_EFFORT;
-use engram_core::limits;
 use engram_core::partition::{self, Partition, ReadError, RecalledId};
-use engram_core::planted;
-pub(in crate::api) use engram_core::search::score;
-use engram_core::transaction::is_schema_id;
+use engram_core::search::score;
 use engram_core::types::SpaceConfig;
+use engram_core::{limits, planted};
 use engram_proto::convert::memory_to_api;
-use engram_proto::peer::{GetQuery, RecallAnswer, RecallHit, RecallQuery};
+use engram_proto::peer::{RecallAnswer, RecallHit, RecallQuery};
 use engram_proto::v1;
 use engram_proto::v1::recall_request::Query as Like;
 
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::MemoriesRoom;
+use crate::api::base::failure::Failure;
 use crate::api::base::input;
+use crate::api::base::nearest::{compared_with, merged, nothing_to_be_near_to};
 use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::text::reembed::require_model;
 
 /// Results of a recall that names no limit.
 const RECALL_LIMIT_DEFAULT: u32 = 10;
 /// Below this effort a walk too often ends far from the query, however few results it needs.
 const SHARED_EFFORT_MIN: u32 = 32;
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn recall(
         &self,
         request: v1::RecallRequest,
@@ -77,32 +74,6 @@ impl Services {
             hits,
             token: Some(positions.token()),
         })
-    }
-
-    /// The embedding of a memory.
-    pub(in crate::api) async fn vector_of(
-        &self,
-        reading: &Reading<'_>,
-        id: &str,
-        positions: &mut Positions,
-    ) -> Result<Vec<f32>, Failure> {
-        let place = reading
-            .space
-            .partition_of(input::memory_id("the id", id)?.hash_slot());
-        let query = GetQuery {
-            ids: vec![id.to_owned()],
-            with_embedding: true,
-        };
-        let Part {
-            position, answer, ..
-        } = self.read_one(reading, place, query).await?;
-        positions.note(place.id, &position);
-        let memory = answer.memories.into_iter().find(|it| !is_schema_id(&it.id));
-        let memory = memory.ok_or_else(|| Failure::UnknownMemory { id: id.to_owned() })?;
-        if memory.embedding.is_empty() {
-            return Err(Failure::NoEmbedding { id: id.to_owned() });
-        }
-        Ok(memory.embedding)
     }
 }
 
@@ -197,32 +168,6 @@ fn without_memories(recalled: Vec<RecalledId>) -> Vec<RecallHit> {
         memory: None,
     });
     hits.collect()
-}
-
-pub(in crate::api) fn nothing_to_be_near_to() -> InputError {
-    InputError::Missing("the query (a vector, or the id of a memory)")
-}
-
-/// A client's vector, as it is compared in this space.
-pub(in crate::api) fn compared_with(
-    space: &SpaceRecord,
-    vector: v1::Vector,
-    model: &str,
-) -> Result<Vec<f32>, InputError> {
-    require_model(space, model)?;
-    let embedding = input::embedding(&space.config, vector.components, model)?;
-    Ok(embedding.components().to_vec())
-}
-
-/// By distance, then id: the same whatever the layout.
-pub(in crate::api) fn merged(mut hits: Vec<RecallHit>, limit: usize) -> Vec<RecallHit> {
-    hits.sort_by(|one, other| {
-        one.distance
-            .total_cmp(&other.distance)
-            .then_with(|| one.id.cmp(&other.id))
-    });
-    hits.truncate(limit);
-    hits
 }
 
 /// Distances as scores.

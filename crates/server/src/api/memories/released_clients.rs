@@ -3,8 +3,6 @@
 //! It counts the schemas before it looks for duplicates, and its restore forgets a schema before it writes the one
 //! of the next tag or branch.
 
-use std::borrow::Cow;
-
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome};
@@ -13,7 +11,7 @@ use engram_core::transaction::{SCHEMA_LABEL, is_schema_id};
 use engram_proto::v1;
 use tonic::metadata::MetadataMap;
 
-use crate::api::Services;
+use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::writes::{home_of, only_outcome, unfit, write_of};
@@ -21,16 +19,14 @@ use crate::api::base::writes::{home_of, only_outcome, unfit, write_of};
 /// The start of that client's user agent.
 const RELEASE_0_3_AGENT: &[u8] = b"engram-client/0.3.";
 
-impl Services {
-    /// Returns the services for a call with these headers.
-    pub(crate) fn for_client(&self, headers: &MetadataMap) -> Cow<'_, Self> {
-        match headers.get("user-agent") {
-            Some(agent) if agent.as_bytes().starts_with(RELEASE_0_3_AGENT) => Cow::Owned(Self {
-                serves_client_of_0_3: true,
-                ..self.clone()
-            }),
-            Some(_) | None => Cow::Borrowed(self),
-        }
+pub(in crate::api) fn is_client_of_0_3(headers: &MetadataMap) -> bool {
+    let agent = headers.get("user-agent");
+    agent.is_some_and(|agent| agent.as_bytes().starts_with(RELEASE_0_3_AGENT))
+}
+
+impl MemoriesRoom {
+    pub(in crate::api) fn serve_client_of_0_3(&mut self) {
+        self.serves_client_of_0_3 = true;
     }
 
     /// Answers that client's count of schemas with 1 if the space has any. `None` for every other count.

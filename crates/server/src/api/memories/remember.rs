@@ -4,12 +4,12 @@ use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome};
 use engram_proto::v1;
 
-use crate::api::Services;
+use super::MemoriesRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::writes::unfit;
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn remember(
         &self,
         request: v1::RememberRequest,

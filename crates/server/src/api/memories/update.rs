@@ -9,19 +9,19 @@ use engram_core::types::{SpaceConfig, check_parts_with_values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 
+use super::MemoriesRoom;
 use super::documents::Door;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input::require_model;
 use crate::api::base::schemas::check_unreserved;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::unfit;
 use crate::api::base::{input, status};
-use crate::api::text::reembed::require_model;
 
 /// Items of one batch.
 const UPDATES_MAX: usize = 4_096;
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn update(
         &self,
         mut request: v1::UpdateRequest,

@@ -17,15 +17,15 @@ use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{self, text_query};
 
-use super::PackFailure;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::packed::PackFailure;
 use crate::api::base::partition_read::{Wire as _, memory_ids, relations};
 use crate::api::base::{input, scopes};
 use crate::api::graph::spread;
 use crate::api::memories::content::text_answers::{candidate, hashes, question, scored_memory};
 use crate::api::memories::export::ScopeExport;
 use crate::api::memories::recall;
-use crate::api::text::conversations::LastMessages;
+use crate::api::memories::turns::LastMessages;
 use crate::api::text::search::TurnsQuery;
 
 /// The helpers that the partitions share fail only on what they are asked.

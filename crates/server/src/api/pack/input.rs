@@ -13,22 +13,23 @@ use engram_proto::convert::encode_record;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
+use super::PackRoom;
+use crate::api::Answers;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::scopes::{Way, translate_marks_in};
 use crate::api::base::token::Freshness;
 use crate::api::memories::import::BATCH_WAIT;
 use crate::api::query::Remote;
-use crate::api::{Answers, Services};
 
 struct Input {
-    services: Services,
+    services: PackRoom,
     scope: Option<Scope>,
     /// The partitions take turns, so that no snapshot expires. Those of a client that stops reading do, and hold up no purge.
     left: VecDeque<(Arc<Remote>, Option<BackupKey>)>,
 }
 
-impl Services {
+impl PackRoom {
     pub(crate) async fn read_for_pack(
         &self,
         request: v1::ReadForPackRequest,

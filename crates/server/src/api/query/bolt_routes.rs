@@ -14,7 +14,7 @@ use tonic::body::Body;
 use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
-use crate::api::Services;
+use super::QueryRoom;
 use crate::api::base::access::Principal;
 
 /// The nodes in one routing table.
@@ -33,10 +33,10 @@ pub(crate) struct BoltRoutes {
     pub writer: Option<String>,
 }
 
-impl Services {
+impl QueryRoom {
     /// From now on this node tells others that it serves Bolt at this address.
     pub(crate) fn advertise_bolt(&self, address: String) {
-        self.inner.bolt_address.get_or_init(|| address);
+        self.queries.bolt_address.get_or_init(|| address);
     }
 
     /// A space that the caller may not see is routed like one that does not exist.
@@ -80,7 +80,7 @@ impl Services {
 
     fn own_bolt_address(&self) -> Option<String> {
         let serves = !self.stops().is_cancelled() && self.check_fitness("").is_ok();
-        self.inner.bolt_address.get().filter(|_| serves).cloned()
+        self.queries.bolt_address.get().filter(|_| serves).cloned()
     }
 
     async fn bolt_address_of(&self, node: NodeId) -> Option<String> {
@@ -102,7 +102,7 @@ impl Services {
 
 /// Answers [`METHOD`] on the peer port.
 #[derive(Clone)]
-pub(in crate::api) struct BoltAddressService(pub Services);
+pub(in crate::api) struct BoltAddressService(pub QueryRoom);
 
 impl tonic::server::NamedService for BoltAddressService {
     const NAME: &'static str = "engram.peer.v1.Bolt";

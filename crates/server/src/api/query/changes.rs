@@ -20,12 +20,12 @@ use engram_cypher::transaction::{NodeChange, RelationshipChange};
 use engram_cypher::{Changes, Error, ErrorKind, Store as _, Value};
 
 use super::documents::Chunks;
+use super::schema;
 use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIGHT};
-use super::values::{from_stored, packed, to_stored};
-use super::{QueryFailure, schema};
-use crate::api::base::failure::InputError;
+use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::base::input;
 use crate::api::base::scopes::{Way, translate_marks_in};
+use crate::api::memories::cypher_values::{from_stored, packed, to_stored};
 
 /// What an edit of an edge takes in the log, beside its relation and properties.
 const EDIT_BYTES: usize = 36;

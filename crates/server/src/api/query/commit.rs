@@ -8,12 +8,11 @@ use engram_core::transaction::Commit;
 use engram_proto::log;
 use prost::Message as _;
 
-use super::QueryFailure;
+use super::QueryRoom;
 use super::changes::{Draft, Orphans};
 use super::link::Link;
-use crate::api::Services;
 use crate::api::base::access::rules;
-use crate::api::base::failure::Failure;
+use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
@@ -45,7 +44,7 @@ impl Link {
     }
 }
 
-impl Services {
+impl QueryRoom {
     async fn commit_draft(
         &self,
         mut draft: Draft,

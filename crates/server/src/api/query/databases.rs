@@ -10,10 +10,9 @@ use engram_proto::v1;
 
 use super::link::Link;
 use super::running::limits;
-use super::{Memory, QueryFailure, Reply, Statement};
-use crate::api::Services;
+use super::{Memory, QueryRoom, Reply, Statement};
 use crate::api::base::access::{Principal, rules};
-use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::failure::{Failure, InputError, QueryFailure};
 
 /// Where clients send their commands about databases. It hides a space of that name.
 pub(crate) const SYSTEM_DATABASE: &str = "system";
@@ -61,7 +60,7 @@ impl Databases for Catalog {
     }
 }
 
-impl Services {
+impl QueryRoom {
     /// Returns the result, and what is left to change. The statement knows only the spaces that its caller sees.
     pub(super) async fn run_on_catalog<R: Reply>(
         &self,

@@ -8,10 +8,9 @@ use engram_cluster::seams::Seams;
 use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
 use parking_lot::Mutex;
 
-use super::QueryFailure;
-use crate::api::Services;
+use super::QueryRoom;
 use crate::api::base::access::Principal;
-use crate::api::base::failure::Failure;
+use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::token::Freshness;
 
 /// Cheap to clone.
@@ -19,7 +18,7 @@ use crate::api::base::token::Freshness;
 pub struct Link(Arc<Call>);
 
 pub struct Call {
-    pub services: Services,
+    pub services: QueryRoom,
     /// As the request names it.
     pub space: String,
     pub freshness: Freshness,
@@ -51,7 +50,7 @@ impl Drop for Cancel {
 
 impl Link {
     pub fn new(
-        services: &Services,
+        services: &QueryRoom,
         (space, freshness): (&str, &Freshness),
         caller: &Principal,
         deadline: Deadline,
@@ -124,7 +123,7 @@ impl Link {
         &self,
         work: impl FnOnce() -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (seams, places) = (self.seams(), &self.services.inner.queries.places);
+        let (seams, places) = (self.seams(), &self.services.queries.places);
         let key = self.caller.key().map(|it| it.name.as_str());
         let place = seams.timeout(self.deadline.left(seams), places.take(key));
         let place = place.await.map_err(|_| QueryFailure::Timeout)?;

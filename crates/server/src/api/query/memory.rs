@@ -8,8 +8,8 @@ use engram_cluster::memory::MemoryBudget;
 use engram_cypher::{Error, ErrorKind};
 use parking_lot::Mutex;
 
-use super::QueryFailure;
-use crate::api::Services;
+use super::QueryRoom;
+use crate::api::base::failure::QueryFailure;
 
 /// Statements may take this share of what the memory limit leaves for data, within these bounds.
 const POOL_SHARE: u64 = 2;
@@ -91,22 +91,22 @@ impl Drop for Grant {
 
 /// What a door holds of the pool, for a message or a result.
 pub(crate) struct Memory {
-    services: Services,
+    services: QueryRoom,
     grant: Grant,
 }
 
 impl Memory {
-    pub fn new(services: &Services) -> Self {
+    pub fn new(services: &QueryRoom) -> Self {
         Self {
             services: services.clone(),
-            grant: Grant::new(&services.inner.queries.memory),
+            grant: Grant::new(&services.queries.memory),
         }
     }
 
     /// Grows to cover so many bytes, if need be at the cost of the caches.
     pub fn cover(&self, bytes: usize) -> Result<(), Error> {
         let covered = self.grant.cover(bytes).or_else(|_| {
-            self.services.inner.queries.warm.clear();
+            self.services.queries.warm.clear();
             self.grant.cover(bytes)
         });
         covered.map_err(|full| {

@@ -16,7 +16,6 @@ mod commit;
 mod databases;
 mod documents;
 mod duplicates;
-mod failure;
 mod indexes;
 mod installed;
 mod link;
@@ -32,7 +31,6 @@ mod statements;
 mod store;
 mod transactions;
 mod turns;
-mod values;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -47,7 +45,6 @@ use engram_proto::v1;
 use tokio::sync::RwLock;
 
 pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
-pub use self::failure::QueryFailure;
 pub use self::installed::install_procedures;
 use self::link::Link;
 pub(crate) use self::memory::{Memory, ReplyMemory};
@@ -55,11 +52,12 @@ pub(crate) use self::reply::{QueryReply, Reply};
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
 pub(super) use self::snapshot::Remote;
-use super::Services;
+use super::admin::AdminRoom;
 use super::base::access::{Principal, rules};
-use super::base::failure::{Failure, InputError};
+use super::base::failure::{Failure, HistoryFailure, InputError, QueryFailure};
 use super::base::token::Freshness;
-use super::history::HistoryFailure;
+use super::memories::cypher_values;
+use super::stands_on;
 
 /// Partitions share so many turns, by their ids.
 const TURNS: usize = 64;
@@ -67,7 +65,7 @@ const TURNS: usize = 64;
 const TURN_WAIT: Duration = Duration::from_millis(250);
 
 /// What the statements of one node share.
-pub(super) struct Queries {
+struct Queries {
     prepared: statements::Cache,
     warm: store::WarmCaches,
     indexes: indexes::Indexes,
@@ -79,6 +77,8 @@ pub(super) struct Queries {
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
     tag_seed: OnceLock<u64>,
+    /// Set once the node serves Bolt.
+    bolt_address: OnceLock<String>,
 }
 
 impl Queries {
@@ -93,6 +93,7 @@ impl Queries {
             contended: turns::Contended::default(),
             transactions: transactions::Registry::default(),
             tag_seed: OnceLock::new(),
+            bolt_address: OnceLock::new(),
         }
     }
 }
@@ -104,7 +105,23 @@ struct Statement {
     parameters: Map,
 }
 
-impl Services {
+/// The operations of Cypher.
+#[derive(Clone)]
+pub struct QueryRoom {
+    below: Arc<AdminRoom>,
+    queries: Arc<Queries>,
+}
+
+stands_on!(QueryRoom, AdminRoom);
+
+impl QueryRoom {
+    pub(super) fn new(below: AdminRoom, memory: MemoryBudget) -> Self {
+        Self {
+            below: Arc::new(below),
+            queries: Arc::new(Queries::new(memory)),
+        }
+    }
+
     pub(crate) async fn query(
         &self,
         mut request: v1::QueryRequest,
@@ -148,7 +165,7 @@ impl Services {
             }
             self.permit_writing(&request.space, caller).await?;
         }
-        let parameters = values::parameters(std::mem::take(&mut request.parameters))?;
+        let parameters = cypher_values::parameters(std::mem::take(&mut request.parameters))?;
         Ok(Statement {
             prepared,
             parameters,
@@ -183,7 +200,7 @@ impl Services {
                 narrow_to_schema(&mut space);
             }
             check_writable(&space, &link.space)?;
-            let turn = &self.inner.queries.turns[space.partitions[0].id.0 as usize % TURNS];
+            let turn = &self.queries.turns[space.partitions[0].id.0 as usize % TURNS];
             let wait = deadline.left(seams).min(TURN_WAIT);
             let _turn = match conflicts {
                 0 => (seams.timeout(wait, turn.read()).await.ok(), None),

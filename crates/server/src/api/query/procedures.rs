@@ -13,10 +13,9 @@ use engram_proto::v1::{self, recall_request, spread_event};
 use futures::TryStreamExt as _;
 
 use super::changes::vector_of;
-use super::duplicates;
-use super::indexes;
 use super::link::Link;
 use super::store::{EngineStore, Region};
+use super::{duplicates, indexes};
 use crate::api::base::access::rules;
 use crate::api::base::failure::Failure;
 use crate::api::base::scopes::ScopedRequest;
@@ -363,7 +362,9 @@ fn spread(
             .services
             .spread(addressed!(link, request), link.deadline);
         let events = Box::pin(events).await?.try_collect().await;
-        events.map_err(|status| super::QueryFailure::Spread(status.message().to_owned()).into())
+        events.map_err(|status| {
+            crate::api::base::failure::QueryFailure::Spread(status.message().to_owned()).into()
+        })
     })?;
     let activated = events.into_iter().flat_map(|it| match it.event {
         Some(spread_event::Event::Result(result)) => result.activated,

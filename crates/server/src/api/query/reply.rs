@@ -12,9 +12,9 @@ use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
 use prost::Message as _;
 
+use super::QueryRoom;
 use super::memory::{Memory, ReplyMemory};
-use super::values::{MAP_TAG, TAG_MARK, looks_tagged};
-use crate::api::Services;
+use crate::api::memories::cypher_values::{MAP_TAG, TAG_MARK, looks_tagged};
 
 /// Levels of lists and maps in a result. Protobuf's decoders stop at 100 messages, of which a map takes three.
 const RESULT_DEPTH_MAX: usize = 26;
@@ -34,7 +34,7 @@ const TREE_NODE_FIELDS: usize = 11;
 /// The form in which a door wants a result.
 pub(crate) trait Reply: Send + Sized + 'static {
     /// May block. It runs before the commit, so a result that is too large changes nothing.
-    fn of(outcome: Outcome, statement: &Prepared, on: &Services) -> Result<Self, Error>;
+    fn of(outcome: Outcome, statement: &Prepared, on: &QueryRoom) -> Result<Self, Error>;
 
     fn set_token(&mut self, token: v1::SessionToken);
 }
@@ -46,7 +46,7 @@ pub(crate) struct QueryReply {
 }
 
 impl Reply for QueryReply {
-    fn of(outcome: Outcome, _: &Prepared, on: &Services) -> Result<Self, Error> {
+    fn of(outcome: Outcome, _: &Prepared, on: &QueryRoom) -> Result<Self, Error> {
         let builder = Builder {
             memory: Memory::new(on),
             bytes: Cell::new(0),

@@ -14,8 +14,8 @@ use super::memory::Grant;
 use super::procedures::Retrieval;
 use super::snapshot::Snapshot;
 use super::store::EngineStore;
-use super::{QueryFailure, Reply, Statement};
-use crate::api::base::failure::Failure;
+use super::{Reply, Statement};
+use crate::api::base::failure::{Failure, QueryFailure};
 
 /// Nodes and relationships that one transaction creates, changes or deletes.
 const ENTITIES_WRITTEN_MAX: usize = 100_000;
@@ -46,7 +46,7 @@ impl Running {
         Ok(Box::new(Self {
             store: EngineStore::new(link.clone(), snapshot, may_write),
             transaction: Transaction::new(),
-            memory: Grant::new(&link.services.inner.queries.memory),
+            memory: Grant::new(&link.services.queries.memory),
             may_write,
         }))
     }
@@ -130,7 +130,7 @@ impl Running {
         let interrupt = || link.check_interrupt();
         let memory = |bytes| {
             let covered = self.memory.cover(bytes).or_else(|_| {
-                link.services.inner.queries.warm.clear();
+                link.services.queries.warm.clear();
                 self.memory.cover(bytes)
             });
             covered.map_err(|it| link.fail(it))
@@ -173,7 +173,7 @@ impl Running {
 
 pub fn limits(link: &Link) -> Limits {
     let mut limits = Limits::default();
-    limits.memory_bytes_max = link.services.inner.queries.memory.statement_bytes_max();
+    limits.memory_bytes_max = link.services.queries.memory.statement_bytes_max();
     limits.entities_written_max = ENTITIES_WRITTEN_MAX;
     limits
 }

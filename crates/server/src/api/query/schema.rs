@@ -2,19 +2,12 @@
 
 use std::sync::Arc;
 
-use engram_cluster::control::{ControlRefusal, SpaceRecord};
-use engram_cluster::routing::Deadline;
-use engram_core::transaction::{DEFINITIONS_PROPERTY, SCHEMA_ID, UNIQUE_PROPERTY, UniqueKey};
+use engram_core::transaction::{DEFINITIONS_PROPERTY, UNIQUE_PROPERTY, UniqueKey};
 use engram_core::types::{Value as Stored, Values};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema};
 use engram_cypher::{Error, Value};
-use engram_proto::v1::value::Kind;
 
-use super::values::{from_stored, to_stored};
-use crate::api::Services;
-use crate::api::base::failure::Failure;
-use crate::api::base::reads::Reading;
-use crate::api::base::token::Freshness;
+use crate::api::memories::cypher_values::{from_stored, to_stored};
 
 /// The names are stored.
 const KINDS: [(DefinitionKind, &str); 7] = [
@@ -120,29 +113,4 @@ pub fn encode(schema: &Schema) -> Result<Values, Error> {
         (DEFINITIONS_PROPERTY.to_owned(), to_stored(&definitions)?),
         (UNIQUE_PROPERTY.to_owned(), Stored::List(unique.collect())),
     ]))
-}
-
-impl Services {
-    /// No partition could check a constraint alone after a split. Those of a scope stay with the scope.
-    pub(in crate::api) async fn check_no_constraint(
-        &self,
-        space: &SpaceRecord,
-        deadline: Deadline,
-    ) -> Result<(), Failure> {
-        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let ids = [SCHEMA_ID.to_owned()];
-        let stored = self.stored_schemas(&reading, &ids).await?;
-        let unique = stored
-            .values()
-            .filter_map(|it| it.values.get(UNIQUE_PROPERTY));
-        let mut lists = unique.filter_map(|it| it.kind.as_ref());
-        if !lists.any(|it| matches!(it, Kind::List(list) if !list.items.is_empty())) {
-            return Ok(());
-        }
-        let name = &space.config.name;
-        let reason = format!(
-            "space {name:?} has unique constraints, which need one partition; drop them first (SHOW CONSTRAINTS)"
-        );
-        Err(ControlRefusal::NotPossible { reason }.into())
-    }
 }

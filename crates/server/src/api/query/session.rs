@@ -11,10 +11,9 @@ use super::databases::{Change, SYSTEM_DATABASE};
 use super::link::Link;
 use super::transactions::Purpose;
 use super::turns::{Opening, Turn};
-use super::{QueryFailure, Reply, Statement};
-use crate::api::Services;
+use super::{QueryRoom, Reply, Statement};
 use crate::api::base::access::Principal;
-use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::failure::{Failure, InputError, QueryFailure};
 use crate::api::base::token::Freshness;
 
 /// Where statements run.
@@ -40,7 +39,7 @@ pub(crate) struct Ran<R> {
 
 /// Dropping it rolls it back.
 pub(crate) struct SessionTransaction {
-    services: Services,
+    services: QueryRoom,
     target: Target,
     /// Once a statement has used the graph.
     open: Option<Open>,
@@ -162,7 +161,7 @@ fn is_for_catalog(target: &Target, statement: &Statement) -> bool {
     target.database == SYSTEM_DATABASE || statement.prepared.concerns_databases()
 }
 
-impl Services {
+impl QueryRoom {
     /// Fails unless the name is that of a space, or of one of its branches, points or scopes.
     pub(crate) async fn require_database(
         &self,

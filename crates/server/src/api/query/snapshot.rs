@@ -12,11 +12,12 @@ use engram_pack::Pack;
 use engram_proto::peer::ReadQuery;
 use futures::future::try_join_all;
 
+use super::QueryRoom;
 use super::link::Link;
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Positions;
-use crate::api::{Services, WAIT_DEFAULT};
 
 pub struct Snapshot {
     pub space: SpaceRecord,
@@ -62,7 +63,7 @@ fn query_of(request: &SnapshotRequest) -> ReadQuery {
 
 /// Has a replica of each partition take a snapshot. Take all before a failure is returned, so that all are released.
 async fn open_all(
-    services: &Services,
+    services: &QueryRoom,
     reading: &Reading<'_>,
 ) -> Vec<Result<(Read, SnapshotId, GraphSummary), Failure>> {
     let open = SnapshotRequest::Open(reading.space.scope().map(|it| it.name().to_owned()));
@@ -240,7 +241,7 @@ impl Remote {
 
     /// One for each partition, also for those of this node.
     pub(in crate::api) async fn open(
-        services: &Services,
+        services: &QueryRoom,
         reading: &Reading<'_>,
     ) -> Result<Vec<Arc<Self>>, Failure> {
         let opened = open_all(services, reading)

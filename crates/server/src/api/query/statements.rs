@@ -7,8 +7,7 @@ use engram_cypher::Prepared;
 use parking_lot::Mutex;
 
 use super::installed::installed;
-use super::procedures;
-use crate::api::Services;
+use super::{QueryRoom, procedures};
 use crate::api::base::failure::Failure;
 
 /// The texts in one half of the cache, in bytes. A parsed statement takes some tens of times as much.
@@ -50,12 +49,12 @@ impl Halves {
     }
 }
 
-impl Services {
+impl QueryRoom {
     pub(super) async fn prepared(&self, text: String) -> Result<Arc<Prepared>, Failure> {
         if let Some(installed) = installed() {
             return Ok(Arc::new(engram_cypher::prepare(&text, &installed.0)?));
         }
-        let cache = &self.inner.queries.prepared;
+        let cache = &self.queries.prepared;
         if let Some(prepared) = cache.get(&text) {
             return Ok(prepared);
         }

@@ -12,12 +12,10 @@ use parking_lot::Mutex;
 use super::link::Link;
 use super::running::Running;
 use super::{
-    QueryFailure, QueryReply, Reply, Statement, check_one_partition, check_writable,
-    narrow_to_schema,
+    QueryReply, QueryRoom, Reply, Statement, check_one_partition, check_writable, narrow_to_schema,
 };
-use crate::api::Services;
 use crate::api::base::access::Principal;
-use crate::api::base::failure::Failure;
+use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::token::Freshness;
 
 /// Transactions that are open on one node.
@@ -90,7 +88,7 @@ impl Drop for Borrowed<'_> {
     }
 }
 
-impl Services {
+impl QueryRoom {
     pub(crate) async fn begin_transaction(
         &self,
         request: v1::BeginRequest,
@@ -131,7 +129,7 @@ impl Services {
         let seams = self.router().seams();
         let secret = u128::from_be_bytes(seams.random_id());
         let id = format!("{}-{secret:032x}", self.router().local());
-        let mut state = self.inner.queries.transactions.0.lock();
+        let mut state = self.queries.transactions.0.lock();
         if state.open.len() >= TRANSACTIONS_MAX {
             let (what, limit) = ("transactions", TRANSACTIONS_MAX);
             return Err(Failure::Busy { what, limit });
@@ -210,7 +208,7 @@ impl Services {
         _: Deadline,
     ) -> Result<v1::RollbackResponse, Failure> {
         self.check_holder(&request.transaction)?;
-        let open = &mut self.inner.queries.transactions.0.lock().open;
+        let open = &mut self.queries.transactions.0.lock().open;
         if (open.get(&request.transaction)).is_some_and(|it| it.space == request.space) {
             open.remove(&request.transaction);
         }
@@ -218,13 +216,13 @@ impl Services {
     }
 
     pub(super) fn discard_transaction(&self, id: &str) {
-        let entry = self.inner.queries.transactions.0.lock().open.remove(id);
+        let entry = self.queries.transactions.0.lock().open.remove(id);
         drop(entry);
     }
 
     /// Starts its idle time again.
     pub(super) fn keep_transaction(&self, id: &str) {
-        if let Some(entry) = self.inner.queries.transactions.0.lock().open.get_mut(id) {
+        if let Some(entry) = self.queries.transactions.0.lock().open.get_mut(id) {
             entry.used = self.router().seams().clock.monotonic();
         }
     }
@@ -243,7 +241,7 @@ impl Services {
         space: &str,
     ) -> Result<(Box<Running>, Borrowed<'a>), QueryFailure> {
         self.check_holder(id)?;
-        let registry = &self.inner.queries.transactions;
+        let registry = &self.queries.transactions;
         let mut state = registry.0.lock();
         let entry = state.open.get_mut(id).filter(|it| it.space == space);
         let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
@@ -261,7 +259,7 @@ impl Services {
                 () = self.stops().cancelled() => true,
                 () = clock.sleep(SWEEP_EVERY) => false,
             };
-            let (mut state, now) = (self.inner.queries.transactions.0.lock(), clock.monotonic());
+            let (mut state, now) = (self.queries.transactions.0.lock(), clock.monotonic());
             state.open.retain(|_, it| {
                 let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
                 !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX

@@ -14,8 +14,7 @@ use engram_cypher::Prepared;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::{TURN_WAIT, TURNS};
-use crate::api::Services;
+use super::{QueryRoom, TURN_WAIT, TURNS};
 
 /// How long a conflict is remembered.
 const CONTENDED_FOR: Duration = Duration::from_secs(30);
@@ -45,10 +44,10 @@ pub struct Turn {
     _ends: oneshot::Sender<()>,
 }
 
-impl Services {
+impl QueryRoom {
     pub(super) fn note_conflict(&self, opening: Opening) {
         let now = self.router().seams().clock.monotonic();
-        let mut contended = self.inner.queries.contended.0.lock();
+        let mut contended = self.queries.contended.0.lock();
         contended.retain(|_, at| now.saturating_sub(*at) < CONTENDED_FOR);
         if contended.len() < CONTENDED_MAX {
             contended.insert(opening, now);
@@ -63,7 +62,7 @@ impl Services {
         (opening, first): (Opening, &Prepared),
         deadline: Deadline,
     ) -> Option<Turn> {
-        let (queries, seams) = (&self.inner.queries, self.router().seams());
+        let (queries, seams) = (&self.queries, self.router().seams());
         let conflict = queries.contended.0.lock().get(&opening).copied();
         let age = conflict.map(|at| seams.clock.monotonic().saturating_sub(at));
         let turn = Arc::clone(&queries.turns[space.partitions.first()?.id.0 as usize % TURNS]);

@@ -8,8 +8,8 @@ use engram_core::text::Excerpts;
 use engram_proto::v1;
 
 use self::citation::{Citation, in_spoken_order};
+use super::TextRoom;
 use super::search::SEARCH_LIMIT_MAX;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::{input, scopes};
 
@@ -58,7 +58,7 @@ struct Counter<'a> {
     deadline: Deadline,
 }
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn context(
         &self,
         request: v1::ContextRequest,

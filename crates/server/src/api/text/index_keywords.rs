@@ -18,11 +18,11 @@ use engram_core::text::{MemoryText, NAME_LABEL};
 use engram_core::types::{Memory, MemoryHash};
 use engram_proto::v1;
 
-use crate::api::Services;
+use super::TextRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::memories::content::text_writes::no_text;
+use crate::api::base::writes::no_text;
 
 const BACKFILL_PERIOD: Duration = Duration::from_millis(500);
 const BACKFILL_WAIT: Duration = Duration::from_secs(10);
@@ -31,7 +31,7 @@ const BACKFILL_MEMORIES_MAX: planted::Limit = planted::limit(1_024, 3);
 /// Bytes of content after which one step of the backfill takes no further memory.
 const BACKFILL_BYTES_MAX: usize = 1 << 20;
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn index_keywords(
         &self,
         request: v1::IndexKeywordsRequest,

@@ -22,7 +22,7 @@ use engram_core::limits::{QUESTION_BYTES_MAX, SEARCH_CHUNKS_MAX};
 use engram_core::partition::VertexKind;
 use engram_core::search::conversation::{self, LEG_DEPTH, Turns};
 use engram_core::search::relevance::{RELEVANT_FROM, Scale};
-use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size};
+use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size, score};
 use engram_core::text::{KeywordQuery, KeywordQuestion, Terms, is_name_link};
 use engram_core::types::{MemoryHash, Metric, Release};
 use engram_proto::convert::{DecodeError, fixed, hashes_to_peer, question_to_peer};
@@ -32,13 +32,12 @@ use engram_proto::v1;
 
 use self::options::Options;
 pub(in crate::api) use self::turns::TurnsQuery;
-use crate::api::Services;
+use super::TextRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::memories::content::vectors::Embedder;
-use crate::api::memories::recall::score;
 use crate::embedding::Purpose;
 
 /// Hits of a search that names no limit.
@@ -72,7 +71,7 @@ struct Ranked {
     turns: Turns,
 }
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn search(
         &self,
         request: v1::SearchRequest,

@@ -10,16 +10,16 @@ use std::collections::{BTreeSet, VecDeque};
 
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome, PutEdge, Rejection, Update};
-use engram_core::time::{Now, SUPERSEDED, SUPERSEDES, VALID_FROM, VALID_TO, Validity};
-use engram_core::types::{Release, Value, Values};
+use engram_core::time::{Now, SUPERSEDES, Validity};
+use engram_core::types::{Release, Values};
 use engram_proto::v1::{self, neighbors_request::Direction};
 
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::TextRoom;
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::history::HistoryFailure;
+use crate::api::memories::consolidate::validity::properties_of;
 use crate::api::memories::documents::{document_of, is_part_of_document};
 use crate::api::memories::update::over_limit;
 
@@ -50,7 +50,7 @@ impl Version {
 type Place = (Option<Version>, Option<Version>);
 
 struct Chain<'a> {
-    services: &'a Services,
+    services: &'a TextRoom,
     reading: Reading<'a>,
     /// As the request names it.
     space: &'a str,
@@ -61,7 +61,7 @@ struct Chain<'a> {
     linked: BTreeSet<String>,
 }
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn supersede(
         &self,
         request: v1::SupersedeRequest,
@@ -358,12 +358,4 @@ fn too_far() -> Failure {
     let why =
         format!("more than {VERSIONS_PASSED_MAX} versions lie between the two; name a nearer one");
     InputError::OverLimit(why).into()
-}
-
-pub(in crate::api) fn properties_of(validity: Validity) -> Values {
-    let ends = [(VALID_FROM, validity.from), (VALID_TO, validity.to)].into_iter();
-    let ends = ends.filter_map(|(key, millis)| Some((key, Value::Integer(millis?.into()))));
-    let mark = (validity.is_superseded).then_some((SUPERSEDED, Value::Boolean(true)));
-    let properties = ends.chain(mark);
-    properties.map(|(key, it)| (key.to_owned(), it)).collect()
 }

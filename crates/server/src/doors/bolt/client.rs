@@ -21,14 +21,15 @@ use http::{HeaderMap, HeaderValue};
 
 use super::BoltDoor;
 use super::errors::{self, Circumstances};
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::access::Principal;
 use crate::api::base::access::rules::{self, Need};
 use crate::api::base::failure;
+use crate::api::base::failure::QueryFailure;
 use crate::api::query::{
-    Memory, QueryFailure, Ran, Reply, SYSTEM_DATABASE, SessionStatement, SessionTransaction,
-    Target, new_database,
+    Memory, QueryRoom, Ran, Reply, SYSTEM_DATABASE, SessionStatement, SessionTransaction, Target,
+    new_database,
 };
-use crate::api::{Services, WAIT_DEFAULT};
 
 /// The methods whose roles and names the calls have.
 const QUERY: &str = "/engram.v1.Cypher/Query";
@@ -83,7 +84,7 @@ impl Room for Memory {
 }
 
 impl Reply for Box<Cursor> {
-    fn of(outcome: Outcome, statement: &Prepared, on: &Services) -> engram_cypher::Result<Self> {
+    fn of(outcome: Outcome, statement: &Prepared, on: &QueryRoom) -> engram_cypher::Result<Self> {
         Cursor::new(outcome, StatementKind::of(statement), Memory::new(on)).map(Box::new)
     }
 

@@ -17,15 +17,15 @@ type Reply<T> = Result<Response<T>, Status>;
 macro_rules! serve {
     (once, $services:ident, $request:ident, $handler:ident) => {{
         let (head, mut message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
-        let result = Box::pin($services.$handler(message, call.deadline())).await;
+        let call = $services.rooms().begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
+        let result = Box::pin($services.rooms().$handler(message, call.deadline())).await;
         call.finish(result).map(Response::new)
     }};
     (repeatable, $services:ident, $request:ident, $handler:ident $(, $check:path)?) => {{
         let (head, mut message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
+        let call = $services.rooms().begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
         let deadline = call.deadline();
-        let attempt = || Box::pin($services.$handler(message.clone(), deadline));
+        let attempt = || Box::pin($services.rooms().$handler(message.clone(), deadline));
         let result = $services.across_splits(attempt).await;
         call.finish(result$(.and_then($check))?).map(Response::new)
     }};
@@ -35,9 +35,9 @@ macro_rules! serve {
     };
     (listing, $services:ident, $request:ident, $handler:ident) => {{
         let (head, mut message) = split($request);
-        let call = $services.begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
+        let call = $services.rooms().begin(&head, rules::$handler(&message)).await?.enter(&mut message)?;
         let viewer = Principal::of(&head);
-        let result = Box::pin($services.$handler(message, call.deadline(), &viewer)).await;
+        let result = Box::pin($services.rooms().$handler(message, call.deadline(), &viewer)).await;
         let reply = call.finish(result.and_then(replies::bounded))?;
         Ok(replies::with_size_hint(Response::new(reply)))
     }};

@@ -8,8 +8,9 @@ use engram_cluster::control::{ControlCommand, SpaceRecord, SplitChange};
 use engram_core::partition::{Partition, ReadError};
 use engram_core::types::PartitionId;
 
+use crate::api::WAIT_DEFAULT;
+use crate::api::admin::AdminRoom;
 use crate::api::base::failure::Failure;
-use crate::api::{Services, WAIT_DEFAULT};
 
 const PERIOD: Duration = Duration::from_secs(2);
 /// Pause after a split that could not begin.
@@ -29,7 +30,7 @@ fn median(mut sample: Vec<u16>) -> Option<u16> {
     (smaller(&best) * SMALLER_SHARE >= sample.len()).then(|| sample[best])
 }
 
-impl Services {
+impl AdminRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn split_large_partitions(self) {
         let (seams, mut watch) = (self.router().seams(), self.router().watch_map());

@@ -17,8 +17,9 @@ use engram_core::storage::StorageError;
 use engram_core::types::{PartitionId, SpaceId};
 use futures::future::try_join_all;
 
+use crate::api::WAIT_DEFAULT;
+use crate::api::admin::AdminRoom;
 use crate::api::base::failure::Failure;
-use crate::api::{Services, WAIT_DEFAULT};
 
 /// The parent is sealed after a round with at most so many changed records, or after so many rounds.
 const SEAL_KEYS_MAX: usize = 2_000;
@@ -59,7 +60,7 @@ struct Member {
 
 /// The split of one parent.
 pub(super) struct Copying {
-    services: Services,
+    services: AdminRoom,
     space: SpaceId,
     place: PartitionRecord,
     /// The root first, and each branch behind its parent.
@@ -77,7 +78,7 @@ fn outcome_of(applied: &Applied) -> Result<SplitState, Option<SplitState>> {
 impl Copying {
     /// `None` unless this node has a replica of each member.
     pub fn of(
-        services: &Services,
+        services: &AdminRoom,
         map: &ClusterMap,
         root: &SpaceRecord,
         place: PartitionRecord,

@@ -11,7 +11,8 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 
 use super::copy::Copying;
-use crate::api::{Services, WAIT_DEFAULT};
+use crate::api::WAIT_DEFAULT;
+use crate::api::admin::AdminRoom;
 
 /// How often a node looks whether it has come to lead a parent, which may be sealed.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -31,7 +32,7 @@ fn is_splitting(space: &SpaceRecord) -> bool {
     space.parent().is_none() && !(splits.pending.is_empty() && splits.draining.is_empty())
 }
 
-impl Services {
+impl AdminRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn keep_splits(self) {
         let (seams, mut watch) = (self.router().seams(), self.router().watch_map());

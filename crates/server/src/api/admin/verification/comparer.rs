@@ -21,7 +21,7 @@ use engram_proto::v1::verification_event::Kind;
 use futures::future::join_all;
 
 use super::decision::{Action, Evidence, Faults, decide};
-use crate::api::Services;
+use crate::api::admin::AdminRoom;
 use crate::api::admin::verify::read_query;
 
 /// Pause after each partition, which bounds the rate of comparisons.
@@ -34,7 +34,7 @@ const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_hours(24);
 
 pub(super) struct Comparer {
-    pub services: Services,
+    pub services: AdminRoom,
     pub consensus: Consensus,
     pub replicas: Arc<Replicas>,
     pub interval: Duration,

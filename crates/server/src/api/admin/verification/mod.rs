@@ -13,11 +13,11 @@ use engram_cluster::config::Config;
 use engram_cluster::consensus::Consensus;
 use engram_cluster::replica::Replicas;
 
-use crate::api::Services;
+use super::AdminRoom;
 
 /// Starts both loops. They end when the node takes no new calls.
 pub(crate) fn start(
-    services: &Services,
+    services: &AdminRoom,
     consensus: Consensus,
     replicas: Arc<Replicas>,
     config: &Config,

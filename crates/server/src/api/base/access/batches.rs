@@ -7,10 +7,10 @@ use prost::Message as _;
 use tonic::{Status, Streaming};
 
 use super::{AccessFailure, Principal, Reservation, rules};
-use crate::api::base::scopes;
-use crate::api::{Answers, Services};
+use crate::api::Answers;
+use crate::api::base::{Base, scopes};
 
-impl Services {
+impl Base {
     /// Each batch comes with the room that it holds in its quota.
     pub(crate) fn authorized_batches(
         &self,

@@ -5,9 +5,10 @@ use engram_proto::v1;
 
 use super::AccessFailure;
 use super::rules::Need;
+use crate::api::WAIT_DEFAULT;
+use crate::api::base::Base;
 use crate::api::base::failure::Failure;
 use crate::api::base::past::POINT_SEPARATOR;
-use crate::api::{Services, WAIT_DEFAULT};
 
 /// What a request gives to embedders.
 #[derive(Clone, Copy, Default)]
@@ -43,7 +44,7 @@ impl Texts<'_> {
     }
 }
 
-impl Services {
+impl Base {
     pub(super) async fn check_embedder(&self, key: &Key, need: &Need<'_>) -> Result<(), Failure> {
         let forbidden = self.embedders().forbidden_to(&key.name);
         let check = |embedder: Option<&str>| match embedder.filter(|it| forbidden.contains(it)) {

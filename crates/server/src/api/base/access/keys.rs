@@ -10,10 +10,9 @@ use engram_core::scope::{Scope, split_space};
 use engram_proto::v1;
 
 use super::{AccessFailure, quoted};
-use crate::api::Services;
-use crate::api::admin::spaces::in_range;
 use crate::api::base::failure::Failure;
-use crate::api::base::input;
+use crate::api::base::input::in_range;
+use crate::api::base::{Base, input};
 use crate::security::{Role, tokens};
 
 /// Tells a key from a token of the token file, and lets scanners find a leaked one.
@@ -123,7 +122,7 @@ pub(super) fn api_key(key: &Key) -> v1::ApiKey {
     }
 }
 
-impl Services {
+impl Base {
     pub(crate) async fn create_key(
         &self,
         mut request: v1::CreateKeyRequest,

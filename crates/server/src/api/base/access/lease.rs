@@ -10,7 +10,7 @@ use engram_core::planted;
 use tokio::sync::{Notify, watch};
 
 use super::AccessFailure;
-use crate::api::Services;
+use crate::api::base::Base;
 
 /// How long a confirmation lets a node accept keys.
 pub const KEY_LEASE: Duration = Duration::from_millis(1_500);
@@ -39,9 +39,9 @@ impl Default for Lease {
     }
 }
 
-impl Services {
+impl Base {
     fn lease_age(&self) -> Duration {
-        let confirmed = *self.inner.access.lease.confirmed.borrow();
+        let confirmed = *self.state.access.lease.confirmed.borrow();
         let now = self.router().seams().clock.monotonic();
         confirmed.map_or(Duration::MAX, |began| now.saturating_sub(began))
     }
@@ -50,7 +50,7 @@ impl Services {
     pub(super) fn has_lease(&self) -> bool {
         let age = self.lease_age();
         if age > RENEW_AFTER {
-            self.inner.access.lease.wanted.notify_one();
+            self.state.access.lease.wanted.notify_one();
         }
         age < KEY_LEASE
     }
@@ -64,7 +64,7 @@ impl Services {
 
     /// Waits until the map shows every change that was acknowledged before the call.
     pub(super) async fn confirm_keys(&self) -> Result<(), AccessFailure> {
-        let (lease, seams) = (&self.inner.access.lease, self.router().seams());
+        let (lease, seams) = (&self.state.access.lease, self.router().seams());
         let since = Some(seams.clock.monotonic());
         let mut confirmed = lease.confirmed.subscribe();
         let waiting = async {
@@ -84,7 +84,7 @@ impl Services {
     }
 
     pub(super) async fn renew_lease(self) {
-        let (lease, clock) = (&self.inner.access.lease, &self.router().seams().clock);
+        let (lease, clock) = (&self.state.access.lease, &self.router().seams().clock);
         loop {
             lease.wanted.notified().await;
             let began = clock.monotonic();

@@ -42,9 +42,9 @@ use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
 use self::steward::Loans;
 pub(crate) use self::steward::{Reservation, StewardService};
+use super::Base;
 use super::auth::{Authenticator, bearer_token, method_name, required_role};
 use super::failure::Failure;
-use crate::api::Services;
 use crate::security::Role;
 use engram_cluster::config::AuditConfig;
 use engram_cluster::control::tenancy::{Key, KeyHash};
@@ -133,12 +133,12 @@ fn quoted(text: &str) -> String {
     text.chars().take(QUOTED_CHARS).collect()
 }
 
-impl Services {
+impl Base {
     pub(in crate::api) fn start_access(&self) {
         let seams = self.router().seams();
         seams.spawn("key-lease", self.clone().renew_lease());
-        if self.inner.access.audit.is_on() {
-            let audit = Arc::clone(&self.inner.access.audit);
+        if self.state.access.audit.is_on() {
+            let audit = Arc::clone(&self.state.access.audit);
             seams.spawn("audit-log", audit.write_files(seams.clone()));
         }
     }
@@ -168,7 +168,7 @@ impl Services {
         headers: &http::HeaderMap,
         principal: &mut Principal,
     ) -> Result<(), Status> {
-        let tokens = &self.inner.access.tokens;
+        let tokens = &self.state.access.tokens;
         if self.is_open() {
             return Ok(());
         }
@@ -195,7 +195,7 @@ impl Services {
 
     /// Whether callers need no credentials: there is no token file, and there has never been a key.
     fn is_open(&self) -> bool {
-        !self.inner.access.tokens.has_token_file() && self.router().map().tenancy.keys.is_empty()
+        !self.state.access.tokens.has_token_file() && self.router().map().tenancy.keys.is_empty()
     }
 
     async fn find_key(&self, hash: KeyHash) -> Result<Arc<Key>, AccessFailure> {
@@ -244,7 +244,7 @@ impl Services {
             return Ok(());
         }
         let now = self.router().seams().clock.monotonic();
-        let taken = (self.inner.access.limiter.lock()).take(key.hash, device, rate, now);
+        let taken = (self.state.access.limiter.lock()).take(key.hash, device, rate, now);
         taken.map_err(|wait| {
             let who = match device {
                 Some(device) => format!("device {device}"),
@@ -271,7 +271,7 @@ impl Services {
         need: Need<'_>,
     ) -> Result<Receipt, Failure> {
         let room = self.permit(principal, &need).await?;
-        let (audit, seams) = (&self.inner.access.audit, self.router().seams());
+        let (audit, seams) = (&self.state.access.audit, self.router().seams());
         Ok(audit.receipt(seams, principal, &need).holding(room))
     }
 
@@ -381,7 +381,7 @@ impl Services {
             _ => Kind::Refusal,
         };
         let entry = || audit::Entry::new(principal, operation, space, status.message(), &code);
-        (self.inner.access.audit).record(self.router().seams(), kind, entry);
+        (self.state.access.audit).record(self.router().seams(), kind, entry);
         status
     }
 }

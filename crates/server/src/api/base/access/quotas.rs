@@ -27,11 +27,10 @@ use super::keys::{can_begin_space_name, invalid};
 use super::meter::{Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Room, SharedMeter, Unit, Verdict};
 use super::rules::{Growth, Need, stored_bytes};
 use super::steward::{Claim, Reservation};
-use crate::api::Services;
+use crate::api::base::Base;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::unfit;
+use crate::api::base::reads::{linearizable, unfit};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
 
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
 /// The pause after a failed measurement, and before a refused write is worth repeating.
@@ -106,7 +105,7 @@ fn api_quota(quota: Quota) -> v1::Quota {
     }
 }
 
-impl Services {
+impl Base {
     pub(crate) async fn set_quota(
         &self,
         request: v1::SetQuotaRequest,
@@ -273,7 +272,7 @@ impl Services {
     }
 
     fn meter_of(&self, claim: &Claim) -> Arc<SharedMeter> {
-        let (meters, map) = (&self.inner.access.meters, self.router().map());
+        let (meters, map) = (&self.state.access.meters, self.router().map());
         meters.of(&claim.space, claim.quota, &map.tenancy.quotas)
     }
 

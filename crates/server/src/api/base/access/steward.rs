@@ -25,7 +25,7 @@ use tonic::{Request, Response, Status};
 use tonic_prost::ProstCodec;
 
 use super::meter::{Amount, Estimate, Room, Verdict};
-use crate::api::Services;
+use crate::api::base::Base;
 
 /// It takes a record of [`Message`] and returns one of [`Verdict`], each as a `google.protobuf.BytesValue`.
 const METHOD: &str = "/engram.peer.v1.Quota/Tell";
@@ -101,7 +101,7 @@ enum Silence {
     Slow,
 }
 
-impl Services {
+impl Base {
     /// The error is a verdict other than [`Verdict::Admit`].
     pub(super) async fn claim(&self, claim: Claim) -> Result<Reservation, Verdict> {
         if self.stewards_before_this(&claim.space).is_empty() {
@@ -210,7 +210,7 @@ impl Services {
     }
 
     async fn hear_loan(&self, message: Message) -> Verdict {
-        let (loans, loan, index) = (&self.inner.access.loans, message.loan, message.map_index);
+        let (loans, loan, index) = (&self.state.access.loans, message.loan, message.map_index);
         // Branches and splits decide which partitions a measurement asks.
         let deadline = self.router().deadline(STEWARD_MAP_WAIT);
         self.wait_for_map(deadline, |map| map.index >= index).await;
@@ -230,7 +230,7 @@ impl Services {
     /// Begins a loan, or renews it.
     fn lend(&self, loan: LoanId, room: impl FnOnce() -> Room) {
         let seams = self.router().seams();
-        let (mut loans, now) = (self.inner.access.loans.lock(), seams.clock.monotonic());
+        let (mut loans, now) = (self.state.access.loans.lock(), seams.clock.monotonic());
         loans.open.entry(loan).or_insert_with(|| (room(), now)).1 = now;
         if !std::mem::replace(&mut loans.is_swept, true) {
             seams.spawn("quota-loan-sweep", self.clone().sweep_loans());
@@ -242,7 +242,7 @@ impl Services {
         let clock = &self.router().seams().clock;
         loop {
             clock.sleep(RENEWAL_PERIOD).await;
-            let (mut loans, now) = (self.inner.access.loans.lock(), clock.monotonic());
+            let (mut loans, now) = (self.state.access.loans.lock(), clock.monotonic());
             (loans.open).retain(|_, (_, renewed)| {
                 now < *renewed + LOAN_LIFETIME || planted!("quota-loan-never-expires")
             });
@@ -256,7 +256,7 @@ impl Services {
 
 /// Answers [`METHOD`] on the peer port.
 #[derive(Clone)]
-pub(crate) struct StewardService(pub Services);
+pub(crate) struct StewardService(pub Base);
 
 impl tonic::server::NamedService for StewardService {
     const NAME: &'static str = "engram.peer.v1.Quota";
@@ -285,7 +285,7 @@ impl tower::Service<http::Request<Body>> for StewardService {
 }
 
 fn answer(
-    services: Services,
+    services: Base,
     request: Request<Vec<u8>>,
 ) -> BoxFuture<Result<Response<Vec<u8>>, Status>> {
     Box::pin(async move {

@@ -5,7 +5,7 @@ use engram_cluster::routing::Deadline;
 use engram_proto::v1;
 
 use super::keys::{api_key, invalid, key_of};
-use crate::api::Services;
+use crate::api::base::Base;
 use crate::api::base::failure::Failure;
 
 fn restored(stored: v1::StoredKey) -> Result<Key, Failure> {
@@ -28,7 +28,7 @@ fn restored(stored: v1::StoredKey) -> Result<Key, Failure> {
     })
 }
 
-impl Services {
+impl Base {
     pub(crate) async fn export_tenancy(
         &self,
         _request: v1::ExportTenancyRequest,

@@ -10,11 +10,10 @@ use engram_core::history::{Anchor, Anchored, Cursor, Position};
 use engram_core::types::{PartitionId, Release, Sequence};
 use futures::future::try_join_all;
 
-use crate::api::Services;
-use crate::api::base::failure::Failure;
+use crate::api::base::Base;
+use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::history::HistoryFailure;
 
 fn position_in(cursor: &Cursor, partition: PartitionId) -> Position {
     let position = cursor.positions.get(&partition);
@@ -62,7 +61,7 @@ fn compare(space: &SpaceRecord, given: &Cursor, found: &[Anchored]) -> Result<()
     }
 }
 
-impl Services {
+impl Base {
     /// Older nodes cannot be asked for anchors.
     pub(in crate::api) fn has_anchors(&self) -> bool {
         self.require_nodes_of(Release::THIRD, "anchors").is_ok()
@@ -157,7 +156,7 @@ impl Services {
         let mut found = self.anchors_of(&stale, translated).await?;
         if compare(space, given, &found).is_err() {
             // That replica may only be behind.
-            let current = crate::api::history::linearizable(space, deadline);
+            let current = crate::api::base::reads::linearizable(space, deadline);
             found = self.anchors_of(&current, translated).await?;
             compare(space, given, &found)?;
         }
@@ -196,7 +195,7 @@ impl Services {
             return Ok(None);
         }
         let (reading, question) = (
-            crate::api::history::linearizable(space, deadline),
+            crate::api::base::reads::linearizable(space, deadline),
             HistoryQuestion::SequenceAt { millis },
         );
         let sequences: Vec<Sequence> = self.ask_all_history(&reading, &question).await?;

@@ -11,9 +11,10 @@ use engram_core::scope::split_space;
 use engram_core::types::Sequence;
 use engram_proto::v1;
 
-use crate::api::Services;
-use crate::api::base::failure::Failure;
-use crate::api::history::{HistoryFailure, history_of, linearizable};
+use super::history_of;
+use crate::api::base::Base;
+use crate::api::base::failure::{Failure, HistoryFailure};
+use crate::api::base::reads::linearizable;
 
 /// Separates a point from the name of its space.
 pub const POINT_SEPARATOR: char = ':';
@@ -36,7 +37,7 @@ fn split_point(name: &str) -> (String, Option<&str>) {
     }
 }
 
-impl Services {
+impl Base {
     pub(crate) async fn get_cursor(
         &self,
         request: v1::GetCursorRequest,

@@ -8,7 +8,6 @@
 
 mod messages;
 pub(in crate::api) mod records;
-mod size;
 
 use engram_core::derivation::ID_FIELDS;
 use engram_core::filter::Filter;
@@ -19,9 +18,9 @@ use engram_core::types::{Release, Value, Values};
 use engram_proto::v1::{self, value::Kind};
 use futures::{TryStreamExt as _, stream};
 
-pub(in crate::api) use self::size::ScopeSize;
+use super::Base;
 use super::failure::{Failure, InputError};
-use crate::api::{Answers, Services};
+use crate::api::Answers;
 
 /// The revision that a name stands for, and its scope.
 pub(in crate::api) fn parse(name: &str) -> Result<(&str, Option<Scope>), InputError> {
@@ -41,7 +40,7 @@ pub(super) fn takes_no_scope() -> InputError {
     InputError::Invalid("this call concerns a whole space, and takes no scope".into())
 }
 
-impl Services {
+impl Base {
     /// Translates a request if it names a scope, and returns that.
     pub(crate) fn enter_scope(
         &self,

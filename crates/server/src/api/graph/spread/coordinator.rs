@@ -27,27 +27,23 @@ use engram_proto::peer::StatusQuery;
 use engram_proto::peer::read_query::Query as Read;
 use engram_proto::v1::{self, neighbors_request::Direction, spread_event::Event};
 use futures::future::{Fuse, join_all};
-use futures::stream;
-use futures::{FutureExt as _, StreamExt as _};
+use futures::{FutureExt as _, StreamExt as _, stream};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::answer;
 use super::hybrid::Hybrid;
 use super::lead::{BadReport, Lead};
 use super::parameters::{self, Query};
-use super::part::Told;
-use super::part::Views;
+use super::part::{Told, Views};
 use super::refractory::claim_of;
 use super::registry::{Heard, Listening};
-use super::sparse;
+use super::{answer, sparse};
 use crate::api::Answers;
-use crate::api::Services;
-use crate::api::base::failure::{Failure, SpreadFailure};
+use crate::api::base::failure::{Failure, HistoryFailure, SpreadFailure};
 use crate::api::base::input::Requester;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::history::HistoryFailure;
+use crate::api::graph::GraphRoom;
 
 /// Share of the time left that one attempt may take while it is not the last; and the share that
 /// the last one waits before it ends with what it has.
@@ -170,7 +166,7 @@ impl Events {
     }
 }
 
-impl Services {
+impl GraphRoom {
     pub(crate) async fn spread(
         &self,
         request: v1::SpreadRequest,
@@ -212,7 +208,7 @@ impl Services {
             now_millis,
             deadline,
         };
-        let listening = self.inner.spreads.listen(asked.id);
+        let listening = self.state.spreads.listen(asked.id);
         let listening = listening.map_err(SpreadFailure::Exhausted)?;
         let (sender, receiver) = mpsc::channel(EVENTS_MAX);
         let (services, gone) = (self.clone(), sender.clone());
@@ -260,7 +256,7 @@ impl Services {
                 break failure;
             };
             (asked.space, asked.id) = (space, QueryId(self.router().seams().random_id()));
-            match self.inner.spreads.listen(asked.id) {
+            match self.state.spreads.listen(asked.id) {
                 Ok(again) => listening = again,
                 Err(_) => break failure,
             }
@@ -447,7 +443,7 @@ impl Services {
             .map_err(Lost::Final)?;
         let layout = (route.participants.clone(), route.unreachable.clone());
         let plan = asked.plan((self.router().local(), attempt.number), layout);
-        let mut lead = Lead::new(plan, self.inner.spreads.clone())
+        let mut lead = Lead::new(plan, self.state.spreads.clone())
             .map_err(|error| Lost::Final(Failure::Internal(error.to_string())))?;
         // Who works alone is not lost, only slow: another attempt would take as long.
         let local = self.router().local();
@@ -620,7 +616,7 @@ impl Services {
         if let [(node, start)] = &*starts
             && *node == self.router().local()
         {
-            let spreads = &self.inner.spreads;
+            let spreads = &self.state.spreads;
             return match spreads.take_part(start.clone(), positions(node), wait) {
                 Ok(work) => (
                     Vec::new(),
@@ -644,7 +640,7 @@ impl Services {
         positions: &Views,
         wait: Duration,
     ) -> Result<(), String> {
-        let spreads = &self.inner.spreads;
+        let spreads = &self.state.spreads;
         if node == self.router().local() {
             return spreads.start(start.clone(), positions, wait);
         }

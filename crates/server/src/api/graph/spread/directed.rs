@@ -10,12 +10,12 @@ use engram_core::types::Release;
 use super::super::walk::{Rules, homes};
 use super::coordinator::Events;
 use super::parameters::Query;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::graph::GraphRoom;
 
-impl Services {
+impl GraphRoom {
     /// Adds what it read to `positions`. Also returns how many memories were refractory.
     pub(super) async fn spread_directed(
         &self,

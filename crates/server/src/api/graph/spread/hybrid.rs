@@ -13,6 +13,7 @@ use std::collections::HashMap;
 use engram_cluster::routing::Refusal;
 use engram_core::limits::{RECALL_LIMIT_MAX, SEARCH_EFFORT_MAX, SEEDS_MAX};
 use engram_core::partition::{Compared, Partition};
+use engram_core::search::score;
 use engram_core::spread::ONE;
 use engram_core::types::Metric;
 use engram_proto::convert::memory_to_api;
@@ -22,13 +23,13 @@ use engram_proto::v1::nearest_seeds::Query as Near;
 use futures::future::join_all;
 
 use super::parameters::{LIMIT_MAX, Query};
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
+use crate::api::base::nearest::{compared_with, merged, nothing_to_be_near_to};
 use crate::api::base::partition_read::{PartitionRead, memory_ids};
 use crate::api::base::reads::{Reading, by_partition};
 use crate::api::base::token::Positions;
-use crate::api::memories::recall::{compared_with, merged, nothing_to_be_near_to, score};
+use crate::api::graph::GraphRoom;
 
 /// Seeds of a hybrid recall that names no count.
 const COUNT_DEFAULT: u32 = 10;
@@ -149,7 +150,7 @@ impl Hybrid {
     }
 }
 
-impl Services {
+impl GraphRoom {
     /// Finds where a hybrid recall begins, and adds it to the query's seeds.
     pub(super) async fn begin_nearest(
         &self,

@@ -17,8 +17,7 @@ use engram_proto::peer::{
 use prost::Message as _;
 use tonic::{Request, Response, Status};
 
-use super::part::Views;
-use super::part::Word;
+use super::part::{Views, Word};
 use super::{Registry, SPREAD_MESSAGE_BYTES_MAX};
 use crate::api::WAIT_MAX;
 

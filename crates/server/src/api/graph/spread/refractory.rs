@@ -16,12 +16,12 @@ use engram_proto::peer::served::Answer;
 use engram_proto::v1;
 
 use super::parameters::Query;
-use crate::api::Services;
-use crate::api::admin::spaces::api_space_of;
 use crate::api::base::extensions::within;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::spaces::api_space_of;
 use crate::api::base::token::Freshness;
+use crate::api::graph::GraphRoom;
 
 /// Longest refractory period, in milliseconds: 24 hours.
 const REFRACTORY_MILLIS_MAX: u64 = 24 * 60 * 60 * 1_000;
@@ -42,7 +42,7 @@ pub(super) fn claim_of(
     }
 }
 
-impl Services {
+impl GraphRoom {
     pub(in crate::api) fn check_refractory(&self, millis: u64) -> Result<(), InputError> {
         let range = (0.0, REFRACTORY_MILLIS_MAX as f64);
         within(

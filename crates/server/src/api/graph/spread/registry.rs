@@ -21,8 +21,7 @@ use tokio::sync::mpsc;
 use super::SPREAD_MESSAGE_BYTES_MAX;
 use super::inbox::{AMOUNTS_MAX, Inbox, Slot, inbox};
 use super::messages::Messenger;
-use super::part::Views;
-use super::part::{Doing, Part, Told, Trouble, Word};
+use super::part::{Doing, Part, Told, Trouble, Views, Word};
 use super::rounds::Rounds;
 
 /// Queries in which a node takes part at once with frames, and as many in rounds.

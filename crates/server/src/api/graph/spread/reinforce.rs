@@ -14,11 +14,11 @@ use engram_core::spread::Activated;
 use engram_core::types::{MemoryId, PartitionId, Relation, Unit};
 use engram_proto::v1;
 
-use crate::api::Services;
 use crate::api::base::failure::InputError;
 use crate::api::base::input::{self, Requester};
 use crate::api::base::token::Positions;
 use crate::api::base::writes::{home_of, write_of};
+use crate::api::graph::GraphRoom;
 
 /// Confidence for the association that carried most, where the query names none: 0.05.
 const CONFIDENCE_DEFAULT: u64 = (1 << 32) / 20;
@@ -109,7 +109,7 @@ fn index_of(edge: &Associate) -> u32 {
     u32::from_le_bytes([a, b, c, d])
 }
 
-impl Services {
+impl GraphRoom {
     /// How many associations took it.
     pub(super) async fn reinforce(
         &self,

@@ -25,8 +25,8 @@ use super::SPREAD_MESSAGE_BYTES_MAX;
 use super::messages::positions_to_wire;
 use super::registry::Traffic;
 use super::rounds::Wanted;
-use crate::api::Services;
 use crate::api::base::reads::Reading;
+use crate::api::graph::GraphRoom;
 
 /// How long a node may take for a round; and at most a quarter of the time left, which the attempts need.
 const ROUND_WAIT: Duration = Duration::from_millis(2_500);
@@ -36,7 +36,7 @@ const SILENCE_MIN: Duration = Duration::from_millis(500);
 
 /// The nodes that may hold a query.
 struct Holders<'a> {
-    services: &'a Services,
+    services: &'a GraphRoom,
     query: QueryId,
     nodes: BTreeSet<NodeId>,
     traffic: Traffic,
@@ -47,7 +47,7 @@ impl Drop for Holders<'_> {
         let (services, router) = (self.services, self.services.router());
         self.traffic.record();
         if self.nodes.remove(&router.local()) {
-            services.inner.spreads.rounds().forget(self.query);
+            services.state.spreads.rounds().forget(self.query);
         }
         // A node that is not told forgets the query at its deadline.
         for mut client in self.nodes.iter().flat_map(|it| services.rounds_client(*it)) {
@@ -87,7 +87,7 @@ pub(super) fn layout(
     has_several.then(|| (served.into_iter().map(participant).collect(), unreachable))
 }
 
-impl Services {
+impl GraphRoom {
     /// `Ok(None)` if the spread is too large for rounds, or reaches a partition that the plan cannot serve.
     ///
     /// # Errors
@@ -151,7 +151,7 @@ impl Services {
         let left = reading.deadline.left(router.seams());
         let wait = ROUND_WAIT.min(left / ROUND_SHARE_DIVISOR);
         if node == router.local() {
-            let rounds = self.inner.spreads.rounds();
+            let rounds = self.state.spreads.rounds();
             let reply = rounds.answer(round, (wanted, reading.deadline), |reply| (reply, 0));
             let reply = router.seams().timeout(wait, Box::pin(reply)).await;
             return Ok((reply.map_err(|late| late.to_string())??, 0));
@@ -202,7 +202,7 @@ impl Services {
     }
 
     fn rounds_client(&self, node: NodeId) -> Result<SpreadRoundsClient<PeerChannel>, String> {
-        let channel = self.inner.spreads.messenger().channel(node)?;
+        let channel = self.state.spreads.messenger().channel(node)?;
         Ok(SpreadRoundsClient::new(channel)
             .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
             .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX))

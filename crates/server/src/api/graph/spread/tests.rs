@@ -24,8 +24,7 @@ use tokio::sync::watch;
 
 use super::coordinator::{Lost, exclude};
 use super::lead::Lead;
-use super::part::Views;
-use super::part::{Told, Word};
+use super::part::{Told, Views, Word};
 use super::registry::{Heard, Listening, Registry};
 use crate::api::base::input::Requester;
 use crate::api::base::writes::write_of;

@@ -4,12 +4,11 @@ use engram_core::device_sync::{NewPurge, Purge, Sourced, SyncQuestion};
 use engram_proto::v1;
 
 use super::Shares;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::Reading;
-use crate::api::history::linearizable;
+use crate::api::base::reads::{Reading, linearizable};
+use crate::api::history::HistoryRoom;
 
-impl Services {
+impl HistoryRoom {
     pub(super) async fn purge_unnamed_in_branches(
         &self,
         reading: &Reading<'_>,

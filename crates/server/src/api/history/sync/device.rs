@@ -6,23 +6,21 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::derivation::Derivation;
 use engram_core::device_sync::{
-    Conflict, ConflictsAfter, DeviceRead, DeviceStatus, EdgeOp, MemoryState, Model, Pending,
-    Receive, Received, SyncCommand, SyncOutcome, SyncQuestion, Ticks,
+    Conflict, ConflictsAfter, DeviceRead, EdgeOp, MemoryState, Model, Pending, Receive, Received,
+    SyncCommand, SyncOutcome, SyncQuestion, Ticks,
 };
 use engram_core::history::Policy;
 use engram_core::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
-use futures::future::try_join_all;
 
 use super::incoming::Copies;
 use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::reads::{Reading, linearizable, unfit};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
+use crate::api::history::HistoryRoom;
 
 /// Longest registration of a device, in bytes.
 const LINK_BYTES_MAX: usize = 256 << 10;
@@ -38,7 +36,7 @@ fn check_policy(policy: &Policy) -> Result<(), Failure> {
     check_items(policy.rules.len() + policy.by_memory.len())
 }
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn read_device(
         &self,
         request: v1::SyncRequest,
@@ -123,23 +121,6 @@ impl Services {
         let open = Vec::from_iter(documents.extract_if(.., |hash| open.contains(&*hash)));
         let incomplete = Box::pin(self.settle_documents(&reading, &documents)).await?;
         Ok(respond(&(open, incomplete)))
-    }
-
-    pub(in crate::api) async fn device_status(
-        &self,
-        reading: &Reading<'_>,
-    ) -> Result<DeviceStatus, Failure> {
-        let places = reading.space.partitions.iter();
-        let asked = places.map(|place| self.ask_sync(reading, *place, &SyncQuestion::Status));
-        let statuses: Vec<DeviceStatus> = try_join_all(asked).await?;
-        // The first partition has the link.
-        let total = statuses.into_iter().reduce(|mut total, status| {
-            total.pending_memories += status.pending_memories;
-            total.pending_edges += status.pending_edges;
-            total.conflicts += status.conflicts;
-            total
-        });
-        Ok(total.unwrap_or_default())
     }
 
     /// A page. It goes on through the partitions, so that a purge arrives together with its names.

@@ -13,12 +13,11 @@ use engram_core::limits::{DEVICE_NAME_BYTES_MAX, SYNC_PAGE_BYTES};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{Shares, SyncFailure, asked, check_items, invalid, not_relinked, respond, same_model};
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
+use crate::api::base::failure::{Failure, InputError, SyncFailure};
 use crate::api::base::input;
-use crate::api::base::reads::{Reading, unfit};
-use crate::api::history::linearizable;
+use crate::api::base::reads::{Reading, linearizable, unfit};
+use crate::api::history::HistoryRoom;
 
 /// Pushes that one pull leaves out.
 const OWN_PUSHES_MAX: usize = 64;
@@ -37,7 +36,7 @@ fn check_filter(filter: &str) -> Result<(), Failure> {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     pub(crate) async fn list_devices(
         &self,
         request: v1::ListDevicesRequest,

@@ -11,9 +11,9 @@ use engram_core::planted;
 use engram_core::types::{MemoryHash, Release};
 
 use super::Shares;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, unfit};
+use crate::api::history::HistoryRoom;
 
 /// Whether the copies of a memory that has won may enter the queue. They wait for a later push than the memory's own,
 /// so that the device first hears of sources that the hub has forgotten or purged.
@@ -23,7 +23,7 @@ pub(super) enum Copies {
     Wait,
 }
 
-impl Services {
+impl HistoryRoom {
     /// Comes before a page is applied, which may also remove the associations.
     pub(super) async fn contest_incoming(
         &self,

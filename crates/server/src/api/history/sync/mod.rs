@@ -13,39 +13,23 @@ use std::collections::BTreeMap;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{OpOutcome, PartitionCommand};
-use engram_core::device_sync::{
-    InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal,
-};
+use engram_core::device_sync::{InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome};
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
 use engram_core::planted::{Limit, limit};
 use engram_core::types::{HashSlot, Hlc, PartitionId};
 use engram_proto::convert::{decode_record, encode_record};
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::v1;
 use futures::future::join_all;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::api::Services;
-use crate::api::base::failure::Failure;
+use super::HistoryRoom;
+use crate::api::base::failure::{Failure, SyncFailure};
 use crate::api::base::input;
-use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::writes::only_outcome;
 
 /// Items in one call. The answers of all partitions together can exceed a page.
 const ITEMS_MAX: Limit = limit(4 * SYNC_PAGE_ITEMS_MAX + 1_024, 1_044);
-
-/// Why a call of sync is refused.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum SyncFailure {
-    #[error(transparent)]
-    Refused(#[from] SyncRefusal),
-    #[error("the device's space has {device}, but the space that it syncs with has {hub}")]
-    OtherModel { device: String, hub: String },
-    #[error("{0}")]
-    Invalid(String),
-}
 
 impl From<InvalidChange> for Failure {
     fn from(error: InvalidChange) -> Self {
@@ -125,24 +109,10 @@ impl<'a, T: Clone> Shares<'a, T> {
     }
 }
 
-impl Services {
+impl HistoryRoom {
     async fn synced_space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
         self.require_finished_upgrade("sync")?;
         self.space(name, deadline).await
-    }
-
-    pub(in crate::api) async fn ask_sync<T: DeserializeOwned>(
-        &self,
-        reading: &Reading<'_>,
-        place: PartitionRecord,
-        question: &SyncQuestion,
-    ) -> Result<T, Failure> {
-        let query = Query::Sync(encode_record(question));
-        let answer = match self.ask(reading, place, query).await?.1.answer {
-            Answer::Sync(record) => decode_record(&record).ok(),
-            _ => None,
-        };
-        answer.ok_or_else(|| unfit("a question about sync"))
     }
 
     async fn command_sync(

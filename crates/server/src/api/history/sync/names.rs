@@ -7,10 +7,10 @@ use engram_core::device_sync::{DeviceId, EdgeOp, PushedMemory};
 use engram_core::text::is_name_link;
 use engram_core::types::{MemoryHash, MemoryId};
 
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::history::HistoryRoom;
 use crate::api::memories::content::names::is_name;
 use crate::api::memories::purge::parsed;
 
@@ -23,7 +23,7 @@ pub(super) struct PushedNames {
     unlinked: BTreeSet<MemoryHash>,
 }
 
-impl Services {
+impl HistoryRoom {
     /// Asked before the push is applied.
     pub(super) async fn pushed_names(
         &self,

@@ -12,10 +12,10 @@ use engram_core::types::{MemoryHash, MemoryId, Release};
 use futures::future::try_join_all;
 
 use super::check_items;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::history::HistoryRoom;
 use crate::api::memories::purge::{Sender, Spared, parsed};
 
 /// What the hub has made of a push before its log.
@@ -73,7 +73,7 @@ fn spared_by(commands: &[(PartitionRecord, SyncCommand)], purges: &[NewPurge]) -
     Spared { memories, sender }
 }
 
-impl Services {
+impl HistoryRoom {
     /// What another side's purges ask beyond their partitions: the branches, the derived memories, and the
     /// associations that point to the memories. It comes first, so that a repeated call still finds them new.
     /// Returns the links that are to come back after the commands.

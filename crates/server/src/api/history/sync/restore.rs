@@ -9,12 +9,11 @@ use engram_core::device_sync::{
 use engram_core::types::{HashSlot, Hlc, Release};
 
 use super::{Shares, check_items, invalid};
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::reads::Reading;
-use crate::api::history::linearizable;
+use crate::api::base::reads::{Reading, linearizable};
+use crate::api::history::HistoryRoom;
 
-impl Services {
+impl HistoryRoom {
     fn require_restores(&self, what: &'static str) -> Result<(), InputError> {
         match self.router().map().release >= Release::THIRD {
             true => Ok(()),

@@ -4,12 +4,12 @@ use engram_core::derivation::is_semantic_id;
 use engram_proto::v1;
 
 use super::stored::record_of;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
-impl Services {
+impl MemoriesRoom {
     pub(in crate::api) async fn explain_by_episodes(
         &self,
         reading: &Reading<'_>,

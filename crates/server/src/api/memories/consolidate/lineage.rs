@@ -14,12 +14,11 @@ use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 
 use super::stored::record_of;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::history::{MergeSides, linearizable};
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::{Spared, key_of, removal_of, restoration_of};
 
 /// Differences of evidence below this come from rounding.
@@ -76,7 +75,7 @@ fn by_line(relatives: &[Relative]) -> BTreeMap<MemoryHash, &Relative> {
     found
 }
 
-impl Services {
+impl MemoriesRoom {
     /// The merge has decided by a rule whether the `contested` memories exist.
     pub(in crate::api) async fn settle_successors_merged(
         &self,
@@ -235,4 +234,12 @@ impl Services {
         }
         Ok(ops)
     }
+}
+
+/// The states that a merge has combined.
+pub struct MergeSides<'a> {
+    /// The target before the merge.
+    pub ours: Reading<'a>,
+    pub theirs: Reading<'a>,
+    pub fork: Reading<'a>,
 }

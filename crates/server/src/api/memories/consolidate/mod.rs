@@ -9,7 +9,7 @@
 
 mod explain;
 mod forgetting;
-mod lineage;
+pub(in crate::api) mod lineage;
 mod purge;
 mod rules;
 mod schedule;
@@ -18,7 +18,7 @@ mod stored;
 mod successor;
 mod summaries;
 mod survey;
-mod validity;
+pub(in crate::api) mod validity;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -34,10 +34,11 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
+use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::{Answers, Services, WAIT_MAX};
+use crate::api::{Answers, WAIT_MAX};
 
 /// Consolidations that one node has accepted. One of them runs, and the others wait.
 const CONSOLIDATIONS_MAX: usize = 16;
@@ -64,7 +65,7 @@ impl Default for Consolidations {
 
 /// One consolidation of one space.
 struct Run {
-    services: Services,
+    services: MemoriesRoom,
     /// The space as it was at the start.
     config: SpaceConfig,
     scope: Option<Scope>,
@@ -94,7 +95,7 @@ impl Step {
     }
 }
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn consolidate(
         &self,
         request: v1::ConsolidateRequest,
@@ -103,7 +104,7 @@ impl Services {
         let rules = rules::from_api(request.rules.unwrap_or_default())?;
         let summaries = summaries::checked(request.summaries)?;
         let space = self.space_to_consolidate(&request.space, deadline).await?;
-        let accepted = Arc::clone(&self.inner.consolidations.accepted).try_acquire_owned();
+        let accepted = Arc::clone(&self.state.consolidations.accepted).try_acquire_owned();
         let accepted = accepted.map_err(|_| Failure::Busy {
             what: "consolidations",
             limit: CONSOLIDATIONS_MAX,
@@ -165,7 +166,7 @@ impl Services {
 }
 
 impl Run {
-    fn new(services: &Services, space: &SpaceRecord, rules: Rules) -> Self {
+    fn new(services: &MemoriesRoom, space: &SpaceRecord, rules: Rules) -> Self {
         Self {
             services: services.clone(),
             config: space.config.clone(),
@@ -195,7 +196,7 @@ impl Run {
     }
 
     async fn all_steps(&mut self) -> Result<(), Failure> {
-        let turn = Arc::clone(&self.services.inner.consolidations.running).acquire_owned();
+        let turn = Arc::clone(&self.services.state.consolidations.running).acquire_owned();
         let turn = turn.await;
         let mut survey = survey::Survey::default();
         self.list_semantics(&mut survey).await?;

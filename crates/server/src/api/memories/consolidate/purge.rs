@@ -16,12 +16,11 @@ use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use super::stored::record_of;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::{Spared, derivation_of};
 
 const SEMANTICS_PER_STEP: usize = 16;
@@ -44,7 +43,7 @@ pub(super) fn purge_at(id: &str, version: Option<u64>) -> Result<Forget, Failure
     })
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Says whether the space has semantic memories that these ids could belong to.
     pub(in crate::api) async fn purge_semantics_of(
         &self,

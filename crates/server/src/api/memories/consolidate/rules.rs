@@ -6,10 +6,10 @@ use engram_core::text::document::PROPERTY;
 use engram_core::types::Unit;
 use engram_proto::v1;
 
-use crate::api::admin::spaces::in_range;
 use crate::api::base::extensions::within;
 use crate::api::base::failure::InputError;
 use crate::api::base::input;
+use crate::api::base::input::in_range;
 
 const SIMILARITY_MIN: f64 = 0.01;
 const WEAKER_THAN_DEFAULT: f64 = 0.5;

@@ -10,9 +10,10 @@ use engram_core::types::SpaceId;
 use engram_proto::v1;
 
 use super::{Run, rules};
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::extensions::within;
 use crate::api::base::failure::Failure;
-use crate::api::{Services, WAIT_DEFAULT};
+use crate::api::memories::MemoriesRoom;
 
 const SCHEDULE_PERIOD: Duration = Duration::from_secs(1);
 const EVERY_MILLIS_MIN: u64 = 1_000;
@@ -22,7 +23,7 @@ const EVERY_MILLIS_MAX: u64 = 366 * 24 * 60 * 60 * 1_000;
 const RETRY_MILLIS: u64 = 5 * 60 * 1_000;
 const FAILURE_CHARACTERS: usize = 300;
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) async fn set_schedule(
         &self,
         request: v1::SetScheduleRequest,

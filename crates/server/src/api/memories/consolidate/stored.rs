@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
-use engram_core::consolidate::WITHIN_SCOPES;
-use engram_core::consolidate::{Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, confidence};
+use engram_core::consolidate::{
+    Centroid, INSTANCE_OF, Member, Record, SEMANTIC_LABEL, WITHIN_SCOPES, confidence,
+};
 use engram_core::derivation::{CONSOLIDATION_SOURCE, is_semantic_id};
 use engram_core::edges::SOURCE;
 use engram_core::scope::split_id;
@@ -12,11 +13,11 @@ use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, PropertyValue, Unit, Value, Values, set_property};
 use engram_proto::v1;
 
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
 /// Memories that one read fetches, so that its answer fits a message.
 const MEMORIES_PER_READ: usize = 128;
@@ -149,7 +150,7 @@ pub(super) fn record_update(id: MemoryId, version: u64, record: &Record) -> Upda
     update
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Those of the memories that exist, with their embeddings.
     pub(super) async fn stored_in_parts(
         &self,

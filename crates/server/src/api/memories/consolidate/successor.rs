@@ -19,13 +19,13 @@ use super::lineage::name_predecessors;
 use super::purge::{expected_at, is_staged, purge_at};
 use super::settle::applied;
 use super::stored::{ById, Present, creation, owner_of, record_of};
-use crate::api::Services;
+use super::validity::properties_of;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::copy_of;
-use crate::api::text::supersede::properties_of;
 
 struct Successor<'a> {
     predecessor: &'a v1::Memory,
@@ -122,7 +122,7 @@ fn stored_version(outcome: OpOutcome) -> Result<Option<u64>, Failure> {
     }
 }
 
-impl Services {
+impl MemoriesRoom {
     /// True once each of the semantic memories has a settled successor, or needs none.
     pub(super) async fn write_successors(
         &self,

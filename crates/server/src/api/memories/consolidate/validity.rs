@@ -2,17 +2,18 @@
 
 use engram_core::derivation::semantic_filters;
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::time::Validity;
+use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity};
+use engram_core::types::{Value, Values};
 use engram_proto::v1;
 
 use super::stored::record_of;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::list::PageQuery;
 
-impl Services {
+impl MemoriesRoom {
     /// The ids of the semantic memories of these episodes and documents, each with the validity that follows for it.
     pub(in crate::api) async fn semantic_validities(
         &self,
@@ -59,4 +60,12 @@ fn validity_of(semantic: &v1::Memory, episodes: &[&v1::Memory]) -> Validity {
     };
     let validities = sources.map(|it| it.validity());
     validities.reduce(widest).unwrap_or_default()
+}
+
+pub(in crate::api) fn properties_of(validity: Validity) -> Values {
+    let ends = [(VALID_FROM, validity.from), (VALID_TO, validity.to)].into_iter();
+    let ends = ends.filter_map(|(key, millis)| Some((key, Value::Integer(millis?.into()))));
+    let mark = (validity.is_superseded).then_some((SUPERSEDED, Value::Boolean(true)));
+    let properties = ends.chain(mark);
+    properties.map(|(key, it)| (key.to_owned(), it)).collect()
 }

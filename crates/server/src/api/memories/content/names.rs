@@ -12,13 +12,12 @@ use engram_core::text::{NAME_LABEL, NAME_PREFIX};
 use engram_core::types::{MemoryHash, MemoryId, Unit};
 use engram_core::walk::Heading;
 
-use super::text_writes::no_text;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
+use crate::api::base::writes::no_text;
+use crate::api::memories::MemoriesRoom;
 
 /// Vertices whose associations one query reads, so that its answer fits a message.
 const VERTICES_PER_QUERY_MAX: usize = 128;
@@ -26,7 +25,7 @@ const VERTICES_PER_QUERY_MAX: usize = 128;
 /// A name that has more stays.
 const NAME_EDGES_MAX: usize = 1_024;
 
-impl Services {
+impl MemoriesRoom {
     /// The writes that create those of the names that do not exist.
     pub(in crate::api) async fn missing_names(
         &self,

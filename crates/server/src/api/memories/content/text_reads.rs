@@ -14,15 +14,15 @@ use engram_proto::convert::{hashes_to_peer, join_surroundings};
 use engram_proto::peer::text_query::Query;
 use engram_proto::peer::{self, TextAnswer, TextQuery};
 
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::MemoriesRoom;
 
 /// How long a node waits for its map to show a keyword index that another node may have just added.
 const KEYWORDS_WAIT: Duration = Duration::from_millis(300);
 
-impl Services {
+impl MemoriesRoom {
     /// The space of that name, if it has a keyword index.
     pub(in crate::api) async fn text_space(
         &self,

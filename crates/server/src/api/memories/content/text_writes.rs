@@ -6,14 +6,15 @@ use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, Remember};
 use engram_core::conversation::MessageMarks;
 use engram_core::text::document::PROPERTY;
-use engram_core::text::{BatchAnalyser, MemoryText, NAME_LABEL};
+use engram_core::text::{BatchAnalyser, NAME_LABEL};
 use engram_core::time::normalise_validity;
 
 use super::vectors::Embedder;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
-use crate::api::text::reembed::require_model_of;
+use crate::api::base::input::require_model_of;
+use crate::api::base::writes::no_text;
+use crate::api::memories::MemoriesRoom;
 
 /// Operations that are ready for the log.
 #[derive(Default)]
@@ -26,12 +27,7 @@ pub(in crate::api) struct Prepared {
     pub cache_hits: u64,
 }
 
-/// The text of a memory whose content is not searched, such as a name.
-pub(in crate::api) fn no_text() -> MemoryText {
-    MemoryText::of("")
-}
-
-impl Services {
+impl MemoriesRoom {
     /// Fails as a whole if the embedder does.
     pub(in crate::api) async fn prepare(
         &self,

@@ -15,10 +15,10 @@ use engram_proto::peer::CachedQuery;
 use engram_proto::peer::text_query::Query;
 use futures::future::join_all;
 
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::MemoriesRoom;
 use crate::embedding::{EmbedError, EmbedErrorKind, Embedded, Model, Purpose};
 
 /// Other spaces of the same model in which a text's vector is looked up: those created closest to
@@ -55,7 +55,7 @@ pub(in crate::api) struct TextVector {
     pub is_cached: bool,
 }
 
-impl Services {
+impl MemoriesRoom {
     /// One vector for each text. Equal texts are embedded once.
     pub(in crate::api) async fn vectors(
         &self,

@@ -12,11 +12,11 @@ use engram_proto::v1;
 
 use super::document::{CHUNKS, is_first_chunk, mark, marks_of, position, vouches_for};
 use super::relink::MEMORIES_PER_READ;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
 /// The document of which the memory is a chunk. A first chunk whose content was edited is none.
 pub(super) fn exported_document(memory: &Remember) -> Option<&str> {
@@ -52,7 +52,7 @@ fn outdated<'a>(first: &v1::Memory, chunks: &'a [v1::Memory]) -> Vec<&'a v1::Mem
     chunks.iter().filter(is_outdated).collect()
 }
 
-impl Services {
+impl MemoriesRoom {
     pub(super) async fn settle_imported(
         &self,
         reading: &Reading<'_>,

@@ -12,11 +12,11 @@ use engram_proto::v1;
 
 use super::document::{claim_link, is_first_chunk, is_part_of_document, mark, marks_of};
 use super::relink::{MEMORIES_PER_READ, has_found_links};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
 /// A document that differs between the sides of a conflict.
 pub struct MergedDocument {
@@ -52,7 +52,7 @@ fn has_same_text(one: &v1::Memory, other: &v1::Memory) -> bool {
     one.content == other.content && marks_of(one) == marks_of(other)
 }
 
-impl Services {
+impl MemoriesRoom {
     /// `sides` are the target before the merge, and the source. `dropped` are the chunks whose links to
     /// names the merge has dropped. They come back: the other side had only forgotten a name that it did not use.
     pub(in crate::api) async fn settle_merged(

@@ -15,11 +15,11 @@ use engram_proto::v1;
 use super::document::{
     Links, chunks_of, found_links, is_first_chunk, is_part_of_document, replace_links,
 };
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::list::PageQuery;
 
 /// Memories that one read takes, so that its answer fits a message.
@@ -34,7 +34,7 @@ pub(super) fn has_found_links(memory: &v1::Memory) -> bool {
     is_first_chunk(memory) && Links::of(memory) == Links::Found
 }
 
-impl Services {
+impl MemoriesRoom {
     /// A document that is gone loses its links. Names that lose their last link are forgotten.
     pub(in crate::api) async fn relink(
         &self,

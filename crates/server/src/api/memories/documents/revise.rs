@@ -17,12 +17,12 @@ use engram_proto::v1;
 use super::document::{Document, is_part_of_document, mark, marks_of};
 use super::imported::{exported_document, is_stored_as};
 use super::relink::MEMORIES_PER_READ;
-use crate::api::Services;
 use crate::api::base::access::Reservation;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::content::text_writes::Prepared;
 use crate::embedding::Chunk;
 
@@ -166,7 +166,7 @@ fn make_first_chunk(op: &mut Op, content: String, marks: Value) {
     }
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Turns the operations that change a document's content into writes of its first chunk, and takes
     /// out those that are refused. Then call [`Self::prepare_revised`], write the operations, and call
     /// [`Self::finish_revisions`].

@@ -23,8 +23,8 @@ use parking_lot::Mutex;
 use super::Counts;
 use super::rows::Table;
 use super::told::Told;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
+use crate::api::memories::MemoriesRoom;
 
 /// Between two questions how much a replica still lacks, and how long one may take.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -36,7 +36,7 @@ const STALL_MAX: Duration = Duration::from_secs(120);
 
 /// Tables on their way into their partitions.
 pub struct Filling<'a> {
-    services: &'a Services,
+    services: &'a MemoriesRoom,
     told: &'a Told,
     tables: Vec<Table>,
     /// Bytes that each replica lacks.
@@ -47,7 +47,7 @@ pub struct Filling<'a> {
 type Filled = (PartitionRecord, Result<Counts, Failure>);
 
 impl<'a> Filling<'a> {
-    pub fn new(services: &'a Services, told: &'a Told, tables: Vec<Table>) -> Self {
+    pub fn new(services: &'a MemoriesRoom, told: &'a Told, tables: Vec<Table>) -> Self {
         let map = services.router().map();
         let mut left = BTreeMap::new();
         for table in &tables {

@@ -10,7 +10,6 @@
 //! Metrics: `engram_bulk_loads`, `engram_bulk_load_rows_total`, `engram_bulk_load_bytes`.
 
 mod fill;
-mod room;
 mod rows;
 mod told;
 
@@ -24,19 +23,18 @@ use engram_proto::peer::served::Answer;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
 use engram_proto::v1::bulk_load_progress::Phase;
-use futures::StreamExt as _;
-use futures::TryStreamExt as _;
 use futures::future::try_join_all;
+use futures::{StreamExt as _, TryStreamExt as _};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use self::fill::Filling;
-pub(in crate::api) use self::room::Room;
 use self::rows::{Rows, Table};
 use self::told::Told;
+use super::MemoriesRoom;
 use crate::api::Answers;
-use crate::api::Services;
+use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
@@ -51,7 +49,7 @@ const TABLES_AT_ONCE: usize = 2;
 /// How long the partitions may take to say whether they are empty.
 const LOOK_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
 
-impl Services {
+impl MemoriesRoom {
     pub(crate) fn bulk_load_stream(
         &self,
         parts: Answers<v1::BulkLoadPart>,
@@ -84,7 +82,7 @@ impl Services {
         // Only the first part says whether the caller may load, so nothing is held before it.
         let first = parts.try_next().await?.unwrap_or_default();
         let _place = self.place().await.map_err(refuse)?;
-        let _load = self.inner.loads.try_acquire().map_err(|_| {
+        let _load = self.state.loads.try_acquire().map_err(|_| {
             refuse(Failure::Busy {
                 what: "bulk loads",
                 limit: LOADS_MAX,

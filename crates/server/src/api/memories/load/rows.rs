@@ -11,7 +11,8 @@ use engram_core::load::{LoadEdge, LoadRefusal, Loader};
 use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, Release, SpaceConfig};
 use engram_proto::v1;
 
-use super::{Place, Room};
+use super::Place;
+use crate::api::base::budget::Room;
 use crate::api::base::failure::Failure;
 use crate::api::base::input::{self, Requester};
 use crate::api::base::releases::fit_memory;

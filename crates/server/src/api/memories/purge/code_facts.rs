@@ -8,12 +8,12 @@ use engram_core::scope::split_id;
 use engram_proto::v1;
 
 use super::Spared;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
-impl Services {
+impl MemoriesRoom {
     /// Also in history. The memories need not exist.
     pub(in crate::api) async fn purge_code_facts(
         &self,

@@ -1,8 +1,7 @@
 //! Writes an association again as a read has shown it.
 
 use engram_core::command::{Dissociate, EvidenceSums, Op, RestoreEdge};
-use engram_core::types::EdgeContext;
-use engram_core::types::{Hlc, MemoryId};
+use engram_core::types::{EdgeContext, Hlc, MemoryId};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 

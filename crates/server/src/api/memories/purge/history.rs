@@ -12,16 +12,15 @@ use engram_core::types::{MemoryHash, MemoryId, Release, SpaceId};
 use engram_proto::v1;
 
 use super::{Spared, parsed};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
+use crate::api::memories::MemoriesRoom;
 
 type FormerQuestion = fn(String, Option<MemoryHash>) -> HistoryQuestion;
 
-impl Services {
+impl MemoriesRoom {
     /// The space's own branches. Its pins tell whether this node's map knows them all.
     pub(in crate::api) async fn branches_of(
         &self,

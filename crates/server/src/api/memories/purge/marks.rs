@@ -12,11 +12,11 @@ use engram_proto::convert::{decode_record, encode_record};
 use prost::Message;
 use serde::de::DeserializeOwned;
 
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{Named, PartitionRead};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 
 /// Asks for the versions that sync has of some memories.
 #[derive(Clone, PartialEq, Message)]
@@ -83,7 +83,7 @@ fn shares(
     Vec::from_iter(shares.map(|(place, hashes)| (place, encode_record(&hashes).to_vec())))
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Of those memories that have one.
     pub(in crate::api) async fn sync_versions(
         &self,

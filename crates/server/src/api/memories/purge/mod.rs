@@ -22,8 +22,8 @@ use engram_proto::v1;
 
 pub(in crate::api) use self::copies::{copy_of, key_of, removal_of, restoration_of};
 pub(in crate::api) use self::marks::{HistoryPurges, SyncVersions};
+use super::MemoriesRoom;
 use super::list::PageQuery;
-use crate::api::Services;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -56,7 +56,7 @@ pub(in crate::api) fn parsed(ids: &[String]) -> Result<Vec<MemoryId>, InputError
     ids.iter().map(|id| input::memory_id("id", id)).collect()
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Purges all that was made from these memories, here and in the branches. They themselves go from
     /// the branches only.
     pub(in crate::api) async fn follow_purge(

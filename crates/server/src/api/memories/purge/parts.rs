@@ -10,16 +10,15 @@ use engram_core::types::{MemoryHash, MemoryId};
 use engram_proto::v1;
 
 use super::{Sender, Spared, derivation_of, parsed};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
 use crate::api::graph::detach::Detaching;
-use crate::api::history::linearizable;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::documents::chunks_at;
 
-impl Services {
+impl MemoriesRoom {
     /// A device does not send back what it purges on the hub's word, so it purges them as absent memories.
     /// The associations to the `shared` ones stay in history, where a branch reads them.
     pub(super) async fn purge_derived(

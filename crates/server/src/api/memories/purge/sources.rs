@@ -8,13 +8,12 @@ use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::v1;
 
 use super::{Spared, derivation_of, parsed};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::history::linearizable;
+use crate::api::memories::MemoriesRoom;
 
-impl Services {
+impl MemoriesRoom {
     /// As [`Self::follow_purge`], for memories that this side has forgotten with their history, or has
     /// created anew since the purge.
     pub(in crate::api) async fn follow_unnamed(

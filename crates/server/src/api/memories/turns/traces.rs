@@ -13,13 +13,13 @@ use engram_proto::v1;
 use futures::future::try_join_all;
 
 use super::turn::{FORGOTTEN, RUN, Turn, fields_of, is_derived_id};
-use crate::api::Services;
+use super::{MESSAGE_ATTEMPTS_MAX, SESSIONS_PER_ROUND};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::update::over_limit;
-use crate::api::text::conversations::{MESSAGE_ATTEMPTS_MAX, SESSIONS_PER_ROUND};
 
 /// Traces that one message holds. It keeps the first and the last, and the positions between those are vacant.
 const TRACES_MAX: usize = 32;
@@ -39,7 +39,7 @@ fn needs_trace(memory: &v1::Memory, marks: &MessageMarks) -> bool {
         || is_derived_id(split_id(&memory.id).1)
 }
 
-impl Services {
+impl MemoriesRoom {
     /// As [`Self::trace_messages`], for the memory that a request forgets.
     pub(in crate::api) async fn trace_message(
         &self,
@@ -124,7 +124,7 @@ impl Services {
                 _ => return Ok(()),
             }
         }
-        Err(crate::api::text::conversations::contended())
+        Err(super::contended())
     }
 
     /// The nearest message before `key` that stays, or else one after it. Adds the turns whose traces it has to take over.

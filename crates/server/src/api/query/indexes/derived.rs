@@ -13,7 +13,7 @@ use engram_cypher::schema::{Definition, EntityKind, VectorSettings};
 use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::vectors::VectorIndex;
-use crate::api::query::values::from_stored;
+use crate::api::memories::cypher_values::from_stored;
 
 /// What an entry takes in the tables, beside what the index holds of its values.
 const ENTRY_BYTES: usize = 320;

@@ -91,7 +91,7 @@ impl EngineStore {
         }
         let services = &self.link.services;
         if index.is_worn() {
-            services.inner.queries.indexes.forget(shared);
+            services.queries.indexes.forget(shared);
         }
         if matches!(&index.contents, Contents::Vectors(it) if needs_linking(&it.graph)) {
             services.start_linking();
@@ -111,7 +111,7 @@ impl EngineStore {
                     index.put(subject, values);
                 }
                 // Nothing that came from a damaged file may stay.
-                let indexes = &self.link.services.inner.queries.indexes;
+                let indexes = &self.link.services.queries.indexes;
                 let checked = self
                     .snapshot()
                     .check()

@@ -10,8 +10,8 @@ use parking_lot::{Mutex, RwLock};
 
 use super::derived::{Contents, Derived, Shape};
 use super::vectors::needs_linking;
-use crate::api::Services;
-use crate::api::query::QueryFailure;
+use crate::api::base::failure::QueryFailure;
+use crate::api::query::QueryRoom;
 
 /// The indexes may take this share of what the memory limit leaves for data.
 const MEMORY_SHARE: u64 = 4;
@@ -102,11 +102,11 @@ impl Indexes {
     }
 }
 
-impl Services {
+impl QueryRoom {
     /// An empty one if the node does not hold it. May block, to free what it displaces.
     pub(super) fn declared_index(&self, key: Key) -> Shared {
         let seams = self.router().seams();
-        let mut state = self.inner.queries.indexes.state.lock();
+        let mut state = self.queries.indexes.state.lock();
         let mut held = match state.held.iter().rposition(|it| it.key == key) {
             Some(place) => state.held.remove(place),
             None => Held::new(key),
@@ -126,7 +126,7 @@ impl Services {
 
     /// Links new vectors in the background, on one thread for all indexes.
     pub(super) fn start_linking(&self) {
-        let state = &self.inner.queries.indexes.state;
+        let state = &self.queries.indexes.state;
         if !std::mem::replace(&mut state.lock().is_linked, true) {
             (self.router().seams()).spawn("index-linking", self.clone().link_vectors());
         }
@@ -134,7 +134,7 @@ impl Services {
 
     /// Whether the graph is among those that get links.
     pub(super) fn links(&self, graph: &Arc<PartitionIndex>) -> bool {
-        let state = self.inner.queries.indexes.state.lock();
+        let state = self.queries.indexes.state.lock();
         let mut graphs = state.held.iter().filter_map(|it| it.graph.as_ref());
         graphs.any(|it| Arc::ptr_eq(it, graph))
     }
@@ -142,7 +142,7 @@ impl Services {
     async fn link_vectors(self) {
         loop {
             let graphs = {
-                let mut state = self.inner.queries.indexes.state.lock();
+                let mut state = self.queries.indexes.state.lock();
                 let graphs = state.held.iter().filter_map(|it| it.graph.as_ref());
                 let graphs = Vec::from_iter(graphs.filter(|it| needs_linking(it)).cloned());
                 state.is_linked = !graphs.is_empty() && !self.stops().is_cancelled();
@@ -164,10 +164,7 @@ impl Services {
         loop {
             let wait = seams.clock.sleep(SWEEP_EVERY);
             let stops = self.stops().run_until_cancelled(wait).await.is_none();
-            let (mut state, now) = (
-                self.inner.queries.indexes.state.lock(),
-                seams.clock.monotonic(),
-            );
+            let (mut state, now) = (self.queries.indexes.state.lock(), seams.clock.monotonic());
             let unused = Vec::from_iter(state.held.extract_if(.., |it| stops || it.is_idle(now)));
             if !unused.is_empty() {
                 seams.tasks.spawn_blocking(Box::new(move || drop(unused)));

@@ -15,10 +15,10 @@ use rustc_hash::FxHashSet;
 use super::derived::{Contents, Derived, Located, Method, Shape};
 use super::following::Corrections;
 use super::vectors::needs_linking;
-use crate::api::query::QueryFailure;
+use crate::api::base::failure::QueryFailure;
+use crate::api::memories::cypher_values::from_stored;
 use crate::api::query::procedures::Settings;
 use crate::api::query::store::{EngineStore, Region};
-use crate::api::query::values::from_stored;
 
 const VECTORS: [&str; 2] = [
     "db.index.vector.queryNodes",

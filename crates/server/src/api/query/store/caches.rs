@@ -12,7 +12,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use super::by_value::Table;
 use super::estimates::Sample;
 use super::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, WEIGHT};
-use crate::api::query::values::from_stored;
+use crate::api::memories::cypher_values::from_stored;
 
 /// Records and lists of neighbours that one transaction keeps, in bytes. Beyond that it reads them again.
 const CACHE_BYTES_MAX: usize = 256 << 20;

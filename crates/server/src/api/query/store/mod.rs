@@ -65,7 +65,7 @@ pub struct EngineStore {
 
 impl EngineStore {
     pub fn new(link: Link, snapshot: Snapshot, may_write: bool) -> Self {
-        let queries = &link.services.inner.queries;
+        let queries = &link.services.queries;
         // What is cached is not observed again.
         let key = Key::of(&snapshot).filter(|_| !may_write);
         let warm = key.and_then(|key| queries.warm.take(&key));
@@ -211,7 +211,7 @@ impl EngineStore {
         let bytes = self.handles.borrow().bytes();
         let covered = self.memory.cover(bytes + caches.bytes).or_else(|_| {
             caches.trim(0);
-            self.link.services.inner.queries.warm.clear();
+            self.link.services.queries.warm.clear();
             self.memory.cover(bytes)
         });
         covered.map_err(|it| self.link.fail(it))

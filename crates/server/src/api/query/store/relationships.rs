@@ -444,7 +444,7 @@ impl EngineStore {
     /// grow with every write.
     fn writer_tag(&self) -> u64 {
         let draw = || u128::from_le_bytes(self.link.seams().random_id()) as u64;
-        let seed = self.link.services.inner.queries.tag_seed.get_or_init(draw);
+        let seed = self.link.services.queries.tag_seed.get_or_init(draw);
         seed.wrapping_add(self.snapshot().space.partitions[0].id.0)
     }
 

@@ -6,7 +6,7 @@ use engram_core::types::SpaceId;
 use parking_lot::Mutex;
 
 use super::caches::{Caches, Handles};
-use crate::api::Services;
+use crate::api::query::QueryRoom;
 use crate::api::query::memory::Grant;
 use crate::api::query::snapshot::Snapshot;
 
@@ -80,11 +80,11 @@ impl WarmCaches {
     }
 }
 
-impl Services {
+impl QueryRoom {
     /// May block, to free what it displaces.
     pub(super) fn keep_warm(&self, key: Key, warm: Warm) {
         let room = warm.memory.cache_bytes_max();
-        let mut state = self.inner.queries.warm.0.lock();
+        let mut state = self.queries.warm.0.lock();
         let is_outdated = |it: &mut Entry| it.key.subject == key.subject && it.key != key;
         let mut displaced = Vec::from_iter(state.entries.extract_if(.., is_outdated));
         let is_recent = true;
@@ -113,7 +113,7 @@ impl Services {
                 .stops()
                 .run_until_cancelled(seams.clock.sleep(SWEEP_EVERY));
             let stops = wait.await.is_none();
-            let mut state = self.inner.queries.warm.0.lock();
+            let mut state = self.queries.warm.0.lock();
             let is_unused = |it: &mut Entry| stops || !std::mem::take(&mut it.is_recent);
             let unused = Vec::from_iter(state.entries.extract_if(.., is_unused));
             if !unused.is_empty() {

@@ -18,12 +18,11 @@ use engram_proto::peer::CountQuery;
 use engram_proto::v1;
 
 use self::rounds::{Plan, is_refusal};
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::TextRoom;
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::history::HistoryFailure;
 use crate::api::memories::documents::document::{
     CHUNK_DIGEST, Document, PlannedChunk, chunks_of, mark,
 };
@@ -66,7 +65,7 @@ impl Change {
     }
 }
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn add(
         &self,
         request: v1::AddRequest,

@@ -9,7 +9,6 @@ use engram_core::command::Op;
 use engram_proto::v1;
 
 use super::Change;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
@@ -17,6 +16,7 @@ use crate::api::memories::content::vectors::Embedder;
 use crate::api::memories::documents::document::{
     COPIED_PROPERTIES_BYTES_MAX, Document, PlannedChunk,
 };
+use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
 
 /// Chunks that are written together. After that a call only finishes the documents that it has
@@ -107,7 +107,7 @@ impl Plan {
     }
 }
 
-impl Services {
+impl TextRoom {
     /// Embeds as many chunks as are written together, or until half of the call's time is over.
     /// After a failure, the chunks that have a vector are ready all the same.
     pub(super) async fn embed_slice(

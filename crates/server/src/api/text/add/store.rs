@@ -14,7 +14,6 @@ use engram_core::types::{MemoryId, Value};
 use engram_proto::v1;
 
 use super::Change;
-use crate::api::Services;
 use crate::api::base::access::rules::stored_bytes;
 use crate::api::base::access::{Amount, Reservation};
 use crate::api::base::failure::Failure;
@@ -22,6 +21,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::unfit;
+use crate::api::text::TextRoom;
 
 /// The operations of steps 1 to 3.
 #[derive(Default)]
@@ -68,7 +68,7 @@ impl Steps {
     }
 }
 
-impl Services {
+impl TextRoom {
     /// Holds room in the quota for all that the changes have left to write, so that a document which does not fit
     /// is not begun.
     pub(super) async fn reserve_changes(

@@ -11,11 +11,11 @@ use super::align::{Alignment, Place, Sent, Transcript};
 use super::batch::{Batch, Message, Session};
 use super::plan::positions;
 use super::view::{Cursor, View};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::turns::turn::{Turn, derived_id};
+use crate::api::text::TextRoom;
 
 /// Positions that are read at each end of a session, beyond those that the transcript needs.
 const SPARE_TURNS: u32 = 32;
@@ -44,7 +44,7 @@ fn position_of(stored: &Stored, id: &str) -> Option<u32> {
     Some(stored.get(id)?.message_marks()?.turn.position)
 }
 
-impl Services {
+impl TextRoom {
     /// `named` has the memories with the ids of [`Batch::ids`].
     pub(super) async fn locate_messages(
         &self,

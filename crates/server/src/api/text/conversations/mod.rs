@@ -10,44 +10,32 @@ mod locate;
 mod plan;
 mod view;
 
-use engram_cluster::routing::{Deadline, Refusal};
+use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome, Rejection};
-use engram_core::conversation::{MESSAGE_LABEL, MessageMarks, TurnKey};
+use engram_core::conversation::{MESSAGE_LABEL, MessageMarks};
 use engram_core::limits::LIST_LIMIT_MAX;
-use engram_core::partition::Partition;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::Release;
-use engram_proto::convert::{memory_to_api, properties_from_api, values_to_api};
-use engram_proto::{peer, v1};
+use engram_proto::convert::{properties_from_api, values_to_api};
+use engram_proto::v1;
 use futures::future::try_join_all;
-use prost::Message as _;
 
 use self::batch::Batch;
 use self::plan::Plan;
-use crate::api::Services;
-use crate::api::base::failure::{Failure, InputError};
+use super::TextRoom;
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input;
-use crate::api::base::partition_read::{FanOut, Named, Part, PartitionRead, check_size};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::history::HistoryFailure;
+use crate::api::memories::turns::{
+    LastMessages, MESSAGE_ATTEMPTS_MAX, SESSIONS_PER_ROUND, contended,
+};
 use crate::api::memories::update::over_limit;
 
 /// Messages that one call adds.
 const MESSAGES_PER_ADD_MAX: usize = 1_024;
 /// Messages of a listing that names no limit.
 const MESSAGES_LISTED_DEFAULT: u32 = 100;
-/// Sessions that are read at once.
-pub(in crate::api) const SESSIONS_PER_ROUND: usize = 16;
-/// Turns that one read of a session asks a partition for.
-const TURNS_PER_READ: u32 = 256;
-/// How often a call starts again because others have written the same messages.
-pub(in crate::api) const MESSAGE_ATTEMPTS_MAX: usize = 32;
-
-pub(in crate::api) fn contended() -> Failure {
-    let why = "other calls keep writing the same messages; repeat the call";
-    InputError::Invalid(why.into()).into()
-}
 
 /// What the attempts of one call have done.
 struct Progress {
@@ -56,7 +44,7 @@ struct Progress {
     has_written: bool,
 }
 
-impl Services {
+impl TextRoom {
     pub(crate) async fn add_messages(
         &self,
         request: v1::AddMessagesRequest,
@@ -174,29 +162,6 @@ impl Services {
         Ok(true)
     }
 
-    /// About `count` turns of the session of `key` up to a position, and fewer if they are large.
-    pub(in crate::api) async fn page_of_turns(
-        &self,
-        reading: &Reading<'_>,
-        key: &TurnKey,
-        last: u32,
-        count: u32,
-    ) -> Result<Page, Failure> {
-        let partitions = reading.space.partitions.len() as u32;
-        let share = count.div_ceil(partitions).saturating_mul(2);
-        let mut query = LastMessages {
-            last_turn: key.at(last),
-            limit: share.min(count).min(TURNS_PER_READ),
-        };
-        let mut positions = Positions::default();
-        loop {
-            match self.gather(reading, query.clone(), &mut positions).await {
-                Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
-                page => return page,
-            }
-        }
-    }
-
     pub(crate) async fn list_messages(
         &self,
         request: v1::ListMessagesRequest,
@@ -250,66 +215,4 @@ fn chat_message(
         labels: memory.labels,
         properties: values_to_api(&properties),
     })
-}
-
-/// The last messages of a session, up to a turn.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(in crate::api) struct LastMessages {
-    #[prost(string, tag = "1")]
-    pub last_turn: String,
-    #[prost(uint32, tag = "2")]
-    limit: u32,
-}
-
-impl LastMessages {
-    fn of(reading: &Reading<'_>, session: &str, last: u32, limit: u32) -> Self {
-        let last_turn = TurnKey::new(reading.space.scope(), session, last).at(last);
-        Self { last_turn, limit }
-    }
-}
-
-impl Named for LastMessages {
-    const NAME: &'static str = "last-messages";
-    type Reply = peer::GetAnswer;
-}
-
-impl PartitionRead for LastMessages {
-    fn answer(&self, partition: &Partition) -> Result<peer::GetAnswer, Refusal> {
-        let last = TurnKey::parse(&self.last_turn).ok_or(InputError::Missing("the turn"))?;
-        let found = partition.last_messages(&last, self.limit as usize)?;
-        let answer = peer::GetAnswer {
-            memories: found.iter().map(|it| memory_to_api(it, None)).collect(),
-        };
-        check_size(answer.encoded_len())?;
-        Ok(answer)
-    }
-}
-
-/// All messages of a session from a position up to the one that was asked for.
-pub(in crate::api) struct Page {
-    from: u32,
-    /// The earliest first.
-    messages: Vec<(MessageMarks, v1::Memory)>,
-}
-
-impl FanOut for LastMessages {
-    type Merged = Page;
-
-    fn merge(&self, parts: Vec<Part<Self>>) -> Result<Page, Failure> {
-        let (mut from, mut messages) = (0, Vec::new());
-        for part in parts {
-            let memories = part.answer.memories.into_iter();
-            let mut own = Vec::from_iter(memories.filter_map(|it| Some((it.message_marks()?, it))));
-            own.sort_by_key(|(marks, _)| marks.turn.position);
-            // A partition that has reached the limit may have earlier ones.
-            let first = own.len().checked_sub(self.limit as usize);
-            let first = first.and_then(|at| own.get(at));
-            from = from.max(first.map_or(0, |(marks, _)| marks.turn.position));
-            messages.append(&mut own);
-        }
-        messages.retain(|(marks, _)| marks.turn.position >= from);
-        messages
-            .sort_by_cached_key(|(marks, it)| (marks.turn.position, marks.millis, it.id.clone()));
-        Ok(Page { from, messages })
-    }
 }

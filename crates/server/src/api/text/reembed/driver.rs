@@ -18,11 +18,11 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 
 use super::{Tally, check};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::unfit;
 use crate::api::memories::content::vectors::Embedder;
+use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
 
 /// How often the map is searched for changes of model without a driver.
@@ -45,12 +45,12 @@ const FAILURE_CHARS_MAX: usize = 1_024;
 /// One round of one space's change of model.
 #[derive(Clone, Copy)]
 struct Round<'a> {
-    services: &'a Services,
+    services: &'a TextRoom,
     space: &'a SpaceRecord,
     job: &'a Reembedding,
 }
 
-impl Services {
+impl TextRoom {
     /// Runs until the node stops.
     pub(in crate::api) async fn drive_reembeds(self) {
         let driven: Arc<Mutex<BTreeSet<SpaceId>>> = Arc::default();

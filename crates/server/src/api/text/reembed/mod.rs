@@ -6,16 +6,16 @@ mod room;
 
 use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadError};
-use engram_core::command::{Op, ReembedPhase};
+use engram_core::command::ReembedPhase;
 use engram_core::limits::{DIMENSION_MAX, SWITCH_BYTES_MAX};
 use engram_core::types::Release;
 use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
 
-use crate::api::Services;
-use crate::api::admin::spaces::in_range;
+use super::TextRoom;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::input::in_range;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Freshness;
 use crate::api::memories::update::set_and_unset;
@@ -54,22 +54,7 @@ fn check(tallies: &[Tally], target: &ReembedTarget, release: Release) -> Result<
     }
 }
 
-/// A space that has changed its model cannot tell which of them made a caller's unnamed vector.
-pub(in crate::api) fn require_model(space: &SpaceRecord, model: &str) -> Result<(), InputError> {
-    match space.is_reembedded() && model.is_empty() {
-        true => Err(InputError::ModelUnnamed(
-            space.config.embedding_model.clone(),
-        )),
-        false => Ok(()),
-    }
-}
-
-/// As [`require_model`], for the vector of a write.
-pub(in crate::api) fn require_model_of(space: &SpaceRecord, op: &Op) -> Result<(), InputError> {
-    (op.embedding_model()).map_or(Ok(()), |model| require_model(space, model))
-}
-
-impl Services {
+impl TextRoom {
     pub(crate) async fn reembed(
         &self,
         request: v1::ReembedRequest,

@@ -8,8 +8,8 @@ use engram_core::types::NodeId;
 use futures::future::try_join_all;
 
 use super::Tally;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
+use crate::api::text::TextRoom;
 
 /// The records are in the write-ahead log and in tables for a while.
 const COPIES: u64 = 2;
@@ -28,7 +28,7 @@ fn needs(partitions: impl Iterator<Item = (Vec<NodeId>, u64)>) -> BTreeMap<NodeI
     needs
 }
 
-impl Services {
+impl TextRoom {
     /// A node that does not answer holds nothing up.
     pub(super) async fn require_room(
         &self,

@@ -9,16 +9,16 @@ use engram_proto::convert::question_to_peer;
 use engram_proto::v1;
 
 use super::{Ranked, Rounds};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::token::Positions;
+use crate::api::text::TextRoom;
 
 /// As in "8th of May of 2023".
 const DATE_WORDS_MAX: usize = 5;
 /// Words that belong to the date after them.
 const INTRODUCTIONS: &str = "in on at during since before after until between and as of the";
 
-impl Services {
+impl TextRoom {
     /// Raises `relevances`, which has one for each hit.
     pub(super) async fn credit_dates(
         &self,

@@ -2,19 +2,18 @@
 
 use std::collections::BTreeMap;
 
-use engram_core::search::Hit;
 use engram_core::search::relevance::{
     ACTIVATION_MIN, PATH_SHARE, SESSION_SHARE, Statement, recency,
 };
+use engram_core::search::{Hit, score};
 use engram_core::time::Period;
 use engram_core::types::{MemoryHash, Metric};
 use engram_proto::peer::ScoredMemory;
 use engram_proto::v1;
 
 use super::{Ranked, Rounds};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
-use crate::api::memories::recall::score;
+use crate::api::text::TextRoom;
 
 /// Words with which a question asks for the present, whatever dates it names.
 const PRESENT_WORDS: [&str; 5] = ["current", "currently", "now", "nowadays", "latest"];
@@ -72,7 +71,7 @@ impl Rounds<'_> {
     }
 }
 
-impl Services {
+impl TextRoom {
     pub(super) async fn order(
         &self,
         rounds: &Rounds<'_>,

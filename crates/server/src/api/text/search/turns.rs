@@ -6,10 +6,10 @@ use bytes::Bytes;
 use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::conversation::{MessageMarks, TurnKey};
 use engram_core::partition::Partition;
-use engram_core::search::Scored;
 use engram_core::search::conversation::{
     self, Form, Question, REPORTED_WITHIN_MILLIS, Turn, Turns, asks_when,
 };
+use engram_core::search::{Scored, score};
 use engram_core::text::document::PROPERTY;
 use engram_core::time::MESSAGE_TIME;
 use engram_core::types::{MemoryHash, Release};
@@ -18,13 +18,12 @@ use engram_proto::peer;
 
 use super::Rounds;
 use super::options::both;
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{FanOut, Named, Part, PartitionRead};
 use crate::api::base::reads::unfit;
 use crate::api::base::token::Positions;
 use crate::api::memories::content::text_answers::{hashes, question};
-use crate::api::memories::recall::score;
+use crate::api::text::TextRoom;
 
 /// Results of each leg within the dates that a question names.
 const DATED_LEG_DEPTH: usize = 16;
@@ -39,7 +38,7 @@ impl Rounds<'_> {
     }
 }
 
-impl Services {
+impl TextRoom {
     /// Also says whether the legs have found anything but messages.
     pub(super) async fn turns(
         &self,

@@ -10,11 +10,11 @@ use engram_core::walk::Heading;
 use engram_proto::v1;
 
 use super::{CHECKED_EDGES_MAX, MEMORIES_PER_READ};
-use crate::api::Services;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
 use crate::api::memories::documents::chunks_at;
 use crate::api::memories::documents::document::{
     CHUNK_DIGEST, CHUNKS, PARTS, POSITION, claim_link, is_first_chunk, mark, marks_of, position,
@@ -46,7 +46,7 @@ fn move_to(chunk: &v1::Memory, place: i128) -> Result<Op, Failure> {
     Ok(Op::Update(update))
 }
 
-impl Services {
+impl MemoriesRoom {
     /// Gives each document the chunks that its first one lists, and their links. A document without a first
     /// chunk loses the others. Returns those whose chunks cannot be put right.
     pub(in crate::api) async fn settle_documents(

@@ -7,11 +7,11 @@ use engram_core::partition::Partition;
 use engram_core::scope::Scope;
 use engram_proto::v1;
 
-use crate::api::Services;
-use crate::api::admin::spaces::api_space_of;
+use super::AdminRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::history::linearizable;
+use crate::api::base::reads::linearizable;
+use crate::api::base::spaces::api_space_of;
 
 /// Associations that are held at once while they are counted.
 const EDGES_PER_PAGE: usize = 65_536;
@@ -29,7 +29,9 @@ impl Named for ScopeSize {
 
 impl PartitionRead for ScopeSize {
     fn answer(&self, partition: &Partition) -> Result<Self::Partial, Refusal> {
-        let selection = partition.select(Some(Filter::of_scope(&super::checked(&self.scope)?)));
+        let selection = partition.select(Some(Filter::of_scope(
+            &crate::api::base::scopes::checked(&self.scope)?,
+        )));
         let (mut edges, mut after) = (0, None);
         loop {
             let page = selection.export_edges(after.as_ref(), EDGES_PER_PAGE, true)?;
@@ -63,7 +65,7 @@ fn only_purges(partition: v1::Partition) -> v1::Partition {
     }
 }
 
-impl Services {
+impl AdminRoom {
     /// The settings of the space and the counts of the scope. The partition's figures would tell of other scopes.
     pub(in crate::api) async fn describe_scope(
         &self,

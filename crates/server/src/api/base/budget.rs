@@ -28,7 +28,7 @@ impl Room {
     }
 
     /// What the rows of the bulk load may take in all, in bytes.
-    pub(super) fn load_bytes_max(&self) -> usize {
+    pub fn load_bytes_max(&self) -> usize {
         usize::try_from(self.budget.load_bytes(self.replicas.resident_bytes()))
             .unwrap_or(usize::MAX)
     }
@@ -43,7 +43,7 @@ impl Room {
         self.budget.file_bytes().unwrap_or(u64::MAX)
     }
 
-    pub(super) fn set_load_bytes(&self, bytes: usize) {
+    pub fn set_load_bytes(&self, bytes: usize) {
         self.load_bytes.store(bytes as u64, Ordering::Relaxed);
         metrics::gauge!("engram_bulk_load_bytes").set(bytes as f64);
     }

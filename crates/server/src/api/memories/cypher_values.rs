@@ -9,8 +9,7 @@ use engram_cypher::value::VECTOR_TAG;
 use engram_cypher::{Error, ErrorKind, List, Map, Value};
 use engram_proto::v1;
 
-use crate::api::base::failure::Failure;
-use crate::api::base::failure::InputError;
+use crate::api::base::failure::{Failure, InputError};
 
 /// What every tag begins with.
 pub const TAG_MARK: char = '$';

@@ -9,12 +9,13 @@ use engram_proto::convert::ChunkBuilder;
 use engram_proto::v1::{self, back_up_event::Event};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
-use crate::api::{Answers, Services};
+use super::AdminRoom;
+use crate::api::Answers;
 
 /// A chunk ends before the record that would take it past this size.
 const CHUNK_BYTES: usize = 1 << 20;
 
-impl Services {
+impl AdminRoom {
     /// All memories, then all associations.
     pub(in crate::api) fn back_up_pack(
         &self,

@@ -1,0 +1,149 @@
+//! What changes for every call on a node that serves a pack (ADR 0054).
+//!
+//! What must hold: an operation that could see the empty partition is refused.
+
+use std::sync::Arc;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::{Deadline, Read};
+use engram_core::scope::split_space;
+use engram_pack::Pack;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use futures::future::BoxFuture;
+
+use super::Base;
+use super::failure::{Failure, InputError};
+use super::past::POINT_SEPARATOR;
+
+/// The operations that read only through the pack or the cluster map.
+const ANSWERED: [&str; 26] = [
+    "back_up",
+    "begin_transaction",
+    "commit_transaction",
+    "context",
+    "count",
+    "describe_history",
+    "describe_space",
+    "export",
+    "find_path",
+    "get",
+    "get_layout",
+    "list",
+    "list_messages",
+    "list_nodes",
+    "list_spaces",
+    "missing",
+    "neighborhood",
+    "neighbors",
+    "query",
+    "reaches",
+    "recall",
+    "retrieve",
+    "retrieve_context",
+    "roll_back",
+    "search",
+    "spread",
+];
+
+/// Why a pack gives no answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PackFailure {
+    #[error("a pack is read-only, and has no history or cluster")]
+    NotSupported,
+    #[error("the pack was not read within the deadline")]
+    Timeout,
+    #[error(transparent)]
+    Unusable(engram_pack::Error),
+}
+
+impl From<engram_pack::Error> for Failure {
+    fn from(error: engram_pack::Error) -> Self {
+        match error {
+            engram_pack::Error::Invalid(why) => InputError::Invalid(why).into(),
+            error => PackFailure::Unusable(error).into(),
+        }
+    }
+}
+
+/// Answers a partition's read from a pack.
+type PackReader = for<'a> fn(&'a Pack, &'a Query) -> BoxFuture<'a, Result<Answer, Failure>>;
+
+pub(super) struct ServedPack {
+    pack: Arc<Pack>,
+    reader: PackReader,
+}
+
+impl Base {
+    /// Sends all later reads to the pack.
+    pub(in crate::api) fn read_from(&self, pack: Arc<Pack>, reader: PackReader) {
+        self.state.pack.get_or_init(|| ServedPack { pack, reader });
+    }
+
+    pub(in crate::api) fn pack(&self) -> Option<&Arc<Pack>> {
+        self.state.pack.get().map(|served| &served.pack)
+    }
+
+    pub(super) fn check_pack(&self, operation: &str, only_reads: bool) -> Result<(), PackFailure> {
+        match self.pack().is_none() || only_reads && ANSWERED.contains(&operation) {
+            true => Ok(()),
+            false => Err(PackFailure::NotSupported),
+        }
+    }
+
+    pub(super) fn check_packed_name(&self, name: &str) -> Result<(), Failure> {
+        let Some(pack) = self.pack() else {
+            return Ok(());
+        };
+        let (name, scope) = split_space(name);
+        if let Some(own) = scope.and(pack.origin().scope()) {
+            let why = format!(
+                "the pack holds only the scope {own:?}, with plain ids; read it without a scope"
+            );
+            return Err(InputError::Invalid(why).into());
+        }
+        match name.contains(POINT_SEPARATOR) {
+            true => Err(PackFailure::NotSupported.into()),
+            false => Ok(()),
+        }
+    }
+
+    /// The cluster map gives every new space the newest analyser.
+    pub(in crate::api) fn with_packed_analyser(&self, mut space: SpaceRecord) -> SpaceRecord {
+        if let Some((text, pack)) = space.text.as_mut().zip(self.pack()) {
+            text.analyser = pack.origin().analyser.unwrap_or_default();
+        }
+        space
+    }
+
+    pub(super) async fn read_pack(
+        &self,
+        served: &ServedPack,
+        query: &Query,
+        deadline: Deadline,
+    ) -> Result<Read, Failure> {
+        Ok(Read {
+            node: self.router().local(),
+            position: Default::default(),
+            answer: self
+                .in_time(deadline, (served.reader)(&served.pack, query))
+                .await??,
+        })
+    }
+
+    pub(in crate::api) async fn in_time<T>(
+        &self,
+        deadline: Deadline,
+        read: impl Future<Output = T>,
+    ) -> Result<T, PackFailure> {
+        let seams = self.router().seams();
+        // A read of a file is ready at once, so no timer ends a series of them.
+        if deadline.has_passed(seams) {
+            return Err(PackFailure::Timeout);
+        }
+        seams
+            .timeout(deadline.left(seams), read)
+            .await
+            .map_err(|_| PackFailure::Timeout)
+    }
+}
