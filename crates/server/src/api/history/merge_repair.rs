@@ -18,6 +18,8 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
 use crate::api::memories::consolidate::lineage::MergeSides;
+use crate::api::memories::documents::Merged;
+use crate::api::memories::pipeline::{Chunks, Repair};
 use crate::api::memories::purge::{key_of, removal_of, restoration_of};
 
 fn as_of(space: &SpaceRecord, cursor: Cursor) -> SpaceRecord {
@@ -79,9 +81,12 @@ impl HistoryRoom {
         let dropped = job.parts.iter().flat_map(|part| &part.dropped);
         let unlinked = dropped.filter(|key| is_name_link(&key.relation));
         let unlinked = Vec::from_iter(BTreeSet::from_iter(unlinked.map(|key| key.from)));
-        let found = (&plan.documents[..], &unlinked[..]);
-        Box::pin(self.settle_merged(&target, [&sides.ours, &sides.theirs], found, positions))
-            .await?;
+        let repair = Repair::of_chunks(Chunks::Merged(Merged {
+            sides: [&sides.ours, &sides.theirs],
+            documents: &plan.documents,
+            dropped: &unlinked,
+        }));
+        self.repair(&target, repair, positions).await?;
         Box::pin(self.settle_successors_merged(&target, &sides, &plan.contested, positions))
             .await?;
         if into_branch.is_some() {

@@ -13,6 +13,7 @@ use engram_core::types::MemoryId;
 
 use super::MemoriesRoom;
 use super::content::names::is_name;
+use super::pipeline::Repair;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
@@ -97,8 +98,8 @@ impl MemoriesRoom {
         if !self.device_status(&reading).await?.link.is_empty() {
             return Ok(());
         }
-        let names = Vec::from_iter(names.iter().map(MemoryId::hash));
+        let repair = Repair::of_names(names.iter().map(MemoryId::hash).collect());
         let positions = &mut Positions::default();
-        Box::pin(self.forget_unused_names(&reading, (&names, &[]), false, positions)).await
+        self.repair(&reading, repair, positions).await.map(drop)
     }
 }

@@ -5,11 +5,10 @@ use std::collections::BTreeSet;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Expected, Forget, Op, OpOutcome, Rejection};
 use engram_core::planted;
-use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
 use super::MemoriesRoom;
-use super::documents::chunks_of;
+use super::pipeline::{Chunks, Repair};
 use super::purge::Spared;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
@@ -101,13 +100,16 @@ impl MemoriesRoom {
             (Err(failure), _) => return Err(failure),
         };
         let mut positions = Positions::from_token(Some(token))?;
-        if space.text.is_some() {
-            let rest = self.forget_derived(&reading, &forget, (&targets, detach), &mut positions);
-            Box::pin(rest).await.map_err(|cause| Failure::Incomplete {
-                what: "the memory was forgotten, but not all of its chunks and names",
-                cause: cause.to_string(),
-            })?;
-        }
+        let repair = Repair::of_chunks(Chunks::Forgotten {
+            first: forget,
+            targets,
+            detach,
+        });
+        let repaired = self.repair(&reading, repair, &mut positions).await;
+        repaired.map_err(|cause| Failure::Incomplete {
+            what: "the memory was forgotten, but not all of its chunks and names",
+            cause: cause.to_string(),
+        })?;
         if purge {
             let rest = async {
                 self.purge_in_branches(&reading, &request.id, &mut branches)
@@ -132,58 +134,6 @@ impl MemoriesRoom {
         })
     }
 
-    /// Forgets the other chunks of the document whose first chunk is gone, and the names that only it
-    /// linked to.
-    pub(in crate::api) async fn forget_derived(
-        &self,
-        reading: &Reading<'_>,
-        forget: &Forget,
-        (targets, detach): (&[MemoryHash], bool),
-        positions: &mut Positions,
-    ) -> Result<(), Failure> {
-        // A delayed repetition must not take apart a document that was added again.
-        let id = [forget.id.to_string()];
-        if !self
-            .existing(reading, id.clone(), positions)
-            .await?
-            .is_empty()
-        {
-            return Ok(());
-        }
-        if forget.purge {
-            Box::pin(self.purge_parts(reading, &id, &Spared::default(), positions)).await?;
-        } else {
-            Box::pin(self.forget_later_chunks(reading, forget, detach, positions)).await?;
-        }
-        self.forget_unused_names(reading, (targets, &[]), forget.purge, positions)
-            .await
-    }
-
-    async fn forget_later_chunks(
-        &self,
-        reading: &Reading<'_>,
-        forget: &Forget,
-        detach: bool,
-        positions: &mut Positions,
-    ) -> Result<(), Failure> {
-        let chunks = v1::ForgetWhereRequest {
-            space: reading.space.scoped_name(),
-            filter: chunks_of(forget.id.as_str()),
-            purge: false,
-            detach,
-        };
-        loop {
-            let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;
-            positions.join(&Positions::from_token(forgotten.token)?);
-            if forgotten.complete {
-                return Ok(());
-            }
-            if reading.deadline.has_passed(self.router().seams()) {
-                return Err(Failure::Internal("the deadline has passed".into()));
-            }
-        }
-    }
-
     /// A call with an expected version that is repeated after a failure finds its memory gone. It
     /// removes the associations that are left. `None`: the memory exists, or nothing was left.
     async fn resume_detaching(
@@ -203,9 +153,12 @@ impl MemoriesRoom {
             return Ok(None);
         }
         let detached = self.detach(detaching, &mut positions).await?;
-        if space.text.is_some() {
-            Box::pin(self.forget_derived(&reading, &forget, (&[], true), &mut positions)).await?;
-        }
+        let repair = Repair::of_chunks(Chunks::Forgotten {
+            first: forget.clone(),
+            targets: Vec::new(),
+            detach: true,
+        });
+        self.repair(&reading, repair, &mut positions).await?;
         if forget.purge {
             let id = [forget.id.to_string()];
             Box::pin(self.purge_semantics_of(&reading, &id, &Spared::default())).await?;

@@ -5,7 +5,7 @@
 //! calling again removes what is left. For that, a page is detached before it is forgotten: the
 //! filter cannot find a memory that is gone.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Expected, Op, OpOutcome};
@@ -22,12 +22,13 @@ use super::MemoriesRoom;
 use super::content::names::without_names;
 use super::documents::{is_first_chunk, is_part_of_document};
 use super::list::PageQuery;
+use super::pipeline::{Repair, by_home};
 use super::purge::{Spared, derivation_of};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::base::writes::{home_of, write_of};
+use crate::api::base::writes::write_of;
 use crate::api::graph::detach::Detaching;
 
 #[derive(Default)]
@@ -143,13 +144,10 @@ impl MemoriesRoom {
                     Box::pin(self.purge_semantics_of(reading, &ids, &spared)).await?;
                 Box::pin(self.purge_other_chunks(reading, &page.memories, progress)).await?;
             }
-            Box::pin(self.forget_unused_names(
-                reading,
-                (&targets, &[]),
-                request.purge,
-                &mut progress.positions,
-            ))
-            .await?;
+            let mut repair = Repair::of_names(targets);
+            repair.purge = request.purge;
+            self.repair(reading, repair, &mut progress.positions)
+                .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
                 if request.purge {
@@ -279,19 +277,13 @@ impl MemoriesRoom {
         memories: &[v1::Memory],
         progress: &mut Progress,
     ) -> Result<(), Failure> {
-        let mut by_partition = BTreeMap::new();
+        let mut ops = Vec::new();
         for (index, memory) in (0..).zip(memories) {
-            let op = Op::Forget(input::forget(
-                &memory.id,
-                Some(memory.version),
-                request.purge,
-            )?);
-            let place = home_of(reading.space, &op);
-            let (_, ops) = by_partition.entry(place.id).or_insert((place, Vec::new()));
-            ops.push((index, op));
+            let forget = input::forget(&memory.id, Some(memory.version), request.purge)?;
+            ops.push((index, Op::Forget(forget)));
         }
         let requester = self.requester(None)?;
-        let writes = (by_partition.into_values())
+        let writes = (by_home(reading.space, ops).into_iter())
             .map(|(place, ops)| self.write_to(place, write_of(requester, ops), reading.deadline));
         let mut failures = Vec::new();
         for written in join_all(writes).await {

@@ -2,23 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
-use engram_core::limits::OPS_PER_COMMAND_MAX;
-use engram_core::planted;
 use engram_core::transaction::is_schema_id;
-use engram_core::types::{Hlc, PartitionId, Release};
+use engram_core::types::{Hlc, Release};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 use futures::StreamExt as _;
-use futures::future::try_join_all;
 use tokio::sync::oneshot;
 use tonic::Status;
 
 use super::MemoriesRoom;
-use super::content::text_writes::Prepared;
-use super::documents::{Door, Revisions};
+use super::pipeline::{Door, Staged};
 use crate::api::Answers;
 use crate::api::base::access::Reservation;
 use crate::api::base::failure::{Failure, InputError};
@@ -27,7 +23,6 @@ use crate::api::base::reads::linearizable;
 use crate::api::base::releases::op_for;
 use crate::api::base::scopes::records;
 use crate::api::base::token::Positions;
-use crate::api::base::writes::{home_of, write_of};
 use crate::api::base::{schemas, status};
 use crate::api::graph::put_edge::edge_write;
 
@@ -35,16 +30,14 @@ use crate::api::graph::put_edge::edge_write;
 const IMPORT_BATCHES_IN_FLIGHT_MAX: usize = 4;
 /// Memories and edges of one batch.
 const IMPORT_BATCH_ITEMS_MAX: usize = 65_536;
-/// Estimated size at which a partition's part of a batch is cut into another log entry.
-const COMMAND_BYTES_TARGET: planted::Limit = planted::limit(2 << 20, 256);
 /// How long one batch, or one page of an export, may take.
 pub(in crate::api) const BATCH_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
 
 /// A batch after its items were checked.
 #[derive(Default)]
 struct Sorted {
-    /// Operations by the partition that takes them, each with its index within the request.
-    by_place: BTreeMap<PartitionId, (PartitionRecord, Vec<(u32, Op)>)>,
+    /// Each with its index within the request.
+    ops: Vec<(u32, Op)>,
     rejected: Vec<v1::ImportReject>,
     /// Operations before this index are memories, the others edges.
     memories: u32,
@@ -57,15 +50,9 @@ struct Checked {
     space: SpaceRecord,
     requester: Requester,
     sorted: Sorted,
-    /// The number of truncated memories.
-    truncated: u64,
-    /// The embedder has made vectors for it, which exist nowhere else.
-    is_embedded: bool,
-    revisions: Revisions,
+    /// Its operations are in `sorted`.
+    staged: Staged,
 }
-
-/// What became of the operations of a batch, by their index.
-type Written = (Positions, Vec<(u32, OpOutcome)>);
 
 impl MemoriesRoom {
     /// Acknowledgements come in the order of the batches. The first failure ends the stream; what
@@ -116,7 +103,7 @@ impl MemoriesRoom {
                 Ok(Break(ack)) => Ok(ack),
                 Ok(Continue((_place, attempt, checked, deadline))) => {
                     // An earlier batch's failure ends the stream too. Giving up then would have a provider bill the repetition.
-                    let may_give_up = !checked.is_embedded;
+                    let may_give_up = !checked.staged.is_embedded;
                     tokio::select! {
                         biased;
                         ended = services.store_batch(checked, deadline) => ended.inspect(|ack| attempt.finish(ack)),
@@ -140,22 +127,21 @@ impl MemoriesRoom {
             space,
             requester,
             mut sorted,
-            truncated,
-            revisions,
-            ..
+            staged,
         } = checked;
-        let written = self.write_sorted(requester, &mut sorted, deadline).await;
+        let (ops, mut positions) = (std::mem::take(&mut sorted.ops), Positions::default());
         let ack = async {
-            let mut written = written?;
-            Box::pin(self.settle_schemas(&space, &mut sorted, &mut written.1, deadline)).await?;
-            sorted.acknowledge(requester, written)
+            let written = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
+            let mut outcomes = written.await?;
+            Box::pin(self.settle_schemas(&space, &mut sorted, &mut outcomes, deadline)).await?;
+            sorted.acknowledge(requester, &positions, outcomes)
         };
-        let ack = ack.await;
         // Other partitions may have stored their part.
-        let mut ack = ack.map_err(|failure| status::interrupted(&failure))?;
-        let token = self.finish_revisions(&space, revisions, ack.token.take(), deadline);
-        ack.token = token.await.map_err(|failure| self.status(&failure))?;
-        Ok(v1::ImportAck { truncated, ..ack })
+        let mut ack = ack.await.map_err(|failure| status::interrupted(&failure))?;
+        let token = self.finish_staged(&space, staged.repair, positions, deadline);
+        ack.token = Some(token.await.map_err(|failure| self.status(&failure))?);
+        ack.truncated = staged.truncated;
+        Ok(ack)
     }
 
     /// An imported schema counts as stored if the space now has it, and is refused otherwise.
@@ -163,7 +149,7 @@ impl MemoriesRoom {
         &self,
         space: &SpaceRecord,
         sorted: &mut Sorted,
-        outcomes: &mut Vec<(u32, OpOutcome)>,
+        outcomes: &mut BTreeMap<u32, OpOutcome>,
         deadline: Deadline,
     ) -> Result<(), Failure> {
         let mut imported = std::mem::take(&mut sorted.schemas);
@@ -181,8 +167,8 @@ impl MemoriesRoom {
         }
         imported.retain(|(index, _)| present.contains(index));
         let differing = self.differing_schemas(space, &imported, deadline).await?;
-        outcomes.retain(|(index, _)| differing.binary_search(index).is_err());
         for index in differing {
+            outcomes.remove(&index);
             sorted.reject(index, &schemas::has_another().into());
         }
         Ok(())
@@ -219,82 +205,23 @@ impl MemoriesRoom {
             let ops: Result<_, _> = ops
                 .map(|op| op_for(release, records::enter(op, space.scope())?))
                 .collect();
-            sort_chunk(&space, ops?)
+            sort_chunk(ops?)
         };
-        let (prepared, revisions) = self.prepare_sorted(&space, &mut sorted, deadline).await?;
+        let mut staged = self
+            .stage(&space, sorted.ops, Door::Import, deadline)
+            .await?;
+        sorted.ops = std::mem::take(&mut staged.ops);
+        for (index, why) in &staged.refused {
+            sorted.reject(*index, why);
+        }
         let now = Hlc::from_millis(self.router().seams().clock.wall_millis());
         sorted.take_schemas(&space, (release, now));
         Ok(Checked {
             space,
             requester,
             sorted,
-            truncated: prepared.truncated,
-            is_embedded: prepared.embedded > 0,
-            revisions,
+            staged,
         })
-    }
-
-    /// Gives the memories their terms and vectors, and chunks those that replace a document. The operations
-    /// go back to `sorted`, and their counts are returned.
-    async fn prepare_sorted(
-        &self,
-        space: &SpaceRecord,
-        sorted: &mut Sorted,
-        deadline: Deadline,
-    ) -> Result<(Prepared, Revisions), Failure> {
-        if space.text.is_none() {
-            return Ok(Default::default());
-        }
-        let parts = std::mem::take(&mut sorted.by_place).into_values();
-        let mut ops = Vec::from_iter(parts.flat_map(|(_, ops)| ops));
-        let mut revisions = Box::pin(self.revise(space, &mut ops, Door::Import, deadline)).await?;
-        for (index, why) in &revisions.refused {
-            sorted.reject(*index, why);
-        }
-        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
-        let mut prepared = self
-            .prepare_revised(space, ops, &mut revisions, deadline)
-            .await?;
-        for (index, op) in indexes.into_iter().zip(std::mem::take(&mut prepared.ops)) {
-            sorted.take(space, index, Ok(op));
-        }
-        Ok((prepared, revisions))
-    }
-
-    /// Writes operations of the server's own. Those of one partition apply in their order, and the
-    /// outcomes are in the order of the operations.
-    pub(in crate::api) async fn write_all(
-        &self,
-        space: &SpaceRecord,
-        ops: Vec<Op>,
-        deadline: Deadline,
-        positions: &mut Positions,
-    ) -> Result<Vec<OpOutcome>, Failure> {
-        let (count, request) = (ops.len(), (self.requester(None)?, deadline));
-        let ops = Vec::from_iter((0..).zip(ops));
-        let outcomes = self.write_numbered(space, ops, request, positions).await?;
-        let too_old = OpOutcome::Rejected(Rejection::RequestTooOld);
-        if outcomes.len() != count || outcomes.values().any(|outcome| *outcome == too_old) {
-            return Err(Rejection::RequestTooOld.into());
-        }
-        Ok(outcomes.into_values().collect())
-    }
-
-    /// Writes the operations of one request, each under its index in that request.
-    pub(super) async fn write_numbered(
-        &self,
-        space: &SpaceRecord,
-        ops: Vec<(u32, Op)>,
-        (requester, deadline): (Requester, Deadline),
-        positions: &mut Positions,
-    ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
-        let mut sorted = Sorted::default();
-        for (index, op) in ops {
-            sorted.take(space, index, Ok(op));
-        }
-        let (position, outcomes) = self.write_sorted(requester, &mut sorted, deadline).await?;
-        positions.join(&position);
-        Ok(outcomes.into_iter().collect())
     }
 
     /// One batch of associations that may have properties, or replace.
@@ -315,49 +242,15 @@ impl MemoriesRoom {
         self.require_finished_upgrade("an association with properties, or its replacement")?;
         let mut sorted = Sorted::default();
         for (index, edge) in (0..).zip(request.edges) {
-            sorted.take(&space, index, edge_write(edge));
+            sorted.take(index, edge_write(edge));
         }
-        let written = self.write_sorted(requester, &mut sorted, deadline).await;
-        let written = written.map_err(|cause| Failure::Incomplete {
+        let (ops, mut positions) = (std::mem::take(&mut sorted.ops), Positions::default());
+        let written = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
+        let outcomes = written.await.map_err(|cause| Failure::Incomplete {
             what: "the batch may have been stored in part",
             cause: cause.to_string(),
         })?;
-        sorted.acknowledge(requester, written)
-    }
-
-    async fn write_sorted(
-        &self,
-        requester: Requester,
-        sorted: &mut Sorted,
-        deadline: Deadline,
-    ) -> Result<Written, Failure> {
-        let parts = std::mem::take(&mut sorted.by_place).into_values();
-        let parts = parts.map(|(place, ops)| self.import_part(requester, place, ops, deadline));
-        let (mut positions, mut outcomes) = (Positions::default(), Vec::new());
-        for (position, some) in try_join_all(parts).await? {
-            positions.join(&position);
-            outcomes.extend(some);
-        }
-        Ok((positions, outcomes))
-    }
-
-    /// What falls to one partition, in as many log entries as it takes, one after the other.
-    async fn import_part(
-        &self,
-        requester: Requester,
-        place: PartitionRecord,
-        ops: Vec<(u32, Op)>,
-        deadline: Deadline,
-    ) -> Result<Written, Failure> {
-        let mut positions = Positions::default();
-        let mut outcomes = Vec::with_capacity(ops.len());
-        for part in cut(ops) {
-            let write = write_of(requester, part);
-            let written = self.write_to(place, write, deadline).await?;
-            positions.join(&written.positions);
-            outcomes.extend(written.outcomes);
-        }
-        Ok((positions, outcomes))
+        sorted.acknowledge(requester, &positions, outcomes)
     }
 
     /// Returns the indexes of the imported schemas that differ from the stored ones.
@@ -386,7 +279,8 @@ impl Sorted {
     fn acknowledge(
         mut self,
         requester: Requester,
-        (positions, outcomes): Written,
+        positions: &Positions,
+        outcomes: BTreeMap<u32, OpOutcome>,
     ) -> Result<v1::ImportAck, Failure> {
         let mut ack = v1::ImportAck {
             counter: requester.counter,
@@ -426,29 +320,20 @@ impl Sorted {
         }
         for (index, schema) in self.schemas.clone() {
             let op = schemas::creation(space, schema, now);
-            self.take(space, index, op_for(release, op));
+            self.take(index, op_for(release, op));
         }
-        for (_, ops) in self.by_place.values_mut() {
-            ops.sort_by_key(|(index, _)| *index);
-        }
+        self.ops.sort_by_key(|(index, _)| *index);
     }
 
-    fn take(&mut self, space: &SpaceRecord, index: u32, op: Result<Op, InputError>) {
+    fn take(&mut self, index: u32, op: Result<Op, InputError>) {
         match op {
-            Ok(op) => {
-                let place = home_of(space, &op);
-                let ops = self
-                    .by_place
-                    .entry(place.id)
-                    .or_insert_with(|| (place, Vec::new()));
-                ops.1.push((index, op));
-            }
+            Ok(op) => self.ops.push((index, op)),
             Err(error) => self.reject(index, &Failure::Input(error)),
         }
     }
 }
 
-/// Checks every item; those in order go to the partitions that own them. The index of an item
+/// Checks every item. The index of an item
 /// depends on its place in the batch only, so a repeated batch repeats its request ids.
 fn sort(
     space: &SpaceRecord,
@@ -469,27 +354,27 @@ fn sort(
             Ok(schema) if is_schema_id(schema.id.as_str()) => sorted.schemas.push((index, schema)),
             memory => {
                 let op = memory.and_then(|memory| op_for(release, Op::Remember(memory)));
-                sorted.take(space, index, op);
+                sorted.take(index, op);
             }
         }
         index += 1;
     }
     for edge in edges {
-        sorted.take(space, index, import_edge(edge).map(Op::Associate));
+        sorted.take(index, import_edge(edge).map(Op::Associate));
         index += 1;
     }
     sorted
 }
 
 /// The records of a chunk come as memories, then edges.
-fn sort_chunk(space: &SpaceRecord, ops: Vec<Op>) -> Sorted {
+fn sort_chunk(ops: Vec<Op>) -> Sorted {
     let is_memory = |op: &&Op| op.memory().is_some();
     let mut sorted = Sorted {
         memories: ops.iter().take_while(is_memory).count() as u32,
         ..Sorted::default()
     };
     for (index, op) in (0..).zip(ops) {
-        sorted.take(space, index, schemas::restored(op));
+        sorted.take(index, schemas::restored(op));
     }
     sorted
 }
@@ -509,36 +394,17 @@ fn import_edge(edge: v1::ImportEdge) -> Result<Associate, InputError> {
     )
 }
 
-/// Parts that each fit one log entry, in order. The cut depends on the operations alone.
-fn cut(ops: Vec<(u32, Op)>) -> Vec<Vec<(u32, Op)>> {
-    let mut parts: Vec<Vec<(u32, Op)>> = Vec::new();
-    let mut bytes = 0;
-    for (index, op) in ops {
-        let size = op.estimated_bytes();
-        let fits = |part: &Vec<_>| {
-            bytes + size <= COMMAND_BYTES_TARGET.get() && part.len() < OPS_PER_COMMAND_MAX
-        };
-        match parts.last_mut().filter(|part| fits(part)) {
-            Some(part) => {
-                part.push((index, op));
-                bytes += size;
-            }
-            None => {
-                parts.push(vec![(index, op)]);
-                bytes = size;
-            }
-        }
-    }
-    parts
-}
-
 #[cfg(test)]
 mod tests {
+    use engram_cluster::control::PartitionRecord;
     use engram_core::types::{
-        ClientId, Decay, GroupId, IndexParameters, Metric, SlotRange, SpaceConfig, SpaceId,
+        ClientId, Decay, GroupId, IndexParameters, Metric, PartitionId, SlotRange, SpaceConfig,
+        SpaceId,
     };
 
     use super::*;
+    use crate::api::base::writes::home_of;
+    use crate::api::memories::pipeline::{COMMAND_BYTES_TARGET, by_home, cut};
 
     fn space(parts: u32) -> SpaceRecord {
         let config = SpaceConfig {
@@ -608,7 +474,7 @@ mod tests {
         let edges = vec![edge("a", ""), edge("a", "r")];
         let mut sorted = sort(&space(4), Release::SECOND, requester(), memories, edges);
         let mut indexes: Vec<u32> = Vec::new();
-        for (place, ops) in sorted.by_place.values() {
+        for (place, ops) in by_home(&space(4), sorted.ops) {
             assert!(
                 ops.iter()
                     .all(|(_, op)| home_of(&space(4), op).id == place.id)
@@ -638,8 +504,8 @@ mod tests {
     #[test]
     fn an_item_of_unknown_outcome_is_not_listed_as_refused() {
         let answer = |rejection| {
-            let outcomes = vec![(0, OpOutcome::Rejected(rejection))];
-            Sorted::default().acknowledge(requester(), (Positions::default(), outcomes))
+            let outcomes = [(0, OpOutcome::Rejected(rejection))].into();
+            Sorted::default().acknowledge(requester(), &Positions::default(), outcomes)
         };
         let ack = answer(Rejection::HashCollision).unwrap();
         assert_eq!(ack.rejected[0].code, "HASH_COLLISION");
@@ -656,15 +522,14 @@ mod tests {
                 ..memory(&n.to_string(), vec![])
             })
             .collect();
-        let mut sorted = sort(
+        let sorted = sort(
             &space(1),
             Release::SECOND,
             requester(),
             memories,
             Vec::new(),
         );
-        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
-        let parts = cut(ops);
+        let parts = cut(sorted.ops);
         let sizes: Vec<usize> = parts.iter().map(Vec::len).collect();
         assert_eq!(sizes, [2, 2, 2, 1]);
         let indexes: Vec<u32> = parts.iter().flatten().map(|(index, _)| *index).collect();
@@ -680,7 +545,7 @@ mod tests {
             properties: [("p".to_owned(), text.clone())].into(),
             ..memory(&n.to_string(), vec![])
         });
-        let mut sorted = sort(
+        let sorted = sort(
             &space(1),
             Release::SECOND,
             requester(),
@@ -688,7 +553,6 @@ mod tests {
             Vec::new(),
         );
         assert!(sorted.rejected.is_empty());
-        let (_, (_, ops)) = sorted.by_place.pop_first().unwrap();
-        assert!(cut(ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET.get());
+        assert!(cut(sorted.ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET.get());
     }
 }

@@ -101,6 +101,41 @@ impl MemoriesRoom {
         };
         self.gather(reading, asked, positions).await
     }
+
+    /// Passes each memory that matches the filter to `visit`.
+    pub(super) async fn visit_matches(
+        &self,
+        reading: &Reading<'_>,
+        filter: &str,
+        visit: &mut (dyn FnMut(v1::Memory) + Send),
+    ) -> Result<(), Failure> {
+        self.visit_pages(reading, (filter, false), visit, &mut Positions::default())
+            .await
+    }
+
+    /// As [`Self::visit_matches`], for a call that needs the vectors or a token.
+    pub(super) async fn visit_pages(
+        &self,
+        reading: &Reading<'_>,
+        (filter, with_embedding): (&str, bool),
+        visit: &mut (dyn FnMut(v1::Memory) + Send),
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let mut query = PageQuery {
+            filter,
+            after: None,
+            limit: LIST_LIMIT_MAX,
+            with_embedding,
+        };
+        loop {
+            let page = self.page(reading, &query, positions).await?;
+            page.memories.into_iter().for_each(&mut *visit);
+            query.after = page.next;
+            if query.after.is_none() {
+                return Ok(());
+            }
+        }
+    }
 }
 
 impl PartitionRead for ListQuery {

@@ -16,6 +16,7 @@ pub(super) mod import_attempts;
 pub(super) mod list;
 pub(super) mod load;
 mod missing;
+pub(super) mod pipeline;
 pub(super) mod purge;
 pub(super) mod recall;
 pub(super) mod released_clients;

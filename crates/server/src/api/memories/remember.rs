@@ -23,17 +23,14 @@ impl MemoriesRoom {
         input::name_in_scope(space.scope(), id, &mut memory);
         let op = input::remember(config, id, memory, &request.edges, expected)?;
         let id = op.id.as_str().to_owned();
-        let (op, revisions, truncated) =
-            self.prepare_one(&space, Op::Remember(op), deadline).await?;
-        let (outcome, token) = self.write_one(&space, requester, op, deadline).await?;
+        let written = self.write_memory(&space, requester, Op::Remember(op), deadline);
+        let (outcome, token, truncated) = written.await?;
         match outcome {
             OpOutcome::Remembered { version, created } => Ok(v1::RememberResponse {
                 id,
                 version: version.0,
                 created,
-                token: self
-                    .finish_revisions(&space, revisions, Some(token), deadline)
-                    .await?,
+                token: Some(token),
                 truncated,
             }),
             other => Err(unfit(&other)),

@@ -10,7 +10,7 @@ use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 
 use super::MemoriesRoom;
-use super::documents::Door;
+use super::pipeline::Door;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::require_model;
 use crate::api::base::schemas::check_unreserved;
@@ -31,16 +31,13 @@ impl MemoriesRoom {
         let requester = self.requester(request.request.take().as_ref())?;
         let id = request.id.clone();
         let op = Op::Update(update_of(&space.config, request)?);
-        let (op, revisions, truncated) = self.prepare_one(&space, op, deadline).await?;
-        match self.write_one(&space, requester, op, deadline).await? {
-            (OpOutcome::Remembered { version, .. }, token) => Ok(v1::UpdateResponse {
+        match self.write_memory(&space, requester, op, deadline).await? {
+            (OpOutcome::Remembered { version, .. }, token, truncated) => Ok(v1::UpdateResponse {
                 version: version.0,
-                token: self
-                    .finish_revisions(&space, revisions, Some(token), deadline)
-                    .await?,
+                token: Some(token),
                 truncated,
             }),
-            (other, _) => Err(refusal(other, id)),
+            (other, ..) => Err(refusal(other, id)),
         }
     }
 
@@ -78,25 +75,21 @@ impl MemoriesRoom {
         if updates.iter().any(grows_index) && !requester.retried {
             self.inner.room.admit_embeddings().await?;
         }
-        let mut ops = Vec::from_iter(updates.into_iter().map(|(at, it)| (at, Op::Update(it))));
-        let mut revisions = Box::pin(self.revise(&space, &mut ops, Door::Edit, deadline)).await?;
-        refused.append(&mut revisions.refused);
-        let (indexes, ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
-        let prepared = self
-            .prepare_revised(&space, ops, &mut revisions, deadline)
-            .await?;
-        let ops = Vec::from_iter(indexes.into_iter().zip(prepared.ops));
+        let ops = Vec::from_iter(updates.into_iter().map(|(at, it)| (at, Op::Update(it))));
+        let mut staged = self.stage(&space, ops, Door::Batch, deadline).await?;
+        refused.append(&mut staged.refused);
         let mut positions = Positions::default();
-        let writing = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
+        let writing =
+            self.write_numbered(&space, staged.ops, (requester, deadline), &mut positions);
         let outcomes = writing.await.map_err(|cause| Failure::Incomplete {
             what: "the batch may have been stored in part",
             cause: cause.to_string(),
         })?;
-        let token = self.finish_revisions(&space, revisions, Some(positions.token()), deadline);
+        let token = self.finish_staged(&space, staged.repair, positions, deadline);
         let mut ack = v1::ImportAck {
             counter: requester.counter,
-            token: token.await?,
-            truncated: prepared.truncated,
+            token: Some(token.await?),
+            truncated: staged.truncated,
             ..Default::default()
         };
         for (index, outcome) in outcomes {

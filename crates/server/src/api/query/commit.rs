@@ -9,7 +9,7 @@ use engram_proto::log;
 use prost::Message as _;
 
 use super::QueryRoom;
-use super::changes::{Draft, Orphans};
+use super::changes::Draft;
 use super::link::Link;
 use crate::api::base::access::rules;
 use crate::api::base::failure::{Failure, QueryFailure};
@@ -17,7 +17,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::writes::{only_outcome, unfit, write_of};
-use crate::api::memories::documents::Door;
+use crate::api::memories::pipeline::{Chunks, Door};
 use crate::api::memories::update::over_limit;
 
 /// What the leader adds to a command: its envelope, and a context for each removal.
@@ -55,46 +55,29 @@ impl QueryRoom {
         if draft.ops.iter().chain(&draft.revised).any(embeds) {
             self.inner.room.admit_embeddings().await?;
         }
-        let mut revised = Vec::from_iter((0..).zip(std::mem::take(&mut draft.revised)));
-        let mut revisions =
-            Box::pin(self.revise(&space, &mut revised, Door::Edit, deadline)).await?;
-        if let Some((_, why)) = revisions.refused.pop_first() {
-            return Err(why);
+        let exempt = draft.ops.len();
+        draft.ops.append(&mut draft.revised);
+        let ops = Vec::from_iter((0..).zip(draft.ops));
+        let door = Door::Atomic { exempt };
+        let staged = self.stage(&space, ops, door, deadline).await?;
+        draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
+        let mut repair = staged.repair;
+        for id in &draft.orphans.documents {
+            repair.chunks.push(Chunks::Forgotten {
+                first: input::forget(id.as_str(), None, false)?,
+                targets: Vec::new(),
+                detach: true,
+            });
         }
-        let mut ops = std::mem::take(&mut draft.ops);
-        ops.extend(revised.into_iter().map(|(_, op)| op));
-        let prepared = self.prepare_revised(&space, ops, &mut revisions, deadline);
-        draft.ops = prepared.await?.ops;
-        let orphans = std::mem::take(&mut draft.orphans);
+        repair.unlinked.extend(&draft.orphans.names);
         let mut positions = self.propose_commit(draft, deadline).await?;
-        let rest = async {
-            if !orphans.documents.is_empty() || !orphans.names.is_empty() {
-                let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-                Box::pin(self.forget_orphans(&reading, &orphans, &mut positions)).await?;
-            }
-            let token = Some(positions.token());
-            let token = self.finish_revisions(&space, revisions, token, deadline);
-            Ok::<_, Failure>(Positions::from_token(token.await?)?)
-        };
-        rest.await.map_err(|cause| {
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
+        let repaired = self.repair(&reading, repair, &mut positions).await;
+        repaired.map(|_| positions).map_err(|cause| {
             let what = "the transaction was committed, but the chunks and names of its documents are not up to date";
             let cause = cause.to_string();
             QueryFailure::PartlyCommitted { what, cause }.into()
         })
-    }
-
-    async fn forget_orphans(
-        &self,
-        reading: &Reading<'_>,
-        orphans: &Orphans,
-        positions: &mut Positions,
-    ) -> Result<(), Failure> {
-        for id in &orphans.documents {
-            let forget = input::forget(id.as_str(), None, false)?;
-            Box::pin(self.forget_derived(reading, &forget, (&[], true), positions)).await?;
-        }
-        let names = Vec::from_iter(orphans.names.iter().copied());
-        Box::pin(self.forget_unused_names(reading, (&names, &[]), false, positions)).await
     }
 
     async fn propose_commit(&self, draft: Draft, deadline: Deadline) -> Result<Positions, Failure> {

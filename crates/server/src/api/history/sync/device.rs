@@ -21,6 +21,7 @@ use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable, unfit};
 use crate::api::base::token::Positions;
 use crate::api::history::HistoryRoom;
+use crate::api::memories::pipeline::{Chunks, Repair};
 
 /// Longest registration of a device, in bytes.
 const LINK_BYTES_MAX: usize = 256 << 10;
@@ -119,7 +120,9 @@ impl HistoryRoom {
         let open = self.documents_in_conflict(&reading).await?;
         let open = BTreeSet::from_iter(open.iter().map(|id| MemoryHash::of(id)));
         let open = Vec::from_iter(documents.extract_if(.., |hash| open.contains(&*hash)));
-        let incomplete = Box::pin(self.settle_documents(&reading, &documents)).await?;
+        let repair = Repair::of_chunks(Chunks::Listed(&documents));
+        let positions = &mut Positions::default();
+        let incomplete = self.repair(&reading, repair, positions).await?;
         Ok(respond(&(open, incomplete)))
     }
 
@@ -190,9 +193,9 @@ impl HistoryRoom {
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
         Box::pin(self.contest_incoming(&reading, &memories)).await?;
         let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
-        let (opposed, targets) = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
+        let mut decided = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
         let documents = memories.iter().filter_map(|state| state.document());
-        let documents = Vec::from_iter(documents.map(ToString::to_string));
+        decided.maybe_stale = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
         for version in accepted {
             shares.of(version.1)?.accepted.push(version);
@@ -211,7 +214,7 @@ impl HistoryRoom {
         let commands =
             shares.map(|(place, receive)| (place, SyncCommand::Receive(model.clone(), receive)));
         let commands = Vec::from_iter(commands);
-        let links = Box::pin(self.spread_purges(&reading, &commands)).await?;
+        let lost_links = Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut received = Received::default();
         for outcome in self.command_each(commands, deadline).await? {
             let SyncOutcome::Received(part) = outcome else {
@@ -224,24 +227,26 @@ impl HistoryRoom {
             what: "the changes are stored, but history has parts of purged memories",
             cause: cause.to_string(),
         })?;
-        let restored = Box::pin(self.restore_links(&reading, links)).await;
-        restored.map_err(not_relinked)?;
+        let repair = Repair {
+            lost_links,
+            ..Repair::default()
+        };
+        self.repair_synced(&reading, repair).await?;
         if received.resolved > 0 {
             let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
             settled.map_err(not_reattached)?;
-            let relinked = Box::pin(self.relink_stale(&reading, &documents)).await;
-            relinked.map_err(not_relinked)?;
-            Box::pin(self.relink_decided(&reading, &opposed, &targets)).await?;
+            self.repair_synced(&reading, decided).await?;
         }
         Ok(received)
     }
 
-    /// The memories that the device has changed and the hub has forgotten, and what they link to.
+    /// The repair of the memories that the device has changed and the hub has forgotten. Asked first: no read shows
+    /// the links of one that has lost against a forget.
     async fn opposed_by_forgets(
         &self,
         reading: &Reading<'_>,
         states: &[MemoryState],
-    ) -> Result<(Vec<String>, Vec<MemoryHash>), Failure> {
+    ) -> Result<Repair<'static>, Failure> {
         if reading.space.text.is_none() {
             return Ok(Default::default());
         }
@@ -254,22 +259,19 @@ impl HistoryRoom {
             &mut Positions::default(),
         );
         let ids = self.ids_of(reading, &changed, positions).await?;
-        Ok((ids, self.targets_of(reading, &changed).await?))
+        let mut repair = Repair::of_names(self.targets_of(reading, &changed).await?);
+        repair.stale.extend(ids);
+        Ok(repair)
     }
 
-    /// Links documents after their conflicts. `targets` are what they linked to before: no read shows the links of
-    /// one that has lost against a forget.
-    async fn relink_decided(
+    pub(super) async fn repair_synced(
         &self,
         reading: &Reading<'_>,
-        documents: &[String],
-        targets: &[MemoryHash],
+        repair: Repair<'_>,
     ) -> Result<(), Failure> {
         let positions = &mut Positions::default();
-        let relinked = Box::pin(self.relink(reading, documents, positions)).await;
-        relinked.map_err(not_relinked)?;
-        let forgotten = self.forget_unused_names(reading, (targets, &[]), false, positions);
-        Box::pin(forgotten).await.map_err(not_relinked)
+        let repaired = self.repair(reading, repair, positions).await;
+        repaired.map(drop).map_err(not_relinked)
     }
 
     /// Each side of a conflict has linked its own text, and the links of both have combined.
@@ -282,14 +284,14 @@ impl HistoryRoom {
         let reading = linearizable(space, deadline);
         let before = self.documents_in_conflict(&reading).await?;
         let hashes = Vec::from_iter(before.iter().map(|id| MemoryHash::of(id)));
-        let targets = self.targets_of(&reading, &hashes).await?;
+        let mut repair = Repair::of_names(self.targets_of(&reading, &hashes).await?);
         let resolved = self.resolve_conflicts(space, policy, deadline).await?;
         let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
         settled.map_err(not_reattached)?;
         if !before.is_empty() {
             let open = self.documents_in_conflict(&reading).await;
-            let decided = Vec::from_iter(before.difference(&open.map_err(not_relinked)?).cloned());
-            Box::pin(self.relink_decided(&reading, &decided, &targets)).await?;
+            repair.stale = &before - &open.map_err(not_relinked)?;
+            self.repair_synced(&reading, repair).await?;
         }
         Ok(resolved)
     }

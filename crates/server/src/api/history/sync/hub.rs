@@ -13,7 +13,7 @@ use engram_core::limits::{DEVICE_NAME_BYTES_MAX, SYNC_PAGE_BYTES};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::{Shares, asked, check_items, invalid, not_relinked, respond, same_model};
+use super::{Shares, asked, check_items, invalid, respond, same_model};
 use crate::api::base::failure::{Failure, InputError, SyncFailure};
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable, unfit};
@@ -122,7 +122,7 @@ impl HistoryRoom {
         let mut screened = Box::pin(self.screen_push(&reading, &mut memories)).await?;
         let documents = memories.iter().filter_map(|it| it.state.document());
         let mut documents = BTreeMap::from_iter(documents.map(|id| (id.hash(), id.to_string())));
-        let names = Box::pin(self.pushed_names(&reading, &memories, &edges)).await?;
+        let mut repair = Box::pin(self.pushed_names(&reading, &memories, &edges)).await?;
         let mut shares = Shares::new(&space, push);
         for memory in self
             .prepare_states(&space, memories, |it| &mut it.state)
@@ -138,7 +138,7 @@ impl HistoryRoom {
         let commands = Vec::from_iter(
             shares.map(|(place, push)| (place, SyncCommand::Push(model.clone(), push))),
         );
-        let links = Box::pin(self.spread_purges(&reading, &commands)).await?;
+        repair.lost_links = Box::pin(self.spread_purges(&reading, &commands)).await?;
         let mut pushed = Pushed::default();
         pushed.verdicts.append(&mut screened.verdicts);
         for outcome in self.command_each(commands, deadline).await? {
@@ -153,16 +153,12 @@ impl HistoryRoom {
                 what: "the changes are stored, but some were made from purged memories",
                 cause: cause.to_string(),
             })?;
-        let restored = Box::pin(self.restore_links(&reading, links)).await;
-        restored.map_err(not_relinked)?;
         // A version that has won a conflict finds the links of the other one here.
         let accepted = (pushed.verdicts.iter())
             .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));
-        let accepted = Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
-        let relinked = Box::pin(self.relink_stale(&reading, &accepted)).await;
-        relinked.map_err(not_relinked)?;
-        let settled = Box::pin(self.settle_names(&reading, names)).await;
-        settled.map_err(not_relinked)?;
+        repair.maybe_stale =
+            Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
+        self.repair_synced(&reading, repair).await?;
         metrics::counter!("engram_sync_pushed_total").increment(counts.0 + counts.1);
         Ok(respond(&pushed))
     }

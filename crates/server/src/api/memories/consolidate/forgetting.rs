@@ -17,6 +17,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::token::Positions;
 use crate::api::graph::walk;
+use crate::api::memories::pipeline::Repair;
 
 const EPISODES_PER_STEP: usize = 256;
 /// Associations that one check of the forgetting policy reads. An episode that has more is kept.
@@ -193,7 +194,8 @@ impl Run {
         let removed = outcomes.filter(|(_, it)| *it == OpOutcome::Forgotten { existed: true });
         let removed = Vec::from_iter(removed.map(|((member, _), _)| member.id.to_string()));
         metrics::counter!("engram_episodes_forgotten_total").increment(removed.len() as u64);
-        Box::pin(services.forget_unused_names(&reading, (&targets, &[]), false, positions)).await?;
+        let repair = Repair::of_names(targets);
+        services.repair(&reading, repair, positions).await?;
         Ok(removed)
     }
 }

@@ -1,7 +1,6 @@
 //! A semantic memory holds as long as the episodes that its text comes from.
 
 use engram_core::derivation::semantic_filters;
-use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity};
 use engram_core::types::{Value, Values};
 use engram_proto::v1;
@@ -11,7 +10,6 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::list::PageQuery;
 
 impl MemoriesRoom {
     /// The ids of the semantic memories of these episodes and documents, each with the validity that follows for it.
@@ -23,25 +21,16 @@ impl MemoriesRoom {
     ) -> Result<Vec<(String, Validity)>, Failure> {
         let mut validities = Vec::new();
         for filter in semantic_filters(sources.iter().map(String::as_str)) {
-            let mut query = PageQuery {
-                filter: &filter,
-                after: None,
-                limit: LIST_LIMIT_MAX,
-                with_embedding: false,
-            };
-            loop {
-                let page = self.page(reading, &query, positions).await?;
-                for semantic in page.memories {
-                    let members = record_of(&semantic).into_iter().flat_map(|it| it.settled);
-                    let ids = members.map(|it| it.id.to_string()).collect();
-                    let episodes = self.stored_in_parts(reading, ids).await?;
-                    let validity = validity_of(&semantic, &Vec::from_iter(episodes.values()));
-                    validities.push((semantic.id, validity));
-                }
-                query.after = page.next;
-                if query.after.is_none() {
-                    break;
-                }
+            let mut semantics = Vec::new();
+            let mut note = |semantic| semantics.push(semantic);
+            self.visit_pages(reading, (&filter, false), &mut note, positions)
+                .await?;
+            for semantic in semantics {
+                let members = record_of(&semantic).into_iter().flat_map(|it| it.settled);
+                let ids = members.map(|it| it.id.to_string()).collect();
+                let episodes = self.stored_in_parts(reading, ids).await?;
+                let validity = validity_of(&semantic, &Vec::from_iter(episodes.values()));
+                validities.push((semantic.id, validity));
             }
         }
         Ok(validities)

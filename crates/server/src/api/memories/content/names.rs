@@ -41,6 +41,34 @@ impl MemoriesRoom {
         Ok(missing.map(create_name).collect())
     }
 
+    pub(in crate::api) async fn create_names(
+        &self,
+        reading: &Reading<'_>,
+        names: BTreeSet<MemoryId>,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let writes = self.missing_names(reading, names, positions).await?;
+        // A name that is refused was created by another call meanwhile.
+        self.write_all(reading.space, writes, reading.deadline, positions)
+            .await
+            .map(drop)
+    }
+
+    /// Creates those of the names that are missing although a memory links to them.
+    pub(in crate::api) async fn create_linked_names(
+        &self,
+        reading: &Reading<'_>,
+        mut names: Vec<MemoryId>,
+    ) -> Result<(), Failure> {
+        let positions = &mut Positions::default();
+        let ids = Vec::from_iter(names.iter().map(MemoryId::to_string));
+        let existing = self.existing(reading, ids, positions).await?;
+        names.retain(|id| !existing.contains(id.as_str()));
+        let links = self.links_to(reading, &names).await?;
+        let linked = BTreeSet::from_iter(links.into_iter().map(|(_, link)| link.to));
+        self.create_names(reading, linked, positions).await
+    }
+
     /// What these memories point to. Ask before they are forgotten, which removes their associations.
     pub(in crate::api) async fn targets_of(
         &self,
@@ -62,8 +90,8 @@ impl MemoriesRoom {
         Ok(targets.into_iter().collect())
     }
 
-    /// Forgets what [`Self::unused_name_ids`] finds.
-    pub(in crate::api) async fn forget_unused_names(
+    /// Forgets what [`Self::unused_name_ids`] finds. It is the last step of [`Self::repair`], and the first of a purge.
+    pub(in crate::api::memories) async fn forget_unused_names(
         &self,
         reading: &Reading<'_>,
         candidates: (&[MemoryHash], &[MemoryHash]),

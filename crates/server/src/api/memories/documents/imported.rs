@@ -17,6 +17,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
+use crate::api::memories::pipeline::Repair;
 
 /// The document of which the memory is a chunk. A first chunk whose content was edited is none.
 pub(super) fn exported_document(memory: &Remember) -> Option<&str> {
@@ -53,15 +54,15 @@ fn outdated<'a>(first: &v1::Memory, chunks: &'a [v1::Memory]) -> Vec<&'a v1::Mem
 }
 
 impl MemoriesRoom {
-    pub(super) async fn settle_imported(
+    pub(in crate::api::memories) async fn settle_imported(
         &self,
         reading: &Reading<'_>,
         documents: BTreeSet<String>,
+        stale: &mut BTreeSet<String>,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         for ids in Vec::from_iter(documents).chunks(MEMORIES_PER_READ) {
             let firsts = self.stored(reading, ids, false, positions).await?;
-            let mut replaced = Vec::new();
             for id in ids {
                 // Otherwise the document is new here, or its first chunk is still to come.
                 let Some(first) = firsts
@@ -73,9 +74,8 @@ impl MemoriesRoom {
                 let chunks = self.all_chunks(reading, id, false, positions).await?;
                 let gone = outdated(first, &chunks);
                 Box::pin(self.forget_chunks(reading, &gone, positions)).await?;
-                replaced.push(id.clone());
+                stale.insert(id.clone());
             }
-            self.relink(reading, &replaced, positions).await?;
         }
         Ok(())
     }
@@ -96,7 +96,8 @@ impl MemoriesRoom {
         let targets = self.targets_of(reading, &hashes).await?;
         self.write_all(reading.space, ops, reading.deadline, positions)
             .await?;
-        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+        self.repair(reading, Repair::of_names(targets), positions)
             .await
+            .map(drop)
     }
 }

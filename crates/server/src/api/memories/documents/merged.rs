@@ -18,6 +18,16 @@ use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
 
+/// What a merge has done to documents.
+pub struct Merged<'a> {
+    /// The target before the merge, and the source.
+    pub sides: [&'a Reading<'a>; 2],
+    pub documents: &'a [MergedDocument],
+    /// The chunks whose links to names the merge has dropped. They come back: the other side had only forgotten a
+    /// name that it did not use.
+    pub dropped: &'a [MemoryHash],
+}
+
 /// A document that differs between the sides of a conflict.
 pub struct MergedDocument {
     pub id: String,
@@ -53,58 +63,46 @@ fn has_same_text(one: &v1::Memory, other: &v1::Memory) -> bool {
 }
 
 impl MemoriesRoom {
-    /// `sides` are the target before the merge, and the source. `dropped` are the chunks whose links to
-    /// names the merge has dropped. They come back: the other side had only forgotten a name that it did not use.
-    pub(in crate::api) async fn settle_merged(
+    pub(in crate::api::memories) async fn settle_merged(
         &self,
         target: &Reading<'_>,
-        sides: [&Reading<'_>; 2],
-        (documents, dropped): (&[MergedDocument], &[MemoryHash]),
+        merged: &Merged<'_>,
+        stale: &mut BTreeSet<String>,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
-        if target.space.text.is_none() {
-            return Ok(());
-        }
-        let mut unlinked = BTreeSet::new();
-        for document in documents {
+        let sides = merged.sides;
+        for document in merged.documents {
             if document.is_chunked {
                 Box::pin(self.keep_winner(target, sides, document, positions)).await?;
             }
             Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
-            unlinked.insert(document.id.clone());
+            stale.insert(document.id.clone());
         }
-        for chunks in dropped.chunks(MEMORIES_PER_READ) {
+        for chunks in merged.dropped.chunks(MEMORIES_PER_READ) {
             let ids = self.ids_of(target, chunks, positions).await?;
             for chunk in self.stored(target, &ids, false, positions).await?.values() {
                 if let Some(Value::Text(document)) = mark(chunk, DOCUMENT) {
-                    unlinked.insert(document);
+                    stale.insert(document);
                 }
             }
-        }
-        let unlinked = Vec::from_iter(unlinked);
-        self.relink(target, &unlinked, positions).await?;
-        for document in documents {
-            Box::pin(self.forget_names_of_sides(target, sides, &document.id, positions)).await?;
         }
         Ok(())
     }
 
     /// An earlier attempt may have stopped between a link and its name. The sides still lead to the name.
-    async fn forget_names_of_sides(
+    pub(in crate::api::memories) async fn targets_in_sides(
         &self,
-        target: &Reading<'_>,
-        sides: [&Reading<'_>; 2],
-        document: &str,
-        positions: &mut Positions,
-    ) -> Result<(), Failure> {
-        let (mut names, read) = (BTreeSet::new(), &mut Positions::default());
-        for side in sides {
-            let chunks = self.all_chunks(side, document, false, read).await?;
-            let chunks = Vec::from_iter(chunks.iter().map(|it| MemoryHash::of(&it.id)));
-            names.extend(self.targets_of(side, &chunks).await?);
+        merged: &Merged<'_>,
+    ) -> Result<BTreeSet<MemoryHash>, Failure> {
+        let (mut targets, read) = (BTreeSet::new(), &mut Positions::default());
+        for document in merged.documents {
+            for side in merged.sides {
+                let chunks = self.all_chunks(side, &document.id, false, read).await?;
+                let chunks = Vec::from_iter(chunks.iter().map(|it| MemoryHash::of(&it.id)));
+                targets.extend(self.targets_of(side, &chunks).await?);
+            }
         }
-        let names = Vec::from_iter(names);
-        Box::pin(self.forget_unused_names(target, (&names, &[]), false, positions)).await
+        Ok(targets)
     }
 
     /// A link that the source removed and the target wrote again survives a merge without its `source`

@@ -1,6 +1,7 @@
-//! Documents as they are stored, and their repair after a write to one of their chunks.
+//! Documents as they are stored, and the steps with which the write pipeline repairs them.
 
 pub(in crate::api) mod document;
+mod forgotten;
 mod imported;
 mod merged;
 mod pages;
@@ -10,6 +11,6 @@ mod revise;
 pub(in crate::api) use self::document::{
     CHUNKS, chunks_at, chunks_of, document_of, is_first_chunk, is_part_of_document,
 };
-pub(in crate::api) use self::merged::MergedDocument;
+pub(in crate::api) use self::merged::{Merged, MergedDocument};
 pub(in crate::api) use self::pages::page_of;
-pub(in crate::api) use self::revise::{Door, Revisions};
+pub(super) use self::revise::Revision;

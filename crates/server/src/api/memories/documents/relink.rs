@@ -2,13 +2,12 @@
 
 mod synced;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use engram_core::command::{Op, OpOutcome, OutEdge};
+use engram_core::command::OutEdge;
 use engram_core::derivation::is_name_id;
-use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::text::is_name_link;
-use engram_core::types::MemoryId;
+use engram_core::types::{MemoryHash, MemoryId};
 use engram_core::walk::Heading;
 use engram_proto::v1;
 
@@ -20,7 +19,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::list::PageQuery;
+use crate::api::memories::pipeline::Repair;
 
 /// Memories that one read takes, so that its answer fits a message.
 pub(super) const MEMORIES_PER_READ: usize = 32;
@@ -36,7 +35,7 @@ pub(super) fn has_found_links(memory: &v1::Memory) -> bool {
 
 impl MemoriesRoom {
     /// A document that is gone loses its links. Names that lose their last link are forgotten.
-    pub(in crate::api) async fn relink(
+    pub(in crate::api::memories) async fn relink(
         &self,
         reading: &Reading<'_>,
         documents: &[String],
@@ -61,16 +60,13 @@ impl MemoriesRoom {
         Ok(())
     }
 
-    /// As [`Self::relink`], for those documents that link to a name which their text does not have.
-    pub(in crate::api) async fn relink_stale(
+    /// The documents whose first chunk links to names that its text does not have, with those names.
+    pub(in crate::api) async fn stale_links(
         &self,
         reading: &Reading<'_>,
         documents: &[String],
-    ) -> Result<(), Failure> {
-        if reading.space.text.is_none() {
-            return Ok(());
-        }
-        let (mut stale, mut positions) = (Vec::new(), Positions::default());
+    ) -> Result<BTreeMap<String, Vec<MemoryHash>>, Failure> {
+        let (mut stale, mut positions) = (BTreeMap::<_, Vec<_>>::new(), Positions::default());
         for ids in documents.chunks(MEMORIES_PER_READ) {
             let mut stored = self.stored(reading, ids, false, &mut positions).await?;
             let mut firsts = Vec::new();
@@ -85,17 +81,17 @@ impl MemoriesRoom {
                 .await?;
             for ((id, found), around) in links.iter().zip(around) {
                 let found = BTreeSet::from_iter(found.iter().map(|edge| edge.to.hash()));
-                let has_stale_link = around.edges.iter().any(|edge| {
-                    edge.heading != Heading::In
+                for edge in around.edges {
+                    if edge.heading != Heading::In
                         && is_name_link(&edge.relation)
                         && !found.contains(&edge.other)
-                });
-                if has_stale_link {
-                    stale.push(id.to_string());
+                    {
+                        stale.entry(id.to_string()).or_default().push(edge.other);
+                    }
                 }
             }
         }
-        self.relink(reading, &stale, &mut positions).await
+        Ok(stale)
     }
 
     async fn link(
@@ -126,13 +122,11 @@ impl MemoriesRoom {
         }
         names.retain(|id| is_name_id(id.as_str()));
         let targets = self.targets_of(reading, &hashes).await?;
-        let names = self.missing_names(reading, names, positions).await?;
-        // A name that is refused was created by another call meanwhile.
-        self.write_all(reading.space, names, reading.deadline, positions)
-            .await?;
+        self.create_names(reading, names, positions).await?;
         self.write_or_fail(reading, ops, positions).await?;
-        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+        self.repair(reading, Repair::of_names(targets), positions)
             .await
+            .map(drop)
     }
 
     /// The links of each chunk of each document.
@@ -155,35 +149,10 @@ impl MemoriesRoom {
         with_embedding: bool,
         positions: &mut Positions,
     ) -> Result<Vec<v1::Memory>, Failure> {
-        let mut query = PageQuery {
-            filter: &chunks_of(document),
-            after: None,
-            limit: LIST_LIMIT_MAX,
-            with_embedding,
-        };
-        let mut chunks = Vec::new();
-        loop {
-            let page = self.page(reading, &query, positions).await?;
-            chunks.extend(page.memories);
-            query.after = page.next;
-            if query.after.is_none() {
-                return Ok(chunks);
-            }
-        }
-    }
-
-    pub(in crate::api) async fn write_or_fail(
-        &self,
-        reading: &Reading<'_>,
-        ops: Vec<Op>,
-        positions: &mut Positions,
-    ) -> Result<(), Failure> {
-        let outcomes = self.write_all(reading.space, ops, reading.deadline, positions);
-        for outcome in outcomes.await? {
-            if let OpOutcome::Rejected(rejection) = outcome {
-                return Err(rejection.into());
-            }
-        }
-        Ok(())
+        let (filter, mut chunks) = (chunks_of(document), Vec::new());
+        let mut note = |chunk| chunks.push(chunk);
+        self.visit_pages(reading, (&filter, with_embedding), &mut note, positions)
+            .await?;
+        Ok(chunks)
     }
 }

@@ -6,8 +6,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_cluster::control::SpaceRecord;
-use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, Remember, Update};
 use engram_core::text::document::{DOCUMENT, PROPERTY};
 use engram_core::types::{PropertyValue, Unit, Value, Values};
@@ -17,43 +15,32 @@ use engram_proto::v1;
 use super::document::{Document, is_part_of_document, mark, marks_of};
 use super::imported::{exported_document, is_stored_as};
 use super::relink::MEMORIES_PER_READ;
-use crate::api::base::access::Reservation;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
-use crate::api::base::token::{Freshness, Positions};
+use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::content::text_writes::Prepared;
+use crate::api::memories::pipeline::Door;
 use crate::embedding::Chunk;
-
-/// The kind of call that writes.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::api) enum Door {
-    Edit,
-    /// Its memories may be exported chunks, which come with their marks.
-    Import,
-}
 
 /// What is left to do once the caller's operations are written.
 #[derive(Default)]
 pub(in crate::api) struct Revisions {
     /// By the index of the operation.
     pub refused: BTreeMap<u32, Failure>,
-    documents: Vec<Revision>,
+    pub documents: Vec<Revision>,
     /// The exported chunks that were not stored like this, each with its document.
-    imported: BTreeMap<String, String>,
-    /// In the quota, for the new chunks and names.
-    room: Option<Reservation>,
+    pub imported: BTreeMap<String, String>,
 }
 
-struct Revision {
+pub(in crate::api) struct Revision {
     id: String,
     /// The first chunk has these if the caller's operation was applied, and no later one.
     marks: Value,
     /// The chunks after the first.
-    chunks: Vec<Op>,
+    pub chunks: Vec<Op>,
     /// The ids of those, and of the names that any chunk links to.
-    derived: BTreeSet<String>,
+    pub derived: BTreeSet<String>,
 }
 
 /// A memory as a write of its content leaves it.
@@ -119,11 +106,10 @@ fn own_properties(simple: BTreeMap<String, PropertyValue>, mut exact: Values) ->
 }
 
 /// The id of the memory that has to be read before the operation is written.
-fn concerned(space: &SpaceRecord, op: &Op) -> Option<String> {
-    let has_text = space.text.is_some();
+fn concerned(op: &Op) -> Option<String> {
     match op {
-        Op::Remember(memory) if has_text => Some(memory.id.to_string()),
-        Op::Update(update) if has_text => Some(update.id.to_string()),
+        Op::Remember(memory) => Some(memory.id.to_string()),
+        Op::Update(update) => Some(update.id.to_string()),
         _ => None,
     }
 }
@@ -167,21 +153,17 @@ fn make_first_chunk(op: &mut Op, content: String, marks: Value) {
 }
 
 impl MemoriesRoom {
-    /// Turns the operations that change a document's content into writes of its first chunk, and takes
-    /// out those that are refused. Then call [`Self::prepare_revised`], write the operations, and call
-    /// [`Self::finish_revisions`].
-    pub(in crate::api) async fn revise(
+    /// Turns the operations that change a document's content into writes of its first chunk.
+    pub(in crate::api::memories) async fn revise(
         &self,
-        space: &SpaceRecord,
-        ops: &mut Vec<(u32, Op)>,
+        reading: &Reading<'_>,
+        ops: &mut [(u32, Op)],
         door: Door,
-        deadline: Deadline,
     ) -> Result<Revisions, Failure> {
-        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let (mut revisions, mut positions) = (Revisions::default(), Positions::default());
         let mut wanted = Vec::new();
         for (place, (_, op)) in ops.iter().enumerate() {
-            wanted.extend(concerned(space, op).map(|id| (place, id)));
+            wanted.extend(concerned(op).map(|id| (place, id)));
             if let Some((memory, document)) = exported(op, door)
                 && memory.id.as_str() != document
             {
@@ -191,12 +173,12 @@ impl MemoriesRoom {
         // Most memories of a large batch are new.
         if wanted.len() > MEMORIES_PER_READ {
             let ids = Vec::from_iter(wanted.iter().map(|(_, id)| id.clone()));
-            let existing = Box::pin(self.existing(&reading, ids, &mut positions)).await?;
+            let existing = Box::pin(self.existing(reading, ids, &mut positions)).await?;
             wanted.retain(|(_, id)| existing.contains(id));
         }
         for part in wanted.chunks(MEMORIES_PER_READ) {
             let ids = Vec::from_iter(part.iter().map(|(_, id)| id.clone()));
-            let stored = Box::pin(self.stored(&reading, &ids, false, &mut positions)).await?;
+            let stored = Box::pin(self.stored(reading, &ids, false, &mut positions)).await?;
             for (place, id) in part {
                 let (Some(before), (index, op)) = (stored.get(id), &mut ops[*place]) else {
                     continue;
@@ -208,7 +190,7 @@ impl MemoriesRoom {
                     };
                     continue;
                 }
-                match Box::pin(self.revision_of(&reading, op, before)).await {
+                match Box::pin(self.revision_of(reading, op, before)).await {
                     Ok(revision) => revisions.documents.extend(revision),
                     Err(why @ (Failure::Input(_) | Failure::ChunkedDocument { .. })) => {
                         revisions.refused.insert(*index, why);
@@ -217,76 +199,7 @@ impl MemoriesRoom {
                 }
             }
         }
-        ops.retain(|(index, _)| !revisions.refused.contains_key(index));
         Ok(revisions)
-    }
-
-    /// As [`Self::prepare`], also for the later chunks. It is one call, because only a call that fails
-    /// keeps the vectors that were paid for.
-    pub(in crate::api) async fn prepare_revised(
-        &self,
-        space: &SpaceRecord,
-        mut ops: Vec<Op>,
-        revisions: &mut Revisions,
-        deadline: Deadline,
-    ) -> Result<Prepared, Failure> {
-        if !revisions.documents.is_empty() && self.has_quota(space) {
-            revisions.room = Box::pin(self.reserve_derived(space, revisions, deadline)).await?;
-        }
-        let mut starts = Vec::new();
-        for revision in &mut revisions.documents {
-            starts.push(ops.len());
-            ops.append(&mut revision.chunks);
-        }
-        let mut prepared = Box::pin(self.prepare(space, ops, deadline)).await?;
-        for (revision, start) in revisions.documents.iter_mut().zip(starts).rev() {
-            revision.chunks = prepared.ops.split_off(start);
-        }
-        Ok(prepared)
-    }
-
-    async fn reserve_derived(
-        &self,
-        space: &SpaceRecord,
-        revisions: &Revisions,
-        deadline: Deadline,
-    ) -> Result<Option<Reservation>, Failure> {
-        let mut ids = BTreeSet::new();
-        for revision in &revisions.documents {
-            ids.extend(revision.derived.iter().cloned());
-        }
-        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let (count, mut positions) = (ids.len(), Positions::default());
-        let existing = self.existing(&reading, ids, &mut positions).await?;
-        match count - existing.len() {
-            0 => Ok(None),
-            new => self.reserve_more(space, new as u64).await.map(Some),
-        }
-    }
-
-    /// Revises and prepares one operation; a refusal is the error. Also says whether the content was
-    /// truncated.
-    pub(in crate::api) async fn prepare_one(
-        &self,
-        space: &SpaceRecord,
-        op: Op,
-        deadline: Deadline,
-    ) -> Result<(Op, Revisions, bool), Failure> {
-        if concerned(space, &op).is_none() {
-            return Ok((op, Revisions::default(), false));
-        }
-        let mut ops = vec![(0, op)];
-        let mut revisions = Box::pin(self.revise(space, &mut ops, Door::Edit, deadline)).await?;
-        if let Some((_, why)) = revisions.refused.pop_first() {
-            return Err(why);
-        }
-        let ops = vec![ops.swap_remove(0).1];
-        let mut prepared = (self.prepare_revised(space, ops, &mut revisions, deadline)).await?;
-        Ok((
-            prepared.ops.swap_remove(0),
-            revisions,
-            prepared.truncated > 0,
-        ))
     }
 
     async fn revision_of(
@@ -296,8 +209,7 @@ impl MemoriesRoom {
         before: &v1::Memory,
     ) -> Result<Option<Revision>, Failure> {
         let id = before.id.clone();
-        let (Some(Value::Text(document)), Some(_)) = (mark(before, DOCUMENT), &reading.space.text)
-        else {
+        let Some(Value::Text(document)) = mark(before, DOCUMENT) else {
             return Ok(None);
         };
         let (is_first, is_single) = (document == id, !is_part_of_document(before));
@@ -376,52 +288,28 @@ impl MemoriesRoom {
         })
     }
 
-    /// Writes the other chunks and the links. Returns the caller's token, with these writes in it.
-    pub(in crate::api) async fn finish_revisions(
-        &self,
-        space: &SpaceRecord,
-        revisions: Revisions,
-        token: Option<v1::SessionToken>,
-        deadline: Deadline,
-    ) -> Result<Option<v1::SessionToken>, Failure> {
-        if revisions.documents.is_empty() && revisions.imported.is_empty() {
-            return Ok(token);
-        }
-        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let mut positions = Positions::from_token(token)?;
-        let writing = self.write_revisions(&reading, revisions, &mut positions);
-        Box::pin(writing)
-            .await
-            .map_err(|cause| Failure::Incomplete {
-                what: "the text was changed, but not all of its chunks and links",
-                cause: cause.to_string(),
-            })?;
-        Ok(Some(positions.token()))
-    }
-
-    async fn write_revisions(
+    /// Writes the later chunks of those documents whose first chunk was written.
+    pub(in crate::api::memories) async fn settle_revised(
         &self,
         reading: &Reading<'_>,
-        mut revisions: Revisions,
+        mut revisions: Vec<Revision>,
+        stale: &mut BTreeSet<String>,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
-        for part in revisions.documents.chunks_mut(MEMORIES_PER_READ) {
+        for part in revisions.chunks_mut(MEMORIES_PER_READ) {
             let ids = Vec::from_iter(part.iter().map(|it| it.id.clone()));
             let mut stored = self.stored(reading, &ids, false, positions).await?;
-            let (mut applied, mut chunks) = (Vec::new(), Vec::new());
+            let mut chunks = Vec::new();
             for revision in part {
                 let marks = stored.get(&revision.id).and_then(marks_of);
                 if marks.as_ref() == Some(&revision.marks) {
                     stored.remove(&revision.id);
-                    applied.push(revision.id.clone());
+                    stale.insert(revision.id.clone());
                     chunks.append(&mut revision.chunks);
                 }
             }
             self.write_or_fail(reading, chunks, positions).await?;
-            self.relink(reading, &applied, positions).await?;
         }
-        let imported = revisions.imported.into_values().collect();
-        drop(revisions.room);
-        Box::pin(self.settle_imported(reading, imported, positions)).await
+        Ok(())
     }
 }

@@ -15,7 +15,6 @@ use std::collections::BTreeSet;
 
 use engram_core::derivation::Derivation;
 use engram_core::device_sync::DeviceId;
-use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryHash, MemoryId, Value};
 use engram_proto::v1;
@@ -23,7 +22,6 @@ use engram_proto::v1;
 pub(in crate::api) use self::copies::{copy_of, key_of, removal_of, restoration_of};
 pub(in crate::api) use self::marks::{HistoryPurges, SyncVersions};
 use super::MemoriesRoom;
-use super::list::PageQuery;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -90,29 +88,5 @@ impl MemoriesRoom {
             });
         }
         Ok(ids.iter().map(MemoryId::to_string).collect())
-    }
-
-    /// Passes each memory that matches the filter to `visit`.
-    pub(super) async fn visit_matches(
-        &self,
-        reading: &Reading<'_>,
-        filter: &str,
-        visit: &mut (dyn FnMut(v1::Memory) + Send),
-    ) -> Result<(), Failure> {
-        let mut query = PageQuery {
-            filter,
-            after: None,
-            limit: LIST_LIMIT_MAX,
-            with_embedding: false,
-        };
-        loop {
-            let mut positions = Positions::default();
-            let page = self.page(reading, &query, &mut positions).await?;
-            page.memories.into_iter().for_each(&mut *visit);
-            query.after = page.next;
-            if query.after.is_none() {
-                return Ok(());
-            }
-        }
     }
 }

@@ -10,7 +10,6 @@ mod store;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use engram_core::command::{Expected, Op};
-use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::scope::Scope;
 use engram_core::time::Validity;
 use engram_core::types::{MemoryId, Value, Values};
@@ -26,7 +25,6 @@ use crate::api::base::token::{Freshness, Positions};
 use crate::api::memories::documents::document::{
     CHUNK_DIGEST, Document, PlannedChunk, chunks_of, mark,
 };
-use crate::api::memories::list::PageQuery;
 use engram_cluster::routing::Deadline;
 
 /// Documents that one call adds, and that it removes.
@@ -231,26 +229,15 @@ impl TextRoom {
         document: &MemoryId,
         positions: &mut Positions,
     ) -> Result<BTreeMap<MemoryId, (Option<Value>, Validity)>, Failure> {
-        let mut query = PageQuery {
-            filter: &chunks_of(document.as_str()),
-            after: None,
-            limit: LIST_LIMIT_MAX,
-            with_embedding: false,
-        };
+        let stored = self.all_chunks(reading, document.as_str(), false, positions);
         let mut chunks = BTreeMap::new();
-        loop {
-            let page = self.page(reading, &query, positions).await?;
-            for memory in &page.memories {
-                chunks.insert(
-                    input::memory_id("id", &memory.id)?,
-                    (mark(memory, CHUNK_DIGEST), memory.validity()),
-                );
-            }
-            query.after = page.next;
-            if page.next.is_none() {
-                return Ok(chunks);
-            }
+        for memory in stored.await? {
+            chunks.insert(
+                input::memory_id("id", &memory.id)?,
+                (mark(&memory, CHUNK_DIGEST), memory.validity()),
+            );
         }
+        Ok(chunks)
     }
 }
 

@@ -21,6 +21,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::unfit;
+use crate::api::memories::pipeline::Repair;
 use crate::api::text::TextRoom;
 
 /// The operations of steps 1 to 3.
@@ -182,9 +183,7 @@ impl TextRoom {
         let (space, deadline) = (reading.space, reading.deadline);
         let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
         let targets = self.targets_of(reading, &replaced).await?;
-        let names = self.missing_names(reading, steps.names, positions).await?;
-        // A name that is refused was created by another call meanwhile.
-        self.write_all(space, names, deadline, positions).await?;
+        self.create_names(reading, steps.names, positions).await?;
         let first = self
             .write_all(space, steps.first, deadline, positions)
             .await?;
@@ -195,7 +194,7 @@ impl TextRoom {
                 .await?,
             response,
         )?;
-        self.forget_unused_names(reading, (&targets, &[]), false, positions)
+        self.repair(reading, Repair::of_names(targets), positions)
             .await?;
         Ok(first)
     }

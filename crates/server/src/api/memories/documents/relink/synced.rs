@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op, OutEdge, Update};
+use engram_core::device_sync::DeviceId;
 use engram_core::text::document::{DOCUMENT, PROPERTY};
 use engram_core::text::is_name_link;
 use engram_core::types::{MemoryHash, MemoryId, Unit, Value};
@@ -19,6 +20,7 @@ use crate::api::memories::documents::chunks_at;
 use crate::api::memories::documents::document::{
     CHUNK_DIGEST, CHUNKS, PARTS, POSITION, claim_link, is_first_chunk, mark, marks_of, position,
 };
+use crate::api::memories::purge::parsed;
 
 /// Changes of a lost chunk that are searched for its text.
 const VERSIONS_READ: u32 = 4;
@@ -47,15 +49,16 @@ fn move_to(chunk: &v1::Memory, place: i128) -> Result<Op, Failure> {
 }
 
 impl MemoriesRoom {
-    /// Gives each document the chunks that its first one lists, and their links. A document without a first
+    /// Gives each document the chunks that its first one lists. A document without a first
     /// chunk loses the others. Returns those whose chunks cannot be put right.
-    pub(in crate::api) async fn settle_documents(
+    pub(in crate::api::memories) async fn settle_listed(
         &self,
         reading: &Reading<'_>,
         documents: &[MemoryHash],
+        stale: &mut BTreeSet<String>,
     ) -> Result<Vec<String>, Failure> {
         let (mut incomplete, positions) = (Vec::new(), &mut Positions::default());
-        if reading.space.text.is_none() || documents.is_empty() {
+        if documents.is_empty() {
             return Ok(incomplete);
         }
         let ids = self.ids_of(reading, documents, positions).await?;
@@ -81,7 +84,7 @@ impl MemoriesRoom {
                 }
             };
             if first.is_some() {
-                Box::pin(self.relink(reading, ids, positions)).await?;
+                stale.insert(id.clone());
             }
             if !is_whole {
                 incomplete.push(id);
@@ -174,7 +177,7 @@ impl MemoriesRoom {
     }
 
     /// Writes those of the links again whose source is still a chunk, and their names.
-    pub(in crate::api) async fn restore_links(
+    pub(in crate::api::memories) async fn restore_links(
         &self,
         reading: &Reading<'_>,
         links: Vec<(MemoryHash, OutEdge)>,
@@ -195,11 +198,39 @@ impl MemoriesRoom {
                     ops.push(claim_link(&from, edge.clone()));
                 }
             }
-            let names = self.missing_names(reading, names, positions).await?;
-            self.write_all(reading.space, names, reading.deadline, positions)
-                .await?;
+            self.create_names(reading, names, positions).await?;
             self.write_or_fail(reading, ops, positions).await?;
         }
         Ok(())
+    }
+
+    /// Writes those of the names again that are forgotten, and to which a memory links.
+    pub(in crate::api::memories) async fn restore_names(
+        &self,
+        reading: &Reading<'_>,
+        mut names: Vec<MemoryId>,
+    ) -> Result<(), Failure> {
+        // A name without a version is new, and comes on another page.
+        let asked = Vec::from_iter(names.iter().map(|id| (id.hash(), id.hash_slot())));
+        let mut versions = self.sync_versions(reading, &asked).await?;
+        versions.retain(|_, it| it.version.purged_millis < it.version.millis);
+        names.retain(|id| versions.contains_key(&id.hash()));
+        self.create_linked_names(reading, names).await
+    }
+
+    /// Those of `targets` that are unused names and that the hub has written, maybe after the device had
+    /// forgotten them.
+    pub(in crate::api::memories) async fn unused_names_of_hub(
+        &self,
+        reading: &Reading<'_>,
+        targets: &[MemoryHash],
+    ) -> Result<Vec<MemoryHash>, Failure> {
+        let positions = &mut Positions::default();
+        let unused = self.unused_name_ids(reading, (targets, &[]), positions);
+        let unused = parsed(&Box::pin(unused).await?)?;
+        let asked = Vec::from_iter(unused.iter().map(|id| (id.hash(), id.hash_slot())));
+        let mut versions = self.sync_versions(reading, &asked).await?;
+        versions.retain(|_, it| it.version.device == DeviceId::HUB);
+        Ok(versions.into_keys().collect())
     }
 }

@@ -1,0 +1,48 @@
+//! Removes the later chunks of a document whose first chunk was forgotten.
+
+use engram_core::command::Forget;
+use engram_proto::v1;
+
+use super::chunks_of;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
+use crate::api::memories::purge::Spared;
+
+impl MemoriesRoom {
+    /// False if the document was added again: a delayed repetition must not take it apart.
+    pub(in crate::api::memories) async fn settle_forgotten(
+        &self,
+        reading: &Reading<'_>,
+        forget: &Forget,
+        detach: bool,
+        positions: &mut Positions,
+    ) -> Result<bool, Failure> {
+        let id = [forget.id.to_string()];
+        let existing = self.existing(reading, id.clone(), positions).await?;
+        if !existing.is_empty() {
+            return Ok(false);
+        }
+        if forget.purge {
+            Box::pin(self.purge_parts(reading, &id, &Spared::default(), positions)).await?;
+            return Ok(true);
+        }
+        let chunks = v1::ForgetWhereRequest {
+            space: reading.space.scoped_name(),
+            filter: chunks_of(forget.id.as_str()),
+            purge: false,
+            detach,
+        };
+        loop {
+            let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;
+            positions.join(&Positions::from_token(forgotten.token)?);
+            if forgotten.complete {
+                return Ok(true);
+            }
+            if reading.deadline.has_passed(self.router().seams()) {
+                return Err(Failure::Internal("the deadline has passed".into()));
+            }
+        }
+    }
+}

@@ -1,0 +1,147 @@
+//! The repair of documents after a write: first their chunks, then their links, then the names.
+//!
+//! Each step reads what is stored and may add work for the later ones, so a repair can be repeated.
+
+use std::collections::BTreeSet;
+
+use engram_core::command::{Forget, OutEdge};
+use engram_core::types::{MemoryHash, MemoryId};
+use futures::future::BoxFuture;
+
+use crate::api::base::access::Reservation;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
+use crate::api::memories::documents::{Merged, Revision};
+
+/// What decides which chunks some documents should have.
+pub(in crate::api) enum Chunks<'a> {
+    /// Their new text.
+    Revised(Vec<Revision>),
+    /// The newest chunk at each position.
+    Imported(BTreeSet<String>),
+    /// The side that has won the conflict over the first chunk.
+    Merged(Merged<'a>),
+    /// The list in the first chunk, after a conflict in a sync.
+    Listed(&'a [MemoryHash]),
+    /// The first chunk is gone, so all go. It had linked to `targets`.
+    Forgotten {
+        first: Forget,
+        targets: Vec<MemoryHash>,
+        detach: bool,
+    },
+}
+
+/// What a write may have left wrong, in the order in which it is put right.
+#[derive(Default)]
+pub(in crate::api) struct Repair<'a> {
+    pub chunks: Vec<Chunks<'a>>,
+    /// Links that went with a purged name, each with a source that may still need it.
+    pub lost_links: Vec<(MemoryHash, OutEdge)>,
+    /// Documents that are linked again only if they link to a name which their text lacks.
+    pub maybe_stale: Vec<String>,
+    /// Documents that get the links of their present text.
+    pub stale: BTreeSet<String>,
+    /// Names that come back if a sync has forgotten them and a memory links to them.
+    pub wanted_names: BTreeSet<MemoryId>,
+    /// As `unlinked`, but only the names that the hub has written go.
+    pub unlinked_by_push: BTreeSet<MemoryHash>,
+    /// The targets of removed links. Those that are names go, unless another memory links to them.
+    pub unlinked: Vec<MemoryHash>,
+    /// Whether these names are purged.
+    pub purge: bool,
+    /// Held in the quota for the new chunks and names.
+    pub room: Option<Reservation>,
+}
+
+impl<'a> Repair<'a> {
+    pub fn of_chunks(chunks: Chunks<'a>) -> Self {
+        Self {
+            chunks: vec![chunks],
+            ..Self::default()
+        }
+    }
+
+    pub fn of_names(unlinked: Vec<MemoryHash>) -> Self {
+        Self {
+            unlinked,
+            ..Self::default()
+        }
+    }
+}
+
+impl MemoriesRoom {
+    /// Returns the documents that still lack chunks, which only [`Chunks::Listed`] can leave.
+    pub(in crate::api) fn repair<'a>(
+        &'a self,
+        reading: &'a Reading<'a>,
+        mut repair: Repair<'a>,
+        positions: &'a mut Positions,
+    ) -> BoxFuture<'a, Result<Vec<String>, Failure>> {
+        Box::pin(async move {
+            if reading.space.text.is_none() {
+                return Ok(Vec::new());
+            }
+            let incomplete = self.repair_chunks(reading, &mut repair, positions).await?;
+
+            Box::pin(self.restore_links(reading, repair.lost_links)).await?;
+            let found = Box::pin(self.stale_links(reading, &repair.maybe_stale)).await?;
+            repair.stale.extend(found.into_keys());
+            Box::pin(self.relink(reading, &Vec::from_iter(repair.stale), positions)).await?;
+            drop(repair.room);
+
+            if !repair.wanted_names.is_empty() {
+                Box::pin(self.restore_names(reading, Vec::from_iter(repair.wanted_names))).await?;
+            }
+            if !repair.unlinked_by_push.is_empty() {
+                let targets = Vec::from_iter(repair.unlinked_by_push);
+                let own = Box::pin(self.unused_names_of_hub(reading, &targets)).await?;
+                repair.unlinked.extend(own);
+            }
+            if !repair.unlinked.is_empty() {
+                let names = (&repair.unlinked[..], &[][..]);
+                Box::pin(self.forget_unused_names(reading, names, repair.purge, positions)).await?;
+            }
+            Ok(incomplete)
+        })
+    }
+
+    async fn repair_chunks(
+        &self,
+        reading: &Reading<'_>,
+        repair: &mut Repair<'_>,
+        positions: &mut Positions,
+    ) -> Result<Vec<String>, Failure> {
+        let (mut incomplete, stale) = (Vec::new(), &mut repair.stale);
+        for chunks in std::mem::take(&mut repair.chunks) {
+            match chunks {
+                Chunks::Revised(revisions) => {
+                    Box::pin(self.settle_revised(reading, revisions, stale, positions)).await?;
+                }
+                Chunks::Imported(documents) => {
+                    Box::pin(self.settle_imported(reading, documents, stale, positions)).await?;
+                }
+                Chunks::Merged(merged) => {
+                    Box::pin(self.settle_merged(reading, &merged, stale, positions)).await?;
+                    let targets = Box::pin(self.targets_in_sides(&merged)).await?;
+                    repair.unlinked.extend(targets);
+                }
+                Chunks::Listed(hashes) => {
+                    incomplete.extend(Box::pin(self.settle_listed(reading, hashes, stale)).await?);
+                }
+                Chunks::Forgotten {
+                    first,
+                    targets,
+                    detach,
+                } => {
+                    if Box::pin(self.settle_forgotten(reading, &first, detach, positions)).await? {
+                        repair.unlinked.extend(targets);
+                        repair.purge |= first.purge;
+                    }
+                }
+            }
+        }
+        Ok(incomplete)
+    }
+}
