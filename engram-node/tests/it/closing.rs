@@ -11,14 +11,14 @@ use crate::rig::{LIMIT, Rig, SPACE, rig};
 /// More than stay open in the least memory.
 const SPACES: usize = 160;
 
-async fn metric(rig: &Rig, node: usize, name: &str) -> f64 {
+pub async fn metric(rig: &Rig, node: usize, name: &str) -> f64 {
     let text = http_get(&rig.cluster.addresses(node).unwrap().http, "/metrics").await;
     let value = |line: &str| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok();
     text.lines().find_map(value).unwrap_or_default()
 }
 
 /// Restarts the only node. It listens before its groups have registered their partitions, and is ready after.
-async fn restart(rig: &mut Rig) {
+pub async fn restart(rig: &mut Rig) {
     rig.cluster.stop(0).await.unwrap();
     rig.cluster.restart(0).await.unwrap();
     rig.client = rig.cluster.client().unwrap().with_deadline(LIMIT);

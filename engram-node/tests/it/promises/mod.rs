@@ -6,6 +6,7 @@ mod disk;
 mod erasure;
 pub mod files;
 mod following;
+mod interrupted;
 mod model;
 mod quotas;
 pub mod restore;

@@ -3,6 +3,7 @@
 //! Reads hide a memory from its expiry on, so the sweep only frees its space. The leader of each
 //! partition proposes the removals, and each replica checks the time again by the write's stamp.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -65,16 +66,30 @@ impl MemoriesRoom {
         let has_text = space.text.is_some();
         let find = move || {
             let ids = partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX)?;
-            let linking = Vec::from_iter(ids.iter().filter(|_| has_text).map(MemoryId::hash));
-            Ok((ids, partition.former_targets(&linking, is_name)?))
+            let (mut plain, mut linking, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
+            for id in ids {
+                let own = match has_text {
+                    true => partition.former_targets(&[id.hash()], is_name)?,
+                    false => Vec::new(),
+                };
+                match own.is_empty() {
+                    true => plain.push(id),
+                    false => linking.push(id),
+                }
+                names.extend(own);
+            }
+            Ok((plain, linking, names))
         };
         let found: Result<_, ReadError> = router.seams().blocking(find).await;
-        let (ids, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
+        let (mut ids, linking, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
         if !names.is_empty() {
-            // Another partition that is down must not keep the memories.
-            let forgotten = Box::pin(self.forget_names_of_expired(space, &names)).await;
-            if let Err(error) = forgotten {
-                tracing::debug!(partition = %place.id, %error, "names of expired memories stay");
+            // While another partition is down, the memories that lead to the names wait for a later sweep.
+            match Box::pin(self.forget_names_of_expired(space, &names)).await {
+                Ok(()) => ids.extend(linking),
+                Err(failure) if ids.is_empty() => return Err(failure),
+                Err(error) => {
+                    tracing::debug!(partition = %place.id, %error, "expired documents wait")
+                }
             }
         }
         let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
@@ -92,7 +107,7 @@ impl MemoriesRoom {
     async fn forget_names_of_expired(
         &self,
         space: &SpaceRecord,
-        names: &[MemoryId],
+        names: &BTreeSet<MemoryId>,
     ) -> Result<(), Failure> {
         let reading = linearizable(space, self.router().deadline(SWEEP_WAIT));
         if !self.device_status(&reading).await?.link.is_empty() {
