@@ -13,18 +13,19 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::checkpoint::journal::Effects;
-use super::history::History;
 use super::indexes::attributes::{Attributes, MemoryChange};
 use super::indexes::text_index::TextChange;
-use super::maintenance::reembed::ReembedRecord;
 use super::overlay::Received;
+use super::records::history::History;
 use super::records::requests::{Admission, TableChange};
-use super::records::{MarkRecord, PurgeRecord, RequestRecord, StateRecord, VectorRecord, digest};
+use super::records::{
+    MarkRecord, PurgeRecord, ReembedRecord, RequestRecord, StateRecord, VectorRecord, digest,
+};
 use super::transaction::Uniqueness;
 use super::transfer::load::Loading;
 use super::writes::apply_op::apply_op;
 use super::writes::step::{MEMORIES_PER_PIECE, Step};
-use super::{Applier, Newest, Partition, Published};
+use super::{Applier, Logged, Newest, Partition, Published};
 use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
 use crate::history::HistoryCommand;
 use crate::index::{
@@ -48,9 +49,6 @@ pub enum ApplyError {
     #[error("the log has entries for partition {partition} after it was dropped")]
     Dropped { partition: PartitionId },
 }
-
-/// A command, and its bytes in the log.
-pub type Logged<'a> = (&'a PartitionCommand, &'a [u8]);
 
 /// What a command has done. It becomes true when its batch is written.
 struct Done {

@@ -51,7 +51,7 @@ use std::sync::{Arc, OnceLock};
 use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
-pub use apply::{ApplyError, Logged};
+pub use apply::ApplyError;
 pub use checkpoint::CheckpointError;
 pub use checkpoint::cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::restore::{Restored, Verify};
@@ -94,17 +94,18 @@ pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError
 
 use self::checkpoint::Checkpoints;
 use self::checkpoint::journal::Journal;
-use self::history::{Heirs, History, Inherited, PastStates, RecentChanges};
+use self::history::{Heirs, Inherited, PastStates, RecentChanges};
 use self::indexes::attributes::Attributes;
 use self::indexes::graph::GraphVersion;
 use self::indexes::names::Names;
 use self::indexes::text_index::TextIndex;
-use self::maintenance::reembed::ReembedRecord;
 use self::maintenance::{purges, usage};
 use self::overlay::Overlay;
+use self::records::history::History;
 use self::records::requests::RequestTable;
-use self::records::{LoadRecord, PurgeRecord, StateRecord, read};
+use self::records::{LoadRecord, PurgeRecord, ReembedRecord, StateRecord, read};
 use crate::checkpoint::Health;
+use crate::command::PartitionCommand;
 use crate::index::{
     Crew, Generation, IndexPosition, IndexStatus, Job, LinkedWindow, PartitionIndex,
     TopologyDigest, VectorId,
@@ -121,6 +122,9 @@ use crate::types::{
 /// for planning.
 const MEMORY_BYTES: u64 = 384;
 const EDGE_BYTES: u64 = 256;
+
+/// A command, and its bytes in the log.
+pub type Logged<'a> = (&'a PartitionCommand, &'a [u8]);
 
 /// One replica's copy of one partition.
 pub struct Partition {

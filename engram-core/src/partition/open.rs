@@ -13,19 +13,17 @@ use super::checkpoint::cache::{CacheError, CacheKey, Fingerprint, PartitionCache
 use super::checkpoint::journal::{Journal, vector_changes};
 use super::checkpoint::records::RecordIndexes;
 use super::checkpoint::restore::{Restored, Restoring, Verify};
-use super::history::{BranchStorage, History, Inheritance, PastStates, Settings};
-use super::maintenance::reembed::ReembedRecord;
+use super::history::{BranchStorage, Inheritance, PastStates};
 use super::overlay::Overlay;
+use super::records::history::{History, Settings};
 use super::records::requests::{RequestBounds, RequestTable};
 use super::records::{
-    LoadRecord, MarkRecord, PurgeRecord, StateRecord, VectorRecord, digest, read,
+    LoadRecord, MarkRecord, PurgeRecord, ReembedRecord, StateRecord, digest, read,
 };
 use super::{Applier, Newest, Partition, Published};
 use crate::checkpoint::{Files, Health};
 use crate::history::{Fork, HistoryError};
-use crate::index::{
-    Generation, IndexShape, PartitionIndex, RebuildError, SourceError, StoredVector, VectorId,
-};
+use crate::index::{Generation, IndexShape, PartitionIndex, RebuildError, SourceError, VectorId};
 use crate::kernel::Kernel;
 use crate::keys;
 use crate::split::{SplitStage, SplitState};
@@ -602,7 +600,7 @@ impl Parts {
         let metadata = Family::Metadata;
         let state: StateRecord = read::record(reader, metadata, &keys::state(id), "the state")?
             .ok_or(OpenError::Missing { partition: id })?;
-        let split = super::split::stored_state(reader, id)?;
+        let split = read::split_state(reader, id)?;
         if split.stage == SplitStage::Filling {
             // Its records do not fit together before the last page.
             let empty = Self::empty(id, state, Settings::default(), options);
@@ -706,8 +704,8 @@ fn rebuild_index(
     let rebuilt = PartitionIndex::rebuild_with(
         shape,
         generations,
-        &mut vectors(reader, id, VectorId(0)),
-        &mut deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
+        &mut read::vectors(reader, id, VectorId(0)),
+        &mut read::deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
         (links, stored_links.as_deref()),
     );
     let partition = id;
@@ -728,49 +726,6 @@ fn load_generations(reader: &dyn Reader, id: PartitionId) -> Result<Vec<Generati
     records.map(|entry| decode(&entry?.1)).collect()
 }
 
-pub(super) fn deaths(
-    reader: &dyn Reader,
-    id: PartitionId,
-) -> impl Iterator<Item = Result<(VectorId, Sequence), StorageError>> + '_ {
-    let range = keys::deaths(id);
-    read::range(reader, Family::Metadata, &range).map(|entry| {
-        let (key, value) = entry?;
-        let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("an index tombstone"))?;
-        let at = keys::decode(&value).map_err(|error| error.at("an index tombstone"))?;
-        Ok((VectorId(vector), at))
-    })
-}
-
-pub(super) fn vectors(
-    reader: &dyn Reader,
-    id: PartitionId,
-    first: VectorId,
-) -> impl Iterator<Item = Result<(VectorId, StoredVector), SourceError>> + '_ {
-    let mut range = keys::partition_records(id);
-    range.start = keys::vector(id, first.0);
-    let decode = |entry: Result<_, StorageError>| {
-        let (key, value): (Box<[u8]>, Box<[u8]>) = entry?;
-        let vector = keys::parse_number(&key).ok_or_else(|| read::bad_key("a vector"))?;
-        let record: VectorRecord =
-            keys::decode(&value).map_err(|error| error.at("a vector record"))?;
-        let VectorRecord {
-            inserted: sequence,
-            owner,
-            components,
-        } = record;
-        Ok((
-            VectorId(vector),
-            StoredVector {
-                owner,
-                sequence,
-                components,
-            },
-        ))
-    };
-    read::range(reader, Family::Vectors, &range)
-        .map(move |entry| decode(entry).map_err(|error: StorageError| SourceError::new(error)))
-}
-
 /// The base of the newest generation and everything since, without the dead.
 fn load_alive(
     reader: &dyn Reader,
@@ -780,7 +735,7 @@ fn load_alive(
 ) -> Result<RoaringTreemap, StorageError> {
     let mut alive = newest.base.clone();
     alive.insert_range(newest.first.0..next_vector);
-    for death in deaths(reader, id) {
+    for death in read::deaths(reader, id) {
         alive.remove(death?.0.0);
     }
     Ok(alive)

@@ -13,8 +13,7 @@ use crate::index::{
     GENERATIONS_HELD_MAX, Generation, IndexShape, PartitionIndex, SourceError, Stored, VectorId,
 };
 use crate::partition::indexes::graph::GraphVersion;
-use crate::partition::open::{deaths, vectors};
-use crate::partition::records::StateRecord;
+use crate::partition::records::{StateRecord, read};
 use crate::storage::Reader;
 use crate::types::PartitionId;
 
@@ -154,10 +153,10 @@ impl<'a> Restoring<'a> {
         let stored = Stored {
             generations: generations.to_vec(),
             next_vector: VectorId(state.next_vector),
-            deaths: &mut deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
+            deaths: &mut read::deaths(reader, id).map(|entry| entry.map_err(SourceError::new)),
         };
         let index = PartitionIndex::restore(shape, &parts, stored, |first| {
-            Box::new(vectors(reader, id, first))
+            Box::new(read::vectors(reader, id, first))
         });
         let (index, read) = self.or_refuse("the vector index", index)?;
         parts.iter().for_each(|part| self.keep(part));

@@ -12,7 +12,6 @@ use crate::filter::Filter;
 use crate::history::Subject;
 use crate::keys::{self as all_keys, device_sync as keys};
 use crate::partition::Partition;
-use crate::partition::history::edge_image;
 use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_in_feed;
@@ -72,7 +71,7 @@ impl Pager<'_> {
             (None, Some(source)) => {
                 let (slot, image) = (
                     source.id.hash_slot(),
-                    edge_image(self.reader, self.id, key)?,
+                    read::edge_image(self.reader, self.id, key)?,
                 );
                 SharedEdge::initial((key.clone(), slot), Some(source.id), image.as_ref())
             }

@@ -22,5 +22,5 @@ mod split;
 mod syncing;
 mod tracking;
 
-pub(super) use records::{has_role, is_device};
+pub(super) use records::is_device;
 pub(super) use split::{home_of_queued, recompute_digest, slot_in_sync};

@@ -197,13 +197,6 @@ pub fn tick_of(key: &[u8]) -> Result<Tick, StorageError> {
     keys::parse_number(key).ok_or_else(|| read::bad_key("a record of sync"))
 }
 
-/// Whether the partition has, or ever had, a role in sync.
-pub fn has_role(reader: &dyn Reader, id: PartitionId) -> Result<bool, StorageError> {
-    Ok(reader
-        .get(Family::Edges, &keys::device_sync::settings(id))?
-        .is_some())
-}
-
 pub fn is_device(reader: &dyn Reader, id: PartitionId) -> Result<bool, StorageError> {
     let settings: Option<Settings> = stored(reader, &keys::device_sync::settings(id))?;
     Ok(settings.is_some_and(|it| matches!(it.role, Role::Device { .. })))

@@ -10,7 +10,6 @@ use crate::device_sync::{SharedEdge, Tick};
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::{EdgeImage, MemoryImage};
 use crate::keys::{self, KeyRange};
-use crate::partition::history::edge_image;
 use crate::partition::records::{MemoryRecord, digest, read};
 use crate::partition::writes::apply_op::replace_vector;
 use crate::partition::writes::step::{Step, replace};
@@ -229,7 +228,7 @@ impl<'s, 'a> Syncing<'s, 'a> {
     pub fn edge(&mut self, key: &EdgeKey) -> Result<Option<EdgeImage>, StorageError> {
         self.step.load_edge(key)?;
         let before = match self.step.edges.get(key).is_some_and(|it| it.existed()) {
-            true => edge_image(self.step.reader, self.partition, key)?,
+            true => read::edge_image(self.step.reader, self.partition, key)?,
             false => None,
         };
         Ok(self.step.edge_after(key, before.as_ref()))

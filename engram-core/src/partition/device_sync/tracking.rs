@@ -9,7 +9,6 @@ use crate::derivation::Derivation;
 use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TICK_MAX, Version};
 use crate::history::{EdgeImage, MemoryImage, Subject};
 use crate::keys::device_sync as keys;
-use crate::partition::history::edge_image;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::storage::{Family, StorageError};
@@ -235,7 +234,7 @@ impl Syncing<'_, '_> {
         step.load_edge(key)?;
         let (mut before, mut stored) = (None, None);
         if step.edges.get(key).is_some_and(|it| it.existed()) {
-            before = edge_image(step.reader, partition, key)?;
+            before = read::edge_image(step.reader, partition, key)?;
             stored = read::edge(step.reader, partition, key)?;
         }
         let now = step.edges.get(key).and_then(|it| it.now());

@@ -4,11 +4,11 @@
 //! split, the latest anchor among the children is that of the parent.
 
 use super::past::decode;
-use super::records::LogRecord;
 use super::timeline::parse_log;
 use crate::history::{Anchor, Anchored, Position};
 use crate::keys;
 use crate::partition::Partition;
+use crate::partition::records::history::LogRecord;
 use crate::storage::{Family, Order, StorageError};
 use crate::types::{ClientId, MemoryHash, Sequence};
 

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use super::past::Past;
-use super::records::Settings;
 use super::tables;
 use crate::history::Fork;
 use crate::keys;
 use crate::keys::history::Table;
 use crate::limits::BRANCH_DEPTH_MAX;
+use crate::partition::records::history::Settings;
 use crate::storage::{
     Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
     StoredRange, Tables, WritePosition,

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use super::past::{LATEST, decode, parse_undo};
-use super::records::{Entry, LogRecord, MemoryUndo};
 use super::timeline::parse_log;
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::{Table, edge_name, parse_edge_name, reverse_edge_name};
+use crate::partition::records::history::{Entry, LogRecord, MemoryUndo};
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::planted;

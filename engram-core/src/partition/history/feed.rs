@@ -6,13 +6,13 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::past::{LATEST, decode};
-use super::records::{EdgeUndo, Entry, MemoryUndo};
 use super::timeline::{Logged, Timeline};
 use crate::derivation::is_semantic_id;
 use crate::filter::Filter;
 use crate::history::{Change, Event, HistoryError, Origin, Position, Subject};
 use crate::keys::{self, history::Table};
 use crate::partition::Partition;
+use crate::partition::records::history::{EdgeUndo, Entry, MemoryUndo};
 use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::Scope;

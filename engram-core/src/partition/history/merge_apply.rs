@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::merger::{EdgeDecision, EdgeWrite, Merger};
-use super::records::{Entry, MergedMark};
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::{
     HistoryError, HistoryOutcome, MemoryConflict, MemoryImage, MergeProgress, MergeSpec, Position,
@@ -13,6 +12,7 @@ use crate::history::{
 };
 use crate::keys;
 use crate::partition::records::MemoryRecord;
+use crate::partition::records::history::{Entry, MergedMark};
 use crate::partition::writes::apply_op::replace_vector;
 use crate::partition::writes::step::Step;
 use crate::planted;

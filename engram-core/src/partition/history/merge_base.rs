@@ -6,11 +6,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::past::decode;
-use super::records::MergedMark;
 use super::timeline::Timeline;
 use crate::history::{Fork, HistoryError, PinId};
 use crate::keys;
 use crate::partition::Partition;
+use crate::partition::records::history::MergedMark;
 use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
 use crate::types::Sequence;

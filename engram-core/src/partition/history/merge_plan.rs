@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 
 use super::feed::PAGE_BYTES;
 use super::merger::{EdgeDecision, Merger};
-use super::records::Entry;
 use super::timeline::Timeline;
 use crate::history::{
     HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Side, Subject,
 };
 use crate::partition::Partition;
+use crate::partition::records::history::Entry;
 use crate::planted;
 use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, values_bytes};

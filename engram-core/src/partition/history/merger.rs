@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use super::merge_base::RestorePin;
 use super::past::decode;
-use super::records::MergedMark;
 use super::timeline::{Logged, Timeline};
 use crate::command::EvidenceSums;
 use crate::edges::check_properties;
@@ -14,6 +13,7 @@ use crate::history::{
     OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
 };
 use crate::keys;
+use crate::partition::records::history::MergedMark;
 use crate::partition::records::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};

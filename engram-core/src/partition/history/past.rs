@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::records::{EdgeUndo, MemoryUndo};
 use super::tables::{self, Layer, Named, Names};
 use crate::edges::{EdgeRecord, EdgeState, Properties};
 use crate::history::EdgeImage;
 use crate::keys;
 use crate::keys::history::Table;
+use crate::partition::records::history::{EdgeUndo, MemoryUndo};
 use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Order, Reader, Records, StorageError};
 use crate::types::{PartitionId, Sequence};

@@ -3,8 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::records::{ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings};
-use super::timeline::edge_image;
 use crate::command::PartitionCommand;
 use crate::edges::Properties;
 use crate::history::{EdgeImage, Origin, Subject};
@@ -12,6 +10,9 @@ use crate::index::VectorId;
 use crate::keys;
 use crate::keys::history::Table;
 use crate::partition::overlay::edge_of;
+use crate::partition::records::history::{
+    ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
+};
 use crate::partition::records::{MemoryRecord, digest, read};
 use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
@@ -250,7 +251,7 @@ impl Step<'_> {
             let existed = self.edges.get(key).is_some_and(|it| it.existed());
             let (mut before, mut stored) = (None, None);
             if existed {
-                before = edge_image(self.reader, partition, key)?;
+                before = read::edge_image(self.reader, partition, key)?;
                 stored = read::edge(self.reader, partition, key)?;
             }
             let after = self.edge_after(key, before.as_ref());

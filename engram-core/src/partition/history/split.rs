@@ -1,8 +1,8 @@
 //! What a split does with the records of history.
 
 use super::past::decode;
-use super::records::{EdgeUndo, Entry, LogRecord, MemoryUndo, Totals};
 use crate::keys::{self, history::Table};
+use crate::partition::records::history::{EdgeUndo, Entry, LogRecord, MemoryUndo, Totals};
 use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use super::branch::Lineage;
 use super::past::{LATEST, Past, decode, parse_undo};
-use super::records::{ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings};
-use crate::edges::Properties;
 use crate::history::{EdgeImage, HistoryError, MemoryImage, Origin, Position, Subject};
 use crate::keys;
 use crate::keys::history::Table;
 use crate::partition::reads::view::PartitionView;
+use crate::partition::records::history::{
+    ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings,
+};
 use crate::partition::records::{MemoryRecord, StateRecord, read};
 use crate::storage::{Family, Order, Reader, StorageError};
 use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
@@ -48,25 +49,6 @@ impl Logged {
             Entry::Conflict { .. } | Entry::Elsewhere => None,
         }
     }
-}
-
-/// An edge with its properties, as a reader's current state has it.
-pub fn edge_image(
-    reader: &dyn Reader,
-    partition: PartitionId,
-    key: &EdgeKey,
-) -> Result<Option<EdgeImage>, StorageError> {
-    let record = read::edge(reader, partition, key)?;
-    let Some((evidence, to)) = record.and_then(|it| Some((it.state.value().sums()?, it.to))) else {
-        return Ok(None);
-    };
-    let properties = reader.get(Family::Edges, &keys::edge_properties(partition, key))?;
-    let properties: Option<Properties> = properties.as_deref().map(decode).transpose()?;
-    Ok(Some(EdgeImage {
-        to,
-        evidence,
-        properties: properties.unwrap_or_default().into_values(),
-    }))
 }
 
 impl PartitionView {
@@ -155,7 +137,7 @@ impl Timeline {
     pub fn edge(&self, key: &EdgeKey, at: Sequence) -> Result<Option<EdgeImage>, StorageError> {
         match self.edge_undos(key, at, LATEST).next().transpose()? {
             Some((_, undo)) => Ok(undo.before),
-            None => edge_image(&*self.reader, self.partition, key),
+            None => read::edge_image(&*self.reader, self.partition, key),
         }
     }
 

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::index::{STAND_IN_SLOTS_MIN, VectorId};
 use crate::keys;
-use crate::partition::open::deaths;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition, Purges};
@@ -150,7 +149,7 @@ impl Partition {
     fn stored_dead_vectors(&self, at: Sequence) -> Result<Vec<VectorId>, StorageError> {
         let (view, mut found) = (self.store.view(), Vec::new());
         let deleted_upto = vectors_deleted_upto(&*view, self.id)?;
-        for death in deaths(&*view, self.id) {
+        for death in read::deaths(&*view, self.id) {
             let (vector, death) = death?;
             found.extend((deleted_upto < death && death <= at).then_some(vector));
         }

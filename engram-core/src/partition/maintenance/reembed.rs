@@ -14,7 +14,7 @@ use crate::kernel;
 use crate::keys;
 use crate::partition::Partition;
 use crate::partition::reads::view::ReadError;
-use crate::partition::records::{MemoryRecord, digest, read};
+use crate::partition::records::{MemoryRecord, ReembedRecord, Staging, digest, read};
 use crate::partition::writes::step::{Step, replace};
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
@@ -23,25 +23,6 @@ use crate::types::{MemoryHash, Metric, PartitionId};
 
 /// Memories that one page of [`Partition::unstaged`] looks at.
 const SCANNED_MAX: planted::Limit<u64> = planted::limit(4_096, 5);
-
-/// Absent from storage until the first [`Reembed`] command. Field order is the on-disk format.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ReembedRecord {
-    /// Commands of earlier rounds are refused.
-    pub round: u64,
-    pub staging: Option<Staging>,
-    pub has_switched: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Staging {
-    pub model: String,
-    pub dimension: u32,
-    pub is_sealed: bool,
-    pub staged: u64,
-    /// The share of the staged records in the memory digest.
-    pub digest: u128,
-}
 
 /// Components are as the index compares them.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -2,15 +2,14 @@
 
 use std::sync::Arc;
 
-use super::reembed::ReembedRecord;
 use crate::checkpoint::{Health, Segment};
 use crate::edges;
 use crate::index::{IndexPosition, PartitionIndex, TopologyDigest};
 use crate::keys::{self, KeyRange, Section};
 use crate::partition::Partition;
-use crate::partition::history::Settings;
 use crate::partition::reads::view::{PartitionView, ReadError};
-use crate::partition::records::{MarkRecord, MemoryRecord, digest, read};
+use crate::partition::records::history::Settings;
+use crate::partition::records::{MarkRecord, MemoryRecord, ReembedRecord, digest, read};
 use crate::partition::writes::edge_properties;
 use crate::storage::{Family, StorageError};
 use crate::types::{MarkId, Sequence};

@@ -7,12 +7,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::reembed::{ReembedRecord, StagedRecord};
+use super::reembed::StagedRecord;
 use crate::checkpoint::scaled;
 use crate::command::{Applied, Reembed, ReembedPhase};
 use crate::index::{Generation, VectorId};
 use crate::keys;
-use crate::partition::records::{MemoryRecord, StateRecord, VectorRecord, digest, read};
+use crate::partition::records::{
+    MemoryRecord, ReembedRecord, StateRecord, VectorRecord, digest, read,
+};
 use crate::partition::writes::step::{Step, replace};
 use crate::partition::{Applier, Partition};
 use crate::planted::Limit;

@@ -2,6 +2,7 @@
 //! format (postcard behind `keys::encode`'s version byte).
 
 pub(super) mod digest;
+pub(super) mod history;
 pub(super) mod read;
 pub(super) mod requests;
 pub(super) mod stream;
@@ -170,6 +171,25 @@ pub struct PurgeRecord {
     pub asked: u64,
     /// The command that asked for the last one.
     pub last: Sequence,
+}
+
+/// A change of model. Absent from storage until the first `Reembed` command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ReembedRecord {
+    /// Commands of earlier rounds are refused.
+    pub round: u64,
+    pub staging: Option<Staging>,
+    pub has_switched: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Staging {
+    pub model: String,
+    pub dimension: u32,
+    pub is_sealed: bool,
+    pub staged: u64,
+    /// The share of the staged records in the memory digest.
+    pub digest: u128,
 }
 
 /// The load that the partition began with.

@@ -6,11 +6,13 @@ use serde::de::DeserializeOwned;
 
 use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
-use crate::edges::{EdgeRecord, EdgeValue, RecordError};
-use crate::index::VectorId;
+use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError};
+use crate::history::EdgeImage;
+use crate::index::{SourceError, StoredVector, VectorId};
 use crate::keys::{self, KeyRange};
+use crate::split::SplitState;
 use crate::storage::{Family, Order, Reader, Records, StorageError};
-use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, RequestId};
+use crate::types::{EdgeKey, MemoryHash, PartitionId, Relation, RequestId, Sequence};
 
 /// The record under a key.
 pub fn record<T: DeserializeOwned>(
@@ -131,6 +133,78 @@ pub fn visit<E: From<StorageError>>(
         ControlFlow::Break(())
     })?;
     outcome
+}
+
+pub fn edge_properties(
+    reader: &dyn Reader,
+    key: &[u8],
+) -> Result<Option<Properties>, StorageError> {
+    record(reader, Family::Edges, key, "the properties of an edge")
+}
+
+/// An edge with its properties, as a reader's current state has it.
+pub fn edge_image(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    key: &EdgeKey,
+) -> Result<Option<EdgeImage>, StorageError> {
+    let record = edge(reader, partition, key)?;
+    let Some((evidence, to)) = record.and_then(|it| Some((it.state.value().sums()?, it.to))) else {
+        return Ok(None);
+    };
+    let properties = edge_properties(reader, &keys::edge_properties(partition, key))?;
+    Ok(Some(EdgeImage {
+        to,
+        evidence,
+        properties: properties.unwrap_or_default().into_values(),
+    }))
+}
+
+pub fn deaths(
+    reader: &dyn Reader,
+    id: PartitionId,
+) -> impl Iterator<Item = Result<(VectorId, Sequence), StorageError>> + '_ {
+    range(reader, Family::Metadata, &keys::deaths(id)).map(|entry| {
+        let (key, value) = entry?;
+        let vector = keys::parse_number(&key).ok_or_else(|| bad_key("an index tombstone"))?;
+        let at = keys::decode(&value).map_err(|error| error.at("an index tombstone"))?;
+        Ok((VectorId(vector), at))
+    })
+}
+
+pub fn vectors(
+    reader: &dyn Reader,
+    id: PartitionId,
+    first: VectorId,
+) -> impl Iterator<Item = Result<(VectorId, StoredVector), SourceError>> + '_ {
+    let mut rest = keys::partition_records(id);
+    rest.start = keys::vector(id, first.0);
+    let decode = |entry: Result<_, StorageError>| {
+        let (key, value): (Box<[u8]>, Box<[u8]>) = entry?;
+        let vector = keys::parse_number(&key).ok_or_else(|| bad_key("a vector"))?;
+        let record: VectorRecord =
+            keys::decode(&value).map_err(|error| error.at("a vector record"))?;
+        let VectorRecord {
+            inserted: sequence,
+            owner,
+            components,
+        } = record;
+        Ok((
+            VectorId(vector),
+            StoredVector {
+                owner,
+                sequence,
+                components,
+            },
+        ))
+    };
+    range(reader, Family::Vectors, &rest)
+        .map(move |entry| decode(entry).map_err(|error: StorageError| SourceError::new(error)))
+}
+
+pub fn split_state(reader: &dyn Reader, id: PartitionId) -> Result<SplitState, StorageError> {
+    let key = keys::split::state(id);
+    Ok(record(reader, Family::Metadata, &key, "the stage of a split")?.unwrap_or_default())
 }
 
 pub fn source_removals(

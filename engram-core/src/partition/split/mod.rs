@@ -15,8 +15,7 @@ mod source;
 pub(super) use changed::ChangeTracker;
 pub use source::{SourceError, SplitPage, SplitSource};
 
-use super::Partition;
-use super::apply::Logged;
+use super::{Logged, Partition};
 use crate::command::{Applied, OpOutcome, OverlayDelta, PartitionCommand};
 use crate::keys;
 use crate::partition::records::read;
@@ -24,14 +23,6 @@ use crate::planted;
 use crate::split::{SplitCommand, SplitOrigin, SplitOutcome, SplitStage, SplitState};
 use crate::storage::{Batch, Durability, Family, Reader, StorageError};
 use crate::types::PartitionId;
-
-pub(super) fn stored_state(
-    reader: &dyn Reader,
-    id: PartitionId,
-) -> Result<SplitState, StorageError> {
-    let key = keys::split::state(id);
-    Ok(read::record(reader, Family::Metadata, &key, "the stage of a split")?.unwrap_or_default())
-}
 
 impl Partition {
     #[must_use]

@@ -18,7 +18,6 @@ use crate::partition::records::requests::TableCheck;
 use crate::partition::records::stream::{
     CHUNK_BYTES, ChunkKind, ChunkReader, ChunkWriter, StreamError, push_record, take_record,
 };
-use crate::partition::split::stored_state;
 use crate::planted;
 use crate::split::SplitStage;
 use crate::state::Home;
@@ -332,7 +331,7 @@ fn receive(
     if let Some(reason) = contradiction(&*storage.view(), id, vectors)? {
         return Err(chunks.damaged(reason).into());
     }
-    let is_filling = stored_state(storage, id)?.stage == SplitStage::Filling;
+    let is_filling = read::split_state(storage, id)?.stage == SplitStage::Filling;
     match table.incomplete().filter(|_| !is_filling) {
         None => Ok(index),
         Some(client) => Err(InstallError::Requests { client }),

@@ -8,12 +8,8 @@ use crate::keys;
 use crate::partition::reads::view::{FoundEdge, PartitionView, ReadError};
 use crate::partition::records::{digest, read};
 use crate::planted;
-use crate::storage::{Family, Reader, StorageError};
+use crate::storage::{Family, StorageError};
 use crate::types::{EdgeContext, EdgeKey, Values};
-
-fn stored(reader: &dyn Reader, key: &[u8]) -> Result<Option<Properties>, StorageError> {
-    read::record(reader, Family::Edges, key, "the properties of an edge")
-}
 
 /// What a branch inherits is in its parent's digest.
 pub(in crate::partition) fn digest_of(key: &[u8], record: &Properties) -> u128 {
@@ -72,7 +68,8 @@ impl Step<'_> {
             let digest = digest_of(&key, &record);
             Touched::found(record, digest, false)
         };
-        Ok(vacant.insert(stored(self.reader, &key)?.map_or_else(Touched::absent, found)))
+        Ok(vacant
+            .insert(read::edge_properties(self.reader, &key)?.map_or_else(Touched::absent, found)))
     }
 
     pub fn write_edge_properties(&mut self) {
@@ -111,7 +108,7 @@ impl PartitionView {
         edge: &EdgeKey,
     ) -> Result<Values, StorageError> {
         let key = keys::edge_properties(self.partition, edge);
-        let mut properties = stored(&*self.reader, &key)?.unwrap_or_default();
+        let mut properties = read::edge_properties(&*self.reader, &key)?.unwrap_or_default();
         for delta in self.overlay.of_edge(edge) {
             if let EdgeChange::Remove { context } = &delta.change {
                 properties.remove_seen(context);

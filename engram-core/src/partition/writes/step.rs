@@ -11,13 +11,13 @@ use crate::index::{Crew, VectorId, gather};
 use crate::keys;
 use crate::limits;
 use crate::partition::Applier;
-use crate::partition::history::{History, Recording};
+use crate::partition::history::Recording;
 use crate::partition::indexes::attributes::{Indexed, MemoryChange};
 use crate::partition::indexes::text_index::TextChange;
-use crate::partition::maintenance::reembed::ReembedRecord;
+use crate::partition::records::history::History;
 use crate::partition::records::{
-    ConflictRecord, MemoryRecord, PurgeRecord, SourceRemovals, StateRecord, VectorRecord, digest,
-    read,
+    ConflictRecord, MemoryRecord, PurgeRecord, ReembedRecord, SourceRemovals, StateRecord,
+    VectorRecord, digest, read,
 };
 use crate::partition::transfer::load::Loading;
 use crate::planted::Limit;

@@ -15,7 +15,7 @@ use crate::filter::Filter;
 use crate::history::{Choice, EdgeImage, HistoryCommand, MemoryImage, Policy};
 use crate::keys;
 use crate::partition::Partition;
-use crate::partition::history::edge_image;
+use crate::partition::records::read::edge_image;
 use crate::storage::{Batch, Durability, Family, MemoryStorage, Order, Storage};
 use crate::types::{ClientId, EdgeKey, Hlc, Sequence, SlotRange};
 

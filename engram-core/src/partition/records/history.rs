@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::{digest, read};
 use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
 use crate::index::VectorId;
 use crate::keys;
-use crate::partition::records::{digest, read};
 use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::types::{ClientId, HashSlot, MemoryHash, MemoryId, PartitionId, Sequence};
@@ -21,7 +21,7 @@ pub const ENTRIES_PER_RECORD: Limit = crate::planted::limit(256, 3);
 pub struct History {
     pub settings: Arc<Settings>,
     pub totals: Totals,
-    /// Commands also have to look at the records of device sync.
+    /// The partition has or had a role in device sync, so commands also have to look at those records.
     pub has_sync_role: bool,
 }
 
@@ -147,7 +147,7 @@ impl History {
         Ok(Self {
             settings: Arc::new(Settings::read(reader, id)?),
             totals: totals.unwrap_or_default(),
-            has_sync_role: crate::partition::device_sync::has_role(reader, id)?,
+            has_sync_role: (reader.get(Family::Edges, &keys::device_sync::settings(id))?).is_some(),
         })
     }
 
