@@ -6,23 +6,18 @@
 //! function of the commands alone, however they fall into runs; an error means that nothing of the run
 //! happened.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
-use super::checkpoint::journal::Effects;
-use super::indexes::attributes::{Attributes, MemoryChange};
-use super::indexes::text_index::TextChange;
+use super::changes::ChangeSet;
+use super::indexes::attributes::Attributes;
 use super::overlay::Received;
 use super::records::history::History;
 use super::records::requests::{Admission, TableChange};
-use super::records::{
-    MarkRecord, PurgeRecord, ReembedRecord, RequestRecord, StateRecord, VectorRecord, digest,
-};
+use super::records::{MarkRecord, PurgeRecord, ReembedRecord, RequestRecord, StateRecord, digest};
 use super::transaction::Uniqueness;
-use super::transfer::load::Loading;
 use super::writes::apply_op::apply_op;
 use super::writes::step::{MEMORIES_PER_PIECE, Step};
 use super::{Applier, Logged, Newest, Partition, Published};
@@ -36,7 +31,7 @@ use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
-use crate::types::{EdgeContext, MarkId, MemoryHash, OverlayDot, PartitionId, Release, Sequence};
+use crate::types::{EdgeContext, MarkId, PartitionId, Release, Sequence};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
@@ -62,31 +57,8 @@ struct Done {
     purges: PurgeRecord,
     reembed: Arc<ReembedRecord>,
     history: History,
-    purged: BTreeSet<MemoryHash>,
-    hides_inherited: bool,
-    renews: bool,
-    begins_stand_ins: bool,
-    inserted: Vec<(VectorId, VectorRecord)>,
-    killed: Vec<VectorId>,
-    changes: Vec<MemoryChange>,
-    text_changes: Vec<TextChange>,
-    adopting: Vec<OverlayDot>,
     conflicts: u64,
-    graph_touched: Vec<MemoryHash>,
-    graph_targets: Vec<MemoryHash>,
-    load: Option<Loading>,
-}
-
-impl Done {
-    fn effects(&self) -> Effects<'_> {
-        Effects {
-            attributes: &self.changes,
-            text: &self.text_changes,
-            touched: &self.graph_touched,
-            targets: &self.graph_targets,
-            vectors: self.inserted.len(),
-        }
-    }
+    changes: ChangeSet,
 }
 
 impl Partition {
@@ -273,6 +245,7 @@ impl Partition {
             }
         }
         step.copy_inherited_vectors()?;
+        step.changes.note_author(command);
         step.track_changes(command)?;
         step.record_changes(command)?;
         let sequence = step.sequence();
@@ -295,19 +268,8 @@ impl Partition {
             purges: step.purges,
             reembed: step.reembed,
             history: step.history,
-            purged: step.recording.purged_memories.into_keys().collect(),
-            hides_inherited: step.hides_inherited,
-            renews: step.renews,
-            begins_stand_ins: step.begins_stand_ins,
-            inserted: step.inserted,
-            killed: step.killed,
-            changes: step.changes,
-            text_changes: step.text_changes,
-            adopting: step.adopting,
             conflicts: step.conflicts.len() as u64,
-            graph_touched: step.graph_touched,
-            graph_targets: step.graph_targets,
-            load: step.load,
+            changes: step.changes,
         })
     }
 
@@ -339,12 +301,12 @@ impl Partition {
         let state = keys::encode(&*last.state);
         batch.put(Family::Metadata, keys::state(self.id), state);
         let mut loaded = None;
-        if let Some(loading) = &last.load {
+        if let Some(loading) = &last.changes.load {
             self.ingest(loading)?;
             loaded = Some(Attributes::read(&*self.storage, self.id)?);
             durability = Durability::Sync;
         }
-        self.note_usage(applier, &batch, last.load.is_some());
+        self.note_usage(applier, &batch, last.changes.load.is_some());
         let mut published = self.published.write();
         last.history.write(&published.history, self.id, &mut batch);
         if let Some(mark) = last.mark {
@@ -355,7 +317,6 @@ impl Partition {
                 self.index.sealed(),
             );
         }
-        self.change_tracker.note(&batch, last.load.is_some());
         let last = &run[run.len() - 1];
         self.note_changes(&run, (applier, &published), &mut batch);
         self.storage.write(batch, durability)?;
@@ -372,13 +333,15 @@ impl Partition {
         published.history = last.history.clone();
         published.log = Arc::clone(&last.log);
         published.state = Arc::clone(&last.state);
-        let shown = run
-            .into_iter()
-            .map(|done| self.show(done, &mut published, crew));
-        Ok(shown.collect())
+        for done in &run {
+            self.show(done, &mut published, crew);
+        }
+        // Readers need not wait while the records are freed.
+        drop(published);
+        Ok(run.into_iter().map(|done| done.applied).collect())
     }
 
-    /// Tells the declared indexes, the next checkpoint and the journal about a run, which `published` does not show yet.
+    /// Tells the tracker, the next checkpoint and the journal about a run, which `published` does not show yet.
     fn note_changes(
         &self,
         run: &[Done],
@@ -386,10 +349,10 @@ impl Partition {
         batch: &mut Batch,
     ) {
         let Some(last) = run.last() else { return };
-        let memories = (last.load.is_none()).then(|| run.iter().flat_map(|it| &it.changes));
+        let run = Vec::from_iter(run.iter().map(|done| &done.changes));
         let sequences = [published.state.sequence, last.state.sequence];
-        (self.change_ring).note((self.id, sequences), memories, batch);
-        if last.load.is_some() {
+        self.change_tracker.note(&run, sequences, batch);
+        if last.changes.load.is_some() {
             // It names no memory, so it leaves a gap.
             applier.journal.pending = None;
             return self.checkpoints.count(last.state.memories);
@@ -397,47 +360,49 @@ impl Partition {
         // Earlier releases would neither delete nor purge the entries.
         let batch = (applier.release >= Release::THIRD).then_some(batch);
         let states = (self.id, [&*published.state, &*last.state]);
-        let (effects, takes_notes) = (run.iter().map(Done::effects), published.graph.takes_notes());
-        (self.checkpoints).count(applier.journal.note(effects, states, takes_notes, batch));
+        let takes_notes = published.graph.takes_notes();
+        (self.checkpoints).count(applier.journal.note(&run, states, takes_notes, batch));
     }
 
     /// Shows what a written command did, but for what the last one of its run has the final word on.
-    fn show(&self, done: Done, published: &mut Published, crew: &dyn Crew) -> Applied {
-        let sequence = done.state.sequence;
-        (self.heirs).hand_over((&*self.storage, self.id), &done.killed, &done.purged);
-        self.update_indexes(&done, &mut published.attributes, crew);
-        if !done.killed.is_empty() || done.hides_inherited {
+    fn show(&self, done: &Done, published: &mut Published, crew: &dyn Crew) {
+        let (changes, sequence) = (&done.changes, done.state.sequence);
+        (self.heirs).hand_over((&*self.storage, self.id), changes);
+        self.update_indexes(done, &mut published.attributes, crew);
+        if !changes.killed.is_empty() || changes.hides_inherited {
             published.last_kill = sequence;
         }
-        if !done.adopting.is_empty() {
-            published.overlay.adopt(&done.adopting);
+        if !changes.adopting.is_empty() {
+            published.overlay.adopt(&changes.adopting);
         }
-        published.graph.note(done.graph_touched, sequence);
-        published.graph.note_targets(done.graph_targets, sequence);
-        if let Some(loading) = &done.load {
+        published.graph.note(changes.graph_sources(), sequence);
+        published
+            .graph
+            .note_targets(changes.graph_targets(), sequence);
+        if let Some(loading) = &changes.load {
             published.loaded = Some(loading.record);
             published.graph.let_go();
         }
-        done.applied
     }
 
     fn update_indexes(&self, done: &Done, attributes: &mut Arc<Attributes>, crew: &dyn Crew) {
-        let attributes = Mutex::new(attributes);
+        let (attributes, indexed) = (Mutex::new(attributes), &done.changes.indexed);
         let updates: [&(dyn Fn() + Sync); 3] = [
             &|| {
                 let mut attributes = attributes.lock();
-                for change in &done.changes {
+                for change in &indexed.attributes {
                     Arc::make_mut(&mut attributes).apply(change);
                 }
             },
             &|| self.index_step(done),
             &|| {
-                done.text_changes
+                indexed
+                    .text
                     .iter()
                     .for_each(|change| self.text.write().apply(change))
             },
         ];
-        let size = if done.changes.len() > MEMORIES_PER_PIECE.get() {
+        let size = if indexed.attributes.len() > MEMORIES_PER_PIECE.get() {
             1
         } else {
             updates.len()
@@ -447,11 +412,11 @@ impl Partition {
 
     /// Feeds the index with what a command did to vectors.
     fn index_step(&self, done: &Done) {
-        let sequence = done.state.sequence;
-        if done.begins_stand_ins {
+        let (changes, sequence) = (&done.changes, done.state.sequence);
+        if changes.begins_stand_ins {
             self.index.use_stand_ins(sequence);
         }
-        for (id, record) in &done.inserted {
+        for (id, record) in &changes.inserted {
             self.index.insert(NewVector {
                 id: *id,
                 owner: record.owner,
@@ -460,14 +425,15 @@ impl Partition {
             });
         }
         if !planted!("forgotten-memory-recalled") {
-            done.killed
+            changes
+                .killed
                 .iter()
                 .for_each(|id| self.index.kill(*id, sequence));
         }
-        if done.inserted.is_empty() && done.killed.is_empty() && !done.renews {
+        if changes.inserted.is_empty() && changes.killed.is_empty() && !changes.renews {
             return;
         }
-        let due = match done.renews {
+        let due = match changes.renews {
             true => Some(self.index.renewed(sequence)),
             false => self.index.applied(sequence),
         };
@@ -525,11 +491,12 @@ impl Applier {
         self.requests.commit(&done.table);
         self.conflicts += done.conflicts;
         self.purges = done.purges;
-        self.has_stand_ins |= done.begins_stand_ins;
+        self.has_stand_ins |= done.changes.begins_stand_ins;
         self.reembed = Arc::clone(&done.reembed);
         self.history = done.history.clone();
-        self.alive.extend(done.inserted.iter().map(|(id, _)| id.0));
-        for id in &done.killed {
+        self.alive
+            .extend(done.changes.inserted.iter().map(|(id, _)| id.0));
+        for id in &done.changes.killed {
             self.alive.remove(id.0);
         }
         if let Some(generation) = &done.generation {
@@ -539,17 +506,18 @@ impl Applier {
 
     /// The generation that the command makes due (ADR 0004): a function of the log alone.
     fn generation_due(&self, step: &Step<'_>) -> Option<Generation> {
+        let changes = &step.changes;
         let slots = self.slots(step.state.next_vector);
-        let alive = self.alive.len() + step.inserted.len() as u64 - step.killed.len() as u64;
+        let alive = self.alive.len() + changes.inserted.len() as u64 - changes.killed.len() as u64;
         let dead = slots - alive;
         let is_worn = slots >= u64::from(GENERATION_SLOTS_MIN)
             && dead * 100 >= slots * u64::from(GENERATION_DEAD_PERCENT);
-        if !is_worn && !step.renews {
+        if !is_worn && !changes.renews {
             return None;
         }
         let mut base = self.alive.clone();
-        base.extend(step.inserted.iter().map(|(id, _)| id.0));
-        step.killed.iter().for_each(|id| {
+        base.extend(changes.inserted.iter().map(|(id, _)| id.0));
+        changes.killed.iter().for_each(|id| {
             base.remove(id.0);
         });
         Some(Generation {

@@ -6,11 +6,12 @@
 //! shows one sequence and one overlay; nothing here knows a clock, a random number or a thread.
 //!
 //! ```text
-//! log -> apply -> Step (records as the command leaves them) -> batch -> storage
-//!                                                                  \-> index, published state
+//! log -> apply -> operations -> ChangeSet -> sync, history, journal -> batch -> storage
+//!                                        \-> indexes, tracker, published state
 //! ```
 //!
-//! `open` makes a partition, and `apply` takes each command through these folders:
+//! `open` makes a partition and `apply` changes it. Each folder imports only from those listed before it, except that
+//! `indexes` builds the arrays from a view of `reads`.
 //!
 //! | Folder | Subject |
 //! | --- | --- |
@@ -18,6 +19,7 @@
 //! | `overlay` | Edge changes that the log does not have yet |
 //! | `indexes` | Labels and properties, keywords, and the edges as arrays |
 //! | `reads` | One state as readers see it, and the queries on it |
+//! | `changes` | What one command has changed, for all that follows it |
 //! | `writes` | What operations do to memories and edges |
 //! | `maintenance` | Purges, folding, scrubs, usage, and changes of model or codes |
 //! | `checkpoint` | The indexes in files |
@@ -28,6 +30,7 @@
 //! | `split` | Copying into children |
 
 mod apply;
+mod changes;
 mod checkpoint;
 mod device_sync;
 mod history;
@@ -143,8 +146,7 @@ pub struct Partition {
     health: Health,
     /// See [`Partition::prepare_text`].
     is_text_prepared: AtomicBool,
-    change_tracker: split::ChangeTracker,
-    change_ring: Arc<transaction::ChangeRing>,
+    change_tracker: Arc<changes::ChangeTracker>,
     usage: usage::UsageCounter,
     /// What only the applier needs; held for the length of a command.
     applier: Mutex<Applier>,

@@ -547,7 +547,6 @@ impl Parts {
             health: self.health,
             is_text_prepared: AtomicBool::new(inherited.is_empty()),
             change_tracker: Default::default(),
-            change_ring: Default::default(),
             usage: Default::default(),
             inherited,
             heirs: Default::default(),

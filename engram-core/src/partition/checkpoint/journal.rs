@@ -9,11 +9,12 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use super::records::{Changes, RecordIndexes};
+use super::records::RecordIndexes;
 use super::{Digests, EDGES_PER_CHANGE, Head};
 use crate::checkpoint::ensure;
 use crate::keys;
 use crate::partition::Partition;
+use crate::partition::changes::{ChangeSet, IndexChanges};
 use crate::partition::indexes::attributes::{Indexed, MemoryChange};
 use crate::partition::indexes::text_index::{IndexedText, TextChange};
 use crate::partition::records::{StateRecord, read};
@@ -32,17 +33,7 @@ const BYTES_PER_CHANGE: usize = 512;
 pub struct Journal {
     pub is_on: bool,
     /// While a checkpoint is written: what its indexes lack.
-    pub pending: Option<Changes>,
-}
-
-/// What one command did to the indexes.
-#[derive(Clone, Copy)]
-pub struct Effects<'a> {
-    pub attributes: &'a [MemoryChange],
-    pub text: &'a [TextChange],
-    pub touched: &'a [MemoryHash],
-    pub targets: &'a [MemoryHash],
-    pub vectors: usize,
+    pub pending: Option<IndexChanges>,
 }
 
 /// `A` and `T` are what the attribute index and the keyword index held of a memory.
@@ -61,7 +52,7 @@ pub fn vector_changes(vectors: u64, dimension: u32) -> u64 {
     vectors * (dimension as usize).div_ceil(COMPONENTS_PER_CHANGE) as u64
 }
 
-fn memory_changes(attributes: &[MemoryChange], text: &[TextChange]) -> u64 {
+fn memory_changes(IndexChanges { attributes, text }: &IndexChanges) -> u64 {
     let entries = attributes
         .iter()
         .filter_map(|it| it.after.as_ref())
@@ -80,35 +71,39 @@ fn memory_changes(attributes: &[MemoryChange], text: &[TextChange]) -> u64 {
 impl Journal {
     /// Notes a run of commands between two states, and returns how many changes it counts as. Without `batch` there is
     /// no entry.
-    pub fn note<'a>(
+    pub fn note(
         &mut self,
-        run: impl Iterator<Item = Effects<'a>> + Clone,
+        run: &[&ChangeSet],
         (partition, [before, after]): (PartitionId, [&StateRecord; 2]),
         takes_notes: bool,
         batch: Option<&mut Batch>,
     ) -> u64 {
         let mut changes = 0;
-        for effects in run.clone() {
-            changes += memory_changes(effects.attributes, effects.text)
-                + vector_changes(effects.vectors as u64, after.config.dimension);
+        for ChangeSet {
+            indexed, inserted, ..
+        } in run
+        {
+            changes += memory_changes(indexed)
+                + vector_changes(inserted.len() as u64, after.config.dimension);
             if let Some(pending) = &mut self.pending {
-                pending.attributes.extend_from_slice(effects.attributes);
-                pending.text.extend_from_slice(effects.text);
+                pending.attributes.extend_from_slice(&indexed.attributes);
+                pending.text.extend_from_slice(&indexed.text);
             }
         }
         let (before, sequence, after) = (Digests::of(before), after.sequence, Digests::of(after));
         let Some(batch) = batch.filter(|_| self.is_on && (before != after || changes > 0)) else {
             return changes;
         };
-        let attributes = run.clone().flat_map(|it| it.attributes);
+        let attributes = run.iter().flat_map(|it| &it.indexed.attributes);
         let attributes = attributes.filter(|it| it.before != it.after);
-        let hashes = |of: fn(Effects<'a>) -> &'a [MemoryHash]| {
-            let mut hashes = Vec::from_iter(run.clone().flat_map(of).copied());
-            hashes.dedup();
-            hashes
-        };
-        let notes = takes_notes.then(|| [hashes(|it| it.touched), hashes(|it| it.targets)]);
-        let text = run.flat_map(|it| it.text);
+        let notes = takes_notes.then(|| {
+            let mut sources = Vec::from_iter(run.iter().flat_map(|it| it.graph_sources()));
+            let mut targets = Vec::from_iter(run.iter().flat_map(|it| it.graph_targets()));
+            sources.dedup();
+            targets.dedup();
+            [sources, targets]
+        });
+        let text = run.iter().flat_map(|it| &it.indexed.text);
         let entry = Entry {
             before,
             after,
@@ -164,7 +159,7 @@ pub(super) fn replay(
         digests == Digests::of(state),
         "the records have changed without a journal",
     )?;
-    let mut changes = Changes::default();
+    let mut changes = IndexChanges::default();
     for (hash, images) in images {
         let record = read::memory(reader, id, hash).map_err(io::Error::other)?;
         changes
@@ -180,7 +175,7 @@ pub(super) fn replay(
             after: record.as_ref().and_then(IndexedText::of),
         }));
         indexes.apply(&changes);
-        count += memory_changes(&changes.attributes, &changes.text);
+        count += memory_changes(&changes);
         changes.attributes.clear();
         changes.text.clear();
     }

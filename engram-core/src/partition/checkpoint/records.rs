@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use crate::checkpoint::{Garbage, Part, Writer};
+use crate::partition::changes::IndexChanges;
 use crate::partition::indexes::attributes::{Attributes, Indexed, MemoryChange};
 use crate::partition::indexes::graph::GraphVersion;
 use crate::partition::indexes::text_index::{IndexedText, TextChange, TextIndex};
@@ -18,13 +19,6 @@ pub struct RecordIndexes {
     pub attributes: Arc<Attributes>,
     pub text: TextIndex,
     pub graph: GraphVersion,
-}
-
-/// Changes of memories, in their order.
-#[derive(Default)]
-pub struct Changes {
-    pub attributes: Vec<MemoryChange>,
-    pub text: Vec<TextChange>,
 }
 
 impl Partition {
@@ -51,7 +45,7 @@ impl RecordIndexes {
         })
     }
 
-    pub fn apply(&mut self, changes: &Changes) {
+    pub fn apply(&mut self, changes: &IndexChanges) {
         for change in &changes.attributes {
             Arc::make_mut(&mut self.attributes).apply(change);
         }

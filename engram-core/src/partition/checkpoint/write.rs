@@ -4,11 +4,12 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::records::{Changes, RecordIndexes};
+use super::records::RecordIndexes;
 use super::{CheckpointError, Digests, Head, RELEASE, Saved, hash_of_vector};
 use crate::checkpoint::{Files, Garbage, Manifest, Part, Segment, Target, Writer, scaled};
 use crate::index::PinnedIndex;
 use crate::partition::Partition;
+use crate::partition::changes::IndexChanges;
 use crate::partition::maintenance::purges;
 use crate::partition::records::StateRecord;
 use crate::planted::Limit;
@@ -139,7 +140,7 @@ impl Partition {
         }
         let is_branch = published.history.settings.fork.is_some();
         applier.journal.is_on = !is_branch;
-        applier.journal.pending = (!is_branch).then(Changes::default);
+        applier.journal.pending = (!is_branch).then(IndexChanges::default);
         Some(Pinned {
             state: Arc::clone(&published.state),
             last_purge: published.purges.last,

@@ -17,7 +17,7 @@ impl Step<'_> {
     ) -> Result<OpOutcome, StorageError> {
         let (model, writes) = match command {
             SyncCommand::Push(model, push) => {
-                self.recording.writer = ClientId(push.device.0);
+                self.changes.writer = ClientId(push.device.0);
                 (Some(model), true)
             }
             SyncCommand::Receive(model, _) => (Some(model), true),
@@ -27,7 +27,7 @@ impl Step<'_> {
         if has_switched || writes && self.reembed.is_sealed() {
             return Ok(OpOutcome::ModelChanging);
         }
-        self.recording.stamp = stamp;
+        self.changes.stamp = stamp;
         let mut sync = Syncing::open(self, stamp)?;
         let outcome = sync.apply(command)?;
         sync.finish();

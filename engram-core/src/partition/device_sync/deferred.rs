@@ -34,15 +34,12 @@ pub fn fate_in(stream: Stream, fates: Fates, op: &EdgeOp) -> Fate {
 impl Syncing<'_, '_> {
     /// Whether the command forgets a memory that the hub has, without purging it.
     pub fn defers_removals(&mut self, hash: MemoryHash) -> Result<bool, StorageError> {
-        let touched = self.step.memories.get(&hash);
-        if self.step.release < Release::THIRD
-            || !touched.is_some_and(|it| it.existed() && it.now().is_none())
-            || self.step.recording.purged_memories.contains_key(&hash)
-        {
+        let changes = &self.step.changes;
+        if self.step.release < Release::THIRD || !changes.removes(hash) || changes.purges(hash) {
             return Ok(false);
         }
         // The links of a later chunk follow from its text, and would keep its names from a purge.
-        let before = read::memory(self.step.reader, self.partition, hash)?;
+        let before = changes.memory_before(hash);
         if let Some(Derivation::Chunk(_)) = before.and_then(|it| derivation(&it.memory)) {
             return Ok(false);
         }
@@ -106,7 +103,8 @@ impl Syncing<'_, '_> {
         stream: Stream,
     ) -> Result<(), StorageError> {
         let mut copies = record.shared.copies();
-        let (Some(last), Some(shown)) = (copies.last_mut(), self.edge(&record.shared.key)?) else {
+        let (Some(last), Some(shown)) = (copies.last_mut(), self.step.edge(&record.shared.key)?)
+        else {
             return Ok(());
         };
         // Each end defers copies of its own, but none may follow a deferred removal.

@@ -123,7 +123,7 @@ impl Syncing<'_, '_> {
         let mut record = match self.get(keys::edge(self.partition, &op.key))? {
             Some(record) => record,
             None => {
-                let (from, held) = (self.source_id(op.key.from)?, self.edge(&op.key)?);
+                let (from, held) = (self.source_id(op.key.from)?, self.step.edge(&op.key)?);
                 EdgeRecord::new(SharedEdge::initial(
                     (op.key.clone(), op.slot),
                     from,

@@ -37,13 +37,11 @@ fn is_copy(op: &EdgeOp) -> bool {
 impl Syncing<'_, '_> {
     /// Whether the command removes the edge because its target is forgotten, and neither end is purged.
     pub fn is_detached(&self, key: &EdgeKey, to: &MemoryId) -> bool {
-        let target = self.step.memories.get(&key.to);
-        let is_forgotten = target.is_some_and(|it| it.existed() && it.now().is_none());
-        let purged = &self.step.recording.purged_memories;
+        let changes = &self.step.changes;
         self.step.release >= Release::FOURTH
-            && (is_forgotten || self.detached.contains(&key.to))
-            && !purged.contains_key(&key.from)
-            && !purged.contains_key(&key.to)
+            && (changes.removes(key.to) || self.detached.contains(&key.to))
+            && !changes.purges(key.from)
+            && !changes.purges(key.to)
             && depends_on_target(key, to)
     }
 
@@ -82,6 +80,7 @@ impl Syncing<'_, '_> {
             let record: Option<EdgeRecord> = self.get(keys::edge(self.partition, &key))?;
             if let Some(record) = record
                 && self
+                    .step
                     .edge(&key)?
                     .is_some_and(|it| depends_on_target(&key, &it.to))
             {

@@ -40,7 +40,7 @@ impl Syncing<'_, '_> {
             unreachable!("only a device queues its changes");
         };
         // Two copies of a directory that write in the same millisecond still count differently.
-        let stream = Stream::of(lineage, self.partition, self.step.recording.writer);
+        let stream = Stream::of(lineage, self.partition, self.step.changes.writer);
         let counter = self.tick() + u64::from(u16::from_le_bytes([stream.0[0], stream.0[1]]));
         record.version = record.version.next(id, counter, millis);
         self.requeue(hash, record)

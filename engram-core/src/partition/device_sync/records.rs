@@ -9,7 +9,7 @@ use crate::device_sync::{
 use crate::history::{MemoryImage, Subject};
 use crate::keys::{self, KeyRange};
 use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
-use crate::partition::records::read;
+use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 
@@ -243,7 +243,16 @@ pub fn memory_image(
     id: PartitionId,
     hash: MemoryHash,
 ) -> Result<Option<MemoryImage>, StorageError> {
-    let Some(record) = read::memory(reader, id, hash)? else {
+    image_of(reader, id, read::memory(reader, id, hash)?)
+}
+
+/// A stored memory with its embedding.
+pub fn image_of(
+    reader: &dyn Reader,
+    id: PartitionId,
+    record: Option<MemoryRecord>,
+) -> Result<Option<MemoryImage>, StorageError> {
+    let Some(record) = record else {
         return Ok(None);
     };
     let vector = record.vector.map(|vector| read::vector(reader, id, vector));

@@ -155,7 +155,7 @@ impl Syncing<'_, '_> {
         if self.get::<EdgeRecord>(key)?.is_some() {
             return Ok(());
         }
-        let (before, after) = (shared.image(), self.edge(&shared.key)?);
+        let (before, after) = (shared.image(), self.step.edge(&shared.key)?);
         let from = self.source_id(shared.key.from)?;
         let (is_reset, addition) =
             Addition::between((before.as_ref(), after.as_ref()), false, from);

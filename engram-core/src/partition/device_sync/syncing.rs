@@ -7,14 +7,12 @@ use serde::de::DeserializeOwned;
 
 use super::records::{Settings, decode, stored, tick_of};
 use crate::device_sync::{SharedEdge, Tick};
-use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
-use crate::history::{EdgeImage, MemoryImage};
+use crate::history::MemoryImage;
 use crate::keys::{self, KeyRange};
-use crate::partition::records::{MemoryRecord, digest, read};
-use crate::partition::writes::apply_op::replace_vector;
+use crate::partition::records::{digest, read};
 use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
-use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, PartitionId};
+use crate::types::{ClientId, HashSlot, Hlc, MemoryHash, PartitionId};
 
 /// A record that the command has looked at.
 struct Held {
@@ -201,48 +199,26 @@ impl<'s, 'a> Syncing<'s, 'a> {
         hash: MemoryHash,
         image: Option<MemoryImage>,
     ) -> Result<(), StorageError> {
-        let before = self.step.memory(hash)?.map(|record| record.vector);
-        let Some(image) = image else {
-            if let Some(vector) = before {
-                vector.into_iter().for_each(|id| self.step.kill_vector(id));
-                self.step.set_memory(hash, None);
-            }
+        let is_new = self.step.memory(hash)?.is_none();
+        if is_new && image.is_none() {
             return Ok(());
-        };
-        let record = MemoryRecord {
-            vector: replace_vector(self.step, hash, before.flatten(), image.embedding)?,
-            memory: Memory {
-                version: self.step.sequence(),
-                ..image.memory
-            },
-            text: image.text,
-        };
-        self.step.set_memory(hash, Some(record));
-        match before {
-            None => self.track_dangling_edges(hash),
-            Some(_) => Ok(()),
         }
-    }
-
-    /// The edge as the command has left it so far.
-    pub fn edge(&mut self, key: &EdgeKey) -> Result<Option<EdgeImage>, StorageError> {
-        self.step.load_edge(key)?;
-        let before = match self.step.edges.get(key).is_some_and(|it| it.existed()) {
-            true => read::edge_image(self.step.reader, self.partition, key)?,
-            false => None,
-        };
-        Ok(self.step.edge_after(key, before.as_ref()))
+        self.step.set_image(hash, image)?;
+        match is_new {
+            true => self.track_dangling_edges(hash),
+            false => Ok(()),
+        }
     }
 
     /// Gives an edge the evidence and the properties of a state, and says whether it had others.
     pub fn write_edge(&mut self, shared: &SharedEdge) -> Result<bool, StorageError> {
         let (key, after) = (&shared.key, shared.image());
-        let before = self.edge(key)?;
+        let before = self.step.edge(key)?;
         if before == after {
             return Ok(false);
         }
         let step = &mut *self.step;
-        (step.recording.sources).extend(shared.source().map(|id| (key.from, id.clone())));
+        (step.changes.sources).extend(shared.source().map(|id| (key.from, id.clone())));
         let mut added = after.as_ref().map(|after| after.evidence);
         if let Some(before) = before.map(|before| before.evidence) {
             let grown = added.filter(|after| after.newest >= before.newest);
@@ -251,35 +227,19 @@ impl<'s, 'a> Syncing<'s, 'a> {
                 None if added == Some(before) => added = None,
                 None => {
                     step.clear_edge(key)?;
-                    step.recording.resets.insert(key.clone());
+                    step.changes.resets.insert(key.clone());
                 }
             }
         }
-        let Some(after) = after else {
-            return Ok(true);
-        };
-        let (partition, sequence) = (self.partition, step.sequence());
-        if let (Some(added), Some(touched)) = (added, step.edges.get_mut(key)) {
-            let (to, state) = (after.to, EdgeState::default());
-            touched.edit(EdgeRecord { to, state }, |record| {
-                let mark = FoldMark {
-                    partition,
-                    sequence,
-                };
-                record.state.add_sums(mark, &added);
-                true
-            });
+        if let Some(after) = after {
+            step.add_sums(key, after.to, added, &after.properties)?;
         }
-        step.change_properties(key, |properties| {
-            *properties = Properties::default();
-            properties.set(sequence, &after.properties);
-        })?;
         Ok(true)
     }
 
     /// Erases a memory's history and its vectors, as a purge does.
     pub fn erase(&mut self, hash: MemoryHash, slot: HashSlot) {
-        if (self.step.recording.purged_memories)
+        if (self.step.changes.purged_memories)
             .insert(hash, slot)
             .is_none()
         {

@@ -2,28 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, memory_image};
+use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, image_of};
 use super::syncing::Syncing;
 use crate::command::{Expected, Op, PartitionCommand};
 use crate::derivation::Derivation;
 use crate::device_sync::{Addition, DeviceId, Image, Seen, SharedEdge, Stream, TICK_MAX, Version};
-use crate::history::{EdgeImage, MemoryImage, Subject};
+use crate::history::{MemoryImage, Subject};
 use crate::keys::device_sync as keys;
+use crate::partition::changes::ChangedEdge;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::storage::{Family, StorageError};
 use crate::text::document::PROPERTY;
 use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};
 
-/// An edge before and after a change.
-pub struct EdgeChange {
-    pub before: Option<EdgeImage>,
-    pub after: Option<EdgeImage>,
-    pub has_lost_evidence: bool,
-    pub writer: ClientId,
-}
-
-impl EdgeChange {
+impl ChangedEdge {
     /// Takes the properties that the edge has lost out of `before`, and says whether there were any.
     fn drop_lost_keys(&mut self) -> bool {
         let (Some(before), Some(after)) = (&mut self.before, &self.after) else {
@@ -46,11 +39,10 @@ impl Step<'_> {
         if !self.history.has_sync_role || is_exempt {
             return Ok(());
         }
-        let edges = self.changed_edges();
-        let writers = self.describe(command, !edges.is_empty());
-        let (stamp, writer) = (self.recording.stamp, self.recording.writer);
-        let mut memories = self.changed_memories();
-        memories.extend(self.recording.purged_memories.keys());
+        let edges = self.changes.changed_edges(command);
+        let (stamp, writer) = (self.changes.stamp, self.changes.writer);
+        let mut memories = self.changes.changed_memories();
+        memories.extend(self.changes.purged_memories.keys());
         let mut sync = Syncing::open(self, stamp)?;
         if sync.settings.role == Role::None {
             return Ok(());
@@ -64,17 +56,18 @@ impl Step<'_> {
             }
         }
         sync.detached = detached_by(command, false);
-        for key in edges.into_iter().filter(|key| !expired.contains(&key.from)) {
-            let change = sync.edge_change(&key, writers.get(&key).copied().unwrap_or(writer))?;
-            sync.track_edge(&key, change)?;
+        for (key, own_writer) in edges {
+            if !expired.contains(&key.from) {
+                let change = sync.step.changed_edge(&key)?;
+                sync.track_edge(&key, change, own_writer.unwrap_or(writer))?;
+            }
         }
         for hash in memories {
-            if sync.step.recording.purged_memories.contains_key(&hash) {
+            if sync.step.changes.purges(hash) {
                 sync.release_deferred(hash)?;
                 sync.follow_lost_source(hash)?;
             }
-            let touched = sync.step.memories.get(&hash);
-            if touched.is_some_and(|it| !it.existed() && it.now().is_some()) {
+            if sync.step.changes.creates(hash) {
                 sync.track_dangling_edges(hash)?;
             }
         }
@@ -129,7 +122,7 @@ impl Syncing<'_, '_> {
     /// The expiry of a synced memory is no change of the device's. The hub has its own sweep.
     fn leaves_to_the_hub(&mut self, hash: MemoryHash) -> Result<bool, StorageError> {
         let has_expired =
-            self.settings.role != Role::Hub && self.step.recording.expired.contains(&hash);
+            self.settings.role != Role::Hub && self.step.changes.expired.contains(&hash);
         if !has_expired || self.step.memory(hash)?.is_some() {
             return Ok(false);
         }
@@ -148,11 +141,9 @@ impl Syncing<'_, '_> {
         purged: Option<HashSlot>,
     ) -> Result<(), StorageError> {
         let after = self.image(hash)?;
-        let before = match self.step.memories.get(&hash).is_some_and(|it| it.existed()) {
-            true => memory_image(self.step.reader, self.partition, hash)?,
-            false => None,
-        };
-        let is_purge = self.step.recording.purged_memories.contains_key(&hash);
+        let before = self.step.changes.memory_before(hash).cloned();
+        let before = image_of(self.step.reader, self.partition, before)?;
+        let is_purge = self.step.changes.purges(hash);
         let version = |image: &Option<MemoryImage>| image.as_ref().map(|it| it.memory.version);
         // The keyword backfill keeps the version.
         if version(&before) == version(&after) && !is_purge {
@@ -229,39 +220,17 @@ impl Syncing<'_, '_> {
         self.requeue(hash, record)
     }
 
-    fn edge_change(&mut self, key: &EdgeKey, writer: ClientId) -> Result<EdgeChange, StorageError> {
-        let (step, partition) = (&mut *self.step, self.partition);
-        step.load_edge(key)?;
-        let (mut before, mut stored) = (None, None);
-        if step.edges.get(key).is_some_and(|it| it.existed()) {
-            before = read::edge_image(step.reader, partition, key)?;
-            stored = read::edge(step.reader, partition, key)?;
-        }
-        let now = step.edges.get(key).and_then(|it| it.now());
-        let has_lost =
-            (stored.zip(now)).is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
-        Ok(EdgeChange {
-            after: step.edge_after(key, before.as_ref()),
-            before,
-            has_lost_evidence: has_lost || step.recording.resets.contains(key),
-            writer,
-        })
-    }
-
     /// The id of an edge's source, if the command names it or it is a memory, or was one before.
     pub fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
-        match self.step.source_id(hash)? {
-            Some(id) => Ok(Some(id)),
-            None => {
-                Ok(read::memory(self.step.reader, self.partition, hash)?.map(|it| it.memory.id))
-            }
-        }
+        let id = self.step.source_id(hash)?;
+        Ok(id.or_else(|| Some(self.step.changes.memory_before(hash)?.memory.id.clone())))
     }
 
-    pub fn track_edge(
+    fn track_edge(
         &mut self,
         key: &EdgeKey,
-        mut change: EdgeChange,
+        mut change: ChangedEdge,
+        writer: ClientId,
     ) -> Result<(), StorageError> {
         let from = self.source_id(key.from)?;
         let stored: Option<EdgeRecord> = self.get(keys::edge(self.partition, key))?;
@@ -298,7 +267,7 @@ impl Syncing<'_, '_> {
             } else if detached.is_some() {
                 Stream::INCOMING
             } else {
-                Stream::of(lineage, self.partition, change.writer)
+                Stream::of(lineage, self.partition, writer)
             };
             if is_changed {
                 self.queue_edge(&mut record, stream, (is_reset, addition))?;
@@ -337,7 +306,7 @@ impl Syncing<'_, '_> {
         {
             return Ok(());
         }
-        let Some(held) = self.edge(key)? else {
+        let Some(held) = self.step.edge(key)? else {
             return Ok(());
         };
         let from = self.source_id(key.from)?;
@@ -369,14 +338,13 @@ impl Syncing<'_, '_> {
     /// Removes the out-edges of a memory that another side has purged. That side has not seen them all.
     pub fn remove_out_edges(&mut self, hash: MemoryHash) -> Result<(), StorageError> {
         for key in self.step.out_edges(hash)? {
-            let change = EdgeChange {
-                before: self.edge(&key)?,
+            let change = ChangedEdge {
+                before: self.step.edge(&key)?,
                 after: None,
                 has_lost_evidence: true,
-                writer: self.own_client(),
             };
             self.step.clear_edge(&key)?;
-            self.track_edge(&key, change)?;
+            self.track_edge(&key, change, self.own_client())?;
         }
         Ok(())
     }

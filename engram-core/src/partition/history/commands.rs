@@ -138,7 +138,7 @@ impl Partition {
     ) -> Result<HistoryOutcome, StorageError> {
         let (sequence, millis) = (step.sequence(), stamp.millis());
         let settings = std::sync::Arc::clone(&step.history.settings);
-        step.recording.stamp = stamp;
+        step.changes.stamp = stamp;
         if settings.is_on && settings.floor_millis.is_none() {
             step.change_settings(|settings| settings.floor_millis = Some(millis));
         }

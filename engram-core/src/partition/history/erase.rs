@@ -102,7 +102,7 @@ impl Step<'_> {
         }
         let count = found.len();
         let edges = found.into_iter().chain(removed_now.iter().cloned());
-        self.recording.purged.extend(edges.map(Subject::Edge));
+        self.changes.purged.extend(edges.map(Subject::Edge));
         Ok((count, is_complete))
     }
 
@@ -114,11 +114,11 @@ impl Step<'_> {
         }
         let (reader, partition) = (self.reader, self.partition);
         let mut ranges = Vec::new();
-        for hash in self.recording.purged_memories.keys() {
+        for hash in self.changes.purged_memories.keys() {
             let tables = [Table::Memories, Table::Edges];
             ranges.extend(tables.map(|table| (table, table.undos_at(partition, *hash))));
         }
-        for subject in &self.recording.purged {
+        for subject in &self.changes.purged {
             if let Subject::Edge(key) = subject {
                 let range = Table::Edges.undos(partition, &edge_name(key), Sequence(0), LATEST);
                 ranges.push((Table::Edges, range));
@@ -133,7 +133,7 @@ impl Step<'_> {
                 };
                 let subject = subject.ok_or_else(|| read::bad_key("an undo record"))?;
                 self.delete_undo(&subject, sequence)?;
-                self.recording.purged.insert(subject);
+                self.changes.purged.insert(subject);
             }
         }
         Ok(())

@@ -5,19 +5,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::merger::{EdgeDecision, EdgeWrite, Merger};
-use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::{
     HistoryError, HistoryOutcome, MemoryConflict, MemoryImage, MergeProgress, MergeSpec, Position,
     Subject,
 };
 use crate::keys;
-use crate::partition::records::MemoryRecord;
 use crate::partition::records::history::{Entry, MergedMark};
-use crate::partition::writes::apply_op::replace_vector;
 use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Reader, StorageError};
-use crate::types::{EdgeKey, Memory, MemoryHash, Release};
+use crate::types::{EdgeKey, MemoryHash, Release};
 
 /// Entries of the source's change log that one command looks at.
 const ENTRIES_PER_MERGE_MAX: planted::Limit = planted::limit(256, 3);
@@ -107,7 +104,7 @@ impl Step<'_> {
     ) -> Result<Merger<'a>, HistoryError> {
         let mut merger = Merger::open(store, self.partition, spec)?;
         merger.release = self.release;
-        (self.recording.writer, self.recording.origin) = (spec.writer, merger.origin());
+        (self.changes.writer, self.changes.origin) = (spec.writer, merger.origin());
         Ok(merger)
     }
 
@@ -193,7 +190,7 @@ impl Step<'_> {
     }
 
     fn announce_conflict(&mut self, conflict: &MemoryConflict, is_resolved: bool) {
-        self.recording.conflicts.push(Entry::Conflict {
+        self.changes.merge_conflicts.push(Entry::Conflict {
             hash: conflict.hash,
             ours: conflict.ours.writer,
             theirs: conflict.theirs.writer,
@@ -204,69 +201,27 @@ impl Step<'_> {
     fn write_merged_memory(
         &mut self,
         hash: MemoryHash,
-        image: Option<MemoryImage>,
+        mut image: Option<MemoryImage>,
     ) -> Result<(), StorageError> {
-        let before = self.memory(hash)?.map(|it| (it.vector, it.memory.created));
-        let (vector, created) = (
-            before.and_then(|(vector, _)| vector),
-            before.map(|(_, at)| at),
-        );
-        let Some(MemoryImage {
-            memory,
-            embedding,
-            text,
-        }) = image
-        else {
-            vector.into_iter().for_each(|id| self.kill_vector(id));
-            self.set_memory(hash, None);
-            return Ok(());
-        };
-        let record = MemoryRecord {
-            vector: replace_vector(self, hash, vector, embedding)?,
-            memory: Memory {
-                version: self.sequence(),
-                created: created.unwrap_or(memory.created),
-                updated: self.recording.stamp,
-                ..memory
-            },
-            text,
-        };
-        self.set_memory(hash, Some(record));
-        Ok(())
+        let created = self.memory(hash)?.map(|it| it.memory.created);
+        if let Some(MemoryImage { memory, .. }) = &mut image {
+            memory.created = created.unwrap_or(memory.created);
+            memory.updated = self.changes.stamp;
+        }
+        self.set_image(hash, image)
     }
 
     fn write_merged_edge(&mut self, key: &EdgeKey, write: EdgeWrite) -> Result<(), StorageError> {
-        self.recording
+        self.changes
             .sources
             .extend(write.from.map(|from| (key.from, from)));
         if !write.is_reset && write.added.is_none() {
             return self.replace_properties(key, &write.properties).map(drop);
         }
-        self.load_edge(key)?;
         if write.is_reset {
             self.clear_edge(key)?;
-            self.recording.resets.insert(key.clone());
+            self.changes.resets.insert(key.clone());
         }
-        let (partition, sequence) = (self.partition, self.sequence());
-        if let (Some(added), Some(touched)) = (write.added, self.edges.get_mut(key)) {
-            let fresh = EdgeRecord {
-                to: write.to,
-                state: EdgeState::default(),
-            };
-            touched.edit(fresh, |record| {
-                record.state.add_sums(
-                    FoldMark {
-                        partition,
-                        sequence,
-                    },
-                    &added,
-                );
-                true
-            });
-        }
-        self.change_properties(key, |properties| {
-            *properties = Properties::default();
-            properties.set(sequence, &write.properties);
-        })
+        self.add_sums(key, write.to, write.added, &write.properties)
     }
 }

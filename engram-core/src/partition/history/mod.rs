@@ -37,6 +37,5 @@ pub(super) use inherit::{Inheritance, Inherited};
 pub use merge_base::{MergedSide, RestorePin};
 pub use merge_plan::{AddedEdge, MergeGrowth, PlanPage};
 pub(super) use merger::{EdgeDecision, Merger};
-pub(super) use recording::Recording;
 pub(super) use split::{own_entries, recount, slot_in_history};
 pub(super) use vectors::Heirs;

@@ -1,7 +1,6 @@
 //! Vector search in what a past state or a branch inherits: the ancestors' indexes as they are now,
 //! and an exact scan of the vectors that have left them since.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
@@ -9,6 +8,7 @@ use parking_lot::{Mutex, RwLock};
 use crate::index::{Ask, Hit, PartitionIndex, VectorId};
 use crate::kernel::{Kernel, Row};
 use crate::partition::Selection;
+use crate::partition::changes::ChangeSet;
 use crate::partition::records::{VectorRecord, read};
 use crate::storage::{Reader, StorageError};
 use crate::types::{MemoryHash, Metric, PartitionId};
@@ -51,12 +51,8 @@ impl Heirs {
     }
 
     /// To be called before the vectors leave the index, so that a search misses none.
-    pub fn hand_over(
-        &self,
-        (reader, partition): (&dyn Reader, PartitionId),
-        killed: &[VectorId],
-        purged: &BTreeSet<MemoryHash>,
-    ) {
+    pub fn hand_over(&self, (reader, partition): (&dyn Reader, PartitionId), changes: &ChangeSet) {
+        let (killed, purged) = (&changes.killed, &changes.purged_memories);
         if killed.is_empty() && purged.is_empty() {
             return;
         }
@@ -70,7 +66,7 @@ impl Heirs {
         }
         for layer in layers.iter().filter(|_| !purged.is_empty()) {
             if let Ok(removed) = &mut *layer.removed.write() {
-                removed.retain(|vector| !purged.contains(&vector.owner));
+                removed.retain(|vector| !changes.purges(vector.owner));
             }
         }
     }

@@ -43,7 +43,7 @@ impl Step<'_> {
         let config = &mut self.state.config;
         if config.index.codes() != codes {
             config.index = config.index.with_codes(codes, config.metric);
-            self.renews = true;
+            self.changes.renews = true;
         }
     }
 }

@@ -85,10 +85,10 @@ impl Applier {
         if self.purges.last <= self.newest.start {
             return;
         }
-        step.renews = step.release < Release::THIRD
+        step.changes.renews = step.release < Release::THIRD
             || self.slots(step.state.next_vector) < STAND_IN_SLOTS_MIN.get();
-        if !step.renews && !self.has_stand_ins {
-            step.begins_stand_ins = true;
+        if !step.changes.renews && !self.has_stand_ins {
+            step.changes.begins_stand_ins = true;
             let (key, from) = (keys::stand_ins(step.partition), step.sequence());
             step.batch.put(Family::Metadata, key, keys::encode(&from));
         }

@@ -1,18 +1,16 @@
 //! A partition's part in a split (ADR 0029), as a parent or as a child.
 //!
 //! [`SplitSource`] reads a parent and its branches as pages for the children: first all records, then
-//! those that `changed` has noted meanwhile. `route` decides which child gets each. A child stores
+//! those that the change tracker has noted meanwhile. `route` decides which child gets each. A child stores
 //! them unread, and `finish` derives its state from them.
 //!
 //! What must hold: a parent changes nothing once it is sealed; a child continues its parent's
 //! sequence, so versions, dots, cursors and session tokens stay valid.
 
-mod changed;
 mod finish;
 mod route;
 mod source;
 
-pub(super) use changed::ChangeTracker;
 pub use source::{SourceError, SplitPage, SplitSource};
 
 use super::{Logged, Partition};

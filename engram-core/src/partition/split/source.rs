@@ -4,11 +4,11 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use super::changed::ChangedKeys;
 use super::route::Routes;
 use crate::keys::{self, KeyRange};
 use crate::limits::SPLIT_PAGE_BYTES;
 use crate::partition::Partition;
+use crate::partition::changes::ChangedKeys;
 use crate::partition::records::read;
 use crate::split::CopiedRecord;
 use crate::storage::{Family, StorageError};
@@ -58,7 +58,7 @@ impl SplitSource {
         let track = |member: Arc<Partition>| {
             // No command is between noting its keys and writing them.
             let published = member.published.read();
-            let changed = member.change_tracker.start();
+            let changed = member.change_tracker.follow_keys();
             drop(published);
             (member, changed)
         };

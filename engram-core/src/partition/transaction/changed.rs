@@ -1,120 +1,17 @@
-//! What recent commands have changed, so that an index outside the partition can follow it (ADR 0052).
-//!
-//! What must hold: an answer lacks no change. Where that is not certain there is none, and the index reads everything again.
+//! The reads by which an index outside the partition follows its changes (ADR 0052). Where the tracker has no answer,
+//! the index reads everything again.
 
-use std::collections::{BTreeSet, VecDeque};
-
-use parking_lot::Mutex;
+use std::collections::BTreeSet;
 
 use super::GraphView;
 use crate::keys::KeyRange;
 use crate::keys::history::{Table, edge_name, parse_edge_name};
 use crate::limits::CHANGES_FOLLOWED_MAX;
-use crate::partition::indexes::attributes::MemoryChange;
+use crate::partition::changes::Change;
 use crate::partition::records::read;
 use crate::scope::Scope;
-use crate::storage::{Batch, BatchOp, Family, StorageError};
-use crate::types::{EdgeKey, MemoryHash, PartitionId, Sequence};
-
-#[derive(Clone)]
-enum Change {
-    NewMemory(MemoryHash),
-    Memory(MemoryHash),
-    EdgeProperties(EdgeKey),
-}
-
-/// It notes nothing until somebody asks, and stops when nobody has asked for a whole round.
-#[derive(Default)]
-pub struct ChangeRing(Mutex<Ring>);
-
-#[derive(Default)]
-struct Ring {
-    /// Each with the last command of its run.
-    changes: VecDeque<(Sequence, Change)>,
-    /// It has all changes after this command. `None` while it notes nothing.
-    from: Option<Sequence>,
-    upto: Sequence,
-    /// What `upto` was at the last question.
-    asked: Sequence,
-}
-
-impl Ring {
-    fn stop(&mut self) {
-        (self.from, self.changes) = Default::default();
-    }
-
-    fn push(&mut self, change: Change) {
-        if self.changes.len() >= CHANGES_FOLLOWED_MAX {
-            self.from = self.changes.pop_front().map(|(sequence, _)| sequence);
-        }
-        self.changes.push_back((self.upto, change));
-    }
-}
-
-impl ChangeRing {
-    /// Takes a run that leads from one sequence to another. `memories` is `None` if it does not name them.
-    pub fn note<'a>(
-        &self,
-        (partition, [before, after]): (PartitionId, [Sequence; 2]),
-        memories: Option<impl Iterator<Item = &'a MemoryChange>>,
-        batch: &Batch,
-    ) {
-        let mut ring = self.0.lock();
-        let follows = std::mem::replace(&mut ring.upto, after) == before;
-        let Some(memories) = memories.filter(|_| follows && ring.from.is_some()) else {
-            return ring.stop();
-        };
-        for it in memories {
-            ring.push(match it.before {
-                None => Change::NewMemory(it.hash),
-                Some(_) => Change::Memory(it.hash),
-            });
-        }
-        for op in batch.ops() {
-            match op {
-                BatchOp::Put { family, key, .. } | BatchOp::Delete { family, key } => {
-                    if let Some((table @ Table::EdgeProperties, name)) =
-                        Table::of(partition, *family, key)
-                        && let Some(edge) = parse_edge_name(table, name)
-                    {
-                        ring.push(Change::EdgeProperties(edge));
-                    }
-                }
-                BatchOp::DeleteRange { family, .. } if *family == Family::Edges => {
-                    return ring.stop();
-                }
-                BatchOp::DeleteRange { .. } => {}
-            }
-        }
-        if ring.from > Some(ring.asked) {
-            ring.stop();
-        }
-    }
-
-    /// At least the changes between the state of a view and another one, which may be earlier or later.
-    fn between(&self, view: Sequence, other: Sequence) -> Option<Vec<Change>> {
-        let mut ring = self.0.lock();
-        if view > ring.upto {
-            ring.stop();
-            ring.upto = view;
-        }
-        ring.asked = ring.upto;
-        let from = ring.from.unwrap_or(ring.upto);
-        ring.from = Some(from);
-        let (first, last) = (view.min(other), view.max(other));
-        if first == last {
-            return Some(Vec::new());
-        } else if first < from || last > ring.upto {
-            return None;
-        }
-        // Replicas cut the log into runs differently, so `last` may lie within one.
-        let changes = &ring.changes;
-        let last_run = changes.get(changes.partition_point(|it| it.0 < last));
-        let last = last_run.map_or(last, |it| it.0);
-        let [start, end] = [first, last].map(|at| changes.partition_point(|it| it.0 <= at));
-        Some(changes.range(start..end).map(|it| it.1.clone()).collect())
-    }
-}
+use crate::storage::{Family, StorageError};
+use crate::types::{EdgeKey, MemoryHash, Sequence};
 
 impl GraphView {
     /// Ascending: at least the memories that differ between this state and another. In a scope, those that are gone may

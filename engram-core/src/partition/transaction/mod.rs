@@ -11,7 +11,6 @@ mod records;
 mod unique;
 mod view;
 
-pub(super) use changed::ChangeRing;
 pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};

@@ -179,7 +179,7 @@ impl<'a> Uniqueness<'a> {
         Ok(Arc::clone(match self.constraints.entry(hash) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => {
-                let schema = match step.memories.get(&hash) {
+                let schema = match step.changes.memories.get(&hash) {
                     Some(touched) => touched.now().cloned(),
                     None => read::memory(step.reader, step.partition, hash)?,
                 };

@@ -3,9 +3,9 @@
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock, OnceLock};
 
-use super::ChangeRing;
 use super::hidden::Hidden;
 use crate::checkpoint::Health;
+use crate::partition::changes::ChangeTracker;
 use crate::partition::indexes::attributes::{Attributes, Row};
 use crate::partition::indexes::graph::GraphVersion;
 use crate::partition::overlay::{Overlay, OverlayView};
@@ -24,7 +24,7 @@ pub struct GraphView {
     pub(super) graph: GraphVersion,
     pub(super) health: Health,
     pub(super) scope: Option<String>,
-    pub(super) changes: Arc<ChangeRing>,
+    pub(super) changes: Arc<ChangeTracker>,
     hidden: OnceLock<Hidden>,
 }
 
@@ -48,7 +48,7 @@ impl Partition {
             graph: published.graph.clone(),
             health: published.health.clone(),
             scope,
-            changes: Arc::clone(&self.change_ring),
+            changes: Arc::clone(&self.change_tracker),
             hidden: OnceLock::new(),
         }
     }

@@ -7,12 +7,13 @@
 
 use crate::command::{Load, LoadId, OpOutcome, Rejection};
 use crate::keys::{self, KeyRange};
+use crate::partition::changes::Loading;
 use crate::partition::records::{LoadRecord, MemoryRecord, StateRecord, digest, read};
 use crate::partition::writes::step::Step;
 use crate::partition::{Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
-use crate::storage::{Batch, Durability, Family, StorageError, TableRef};
+use crate::storage::{Batch, Durability, Family, StorageError};
 use crate::types::{Memory, PartitionId, Sequence};
 
 /// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
@@ -57,12 +58,6 @@ fn ranges(id: PartitionId) -> [(Family, KeyRange); 3] {
         (Family::Edges, keys::all_edges(id)),
         (Family::Edges, keys::all_reverse_edges(id)),
     ]
-}
-
-/// A load on its way into the store.
-pub struct Loading {
-    pub record: LoadRecord,
-    pub tables: Vec<TableRef>,
 }
 
 impl Published {
@@ -154,7 +149,7 @@ impl Partition {
         let key = keys::loaded(self.id);
         step.batch.put(Family::Metadata, key, keys::encode(&record));
         let tables = load.tables.clone();
-        step.load = Some(Loading { record, tables });
+        step.changes.load = Some(Loading { record, tables });
         OpOutcome::Loaded { memories, edges }
     }
 

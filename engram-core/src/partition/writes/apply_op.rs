@@ -144,7 +144,7 @@ fn keeps_vector(before: &MemoryRecord, text: Option<&MemoryText>) -> bool {
 }
 
 /// Gives a memory its new embedding, or none.
-pub(in crate::partition) fn replace_vector(
+pub(super) fn replace_vector(
     step: &mut Step<'_>,
     owner: MemoryHash,
     before: Option<VectorId>,
@@ -287,7 +287,7 @@ fn apply_forget(
     }
     if forget.purge && (existed || !planted!("purge-needs-memory")) {
         step.purge();
-        (step.recording.purged_memories).insert(hash, forget.id.hash_slot());
+        (step.changes.purged_memories).insert(hash, forget.id.hash_slot());
     }
     if !planted!("forgetting-keeps-edges") {
         step.remove_out_edges(forget, evidence)?;
@@ -313,7 +313,7 @@ fn expire(
     };
     vector.into_iter().for_each(|id| step.kill_vector(id));
     step.set_memory(hash, None);
-    step.recording.expired.insert(hash);
+    step.changes.expired.insert(hash);
     let forget = Forget {
         id: id.clone(),
         expected: Expected::Anything,

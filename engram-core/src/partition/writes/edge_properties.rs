@@ -1,10 +1,10 @@
 //! The records that hold the properties of edges: how a command changes them and a view reads them.
 
 use super::step::{Step, replace};
-use super::touched::Touched;
 use crate::command::EdgeChange;
 use crate::edges::Properties;
 use crate::keys;
+use crate::partition::changes::Touched;
 use crate::partition::reads::view::{FoundEdge, PartitionView, ReadError};
 use crate::partition::records::{digest, read};
 use crate::planted;
@@ -59,25 +59,25 @@ impl Step<'_> {
         edge: &EdgeKey,
     ) -> Result<&mut Touched<Properties>, StorageError> {
         use std::collections::btree_map::Entry;
-        let vacant = match self.edge_properties.entry(edge.clone()) {
+        let vacant = match self.changes.edge_properties.entry(edge.clone()) {
             Entry::Occupied(touched) => return Ok(touched.into_mut()),
             Entry::Vacant(vacant) => vacant,
         };
         let key = keys::edge_properties(self.partition, edge);
         let found = |record: Properties| {
             let digest = digest_of(&key, &record);
-            Touched::found(record, digest, false)
+            Touched::found(record, digest)
         };
         Ok(vacant
             .insert(read::edge_properties(self.reader, &key)?.map_or_else(Touched::absent, found)))
     }
 
     pub fn write_edge_properties(&mut self) {
-        for (edge, touched) in std::mem::take(&mut self.edge_properties) {
+        for (edge, touched) in &self.changes.edge_properties {
             if !touched.is_changed() {
                 continue;
             }
-            let key = keys::edge_properties(self.partition, &edge);
+            let key = keys::edge_properties(self.partition, edge);
             let mut after = 0;
             match touched.now() {
                 Some(record) => {

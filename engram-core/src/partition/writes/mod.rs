@@ -1,8 +1,8 @@
 //! What operations do to memories and edges. They change a `step`, which `partition::apply` then writes.
 
 pub(super) mod apply_op;
+mod edge_images;
 pub(super) mod edge_properties;
 mod replace_edges;
 pub(super) mod step;
 pub(super) mod step_edges;
-pub(super) mod touched;

@@ -116,7 +116,11 @@ impl Step<'_> {
         limit: usize,
     ) -> Result<Vec<EdgeKey>, StorageError> {
         let (reader, partition) = (self.reader, self.partition);
-        let touched = self.edges.keys().filter(|key| targets.contains(&key.to));
+        let touched = self
+            .changes
+            .edges
+            .keys()
+            .filter(|key| targets.contains(&key.to));
         let touched: Vec<_> = touched.cloned().map(Ok).collect();
         let stored = targets.iter().flat_map(|target| {
             let entries = read::range(reader, Family::Edges, &keys::in_edges(partition, *target));
@@ -136,7 +140,11 @@ impl Step<'_> {
 
     fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
         self.load_edge(key)?;
-        let record = self.edges.get(key).and_then(|touched| touched.now());
+        let record = self
+            .changes
+            .edges
+            .get(key)
+            .and_then(|touched| touched.now());
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }
 

@@ -5,13 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::touched::Touched;
-use crate::edges::{EdgeRecord, Properties};
+use super::apply_op::replace_vector;
+use crate::history::MemoryImage;
 use crate::index::{Crew, VectorId, gather};
 use crate::keys;
 use crate::limits;
 use crate::partition::Applier;
-use crate::partition::history::Recording;
+use crate::partition::changes::{ChangeSet, Touched};
 use crate::partition::indexes::attributes::{Indexed, MemoryChange};
 use crate::partition::indexes::text_index::TextChange;
 use crate::partition::records::history::History;
@@ -19,12 +19,11 @@ use crate::partition::records::{
     ConflictRecord, MemoryRecord, PurgeRecord, ReembedRecord, SourceRemovals, StateRecord,
     VectorRecord, digest, read,
 };
-use crate::partition::transfer::load::Loading;
 use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::text::BatchAnalyser;
 use crate::types::{
-    Dot, EdgeContext, EdgeKey, MemoryHash, OverlayDot, PartitionId, Release, Sequence,
+    Dot, EdgeContext, Memory, MemoryHash, MemoryId, PartitionId, Release, Sequence,
 };
 
 /// Memories that are worth a thread of a crew.
@@ -40,40 +39,18 @@ pub struct Step<'a> {
     /// What the log covers, this command included.
     pub log: EdgeContext,
     pub batch: Batch,
-    /// Boxed: most commands have one, and the map takes room for eleven.
-    pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
-    pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
-    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
+    pub changes: ChangeSet,
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
-    pub inserted: Vec<(VectorId, VectorRecord)>,
-    pub killed: Vec<VectorId>,
-    /// A branch has replaced or removed a vector of its parent.
-    pub hides_inherited: bool,
     pub history: History,
-    pub recording: Recording,
-    /// Every change of a memory, in order, for the attribute index.
-    pub changes: Vec<MemoryChange>,
-    /// The same for the text index.
-    pub text_changes: Vec<TextChange>,
+    /// While history is on, the bytes of the memories that the command has read, for their undo records.
+    pub stored_memories: BTreeMap<MemoryHash, Vec<u8>>,
+    /// Records of history that the command has deleted, which its reader still shows.
+    pub deleted_history: BTreeSet<Vec<u8>>,
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
-    /// The index has stand-ins from this command on.
-    pub begins_stand_ins: bool,
     pub reembed: Arc<ReembedRecord>,
-    /// A generation begins, worn out or not.
-    pub renews: bool,
-    /// Overlay dots that this command brings into the log.
-    pub adopting: Vec<OverlayDot>,
-    /// Memories that come, go, or whose out-edges change.
-    pub graph_touched: Vec<MemoryHash>,
-    /// Memories to which an edge changes.
-    pub graph_targets: Vec<MemoryHash>,
     /// What folding made undecidable for this command, in its order.
     pub conflicts: Vec<ConflictRecord>,
-    /// A load, which storage takes in before the batch.
-    pub load: Option<Loading>,
-    /// Edges among those touched that had a base before.
-    pub folded_before: BTreeSet<EdgeKey>,
     edge_changes: u32,
     analyser: BatchAnalyser,
 }
@@ -102,27 +79,14 @@ impl<'a> Step<'a> {
             state,
             log,
             batch: Batch::new(),
-            memories: BTreeMap::new(),
-            edges: BTreeMap::new(),
-            edge_properties: BTreeMap::new(),
+            changes: ChangeSet::default(),
             removals: BTreeMap::new(),
-            inserted: Vec::new(),
-            killed: Vec::new(),
-            changes: Vec::new(),
-            text_changes: Vec::new(),
-            purges: PurgeRecord::default(),
-            begins_stand_ins: false,
-            reembed: Arc::clone(&applier.reembed),
-            hides_inherited: false,
             history: applier.history.clone(),
-            recording: Recording::default(),
-            renews: false,
-            adopting: Vec::new(),
-            graph_touched: Vec::new(),
-            graph_targets: Vec::new(),
+            stored_memories: BTreeMap::new(),
+            deleted_history: BTreeSet::new(),
+            purges: PurgeRecord::default(),
+            reembed: Arc::clone(&applier.reembed),
             conflicts: Vec::new(),
-            load: None,
-            folded_before: BTreeSet::new(),
             edge_changes: 0,
             analyser: BatchAnalyser::default(),
         }
@@ -154,11 +118,15 @@ impl<'a> Step<'a> {
     }
 
     pub fn memory(&mut self, hash: MemoryHash) -> Result<Option<&MemoryRecord>, StorageError> {
-        if !self.memories.contains_key(&hash) {
+        if !self.changes.memories.contains_key(&hash) {
             let touched = self.load_memory(hash)?;
-            self.memories.insert(hash, Box::new(touched));
+            self.changes.memories.insert(hash, Box::new(touched));
         }
-        Ok(self.memories.get(&hash).and_then(|touched| touched.now()))
+        Ok(self
+            .changes
+            .memories
+            .get(&hash)
+            .and_then(|touched| touched.now()))
     }
 
     fn load_memory(&mut self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
@@ -173,17 +141,21 @@ impl<'a> Step<'a> {
             digest = digest::of_record(&key, &bytes, &embedding.unwrap_or_default());
         }
         if self.history.settings.is_on {
-            self.recording.note_stored(hash, &record, bytes);
+            self.stored_memories.insert(hash, bytes);
         }
-        Ok(Touched::found(record, digest, true))
+        Ok(Touched::found(record, digest))
     }
 
     /// The embedding under an id, stored or inserted by this command.
     pub fn components(&self, id: VectorId) -> Result<Vec<f32>, StorageError> {
         // Ids are given in order, so those of this command are one run.
-        let first = self.inserted.first().map_or(id, |(first, _)| *first);
+        let first = self
+            .changes
+            .inserted
+            .first()
+            .map_or(id, |(first, _)| *first);
         let place = id.0.checked_sub(first.0).map(|place| place as usize);
-        if let Some((_, record)) = place.and_then(|place| self.inserted.get(place)) {
+        if let Some((_, record)) = place.and_then(|place| self.changes.inserted.get(place)) {
             return Ok(record.components.clone());
         }
         let stored = read::vector(self.reader, self.partition, id)?;
@@ -196,20 +168,52 @@ impl<'a> Step<'a> {
 
     /// Stores or removes a memory whose record was read through [`Self::memory`] before.
     pub fn set_memory(&mut self, hash: MemoryHash, record: Option<MemoryRecord>) {
-        let touched = self.memories.get_mut(&hash);
+        let touched = self.changes.memories.get_mut(&hash);
         assert!(touched.is_some(), "a memory is read before it is written");
         if let Some(touched) = touched {
             let after = record.as_ref().map(Indexed::of);
             let before = touched.now().map(Indexed::of);
-            self.changes.push(MemoryChange {
+            self.changes.indexed.attributes.push(MemoryChange {
                 hash,
                 before,
                 after,
             });
             let text_change =
                 TextChange::in_batch(hash, [touched.now(), record.as_ref()], &mut self.analyser);
-            self.text_changes.extend(text_change);
+            self.changes.indexed.text.extend(text_change);
             touched.set(record);
+        }
+    }
+
+    /// Stores a memory of a branch or a device under this command's version, or removes it.
+    pub fn set_image(
+        &mut self,
+        hash: MemoryHash,
+        image: Option<MemoryImage>,
+    ) -> Result<(), StorageError> {
+        let vector = self.memory(hash)?.and_then(|record| record.vector);
+        let Some(image) = image else {
+            vector.into_iter().for_each(|id| self.kill_vector(id));
+            self.set_memory(hash, None);
+            return Ok(());
+        };
+        let record = MemoryRecord {
+            vector: replace_vector(self, hash, vector, image.embedding)?,
+            memory: Memory {
+                version: self.sequence(),
+                ..image.memory
+            },
+            text: image.text,
+        };
+        self.set_memory(hash, Some(record));
+        Ok(())
+    }
+
+    /// The id of an edge's source, if the command names it or it is a memory.
+    pub fn source_id(&mut self, hash: MemoryHash) -> Result<Option<MemoryId>, StorageError> {
+        match self.changes.sources.get(&hash) {
+            Some(id) => Ok(Some(id.clone())),
+            None => Ok(self.memory(hash)?.map(|record| record.memory.id.clone())),
         }
     }
 
@@ -222,14 +226,14 @@ impl<'a> Step<'a> {
             owner,
             components,
         };
-        self.inserted.push((id, record));
+        self.changes.inserted.push((id, record));
         id
     }
 
     pub fn kill_vector(&mut self, id: VectorId) {
         match id.0 < self.history.settings.first_vector {
-            true => self.hides_inherited = true,
-            false => self.killed.push(id),
+            true => self.changes.hides_inherited = true,
+            false => self.changes.killed.push(id),
         }
     }
 
@@ -238,6 +242,7 @@ impl<'a> Step<'a> {
     pub fn copy_inherited_vectors(&mut self) -> Result<(), StorageError> {
         let first = self.history.settings.first_vector;
         let changed = self
+            .changes
             .memories
             .iter()
             .filter(|(_, it)| first > 0 && it.is_changed());
@@ -260,7 +265,7 @@ impl<'a> Step<'a> {
         };
     }
 
-    /// Moves all changes into the batch, with the state record but for what the caller adds.
+    /// Puts all changes into the batch, with the state record but for what the caller adds.
     /// `conflicts_before` were reported by earlier commands.
     pub fn finish(&mut self, conflicts_before: u64, crew: &dyn Crew) -> Result<(), StorageError> {
         self.write_conflicts(conflicts_before);
@@ -268,11 +273,11 @@ impl<'a> Step<'a> {
         self.write_edges();
         self.write_edge_properties();
         self.write_removals();
-        for (id, record) in &self.inserted {
+        for (id, record) in &self.changes.inserted {
             let key = keys::vector(self.partition, id.0);
             self.batch.put(Family::Vectors, key, keys::encode(record));
         }
-        for id in &self.killed {
+        for id in &self.changes.killed {
             let key = keys::death(self.partition, id.0);
             self.batch
                 .put(Family::Metadata, key, keys::encode(&self.state.sequence));
@@ -282,7 +287,7 @@ impl<'a> Step<'a> {
             self.batch
                 .put(Family::Metadata, keys::purges(self.partition), value);
         }
-        if !self.adopting.is_empty() {
+        if !self.changes.adopting.is_empty() {
             let value = keys::encode(&self.log.overlay);
             self.batch
                 .put(Family::Metadata, keys::adopted(self.partition), value);
@@ -315,19 +320,16 @@ impl<'a> Step<'a> {
     }
 
     fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
-        let touched = std::mem::take(&mut self.memories).into_iter();
-        let changed = Vec::from_iter(touched.filter(|(_, it)| it.is_changed()));
+        let memories = std::mem::take(&mut self.changes.memories);
+        let changed = Vec::from_iter(memories.iter().filter(|(_, it)| it.is_changed()));
         let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE.get(), &|place| {
-            let (hash, touched) = &changed[place];
+            let (hash, touched) = changed[place];
             let key = keys::memory(self.partition, *hash);
             let stored = touched.now().map(|record| self.encode_memory(&key, record));
             (key, stored.transpose())
         });
         for ((hash, touched), (key, stored)) in changed.into_iter().zip(encoded) {
-            if touched.existed() != touched.now().is_some() {
-                self.graph_touched.push(hash);
-            }
-            self.unstage_outdated(hash, touched.now())?;
+            self.unstage_outdated(*hash, touched.now())?;
             let mut after = 0;
             match stored? {
                 Some((value, share)) => {
@@ -338,11 +340,12 @@ impl<'a> Step<'a> {
             }
             count(
                 &mut self.state.memories,
-                touched.was_counted(),
+                touched.existed(),
                 touched.now().is_some(),
             );
             replace(&mut self.state.memory_digest, touched.digest(), after);
         }
+        self.changes.memories = memories;
         Ok(())
     }
 }

@@ -1,7 +1,6 @@
 //! What one command does to edges (ADR 0003).
 
 use super::step::{Step, count, replace};
-use super::touched::Touched;
 use crate::command::{
     Associate, Dissociate, EdgeChange, Forget, OutEdge, OverlayDelta, Rejection, RestoreEdge, Write,
 };
@@ -9,6 +8,7 @@ use crate::edges::{
     self, Conflict, Contribution, EdgeRecord, EdgeState, Effect, FoldMark, Removal,
 };
 use crate::keys;
+use crate::partition::changes::Touched;
 use crate::partition::overlay::edge_of;
 use crate::partition::records::{ConflictRecord, SourceRemovals, digest, read};
 use crate::storage::{Family, StorageError};
@@ -207,7 +207,7 @@ impl Step<'_> {
         let (dot, log) = (Dot::Overlay(delta.dot), self.log.clone());
         self.batch
             .delete(Family::Edges, keys::overlay(self.partition, delta.dot));
-        self.adopting.push(delta.dot);
+        self.changes.adopting.push(delta.dot);
         self.log.overlay.insert(delta.dot);
         if !self.state.slots.contains(delta.from.hash_slot()) {
             return Ok(());
@@ -287,7 +287,7 @@ impl Step<'_> {
         change: impl FnOnce(&mut EdgeState) -> Effect,
     ) -> Changed {
         self.load_edge(key)?;
-        let Some(touched) = self.edges.get_mut(key) else {
+        let Some(touched) = self.changes.edges.get_mut(key) else {
             return Ok(Ok(()));
         };
         if touched.now().is_some_and(|record| record.to != *to) {
@@ -309,7 +309,7 @@ impl Step<'_> {
 
     /// Changes an edge that was loaded, if it is there.
     pub fn change_found(&mut self, key: &EdgeKey, change: impl FnOnce(&mut EdgeState) -> Effect) {
-        let Some(touched) = self.edges.get_mut(key) else {
+        let Some(touched) = self.changes.edges.get_mut(key) else {
             return;
         };
         let Some(mut record) = touched.now().cloned() else {
@@ -340,24 +340,20 @@ impl Step<'_> {
 
     pub fn collides_at(&mut self, key: &EdgeKey, to: &MemoryId) -> Result<bool, StorageError> {
         self.load_edge(key)?;
-        let found = self.edges.get(key).and_then(Touched::now);
+        let found = self.changes.edges.get(key).and_then(Touched::now);
         Ok(found.is_some_and(|record| record.to != *to))
     }
 
     pub fn load_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
-        if self.edges.contains_key(key) {
+        if self.changes.edges.contains_key(key) {
             return Ok(());
         }
         let found = read::edge(self.reader, self.partition, key)?;
         let touched = found.map_or_else(Touched::absent, |record| {
             let digest = edges::digest(key, &record.state);
-            let counted = has_evidence(&record.state);
-            if record.state.base().is_some() {
-                self.folded_before.insert(key.clone());
-            }
-            Touched::found(record, digest, counted)
+            Touched::found(record, digest)
         });
-        self.edges.insert(key.clone(), touched);
+        self.changes.edges.insert(key.clone(), touched);
         Ok(())
     }
 
@@ -369,7 +365,9 @@ impl Step<'_> {
             to: MemoryHash([0; 16]),
             relation,
         });
-        let touched = least.into_iter().flat_map(|it| self.edges.range(it..));
+        let touched = least
+            .into_iter()
+            .flat_map(|it| self.changes.edges.range(it..));
         let touched = touched.map(|(key, _)| key.clone());
         let mut found = Vec::from_iter(touched.take_while(|key| key.from == from));
         for entry in read::range(self.reader, Family::Edges, &range) {
@@ -390,7 +388,7 @@ impl Step<'_> {
             let found = read::source_removals(self.reader, self.partition, from)?;
             let touched = found.map_or_else(Touched::absent, |record| {
                 let digest = digest::of_record(&key, &keys::encode(&record), &[]);
-                Touched::found(record, digest, false)
+                Touched::found(record, digest)
             });
             self.removals.insert(from, touched);
         }
@@ -404,17 +402,13 @@ impl Step<'_> {
     }
 
     pub fn write_edges(&mut self) {
-        for (key, touched) in std::mem::take(&mut self.edges) {
+        for (key, touched) in &self.changes.edges {
             if !touched.is_changed() {
                 continue;
             }
-            if self.graph_touched.last() != Some(&key.from) {
-                self.graph_touched.push(key.from);
-            }
-            self.graph_targets.push(key.to);
             let now = touched.now().filter(|record| !record.state.is_empty());
-            let forward = keys::edge(self.partition, &key);
-            let reverse = keys::reverse_edge(self.partition, &key);
+            let forward = keys::edge(self.partition, key);
+            let reverse = keys::reverse_edge(self.partition, key);
             match now {
                 Some(record) => {
                     self.batch.put(Family::Edges, forward, record.encode());
@@ -428,11 +422,13 @@ impl Step<'_> {
                 }
                 None => {}
             }
-            let after = now.map_or(0, |record| edges::digest(&key, &record.state));
-            let live = now.is_some_and(|record| has_evidence(&record.state));
-            count(&mut self.state.edges, touched.was_counted(), live);
-            let is_folded = now.is_some_and(|record| record.state.base().is_some());
-            let was_folded = self.folded_before.contains(&key);
+            let after = now.map_or(0, |record| edges::digest(key, &record.state));
+            let records = [touched.before(), now];
+            let [was_live, is_live] =
+                records.map(|it| it.is_some_and(|it| has_evidence(&it.state)));
+            count(&mut self.state.edges, was_live, is_live);
+            let [was_folded, is_folded] =
+                records.map(|it| it.is_some_and(|it| it.state.base().is_some()));
             count(&mut self.state.folded_edges, was_folded, is_folded);
             replace(&mut self.state.edge_digest, touched.digest(), after);
         }

@@ -5,8 +5,8 @@ pub struct Touched<T> {
     /// What the stored record gives to its digest; 0 when there is none.
     digest: u128,
     existed: bool,
-    /// Whether the stored record was one of those that the partition counts.
-    counted: bool,
+    /// The stored record, once `now` may differ from it. Boxed, because new records have none.
+    replaced: Option<Box<T>>,
     now: Option<T>,
     changed: bool,
 }
@@ -16,20 +16,24 @@ impl<T> Touched<T> {
         Self {
             digest: 0,
             existed: false,
-            counted: false,
+            replaced: None,
             now: None,
             changed: false,
         }
     }
 
-    pub fn found(record: T, digest: u128, counted: bool) -> Self {
+    pub fn found(record: T, digest: u128) -> Self {
         Self {
             digest,
             existed: true,
-            counted,
+            replaced: None,
             now: Some(record),
             changed: false,
         }
+    }
+
+    pub fn before(&self) -> Option<&T> {
+        (self.replaced.as_deref()).or(self.now().filter(|_| self.existed))
     }
 
     pub fn now(&self) -> Option<&T> {
@@ -37,17 +41,37 @@ impl<T> Touched<T> {
     }
 
     pub fn set(&mut self, record: Option<T>) {
-        self.now = record;
+        let old = std::mem::replace(&mut self.now, record);
+        if self.existed && self.replaced.is_none() {
+            self.replaced = old.map(Box::new);
+        }
         self.changed = true;
     }
 
+    pub fn existed(&self) -> bool {
+        self.existed
+    }
+
+    pub fn digest(&self) -> u128 {
+        self.digest
+    }
+
+    /// Whether storage must hear of it.
+    pub fn is_changed(&self) -> bool {
+        self.changed && (self.existed || self.now.is_some())
+    }
+}
+
+impl<T: Clone> Touched<T> {
     /// To be followed by [`Self::set`].
     pub fn take(&mut self) -> Option<T> {
+        self.keep_stored();
         self.now.take()
     }
 
     /// Changes the record, or `fresh` where there is none; `change` says whether it did anything.
     pub fn edit(&mut self, fresh: T, change: impl FnOnce(&mut T) -> bool) {
+        self.keep_stored();
         match &mut self.now {
             Some(record) => self.changed |= change(record),
             None => {
@@ -59,20 +83,9 @@ impl<T> Touched<T> {
         }
     }
 
-    pub fn existed(&self) -> bool {
-        self.existed
-    }
-
-    pub fn was_counted(&self) -> bool {
-        self.counted
-    }
-
-    pub fn digest(&self) -> u128 {
-        self.digest
-    }
-
-    /// Whether storage must hear of it.
-    pub fn is_changed(&self) -> bool {
-        self.changed && (self.existed || self.now.is_some())
+    fn keep_stored(&mut self) {
+        if self.existed && self.replaced.is_none() {
+            self.replaced = self.now.clone().map(Box::new);
+        }
     }
 }

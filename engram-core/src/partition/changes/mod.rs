@@ -1,0 +1,178 @@
+//! What one command has changed. Its operations fill one [`ChangeSet`], and all else follows from that:
+//!
+//! | Reader | When | What it takes |
+//! | --- | --- | --- |
+//! | `device_sync/tracking.rs` | After the operations | Records before and after, their writers, purges and expiries |
+//! | `history/recording.rs` | After sync, which may change further edges | The same, for undo records and the change log |
+//! | `writes/step.rs` | Last in the command | The records, for the batch and the digests |
+//! | `checkpoint/journal.rs` | Before a run is written | What the indexes held before |
+//! | [`ChangeTracker`] | Before a run is written | Keys, for splits and declared indexes |
+//! | `apply.rs` | After a run is written | Vectors, attributes, terms and ends of edges, for the indexes |
+
+#[cfg(test)]
+mod tests;
+mod touched;
+mod tracker;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) use touched::Touched;
+pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
+
+use super::indexes::attributes::MemoryChange;
+use super::indexes::text_index::TextChange;
+use super::overlay::edge_of;
+use super::records::history::Entry;
+use super::records::{LoadRecord, MemoryRecord, VectorRecord};
+use crate::command::PartitionCommand;
+use crate::edges::{EdgeRecord, Properties};
+use crate::history::{EdgeImage, Origin, Subject};
+use crate::index::VectorId;
+use crate::storage::TableRef;
+use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, MemoryHash, MemoryId, OverlayDot};
+
+#[derive(Default)]
+pub struct ChangeSet {
+    pub stamp: Hlc,
+    pub writer: ClientId,
+    pub origin: Origin,
+
+    /// Boxed: most commands have one, and the map takes room for eleven.
+    pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
+    pub indexed: IndexChanges,
+    /// Memories that were removed because they had expired.
+    pub expired: BTreeSet<MemoryHash>,
+    /// Memories whose history and whose out-edges' history is to be erased.
+    pub purged_memories: BTreeMap<MemoryHash, HashSlot>,
+    /// Subjects whose history is erased: what they were before the command is not kept.
+    pub purged: BTreeSet<Subject>,
+    pub merge_conflicts: Vec<Entry>,
+
+    pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
+    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
+    /// The ids of the sources of edges.
+    pub sources: BTreeMap<MemoryHash, MemoryId>,
+    /// Edges whose evidence a merge or a sync has replaced.
+    pub resets: BTreeSet<EdgeKey>,
+    /// Overlay dots that the command brings into the log.
+    pub adopting: Vec<OverlayDot>,
+
+    pub inserted: Vec<(VectorId, VectorRecord)>,
+    pub killed: Vec<VectorId>,
+    /// A branch has replaced or removed a vector of its parent.
+    pub hides_inherited: bool,
+    /// The index has stand-ins from this command on.
+    pub begins_stand_ins: bool,
+    /// A generation begins, worn out or not.
+    pub renews: bool,
+
+    /// A load, which storage takes in before the batch. The other fields do not name its records.
+    pub load: Option<Loading>,
+}
+
+/// Every write of a memory, in order, as the attribute and keyword indexes take it.
+#[derive(Default)]
+pub struct IndexChanges {
+    pub attributes: Vec<MemoryChange>,
+    pub text: Vec<TextChange>,
+}
+
+/// An edge as readers see it before and after a command.
+pub struct ChangedEdge {
+    pub before: Option<EdgeImage>,
+    pub after: Option<EdgeImage>,
+    pub has_lost_evidence: bool,
+}
+
+/// A load on its way into the store.
+pub struct Loading {
+    pub record: LoadRecord,
+    pub tables: Vec<TableRef>,
+}
+
+impl ChangeSet {
+    /// Notes who writes and when. The commands of history and of sync do so themselves.
+    pub fn note_author(&mut self, command: &PartitionCommand) {
+        if let Some(write) = command.write() {
+            (self.stamp, self.writer) = (write.stamp, write.client);
+        } else if let PartitionCommand::Adopt { deltas } = command {
+            self.stamp = deltas.iter().map(|it| it.stamp).max().unwrap_or_default();
+        }
+    }
+
+    /// The memories that are changed, or whose history is erased.
+    pub fn changed_memories(&self) -> BTreeSet<MemoryHash> {
+        let changed = self.memories.iter().filter(|(_, it)| it.is_changed());
+        let purged = self.purged.iter().filter_map(|subject| match subject {
+            Subject::Memory(hash) => Some(*hash),
+            Subject::Edge(_) => None,
+        });
+        changed.map(|(hash, _)| *hash).chain(purged).collect()
+    }
+
+    /// The same for edges; an adopted one comes with its own writer. Adds the ids in the command to `sources`, which
+    /// costs a hash for each operation and so waits until a reader asks.
+    pub fn changed_edges(
+        &mut self,
+        command: &PartitionCommand,
+    ) -> BTreeMap<EdgeKey, Option<ClientId>> {
+        let purged = self.purged.iter().filter_map(|subject| match subject {
+            Subject::Edge(key) => Some(key),
+            Subject::Memory(_) => None,
+        });
+        let keys = changed_keys(&self.edges).chain(changed_keys(&self.edge_properties));
+        let mut edges = BTreeMap::from_iter(keys.chain(purged).map(|key| (key.clone(), None)));
+        if let Some(write) = command.write().filter(|_| !edges.is_empty()) {
+            let ids = write
+                .ops
+                .iter()
+                .filter_map(|(_, op)| op.memory_or_slot().ok());
+            self.sources.extend(ids.map(|id| (id.hash(), id.clone())));
+        } else if let PartitionCommand::Adopt { deltas } = command {
+            for delta in deltas {
+                let key = edge_of(delta);
+                self.sources.insert(key.from, delta.from.clone());
+                if let Some(writer) = edges.get_mut(&key) {
+                    *writer = Some(delta.request.client);
+                }
+            }
+        }
+        edges
+    }
+
+    /// A memory that the command has read, as it was stored.
+    pub fn memory_before(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
+        self.memories.get(&hash)?.before()
+    }
+
+    pub fn creates(&self, hash: MemoryHash) -> bool {
+        (self.memories.get(&hash)).is_some_and(|it| !it.existed() && it.now().is_some())
+    }
+
+    pub fn removes(&self, hash: MemoryHash) -> bool {
+        (self.memories.get(&hash)).is_some_and(|it| it.existed() && it.now().is_none())
+    }
+
+    pub fn purges(&self, hash: MemoryHash) -> bool {
+        self.purged_memories.contains_key(&hash)
+    }
+
+    /// Memories that come, go, or whose out-edges change.
+    pub fn graph_sources(&self) -> impl Iterator<Item = MemoryHash> {
+        let memories = self.memories.iter();
+        let memories = memories.filter(|(_, it)| it.existed() != it.now().is_some());
+        let sources = changed_keys(&self.edges).map(|key| key.from);
+        let mut last = None;
+        let hashes = memories.map(|(hash, _)| *hash).chain(sources);
+        hashes.filter(move |hash| last.replace(*hash) != Some(*hash))
+    }
+
+    /// Memories to which an edge changes.
+    pub fn graph_targets(&self) -> impl Iterator<Item = MemoryHash> {
+        changed_keys(&self.edges).map(|key| key.to)
+    }
+}
+
+fn changed_keys<T>(records: &BTreeMap<EdgeKey, Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
+    (records.iter()).filter_map(|(key, it)| it.is_changed().then_some(key))
+}
