@@ -33,4 +33,4 @@ pub use engram_types::{
     state, text,
 };
 #[doc(hidden)]
-pub use engram_types::{conversation, time, transaction};
+pub use engram_types::{conversation, time, transaction, value};

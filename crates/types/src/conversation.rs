@@ -72,13 +72,8 @@ impl MessageMarks {
     /// `None` if the property is not that of a message.
     #[must_use]
     pub fn of(property: Option<&Value>) -> Option<Self> {
-        let Value::Object(fields) = property? else {
-            return None;
-        };
-        let text = |field| match fields.get(field) {
-            Some(Value::Text(text)) => text.as_str(),
-            _ => "",
-        };
+        let fields = property?.as_object()?;
+        let text = |field| fields.get(field).and_then(Value::as_text).unwrap_or("");
         Some(Self {
             turn: TurnKey::parse(text(TURN))?,
             session: text(SESSION).to_owned(),

@@ -66,17 +66,12 @@ impl Derivation {
         if is_name_id(id) {
             return Some(Self::Name);
         }
-        let Value::Object(fields) = marks? else {
-            return None;
-        };
+        let fields = marks?.as_object()?;
         if let Some(document) = fields.get(DOCUMENT).and_then(id_in) {
             return (document.as_str() != id).then_some(Self::Chunk(document));
         }
-        let lists = [EPISODES, DOCUMENTS].map(|field| match fields.get(field) {
-            Some(Value::List(ids)) => ids.as_slice(),
-            _ => &[],
-        });
-        let sources = lists.into_iter().flatten().filter_map(id_in);
+        let lists = [EPISODES, DOCUMENTS].map(|field| fields.get(field)?.as_list());
+        let sources = lists.into_iter().flatten().flatten().filter_map(id_in);
         is_semantic_id(id).then(|| Self::Semantic(sources.collect()))
     }
 
@@ -92,22 +87,14 @@ impl Derivation {
 }
 
 fn id_in(value: &Value) -> Option<MemoryId> {
-    match value {
-        Value::Text(id) => MemoryId::new(id.as_str()).ok(),
-        _ => None,
-    }
+    MemoryId::new(value.as_text()?).ok()
 }
 
 /// Reads the property [`REPLACES`].
 #[must_use]
 pub fn predecessors_in(property: Option<&Value>) -> Vec<MemoryHash> {
-    let Some(Value::List(hashes)) = property else {
-        return Vec::new();
-    };
-    let parse = |hash: &Value| match hash {
-        Value::Text(digits) => u128::from_str_radix(digits, 16).ok(),
-        _ => None,
-    };
+    let hashes = property.and_then(Value::as_list).unwrap_or_default();
+    let parse = |hash: &Value| u128::from_str_radix(hash.as_text()?, 16).ok();
     let hashes = hashes.iter().take(PREDECESSORS_KEPT).filter_map(parse);
     hashes.map(|it| MemoryHash(it.to_be_bytes())).collect()
 }

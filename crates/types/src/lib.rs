@@ -31,4 +31,6 @@ pub mod text;
 pub mod time;
 #[doc(hidden)]
 pub mod transaction;
+#[doc(hidden)]
+pub mod value;
 pub mod vector;

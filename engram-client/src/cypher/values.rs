@@ -4,20 +4,21 @@ use std::collections::BTreeMap;
 
 use engram_proto::v1;
 use engram_proto::v1::value::Kind;
+use engram_types::value::tags;
 use serde_json::Value as Json;
 
 type Fields = BTreeMap<String, v1::Value>;
 
 const TEXT_TAGS: [&str; 9] = [
-    "$date",
-    "$time",
-    "$localtime",
-    "$datetime",
-    "$localdatetime",
-    "$duration",
-    "$point",
-    "$bytes",
-    "$float",
+    tags::DATE,
+    tags::TIME,
+    tags::LOCAL_TIME,
+    tags::DATE_TIME,
+    tags::LOCAL_DATE_TIME,
+    tags::DURATION,
+    tags::POINT,
+    tags::BYTES,
+    tags::FLOAT,
 ];
 
 /// What an object in a result stands for.
@@ -42,17 +43,18 @@ impl<'a> Tagged<'a> {
         let Some(Kind::Object(v1::ValueObject { fields })) = &value.kind else {
             return None;
         };
-        let only = fields.first_key_value().filter(|_| fields.len() == 1);
-        Some(match only.map(|(tag, inner)| (tag.as_str(), &inner.kind)) {
-            Some(("$node", Some(Kind::Object(it)))) => Self::Node(&it.fields),
-            Some(("$relationship", Some(Kind::Object(it)))) => Self::Relationship(&it.fields),
-            Some(("$path", Some(Kind::Object(it)))) => Self::Path(&it.fields),
-            Some(("$map", Some(Kind::Object(it)))) => Self::Map(&it.fields),
-            Some((tag, Some(Kind::Text(text)))) if TEXT_TAGS.contains(&tag) => {
-                Self::Text(&tag[1..], text)
-            }
-            _ => Self::Map(fields),
-        })
+        Some(
+            match tags::of(fields).map(|(tag, inner)| (tag, &inner.kind)) {
+                Some(("node", Some(Kind::Object(it)))) => Self::Node(&it.fields),
+                Some(("relationship", Some(Kind::Object(it)))) => Self::Relationship(&it.fields),
+                Some(("path", Some(Kind::Object(it)))) => Self::Path(&it.fields),
+                Some((tags::MAP, Some(Kind::Object(it)))) => Self::Map(&it.fields),
+                Some((tag, Some(Kind::Text(text)))) if TEXT_TAGS.contains(&tag) => {
+                    Self::Text(tag, text)
+                }
+                _ => Self::Map(fields),
+            },
+        )
     }
 }
 

@@ -180,10 +180,8 @@ impl Record {
     /// `None` unless [`Self::to_value`] could have made it.
     #[must_use]
     pub fn from_value(value: &Value) -> Option<Self> {
-        let Value::Object(fields) = value else {
-            return None;
-        };
-        let text = |key| text_of(fields.get(key)?);
+        let fields = value.as_object()?;
+        let text = |key| fields.get(key)?.as_text();
         let hex = |digits| u128::from_str_radix(digits, 16).ok();
         let (Value::List(ids), Value::Integer(support)) =
             (fields.get(EPISODES)?, fields.get("support")?)
@@ -194,7 +192,7 @@ impl Record {
         let member = |(place, id): (usize, &Value)| {
             let digits = digests.get(place * DIGEST_DIGITS..(place + 1) * DIGEST_DIGITS)?;
             Some(Member {
-                id: MemoryId::new(text_of(id)?).ok()?,
+                id: MemoryId::new(id.as_text()?).ok()?,
                 digest: u64::from_str_radix(digits, 16).ok()?,
             })
         };
@@ -210,13 +208,6 @@ impl Record {
             run: hex(run)?,
             rest: hex(rest)?,
         })
-    }
-}
-
-fn text_of(value: &Value) -> Option<&str> {
-    match value {
-        Value::Text(text) => Some(text),
-        _ => None,
     }
 }
 

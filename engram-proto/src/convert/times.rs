@@ -1,24 +1,12 @@
 //! The times that a stored memory states (ADR 0049).
 
 use engram_types::conversation::MessageMarks;
-use engram_types::model::{PropertyValue, Value};
 use engram_types::text::document::PROPERTY;
 use engram_types::time::{Validity, shown};
 
 use crate::v1;
 
 impl v1::Memory {
-    #[doc(hidden)]
-    #[must_use]
-    pub fn exact_property(&self, key: &str) -> Option<Value> {
-        match self.values.get(key) {
-            Some(exact) => exact.clone().try_into().ok(),
-            None => {
-                (PropertyValue::try_from(self.properties.get(key)?.clone()).ok()).map(Value::from)
-            }
-        }
-    }
-
     #[doc(hidden)]
     #[must_use]
     pub fn validity(&self) -> Validity {

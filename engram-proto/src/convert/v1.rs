@@ -2,44 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use engram_types::model::{Decay, Memory, Metric, PropertyValue, Quantization};
+use engram_types::model::{Decay, Memory, Metric, Quantization};
 
 use super::{DecodeError, values_to_api};
 use crate::v1 as api;
-
-impl From<&PropertyValue> for api::PropertyValue {
-    fn from(value: &PropertyValue) -> Self {
-        use api::property_value::Value;
-        let value = match value {
-            PropertyValue::Text(text) => Value::Text(text.clone()),
-            PropertyValue::Number(number) => Value::Number(*number),
-            PropertyValue::Boolean(boolean) => Value::Boolean(*boolean),
-            PropertyValue::List(items) => Value::List(api::TextList {
-                items: items.clone(),
-            }),
-        };
-        Self { value: Some(value) }
-    }
-}
-
-impl TryFrom<api::PropertyValue> for PropertyValue {
-    type Error = DecodeError;
-
-    fn try_from(message: api::PropertyValue) -> Result<Self, DecodeError> {
-        use api::property_value::Value;
-        Ok(
-            match message
-                .value
-                .ok_or(DecodeError::Missing("a property's value"))?
-            {
-                Value::Text(text) => Self::Text(text),
-                Value::Number(number) => Self::Number(number),
-                Value::Boolean(boolean) => Self::Boolean(boolean),
-                Value::List(list) => Self::List(list.items),
-            },
-        )
-    }
-}
 
 /// A memory as the API shows it.
 #[must_use]

@@ -7,6 +7,40 @@ use engram_types::model::{PropertyValue, Value, Values, set_property};
 use super::DecodeError;
 use crate::v1::{self as api, value::Kind};
 
+impl From<&PropertyValue> for api::PropertyValue {
+    fn from(value: &PropertyValue) -> Self {
+        use api::property_value::Value;
+        let value = match value {
+            PropertyValue::Text(text) => Value::Text(text.clone()),
+            PropertyValue::Number(number) => Value::Number(*number),
+            PropertyValue::Boolean(boolean) => Value::Boolean(*boolean),
+            PropertyValue::List(items) => Value::List(api::TextList {
+                items: items.clone(),
+            }),
+        };
+        Self { value: Some(value) }
+    }
+}
+
+impl TryFrom<api::PropertyValue> for PropertyValue {
+    type Error = DecodeError;
+
+    fn try_from(message: api::PropertyValue) -> Result<Self, DecodeError> {
+        use api::property_value::Value;
+        Ok(
+            match message
+                .value
+                .ok_or(DecodeError::Missing("a property's value"))?
+            {
+                Value::Text(text) => Self::Text(text),
+                Value::Number(number) => Self::Number(number),
+                Value::Boolean(boolean) => Self::Boolean(boolean),
+                Value::List(list) => Self::List(list.items),
+            },
+        )
+    }
+}
+
 impl From<&Value> for api::Value {
     fn from(value: &Value) -> Self {
         let kind = match value {
@@ -118,7 +152,29 @@ impl From<serde_json::Value> for api::Value {
     }
 }
 
+impl api::PropertyValue {
+    /// `None` if it is empty, or of a kind that this release does not know.
+    #[doc(hidden)]
+    pub fn into_json(self) -> Option<serde_json::Value> {
+        use api::property_value::Value as Simple;
+        Some(match self.value? {
+            Simple::Text(text) => text.into(),
+            Simple::Number(number) => number.into(),
+            Simple::Boolean(boolean) => boolean.into(),
+            Simple::List(list) => list.items.into(),
+        })
+    }
+}
+
 impl api::Value {
+    #[doc(hidden)]
+    pub fn as_text(&self) -> Option<&str> {
+        match &self.kind {
+            Some(Kind::Text(text)) => Some(text),
+            _ => None,
+        }
+    }
+
     /// The value as plain JSON.
     #[must_use]
     pub fn to_json(&self) -> serde_json::Value {
@@ -171,19 +227,22 @@ impl api::Memory {
             .insert(key, api::PropertyValue { value: simple });
     }
 
+    /// One property, from `values` or else from `properties`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn exact_property(&self, key: &str) -> Option<Value> {
+        if let Some(exact) = self.values.get(key) {
+            return exact.clone().try_into().ok();
+        }
+        let simple = PropertyValue::try_from(self.properties.get(key)?.clone());
+        simple.ok().map(Value::from)
+    }
+
     /// All properties, from both `properties` and `values`.
     #[must_use]
     pub fn json_properties(&self) -> serde_json::Map<String, serde_json::Value> {
-        use api::property_value::Value as Simple;
-        let simple = self.properties.iter().filter_map(|(key, simple)| {
-            let json: serde_json::Value = match simple.value.as_ref()? {
-                Simple::Text(text) => text.as_str().into(),
-                Simple::Number(number) => (*number).into(),
-                Simple::Boolean(boolean) => (*boolean).into(),
-                Simple::List(list) => list.items.clone().into(),
-            };
-            Some((key.clone(), json))
-        });
+        let simple = self.properties.iter();
+        let simple = simple.filter_map(|(key, it)| Some((key.clone(), it.clone().into_json()?)));
         let exact = (self.values.iter()).map(|(key, value)| (key.clone(), value.to_json()));
         simple.chain(exact).collect()
     }

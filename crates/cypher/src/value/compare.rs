@@ -1,6 +1,10 @@
 //! Equality and comparison, which may be unknown, and the total order of `ORDER BY`.
+//!
+//! Booleans, numbers and strings compare as [`ValueRef`] defines. This file adds null, NaN and Cypher's own types.
 
 use std::cmp::Ordering;
+
+use engram_types::value::{Number, ValueRef};
 
 use super::{Map, NodeId, Path, RelationshipId, Value};
 
@@ -31,6 +35,19 @@ enum Comparison {
 }
 
 impl Value {
+    /// A boolean, a number or a string as the engine sees it. NaN is none of these, since it has no order.
+    #[doc(hidden)]
+    #[inline]
+    pub fn scalar(&self) -> Option<ValueRef<'_>> {
+        Some(match self {
+            Self::Bool(boolean) => ValueRef::Boolean(*boolean),
+            Self::Int(integer) => ValueRef::Number(Number::Integer((*integer).into())),
+            Self::Float(float) if !float.is_nan() => ValueRef::Number(Number::Float(*float)),
+            Self::String(text) => ValueRef::Text(text),
+            _ => return None,
+        })
+    }
+
     /// `self = other`. `None` is null.
     #[inline]
     pub fn equals(&self, other: &Self) -> Option<bool> {
@@ -74,21 +91,19 @@ impl Value {
 
     /// The order of two scalars of one comparable type, neither of them NaN.
     #[inline]
-    fn order_scalars(&self, other: &Self) -> Option<Ordering> {
+    pub(super) fn order_scalars(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
+            // Three shortcuts for the inner loop of a sort. A test holds them to the last arm.
             (Self::Int(a), Self::Int(b)) => Some(a.cmp(b)),
             (Self::Float(a), Self::Float(b)) => a.partial_cmp(b),
-            (Self::Int(a), Self::Float(b)) => order_int_and_float(*a, *b),
-            (Self::Float(a), Self::Int(b)) => order_int_and_float(*b, *a).map(Ordering::reverse),
             (Self::String(a), Self::String(b)) => Some(a.cmp(b)),
-            (Self::Bool(a), Self::Bool(b)) => Some(a.cmp(b)),
             (Self::Bytes(a), Self::Bytes(b)) => Some(a.cmp(b)),
             (Self::Date(a), Self::Date(b)) => Some(a.cmp(b)),
             (Self::LocalTime(a), Self::LocalTime(b)) => Some(a.cmp(b)),
             (Self::Time(a), Self::Time(b)) => Some(a.cmp(b)),
             (Self::LocalDateTime(a), Self::LocalDateTime(b)) => Some(a.cmp(b)),
             (Self::DateTime(a), Self::DateTime(b)) => Some(a.cmp(b)),
-            _ => None,
+            _ => self.scalar()?.compare(other.scalar()?),
         }
     }
 
@@ -161,12 +176,6 @@ fn all_equal<'a>(pairs: impl Iterator<Item = (&'a Value, &'a Value)>) -> Option<
         }
     }
     result
-}
-
-/// Exact also where the integer has no float of its own.
-fn order_int_and_float(int: i64, float: f64) -> Option<Ordering> {
-    let rounded = (int as f64).partial_cmp(&float)?;
-    Some(rounded.then_with(|| i128::from(int).cmp(&(float as i128))))
 }
 
 fn first_difference(mut orderings: impl Iterator<Item = Ordering>) -> Ordering {

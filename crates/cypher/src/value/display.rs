@@ -5,8 +5,9 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use engram_types::value::tags;
 
-use super::{List, VECTOR_TAG, Value};
+use super::{List, Value};
 use crate::temporal::DateTime;
 use crate::{Error, ErrorKind, Result};
 
@@ -142,15 +143,15 @@ impl Value {
     /// never change.
     pub fn to_tagged_text(&self) -> Option<(&'static str, String)> {
         Some(match self {
-            Self::Float(value) if !value.is_finite() => ("float", Float(*value).to_string()),
-            Self::Bytes(bytes) => ("bytes", BASE64.encode(bytes)),
-            Self::Date(value) => ("date", value.to_string()),
-            Self::LocalTime(value) => ("localtime", value.to_string()),
-            Self::Time(value) => ("time", value.to_string()),
-            Self::LocalDateTime(value) => ("localdatetime", value.to_string()),
-            Self::DateTime(value) => ("datetime", value.to_string()),
-            Self::Duration(value) => ("duration", value.to_string()),
-            Self::Point(point) => ("point", point.to_well_known_text()),
+            Self::Float(value) if !value.is_finite() => (tags::FLOAT, Float(*value).to_string()),
+            Self::Bytes(bytes) => (tags::BYTES, BASE64.encode(bytes)),
+            Self::Date(value) => (tags::DATE, value.to_string()),
+            Self::LocalTime(value) => (tags::LOCAL_TIME, value.to_string()),
+            Self::Time(value) => (tags::TIME, value.to_string()),
+            Self::LocalDateTime(value) => (tags::LOCAL_DATE_TIME, value.to_string()),
+            Self::DateTime(value) => (tags::DATE_TIME, value.to_string()),
+            Self::Duration(value) => (tags::DURATION, value.to_string()),
+            Self::Point(point) => (tags::POINT, point.to_well_known_text()),
             _ => return None,
         })
     }
@@ -162,23 +163,23 @@ impl Value {
         let unreadable =
             |expected: &str| invalid(format!("cannot read {} as {expected}", excerpt(text)));
         Ok(match tag {
-            "float" => Self::Float(text.parse().map_err(|_| unreadable("a float"))?),
-            "bytes" => Self::Bytes(
+            tags::FLOAT => Self::Float(text.parse().map_err(|_| unreadable("a float"))?),
+            tags::BYTES => Self::Bytes(
                 BASE64
                     .decode(text)
                     .map_err(|_| unreadable("base64"))?
                     .into(),
             ),
-            VECTOR_TAG => Self::List(
+            tags::VECTOR => Self::List(
                 List::from_packed_text(text).ok_or_else(|| unreadable("a packed vector"))?,
             ),
-            "date" => Self::Date(text.parse()?),
-            "localtime" => Self::LocalTime(text.parse()?),
-            "time" => Self::Time(text.parse()?),
-            "localdatetime" => Self::LocalDateTime(text.parse()?),
-            "datetime" => DateTime::from_stored(text)?.into(),
-            "duration" => Self::Duration(Arc::new(text.parse()?)),
-            "point" => Self::Point(Arc::new(text.parse()?)),
+            tags::DATE => Self::Date(text.parse()?),
+            tags::LOCAL_TIME => Self::LocalTime(text.parse()?),
+            tags::TIME => Self::Time(text.parse()?),
+            tags::LOCAL_DATE_TIME => Self::LocalDateTime(text.parse()?),
+            tags::DATE_TIME => DateTime::from_stored(text)?.into(),
+            tags::DURATION => Self::Duration(Arc::new(text.parse()?)),
+            tags::POINT => Self::Point(Arc::new(text.parse()?)),
             _ => {
                 return Err(invalid(format!(
                     "unknown type {}; use date, time, localtime, datetime, localdatetime, duration, point, bytes or float",

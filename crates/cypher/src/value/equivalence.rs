@@ -1,5 +1,6 @@
 //! Equivalence, by which `DISTINCT` and grouping tell values apart: `Eq` and `Hash` of [`Value`].
 
+use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
@@ -19,8 +20,8 @@ impl PartialEq for Value {
             (Self::Bool(a), Self::Bool(b)) => a == b,
             (Self::Int(a), Self::Int(b)) => a == b,
             (Self::Float(a), Self::Float(b)) => a == b || (a.is_nan() && b.is_nan()),
-            (Self::Int(int), Self::Float(float)) | (Self::Float(float), Self::Int(int)) => {
-                exact_int(*float) == Some(*int)
+            (Self::Int(_), Self::Float(_)) | (Self::Float(_), Self::Int(_)) => {
+                self.order_scalars(other) == Some(Ordering::Equal)
             }
             (Self::String(a), Self::String(b)) => a == b,
             (Self::Bytes(a), Self::Bytes(b)) => a == b,

@@ -213,3 +213,19 @@ fn a_long_match_can_be_cancelled() {
         Regexes::default().matches(&"a".repeat(1 << 20).into(), &"(.*a){100}".into(), &work);
     assert_eq!(found.unwrap_err().kind(), ErrorKind::Interrupted);
 }
+
+#[test]
+fn scalars_compare_as_in_filters_and_constraints() {
+    let samples = samples();
+    let scalars = samples.iter().filter_map(|it| Some((it, it.scalar()?)));
+    for (a, one) in scalars.clone() {
+        for (b, other) in scalars.clone() {
+            assert_eq!(a.order_scalars(b), one.compare(other), "{a} {b}");
+            assert_eq!(
+                a == b,
+                one.equality_key() == other.equality_key(),
+                "{a} {b}"
+            );
+        }
+    }
+}

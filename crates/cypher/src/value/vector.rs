@@ -6,7 +6,7 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use super::{List, Value};
 
 /// The tag of the text of a packed vector.
-pub const VECTOR_TAG: &str = "vector";
+pub const VECTOR_TAG: &str = engram_types::value::tags::VECTOR;
 /// Before the little-endian components in base64. These are stored, so they never change.
 const SINGLE: &str = "f32:";
 const DOUBLE: &str = "f64:";

@@ -1,6 +1,6 @@
 //! The keys of the attribute index. The order of their bytes is that of the values, so a comparison is a range.
 
-use engram_core::filter::Scalar;
+use engram_core::value::ValueRef;
 
 /// Bytes of a text that a pack's index holds. Only its record tells how a longer one compares with a text that begins alike.
 pub const PACK_TEXT_BYTES_MAX: usize = 128;
@@ -31,35 +31,37 @@ pub fn named(kind: Kind, name: impl AsRef<[u8]>) -> Vec<u8> {
 }
 
 /// What the keys of all values of this one's type begin with.
-pub fn typed(kind: Kind, path: &str, value: Scalar<'_>) -> Vec<u8> {
+pub fn typed(kind: Kind, path: &str, value: ValueRef<'_>) -> Vec<u8> {
     let tag = match value {
-        Scalar::Null => 0,
-        Scalar::Boolean(_) => 1,
-        Scalar::Number(_) => 2,
-        Scalar::Text(_) => 3,
+        ValueRef::Null => 0,
+        ValueRef::Boolean(_) => 1,
+        ValueRef::Number(_) => 2,
+        ValueRef::Text(_) => 3,
+        // They have no order, so the index has no such keys.
+        ValueRef::List(_) | ValueRef::Object(_) => 4,
     };
     [&[kind as u8], path.as_bytes(), &[END, tag]].concat()
 }
 
-pub fn valued(kind: Kind, path: &str, value: Scalar<'_>) -> Vec<u8> {
+pub fn valued(kind: Kind, path: &str, value: ValueRef<'_>) -> Vec<u8> {
     let mut key = typed(kind, path, value);
     match value {
-        Scalar::Null => {}
-        Scalar::Boolean(boolean) => key.push(boolean.into()),
-        Scalar::Number(number) => {
+        ValueRef::Null | ValueRef::List(_) | ValueRef::Object(_) => {}
+        ValueRef::Boolean(boolean) => key.push(boolean.into()),
+        ValueRef::Number(number) => {
             // Most significant first, and the remainder without its sign.
-            let mut bytes = number.to_bytes();
+            let mut bytes = number.key().to_bytes();
             bytes[1] ^= 0x80;
             key.extend(bytes.iter().rev());
         }
-        Scalar::Text(text) => key.extend(text.bytes().take(PACK_TEXT_BYTES_MAX)),
+        ValueRef::Text(text) => key.extend(text.bytes().take(PACK_TEXT_BYTES_MAX)),
     }
     key
 }
 
 /// Whether other values have the same key.
-pub fn is_cut(value: Scalar<'_>) -> bool {
-    matches!(value, Scalar::Text(text) if text.len() >= PACK_TEXT_BYTES_MAX)
+pub fn is_cut(value: ValueRef<'_>) -> bool {
+    matches!(value, ValueRef::Text(text) if text.len() >= PACK_TEXT_BYTES_MAX)
 }
 
 /// The least key above this one.

@@ -3,13 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use engram_core::filter::{
-    Comparison, EdgeTest, Expression, Filter, Literal, Scalar, TaggedTexts, Test,
-};
+use engram_core::filter::{Comparison, EdgeTest, Expression, Filter, Literal, TaggedTexts, Test};
 use engram_core::partition::Direction;
 use engram_core::scope::Scope;
 use engram_core::storage::prefix_end;
 use engram_core::transaction::SCHEMA_LABEL;
+use engram_core::value::{ValueRef, top_level_keys};
 use futures::future::{BoxFuture, try_join_all};
 use futures::try_join;
 use roaring::RoaringBitmap;
@@ -88,7 +87,7 @@ fn compared(prefix: Vec<u8>, how: Comparison, (key, is_cut): (Vec<u8>, bool)) ->
 }
 
 fn value_keys(kind: Kind, path: &str, how: Comparison, literal: &Literal) -> Keys {
-    let value = literal.scalar();
+    let value = literal.view();
     compared(
         keys::typed(kind, path, value),
         how,
@@ -97,7 +96,7 @@ fn value_keys(kind: Kind, path: &str, how: Comparison, literal: &Literal) -> Key
 }
 
 fn tagged_keys(candidates: &TaggedTexts) -> Keys {
-    let key = |text: &str| keys::valued(Kind::Value, &candidates.path, Scalar::Text(text));
+    let key = |text: &str| keys::valued(Kind::Value, &candidates.path, ValueRef::Text(text));
     key(&candidates.texts.start)..key(&candidates.texts.end)
 }
 
@@ -127,7 +126,7 @@ fn bound(expression: &Expression) -> Option<Window<'_>> {
         return None;
     };
     let is_plain =
-        *comparison != Comparison::NotEqual && !key.contains('.') && !keys::is_cut(value.scalar());
+        *comparison != Comparison::NotEqual && !key.contains('.') && !keys::is_cut(value.view());
     is_plain.then(|| Window {
         path: key,
         keys: value_keys(Kind::Value, key, *comparison, value),
@@ -395,8 +394,8 @@ impl Pack {
         for literal in literals {
             certain.push(value_keys(kind, path, how, literal));
             doubtful.extend((literal.temporal_candidates(path, how).iter()).map(tagged_keys));
-            if keys::is_cut(literal.scalar()) {
-                doubtful.push(only(keys::valued(kind, path, literal.scalar())));
+            if keys::is_cut(literal.view()) {
+                doubtful.push(only(keys::valued(kind, path, literal.view())));
             }
         }
         self.at_path(path, certain, doubtful).await
@@ -415,12 +414,8 @@ impl Pack {
 
     /// The keys of the memories that may have values at a path which the index lacks.
     pub(super) fn unindexed(&self, path: &str) -> Vec<Keys> {
-        let outer = path
-            .match_indices('.')
-            .map(|(dot, _)| &path[..dot])
-            .chain([path]);
-        let outer = outer.filter(|_| self.totals.has_unindexed);
-        outer
+        top_level_keys(path)
+            .filter(|_| self.totals.has_unindexed)
             .map(|key| only(keys::named(Kind::Unindexed, key)))
             .collect()
     }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use engram_core::conversation::{
     HAS_MESSAGES, HAS_VALIDITY, MESSAGE_LABEL, MessageMarks, TURN_PATH,
 };
-use engram_core::filter::{Filter, Scalar};
+use engram_core::filter::Filter;
 use engram_core::partition::Scored;
 use engram_core::scope::Scope;
 use engram_core::text::document::PROPERTY;
 use engram_core::text::{KeywordQuery, Statistics, Term};
 use engram_core::types::{Memory, MemoryHash, MemoryId};
+use engram_core::value::ValueRef;
 use futures::try_join;
 use roaring::RoaringBitmap;
 
@@ -259,7 +260,7 @@ impl Pack {
 
     /// The messages whose turn key is within one of the bounds, in any order.
     pub async fn messages_within(&self, bounds: &[(&str, &str)]) -> Result<Vec<Memory>> {
-        let key = |text: &str| keys::valued(Kind::Value, TURN_PATH, Scalar::Text(text));
+        let key = |text: &str| keys::valued(Kind::Value, TURN_PATH, ValueRef::Text(text));
         let mut ranges = self.unindexed(TURN_PATH);
         ranges.extend(
             bounds

@@ -3,10 +3,9 @@
 use std::io;
 use std::path::Path;
 
-use engram_core::filter::{Number, Scalar};
 use engram_core::scope::split_id;
 use engram_core::text::Term;
-use engram_core::types::{PropertyValue, Value};
+use engram_core::value::{Number, PropertiesRef, ValueRef};
 
 use super::body::{Body, put_counted_rows, put_number};
 use super::sorter::Sorter;
@@ -39,45 +38,20 @@ impl Keys {
         (self.bytes <= PACK_PROPERTY_KEY_BYTES_MAX).then_some(())
     }
 
-    fn simple(&mut self, path: &str, value: &PropertyValue) -> Option<()> {
+    fn value(&mut self, path: &str, value: ValueRef<'_>) -> Option<()> {
         self.add(keys::named(Kind::Exists, path))?;
-        let scalar = match value {
-            PropertyValue::Text(text) => Scalar::Text(text),
-            PropertyValue::Number(number) => Scalar::Number(Number::float(*number)),
-            PropertyValue::Boolean(boolean) => Scalar::Boolean(*boolean),
-            PropertyValue::List(items) => {
-                return items.iter().try_for_each(|it| {
-                    self.add(keys::valued(Kind::Member, path, Scalar::Text(it)))
-                });
-            }
-        };
-        self.add(keys::valued(Kind::Value, path, scalar))
-    }
-
-    fn value(&mut self, path: &str, value: &Value) -> Option<()> {
-        self.add(keys::named(Kind::Exists, path))?;
-        if let Some(scalar) = Scalar::of(value) {
-            return self.add(keys::valued(Kind::Value, path, scalar));
+        if value.is_scalar() {
+            return self.add(keys::valued(Kind::Value, path, value));
         }
-        if let Value::List(items) = value {
-            if items.len() > LISTED_FLOATS && items.iter().any(|it| matches!(it, Value::Float(_))) {
-                return None;
-            }
-            (items.iter().filter_map(Scalar::of))
-                .try_for_each(|it| self.add(keys::valued(Kind::Member, path, it)))?;
+        let is_float = |it| matches!(it, ValueRef::Number(Number::Float(_)));
+        if value.members().count() > LISTED_FLOATS && value.members().any(is_float) {
+            return None;
         }
-        self.below(path, value)
-    }
-
-    /// A path goes through a list into each of its members.
-    fn below(&mut self, path: &str, value: &Value) -> Option<()> {
-        match value {
-            Value::List(items) => items.iter().try_for_each(|item| self.below(path, item)),
-            Value::Object(fields) => fields
-                .iter()
-                .try_for_each(|(key, inner)| self.value(&format!("{path}.{key}"), inner)),
-            _ => Some(()),
+        for member in value.members().filter(|it| it.is_scalar()) {
+            self.add(keys::valued(Kind::Member, path, member))?;
         }
+        let mut fields = value.objects().flatten();
+        fields.try_for_each(|(key, inner)| self.value(&format!("{path}.{key}"), inner.view()))
     }
 }
 
@@ -110,23 +84,15 @@ impl Indexes {
             .labels
             .iter()
             .try_for_each(|label| self.add(Kind::Label, label, row))?;
-        for (key, value) in &record.properties {
-            self.add_property(key, row, |keys| keys.simple(key, value))?;
-        }
-        for (key, value) in &record.values {
-            self.add_property(key, row, |keys| keys.value(key, value))?;
+        for (key, value) in PropertiesRef::new(&record.properties, &record.values).iter() {
+            self.add_property(key, value, row)?;
         }
         Ok(())
     }
 
-    fn add_property(
-        &mut self,
-        name: &str,
-        row: Row,
-        gather: impl FnOnce(&mut Keys) -> Option<()>,
-    ) -> io::Result<()> {
+    fn add_property(&mut self, name: &str, value: ValueRef<'_>, row: Row) -> io::Result<()> {
         let mut keys = Keys::default();
-        if gather(&mut keys).is_none() {
+        if keys.value(name, value).is_none() {
             self.has_unindexed = true;
             keys.keys = vec![
                 keys::named(Kind::Unindexed, name),

@@ -10,15 +10,16 @@ pub use value::{EdgeValue, EvidenceSums};
 
 use crate::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, EDGE_VECTORS_BYTES_MAX};
 use crate::model::{MemoryError, Value, Values, values_bytes};
+use crate::value::tags;
 
 /// The property that records who or what asserted an edge.
 pub const SOURCE: &str = "source";
 
-/// Cypher stores a packed vector as an object with this one key.
-const VECTOR_TAG: &str = "$vector";
-
 fn is_packed_vector(value: &Value) -> bool {
-    matches!(value, Value::Object(it) if it.len() == 1 && it.contains_key(VECTOR_TAG))
+    matches!(
+        value.as_object().and_then(tags::of),
+        Some((tags::VECTOR, _))
+    )
 }
 
 /// Checks the number and the size of an edge's properties. Each has passed [`Value::check`](crate::model::Value::check).

@@ -3,18 +3,17 @@
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::scalar::{Number, Scalar};
 use super::times::TimeField;
 use super::{Comparison, EdgeTest, Expression, Filter, Literal, Test};
-use crate::model::{Hlc, Memory, PropertyValue, Unit, Value, Values};
+use crate::model::{Hlc, Memory, PropertyValue, Unit, Values};
+use crate::value::{PropertiesRef, ValueRef};
 
 /// What a filter looks at.
 #[derive(Clone, Copy)]
 struct Parts<'a> {
     id: &'a str,
     labels: &'a BTreeSet<String>,
-    properties: &'a BTreeMap<String, PropertyValue>,
-    values: &'a Values,
+    properties: PropertiesRef<'a>,
     confidence: Unit,
     /// Of the creation and the last write.
     times: Option<(Hlc, Hlc)>,
@@ -50,8 +49,7 @@ impl Filter {
         self.expression.holds(Parts {
             id: memory.id.as_str(),
             labels: &memory.labels,
-            properties: &memory.properties,
-            values: &memory.values,
+            properties: PropertiesRef::new(&memory.properties, &memory.values),
             confidence: memory.confidence,
             times: Some((memory.created, memory.updated)),
             has_edge,
@@ -69,8 +67,7 @@ impl Filter {
         self.expression.holds(Parts {
             id: "",
             labels,
-            properties,
-            values: &Values::new(),
+            properties: PropertiesRef::new(properties, &Values::new()),
             confidence,
             times: None,
             has_edge: &|_| false,
@@ -93,19 +90,16 @@ impl Expression {
 impl Test {
     fn holds(&self, parts: Parts<'_>) -> bool {
         let compares = |path: &str, comparison: Comparison, value: &Literal| {
-            let holds = |held: Scalar<'_>| comparison.holds(held.order(value.scalar()));
-            let simple = parts.properties.get(path).and_then(simple_scalar);
-            simple.is_some_and(holds)
-                || any_in(parts.values, path, &|held| {
-                    comparison.holds(order(held, value))
-                })
+            let holds = |held: ValueRef<'_>| comparison.holds(order(held, value));
+            parts.properties.any_at(path, &holds)
         };
         match self {
             Self::Label(any) => any.iter().any(|label| parts.labels.contains(label)),
-            Self::Exists(key) => {
-                parts.properties.contains_key(key) || any_in(parts.values, key, &|_| true)
-            }
-            Self::Has { key, item } => has(parts, key, item),
+            Self::Exists(key) => parts.properties.any_at(key, &|_| true),
+            Self::Has { key, item } => parts.properties.any_at(key, &|held| {
+                held.members()
+                    .any(|it| order(it, item) == Some(Ordering::Equal))
+            }),
             Self::In { key, values } => {
                 (values.iter()).any(|value| compares(key, Comparison::Equal, value))
             }
@@ -140,45 +134,10 @@ impl Test {
 }
 
 /// How a stored value compares with a literal; `None` between types.
-fn order(held: &Value, literal: &Literal) -> Option<Ordering> {
-    match Scalar::of(held) {
-        Some(scalar) => scalar.order(literal.scalar()),
-        None => literal.temporal_order(held),
-    }
-}
-
-fn has(parts: Parts<'_>, path: &str, item: &Literal) -> bool {
-    let is_item = |held: &Value| order(held, item) == Some(Ordering::Equal);
-    let in_texts = matches!(parts.properties.get(path), Some(PropertyValue::List(texts))
-        if texts.iter().any(|text| Scalar::Text(text).order(item.scalar()) == Some(Ordering::Equal)));
-    let in_list = |held: &Value| matches!(held, Value::List(items) if items.iter().any(is_item));
-    in_texts || any_in(parts.values, path, &in_list)
-}
-
-fn simple_scalar(value: &PropertyValue) -> Option<Scalar<'_>> {
-    match value {
-        PropertyValue::Text(text) => Some(Scalar::Text(text)),
-        PropertyValue::Number(number) => Some(Scalar::Number(Number::float(*number))),
-        PropertyValue::Boolean(boolean) => Some(Scalar::Boolean(*boolean)),
-        PropertyValue::List(_) => None,
-    }
-}
-
-/// Whether any value at `path` passes. A dot separates two keys or is part of one key.
-fn any_in(object: &Values, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
-    let below = |(dot, _)| {
-        let inner = object.get(&path[..dot]);
-        inner.is_some_and(|inner| any_below(inner, &path[dot + 1..], passes))
-    };
-    object.get(path).is_some_and(passes) || path.match_indices('.').any(below)
-}
-
-/// A path goes through a list into each of its members.
-fn any_below(value: &Value, path: &str, passes: &dyn Fn(&Value) -> bool) -> bool {
-    match value {
-        Value::Object(fields) => any_in(fields, path, passes),
-        Value::List(items) => items.iter().any(|item| any_below(item, path, passes)),
-        _ => false,
+fn order(held: ValueRef<'_>, literal: &Literal) -> Option<Ordering> {
+    match held {
+        ValueRef::Object(fields) => literal.temporal_order(fields),
+        _ => held.compare(literal.view()),
     }
 }
 

@@ -9,20 +9,18 @@ mod evaluate;
 mod lexer;
 mod parser;
 mod render;
-mod scalar;
 mod scoped;
 mod temporal;
 mod times;
 
 #[doc(hidden)]
-pub use scalar::{Number, Scalar};
-#[doc(hidden)]
 pub use temporal::TaggedTexts;
 #[doc(hidden)]
 pub use times::TimeTest;
 
-use crate::model::{MemoryId, Relation, Unit};
+use crate::model::{MemoryId, Relation, Unit, Value};
 use crate::scope::Scope;
+use crate::value::ValueRef;
 
 /// A parsed filter.
 #[derive(Clone, Debug, PartialEq)]
@@ -118,14 +116,18 @@ pub struct EdgeTest {
 pub enum Literal {
     /// It also compares with temporal values, if it is written as one.
     Text(String),
-    Number(f64),
-    /// A number written without a fraction or an exponent that fits in 64 bits.
-    Integer(i128),
-    Boolean(bool),
-    Null,
-    /// A text of a lookup. Replicas of different releases repeat lookups to validate a commit, and must find the same
-    /// memories, so it compares only with texts.
-    OnlyText(String),
+    /// A scalar that compares only with its own type. The texts of a lookup are such: replicas of different releases
+    /// repeat lookups to validate a commit, and must find the same memories.
+    Plain(Value),
+}
+
+impl Literal {
+    pub fn view(&self) -> ValueRef<'_> {
+        match self {
+            Self::Text(text) => ValueRef::Text(text),
+            Self::Plain(value) => value.view(),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use super::{
     Comparison, EdgeTest, Expression, Filter, FilterError, FilterErrorReason, Literal, Test,
 };
 use crate::limits::{FILTER_BYTES_MAX, FILTER_DEPTH_MAX};
-use crate::model::{MemoryId, Relation, Unit};
+use crate::model::{MemoryId, Relation, Unit, Value};
 use crate::scope::Scope;
 
 /// The bytes and the levels that a node may put around a caller's filter.
@@ -302,11 +302,15 @@ impl Parser {
     fn literal(&mut self) -> Parsed<Literal> {
         let literal = match self.peek() {
             Token::Text(text) => Literal::Text(text.clone()),
-            Token::Number(number) => Literal::Number(*number),
-            Token::Integer(integer) => Literal::Integer(*integer),
-            Token::Word(word) if word.eq_ignore_ascii_case("null") => Literal::Null,
-            Token::Word(word) if word.eq_ignore_ascii_case("true") => Literal::Boolean(true),
-            Token::Word(word) if word.eq_ignore_ascii_case("false") => Literal::Boolean(false),
+            Token::Number(number) => Literal::Plain(Value::Float(*number)),
+            Token::Integer(integer) => Literal::Plain(Value::Integer(*integer)),
+            Token::Word(word) if word.eq_ignore_ascii_case("null") => Literal::Plain(Value::Null),
+            Token::Word(word) if word.eq_ignore_ascii_case("true") => {
+                Literal::Plain(Value::Boolean(true))
+            }
+            Token::Word(word) if word.eq_ignore_ascii_case("false") => {
+                Literal::Plain(Value::Boolean(false))
+            }
             _ => return Err(self.unexpected("text in quotes, a number, true, false or null")),
         };
         self.take();

@@ -4,6 +4,7 @@ use std::fmt::{self, Display, Formatter, Write};
 
 use super::lexer::is_name;
 use super::{Comparison, Expression, Filter, Literal, Test};
+use crate::value::{Number, ValueRef};
 
 impl Filter {
     /// The filter that a property is a list with this text.
@@ -102,12 +103,13 @@ impl Display for Test {
 
 impl Display for Literal {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Text(text) | Self::OnlyText(text) => quoted(f, text),
-            Self::Number(number) => write!(f, "{number:?}"),
-            Self::Integer(integer) => integer.fmt(f),
-            Self::Null => f.write_str("null"),
-            Self::Boolean(boolean) => boolean.fmt(f),
+        match self.view() {
+            ValueRef::Text(text) => quoted(f, text),
+            ValueRef::Number(Number::Float(float)) => write!(f, "{float:?}"),
+            ValueRef::Number(Number::Integer(integer)) => integer.fmt(f),
+            ValueRef::Boolean(boolean) => boolean.fmt(f),
+            ValueRef::Null => f.write_str("null"),
+            ValueRef::List(_) | ValueRef::Object(_) => unreachable!("a literal is a scalar"),
         }
     }
 }

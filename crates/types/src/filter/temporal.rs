@@ -11,7 +11,8 @@ use jiff::civil::{self, DateTime};
 use jiff::fmt::temporal::Pieces;
 
 use super::{Comparison, Literal};
-use crate::model::Value;
+use crate::model::Values;
+use crate::value::tags;
 
 const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
 const SECOND_NANOS: i128 = 1_000_000_000;
@@ -36,9 +37,9 @@ enum Kind {
 impl Kind {
     fn tags(self) -> &'static [&'static str] {
         match self {
-            Self::Instant => &["$date", "$datetime", "$localdatetime"],
-            Self::TimeOfDay => &["$time", "$localtime"],
-            Self::Duration => &["$duration"],
+            Self::Instant => &[tags::DATE, tags::DATE_TIME, tags::LOCAL_DATE_TIME],
+            Self::TimeOfDay => &[tags::TIME, tags::LOCAL_TIME],
+            Self::Duration => &[tags::DURATION],
         }
     }
 }
@@ -67,16 +68,9 @@ impl Temporal {
         Some(Self { kind, nanos })
     }
 
-    fn of_stored(value: &Value) -> Option<Self> {
-        let Value::Object(fields) = value else {
-            return None;
-        };
-        match fields.first_key_value() {
-            Some((tag, Value::Text(text))) if fields.len() == 1 && tag.starts_with('$') => {
-                Self::parse(text).filter(|it| it.kind.tags().contains(&tag.as_str()))
-            }
-            _ => None,
-        }
+    fn of_stored(fields: &Values) -> Option<Self> {
+        let (tag, content) = tags::of(fields)?;
+        Self::parse(content.as_text()?).filter(|it| it.kind.tags().contains(&tag))
     }
 
     /// Disjoint ranges that hold every spelling of the values that satisfy the comparison.
@@ -199,7 +193,7 @@ impl Literal {
     }
 
     /// How a stored temporal value compares with this literal. `None` unless both are of one kind.
-    pub(super) fn temporal_order(&self, stored: &Value) -> Option<Ordering> {
+    pub(super) fn temporal_order(&self, stored: &Values) -> Option<Ordering> {
         let (stored, own) = (Temporal::of_stored(stored)?, self.temporal()?);
         (stored.kind == own.kind).then(|| stored.nanos.cmp(&own.nanos))
     }
@@ -215,7 +209,7 @@ impl Literal {
         let spellings = own.spellings(comparison);
         let of_tag = |tag| {
             spellings.iter().map(move |texts| TaggedTexts {
-                path: format!("{path}.{tag}"),
+                path: format!("{path}.{}{tag}", tags::MARK),
                 texts: texts.clone(),
             })
         };
@@ -226,6 +220,7 @@ impl Literal {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::Value;
 
     /// Groups of equal values, in ascending order.
     const INSTANTS: &[&str] = &[
@@ -257,8 +252,8 @@ mod tests {
         "$duration=P1Y $duration=P12M",
     ];
 
-    fn stored(tag: &str, text: &str) -> Value {
-        Value::Object([(tag.to_owned(), Value::Text(text.to_owned()))].into())
+    fn stored(tag: &str, text: &str) -> Values {
+        [(tag.to_owned(), Value::Text(text.to_owned()))].into()
     }
 
     /// The kind, the rank, the tag and the text of each value.
@@ -324,7 +319,7 @@ mod tests {
         for (tag, text) in [("date", "2030-01-01"), ("$time", "2030-01-01")] {
             assert_eq!(Temporal::of_stored(&stored(tag, text)), None);
         }
-        let plain = Literal::OnlyText("2030-01-01".to_owned());
+        let plain = Literal::Plain(Value::Text("2030-01-01".to_owned()));
         assert_eq!(plain.temporal_order(&stored("$date", "2030-01-01")), None);
     }
 }

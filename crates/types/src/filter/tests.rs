@@ -211,10 +211,10 @@ fn literal() -> impl Strategy<Value = Literal> {
         any::<String>().prop_map(Literal::Text),
         any::<f64>()
             .prop_filter("finite", |n| n.is_finite())
-            .prop_map(Literal::Number),
-        any::<bool>().prop_map(Literal::Boolean),
-        any::<i64>().prop_map(|integer| Literal::Integer(integer.into())),
-        Just(Literal::Null),
+            .prop_map(|float| Literal::Plain(Value::Float(float))),
+        any::<bool>().prop_map(|boolean| Literal::Plain(Value::Boolean(boolean))),
+        any::<i64>().prop_map(|integer| Literal::Plain(Value::Integer(integer.into()))),
+        Just(Literal::Plain(Value::Null)),
     ]
 }
 

@@ -1,6 +1,7 @@
 //! Tests of a memory's own times, such as `created >= "2026-05-01"`.
 
 use super::{Comparison, Expression, Literal, Test};
+use crate::model::Value;
 use crate::time::{MESSAGE_TIME, VALID_FROM, VALID_TO};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl TimeTest {
             Expression::Test(Test::Compare {
                 key: key.to_owned(),
                 comparison: self.comparison,
-                value: Literal::Integer(self.millis.into()),
+                value: Literal::Plain(Value::Integer(self.millis.into())),
             })
         };
         let first_of = |key: &str, otherwise: Expression| {

@@ -22,10 +22,7 @@ fn name_of(entry: &Value) -> Option<&str> {
         Value::List(items) => items.first(),
         _ => None,
     };
-    match name? {
-        Value::Text(name) => Some(name),
-        _ => None,
-    }
+    name?.as_text()
 }
 
 pub(super) fn definitions(schema: Option<&MemoryImage>) -> Vec<Definition<'_>> {

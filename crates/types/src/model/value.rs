@@ -107,10 +107,7 @@ impl Value {
             }
             Self::Text(text) => Some(PropertyValue::Text(text.clone())),
             Self::List(items) => {
-                let text = |item: &Self| match item {
-                    Self::Text(text) => Some(text.clone()),
-                    _ => None,
-                };
+                let text = |item: &Self| item.as_text().map(str::to_owned);
                 let texts: Option<Vec<String>> = items.iter().map(text).collect();
                 texts.map(PropertyValue::List)
             }

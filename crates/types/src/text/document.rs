@@ -20,9 +20,7 @@ pub const PAGES: &str = "engram_pages";
 /// The id under which a search returns a chunk, unless that is its own.
 #[must_use]
 pub fn hit_id(memory: &Memory) -> Option<String> {
-    let Value::Object(fields) = memory.values.get(PROPERTY)? else {
-        return None;
-    };
+    let fields = memory.values.get(PROPERTY)?.as_object()?;
     match (fields.get(SINGLE_HIT)?, fields.get(DOCUMENT)?) {
         (Value::Boolean(true), Value::Text(id)) => Some(id.clone()),
         _ => None,
@@ -45,8 +43,6 @@ pub fn is_blank(text: &str) -> bool {
 
 /// Whether the memory with this id and these values is the first chunk of a document.
 pub(crate) fn is_first_chunk(id: &MemoryId, values: &Values) -> bool {
-    let Some(Value::Object(fields)) = values.get(PROPERTY) else {
-        return false;
-    };
-    matches!(fields.get(DOCUMENT), Some(Value::Text(document)) if document == id.as_str())
+    let marks = values.get(PROPERTY).and_then(Value::as_object);
+    marks.and_then(|it| it.get(DOCUMENT)?.as_text()) == Some(id.as_str())
 }

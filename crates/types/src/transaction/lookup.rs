@@ -5,9 +5,7 @@ use serde::{Deserialize, Serialize};
 use crate::filter::{Comparison, Expression, Filter, Literal, Test};
 use crate::model::Value;
 use crate::scope::Scope;
-
-/// A float that JSON cannot hold is stored as an object with this one key.
-pub const FLOAT_TAG: &str = "$float";
+use crate::value::tags;
 
 /// Field and variant order is part of the log's format.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -63,7 +61,8 @@ impl ValueTest {
                     }))
                 });
                 let within = all_of(bounds.collect()).unwrap_or_else(|| exists(key.to_owned()));
-                Expression::Or(vec![within, exists(format!("{key}.{FLOAT_TAG}"))])
+                let not_finite = exists(format!("{key}.{}", tags::key(tags::FLOAT)));
+                Expression::Or(vec![within, not_finite])
             }
         }
     }
@@ -77,11 +76,6 @@ fn all_of(mut parts: Vec<Expression>) -> Option<Expression> {
 }
 
 fn literal(value: &Value) -> Option<Literal> {
-    match value {
-        Value::Boolean(boolean) => Some(Literal::Boolean(*boolean)),
-        Value::Integer(integer) => Some(Literal::Integer(*integer)),
-        Value::Float(float) => Some(Literal::Number(*float)),
-        Value::Text(text) => Some(Literal::OnlyText(text.clone())),
-        Value::Null | Value::List(_) | Value::Object(_) => None,
-    }
+    let can_match = value.view().is_scalar() && *value != Value::Null;
+    can_match.then(|| Literal::Plain(value.clone()))
 }

@@ -5,7 +5,7 @@ mod lookup;
 mod schema;
 
 pub use commit::{Commit, EdgeEdit, Heading, Observation, Premises};
-pub use lookup::{FLOAT_TAG, Lookup, ValueTest};
+pub use lookup::{Lookup, ValueTest};
 #[doc(hidden)]
 pub use schema::{DEFINITIONS_PROPERTY, DUPLICATES_STATEMENT, is_in_feed, is_schema, is_schema_id};
 pub use schema::{SCHEMA_ID, SCHEMA_LABEL, UNIQUE_PROPERTY, UniqueKey, schema_hash};

@@ -79,13 +79,8 @@ impl UniqueKey {
     }
 
     fn of_entry(entry: &Value) -> Option<Self> {
-        let Value::List(items) = entry else {
-            return None;
-        };
-        let mut texts = items.iter().map(|item| match item {
-            Value::Text(text) => Some(text.clone()),
-            _ => None,
-        });
+        let items = entry.as_list()?.iter();
+        let mut texts = items.map(|item| item.as_text().map(str::to_owned));
         let constraint = Self {
             name: texts.next()??,
             is_on_edges: texts.next()?? == ON_EDGES,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::GraphView;
 use super::observe::digest_of;
-use super::unique::{claim_part, value_of};
+use super::unique::value_of;
 use crate::history::{HistoryError, MergeSpec, Position, Subject};
 use crate::partition::history::{EdgeDecision, Merger};
 use crate::partition::{Direction, Partition};
@@ -16,6 +16,7 @@ use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, SCHEMA_LABEL, UniqueKey, schema_hash};
 use crate::types::{EdgeKey, Memory, MemoryHash, Value, Values};
+use crate::value::ValueRef;
 
 /// The search in a partition ends with so many.
 const DUPLICATES_LISTED_MAX: usize = 100;
@@ -144,7 +145,8 @@ impl Search<'_> {
         let (state, key) = (self.state, &self.constraint.keys[0]);
         let mut new_values = Vec::new();
         for hash in changed {
-            new_values.extend(self.enter_memory(*hash)?.and_then(|it| value_of(&it, key)));
+            let memory = self.enter_memory(*hash)?;
+            new_values.extend(memory.and_then(|it| value_of(&it, key).map(ValueRef::to_value)));
         }
         let mut rows = state.view.rows(&Lookup {
             scope: self.scope.clone(),
@@ -169,7 +171,8 @@ impl Search<'_> {
         let memory = self.memory_in_scope(hash)?;
         let memory = memory.filter(|it| it.labels.contains(&self.constraint.label));
         if let Some(memory) = &memory {
-            self.enter(&Subject::Memory(hash), &|key| value_of(memory, key))?;
+            let value = |key: &str| value_of(memory, key).map(ValueRef::to_value);
+            self.enter(&Subject::Memory(hash), &value)?;
         }
         Ok(memory)
     }
@@ -216,7 +219,7 @@ impl Search<'_> {
         let Some(values) = values.filter(|_| self.found.len() < DUPLICATES_LISTED_MAX) else {
             return Ok(());
         };
-        let claim = digest_of(&Vec::from_iter(values.values().map(claim_part)));
+        let claim = digest_of(&ValueRef::Object(&values).equality_key());
         let first = self.holders.entry(claim).or_insert_with(|| subject.clone());
         if first != subject {
             let mut holders = [self.state.name(first)?, self.state.name(subject)?];

@@ -11,9 +11,10 @@ use crate::partition::device_sync::is_device;
 use crate::storage::StorageError;
 use crate::transaction::{Heading, Lookup, Observation, schema_hash};
 use crate::types::{
-    BackupKey, Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Value,
-    Values, values_bytes,
+    BackupKey, Decay, EdgeKey, HashSlot, MemoryHash, MemoryId, Relation, Sequence, Unit, Values,
+    values_bytes,
 };
+use crate::value::join_properties;
 
 /// An answer to a list of memories or edges ends with the one that brings it to this size.
 const PAGE_BYTES: usize = 2 << 20;
@@ -122,14 +123,11 @@ pub struct GraphEdge {
 
 impl From<FoundMemory> for GraphNode {
     fn from(FoundMemory { memory, embedding }: FoundMemory) -> Self {
-        let mut properties = memory.values;
-        let simple = memory.properties.into_iter();
-        properties.extend(simple.map(|(key, value)| (key, Value::from(value))));
         Self {
             id: memory.id,
             content: memory.content,
             labels: memory.labels,
-            properties,
+            properties: join_properties(memory.properties, memory.values),
             confidence: memory.confidence,
             expires_at_millis: memory.expires_at_millis,
             embedding,

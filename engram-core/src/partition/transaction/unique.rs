@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use super::GraphView;
 use crate::command::{Op, Rejection};
-use crate::filter::Scalar;
-use crate::keys;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::partition::writes::apply_op::updated;
@@ -15,9 +13,10 @@ use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, SCHEMA_ID, UniqueKey, ValueTest, schema_hash};
-use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange, Value};
+use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange};
+use crate::value::{PropertiesRef, ValueRef};
 
-/// The values of a memory under the keys of a constraint, in a form in which equal numbers are equal bytes.
+/// The equality keys of a memory's values under the keys of a constraint.
 type Claim = Vec<Vec<u8>>;
 
 /// What the writes of one run share.
@@ -33,44 +32,26 @@ pub struct Uniqueness<'a> {
     claims: BTreeMap<UniqueKey, (usize, BTreeMap<Claim, Vec<MemoryHash>>)>,
 }
 
-pub(super) fn value_of(memory: &Memory, key: &str) -> Option<Value> {
-    let simple = memory.properties.get(key).cloned().map(Value::from);
-    let value = simple.or_else(|| memory.values.get(key).cloned());
-    value.filter(|value| *value != Value::Null)
-}
-
-/// One part of a [`Claim`].
-pub(super) fn claim_part(value: &Value) -> Vec<u8> {
-    let tagged = |tag: u8, bytes: &[u8]| [&[tag], bytes].concat();
-    match (value, Scalar::of(value)) {
-        (_, Some(Scalar::Number(number))) => tagged(0, &number.to_bytes()),
-        (Value::List(items), _) => {
-            let items = Vec::from_iter(items.iter().map(claim_part));
-            tagged(1, &keys::encode(&items))
-        }
-        (Value::Object(fields), _) => {
-            let fields = Vec::from_iter(fields.iter().map(|(key, it)| (key, claim_part(it))));
-            tagged(2, &keys::encode(&fields))
-        }
-        _ => tagged(3, &keys::encode(value)),
-    }
+pub(super) fn value_of<'a>(memory: &'a Memory, key: &str) -> Option<ValueRef<'a>> {
+    let value = PropertiesRef::new(&memory.properties, &memory.values).get(key);
+    value.filter(|value| !matches!(value, ValueRef::Null))
 }
 
 fn claim_of(memory: &Memory, constraint: &UniqueKey) -> Option<Claim> {
-    let part = |key: &String| value_of(memory, key).as_ref().map(claim_part);
+    let part = |key: &String| value_of(memory, key).map(ValueRef::equality_key);
     let is_covered = memory.labels.contains(&constraint.label);
     is_covered.then(|| constraint.keys.iter().map(part).collect())?
 }
 
 /// Finds at least the memories with this value.
-fn test_for(key: &str, value: Value) -> (String, ValueTest) {
+fn test_for(key: &str, value: ValueRef<'_>) -> (String, ValueTest) {
     match value {
-        Value::Object(mut fields) => match fields.pop_first() {
-            Some((field, inner)) => test_for(&format!("{key}.{field}"), inner),
+        ValueRef::Object(fields) => match fields.first_key_value() {
+            Some((field, inner)) => test_for(&format!("{key}.{field}"), inner.view()),
             None => (key.to_owned(), ValueTest::Exists),
         },
-        Value::List(_) | Value::Null => (key.to_owned(), ValueTest::Exists),
-        scalar => (key.to_owned(), ValueTest::OneOf(vec![scalar])),
+        ValueRef::List(_) | ValueRef::Null => (key.to_owned(), ValueTest::Exists),
+        scalar => (key.to_owned(), ValueTest::OneOf(vec![scalar.to_value()])),
     }
 }
 

@@ -14,7 +14,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("crates/platform", &[]),
     ("crates/http", &["platform"]),
     ("crates/embed", &["http platform"]),
-    ("crates/cypher", &[]),
+    ("crates/cypher", &["types"]),
     ("crates/bolt", &["cypher"]),
     ("crates/seams", &["types platform"]),
     ("engram-core", &["types platform"]),

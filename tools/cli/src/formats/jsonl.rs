@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_client::types as v1;
+use engram_proto::convert::values_from_api;
 use engram_types::limits;
 use engram_types::model::{
-    EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, check_parts_with_values,
-    set_property,
+    EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, Values, check_parts_with_values,
 };
+use engram_types::value::split_properties;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -189,15 +190,19 @@ fn check_unit(what: &str, value: Option<f64>) -> Result<(), BadLine> {
     }
 }
 
-fn check_properties(memory: &MemoryLine) -> Result<(), BadLine> {
+/// Properties as they are stored, each checked as the server would.
+pub(super) fn checked_values(given: BTreeMap<String, Value>) -> Result<Values, BadLine> {
     let invalid = |reason: &dyn std::fmt::Display| bad("INVALID_PROPERTY", reason);
-    let (mut properties, mut values) = Default::default();
-    for (key, json) in &memory.properties {
-        let value = engram_types::model::Value::try_from(v1::Value::from(json.clone()));
-        let value = value.map_err(|error| invalid(&error))?;
+    let messages = given.into_iter().map(|(key, json)| (key, json.into()));
+    let values = values_from_api(messages).map_err(|error| invalid(&error))?;
+    for (key, value) in &values {
         value.check(key).map_err(|error| invalid(&error))?;
-        set_property(&mut properties, &mut values, key.clone(), value);
     }
+    Ok(values)
+}
+
+fn check_properties(memory: &MemoryLine) -> Result<(), BadLine> {
+    let (properties, values) = split_properties(checked_values(memory.properties.clone())?);
     let labels: BTreeSet<String> = memory.labels.iter().cloned().collect();
     check_parts_with_values(&memory.content, &labels, &properties, &values)
         .map_err(|error| bad(code_of(&error), error))
@@ -206,14 +211,7 @@ fn check_properties(memory: &MemoryLine) -> Result<(), BadLine> {
 /// The value as JSON; a value of a newer server that is not known here is null.
 #[must_use]
 pub fn property_json(value: v1::PropertyValue) -> Value {
-    use v1::property_value::Value as Wire;
-    match value.value {
-        Some(Wire::Text(text)) => text.into(),
-        Some(Wire::Boolean(boolean)) => boolean.into(),
-        Some(Wire::Number(number)) => number.into(),
-        Some(Wire::List(list)) => list.items.into(),
-        None => Value::Null,
-    }
+    value.into_json().unwrap_or_default()
 }
 
 impl EdgeLine {

@@ -2,16 +2,14 @@
 //! timestamps, and the ways in which pandas and Python write a missing value.
 
 use std::collections::BTreeMap;
-use std::fmt::Display;
 
-use engram_client::types as v1;
 use engram_types::edges::check_properties;
-use engram_types::model::{Value, Values};
+use engram_types::model::Values;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::value::RawValue;
 
-use super::jsonl::{BadLine, EdgeLine, MemoryLine, bad, code_of, parse};
+use super::jsonl::{BadLine, EdgeLine, MemoryLine, bad, checked_values, code_of, parse};
 use super::lines::string_length;
 
 /// Latest timestamp that can be stored, in milliseconds since the Unix epoch.
@@ -166,13 +164,8 @@ impl TryFrom<MemoryRecord> for MemoryLine {
 impl EdgeRecord {
     /// The association and its properties, which are checked as the server would.
     pub(crate) fn into_parts(self) -> Result<(EdgeLine, Values), BadLine> {
-        let mut properties = Values::new();
-        for (key, json) in parse_properties(self.properties, self.updated_millis.is_some())? {
-            let invalid = |error: &dyn Display| bad("INVALID_PROPERTY", error);
-            let value = Value::try_from(v1::Value::from(json)).map_err(|error| invalid(&error))?;
-            value.check(&key).map_err(|error| invalid(&error))?;
-            properties.insert(key, value);
-        }
+        let given = parse_properties(self.properties, self.updated_millis.is_some())?;
+        let properties = checked_values(given)?;
         check_properties(&properties).map_err(|error| bad(code_of(&error), error))?;
         let line = EdgeLine {
             from: self.from,

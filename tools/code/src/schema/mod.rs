@@ -6,12 +6,12 @@
 mod language;
 mod symbol_kind;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 #[cfg(not(target_family = "wasm"))]
 use engram_client::{Error, SpaceClient};
-use engram_proto::v1::{Edge, Memory, Value, value::Kind};
+use engram_proto::v1::{Edge, Memory, Value};
 use serde::{Deserialize, Serialize};
 
 pub use language::Language;
@@ -274,12 +274,13 @@ pub fn space_of_branch(space: &str, default_branch: Option<&str>, git_branch: &s
 
 /// Whether the indexer wrote the association.
 pub fn is_derived(edge: &Edge) -> bool {
-    text_of(&edge.properties, edge_property::SOURCE) == Some(SOURCE)
+    let source = edge.properties.get(edge_property::SOURCE);
+    source.and_then(Value::as_text) == Some(SOURCE)
 }
 
 /// How a derived reference was resolved.
 pub fn edge_how(edge: &Edge) -> Option<&str> {
-    text_of(&edge.properties, edge_property::HOW)
+    edge.properties.get(edge_property::HOW)?.as_text()
 }
 
 /// The line of a derived reference in its file, given the `start_line` of its source.
@@ -290,13 +291,6 @@ pub fn edge_line(edge: &Edge, source_start_line: u32) -> Option<u32> {
         .to_json()
         .as_i64()?;
     u32::try_from(offset.checked_add(source_start_line.into())?).ok()
-}
-
-fn text_of<'a>(properties: &'a HashMap<String, Value>, key: &str) -> Option<&'a str> {
-    match &properties.get(key)?.kind {
-        Some(Kind::Text(text)) => Some(text),
-        _ => None,
-    }
 }
 
 /// What a space or branch was indexed from. It is the memory [`IndexState::ID`], whose properties

@@ -5,16 +5,11 @@ use std::sync::Arc;
 
 use engram_core::limits::VALUE_DEPTH_MAX;
 use engram_core::types::{Value as Stored, Values};
-use engram_cypher::value::VECTOR_TAG;
+use engram_core::value::{ValueRef, tags};
 use engram_cypher::{Error, ErrorKind, List, Map, Value};
 use engram_proto::v1;
 
 use crate::api::base::failure::{Failure, InputError};
-
-/// What every tag begins with.
-pub const TAG_MARK: char = '$';
-/// The tag around a map that would otherwise be taken for a tagged value.
-pub const MAP_TAG: &str = "$map";
 
 pub fn parameters(given: BTreeMap<String, v1::Value>) -> Result<Map, Failure> {
     let parameter = |(name, value): (String, v1::Value)| {
@@ -40,28 +35,26 @@ pub fn from_stored(stored: Stored) -> Value {
 }
 
 fn from_object(mut fields: Values) -> Value {
-    if fields.len() == 1
-        && let Some(mut only) = fields.first_entry()
-    {
-        let tag = only.key().strip_prefix(TAG_MARK);
-        if let (Some(tag), Stored::Text(text)) = (tag, only.get())
-            && let Ok(value) = Value::from_tagged_text(tag, text)
-        {
-            return value;
+    match tags::of(&fields) {
+        Some((tag, Stored::Text(text))) => {
+            if let Ok(value) = Value::from_tagged_text(tag, text) {
+                return value;
+            }
         }
-        if only.key() == MAP_TAG
-            && let Stored::Object(inner) = only.get_mut()
-        {
-            fields = std::mem::take(inner);
+        Some((tags::MAP, Stored::Object(_))) => {
+            if let Some((_, Stored::Object(inner))) = fields.pop_first() {
+                fields = inner;
+            }
         }
+        _ => {}
     }
     let entries = fields.into_iter().map(|(key, it)| (key, from_stored(it)));
     Value::Map(entries.collect())
 }
 
-/// Whether a map with these keys needs [`MAP_TAG`].
+/// Whether a map with these keys needs [`tags::MAP`].
 pub fn looks_tagged<'a>(mut keys: impl ExactSizeIterator<Item = &'a Arc<str>>) -> bool {
-    keys.len() == 1 && keys.all(|key| key.starts_with(TAG_MARK))
+    keys.len() == 1 && keys.all(|key| key.starts_with(tags::MARK))
 }
 
 pub fn to_stored(value: &Value) -> Result<Stored, Error> {
@@ -70,17 +63,27 @@ pub fn to_stored(value: &Value) -> Result<Stored, Error> {
 
 /// `None` unless it is a list of floats.
 pub fn packed(list: &List) -> Option<Stored> {
-    let text = Stored::Text(list.to_packed_text()?);
-    Some(Stored::Object(Values::from([(
-        format!("{TAG_MARK}{VECTOR_TAG}"),
-        text,
-    )])))
+    Some(tagged(tags::VECTOR, Stored::Text(list.to_packed_text()?)))
+}
+
+fn tagged(tag: &str, content: Stored) -> Stored {
+    Stored::Object(Values::from([(tags::key(tag), content)]))
+}
+
+/// A boolean, a finite number or a string. The attribute index compares only these: times have several spellings.
+pub fn plain_scalar(value: &Value) -> Option<Stored> {
+    match value {
+        Value::Float(float) if !float.is_finite() => None,
+        _ => value.scalar().map(ValueRef::to_value),
+    }
 }
 
 fn stored_within(value: &Value, levels: usize) -> Result<Stored, Error> {
-    let object = |key: String, value| Stored::Object(Values::from([(key, value)]));
+    if let Some(scalar) = plain_scalar(value) {
+        return Ok(scalar);
+    }
     if let Some((tag, text)) = value.to_tagged_text() {
-        return Ok(object(format!("{TAG_MARK}{tag}"), Stored::Text(text)));
+        return Ok(tagged(tag, Stored::Text(text)));
     }
     if let Some(vector) = value.as_list().filter(|it| it.is_packed()).and_then(packed) {
         return Ok(vector);
@@ -88,10 +91,6 @@ fn stored_within(value: &Value, levels: usize) -> Result<Stored, Error> {
     let inner = |value| stored_within(value, levels - 1);
     Ok(match value {
         Value::Null => Stored::Null,
-        Value::Bool(boolean) => Stored::Boolean(*boolean),
-        Value::Int(integer) => Stored::Integer((*integer).into()),
-        Value::Float(float) => Stored::Float(*float),
-        Value::String(text) => Stored::Text(text.to_string()),
         Value::List(_) | Value::Map(_) if levels == 0 => {
             let message = format!("a property is nested deeper than {VALUE_DEPTH_MAX} levels");
             return Err(Error::new(ErrorKind::Limit, "ValueTooDeep", message));
@@ -103,7 +102,7 @@ fn stored_within(value: &Value, levels: usize) -> Result<Stored, Error> {
                 .map(|(key, it)| Ok((key.to_string(), inner(it)?)));
             let fields = Stored::Object(fields.collect::<Result<_, Error>>()?);
             match looks_tagged(map.keys()) {
-                true => object(MAP_TAG.to_owned(), fields),
+                true => tagged(tags::MAP, fields),
                 false => fields,
             }
         }

@@ -12,8 +12,9 @@ use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
     EdgeKey, Embedding, MemoryHash, MemoryId, Unit, Value as Stored, Values,
-    check_parts_with_values, set_property, values_bytes,
+    check_parts_with_values, values_bytes,
 };
+use engram_core::value::split_properties;
 use engram_cypher::schema::SchemaChange;
 use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS};
 use engram_cypher::transaction::{NodeChange, RelationshipChange};
@@ -226,10 +227,7 @@ impl Builder<'_> {
     ) -> Result<Remember, Error> {
         translate_marks_in(&mut given, self.draft.space.scope().map(Way::In));
         self.checked(input::check_values(&given))?;
-        let (mut properties, mut values) = Default::default();
-        for (key, value) in given {
-            set_property(&mut properties, &mut values, key, value);
-        }
+        let (properties, values) = split_properties(given);
         self.checked(check_parts_with_values(
             content,
             &labels,

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use engram_cluster::routing::MESSAGE_BYTES_MAX;
+use engram_core::value::tags;
 use engram_cypher::outcome::{Counters, Node, Plan, Relationship};
 use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
@@ -14,7 +15,7 @@ use prost::Message as _;
 
 use super::QueryRoom;
 use super::memory::{Memory, ReplyMemory};
-use crate::api::memories::cypher_values::{MAP_TAG, TAG_MARK, looks_tagged};
+use crate::api::memories::cypher_values::looks_tagged;
 
 /// Levels of lists and maps in a result. Protobuf's decoders stop at 100 messages, of which a map takes three.
 const RESULT_DEPTH_MAX: usize = 26;
@@ -199,7 +200,7 @@ impl Builder {
     }
 
     fn tagged(&self, tag: &str, value: Built) -> Built {
-        self.object([(tag, value)])
+        self.object([(tags::key(tag).as_str(), value)])
     }
 
     /// A map of the user's, or with `is_plain` one whose place in the result says that it is a map.
@@ -213,14 +214,14 @@ impl Builder {
         let levels = below(if needs_tag { below(levels)? } else { levels })?;
         let fields = self.object(entries.map(|(key, it)| (&**key, build(self, it, levels))));
         match needs_tag {
-            true => self.tagged(MAP_TAG, fields),
+            true => self.tagged(tags::MAP, fields),
             false => fields,
         }
     }
 
     fn value(&self, given: &Value, levels: usize) -> Built {
         if let Some((tag, text)) = given.to_tagged_text() {
-            return self.tagged(&format!("{TAG_MARK}{tag}"), self.text(&text));
+            return self.tagged(tag, self.text(&text));
         }
         match given {
             Value::Bool(boolean) => Ok(of(Kind::Boolean(*boolean))),
@@ -254,7 +255,7 @@ impl Builder {
                 let nodes = self.list(&path.nodes, |it| self.node(it, levels));
                 let steps = self.list(&path.relationships, |it| self.relationship(it, levels));
                 let parts = [("nodes", nodes), ("relationships", steps)];
-                self.tagged("$path", self.object(parts))
+                self.tagged("path", self.object(parts))
             }
         }
     }
@@ -269,7 +270,7 @@ impl Builder {
             ("properties", properties),
         ];
         let content = node.content.as_deref().map(|it| ("content", self.text(it)));
-        self.tagged("$node", self.object(parts.into_iter().chain(content)))
+        self.tagged("node", self.object(parts.into_iter().chain(content)))
     }
 
     fn relationship(&self, it: &Relationship, levels: usize) -> Built {
@@ -285,7 +286,7 @@ impl Builder {
             ("end_number", Ok(of(Kind::Integer(it.end.id)))),
             ("properties", properties),
         ];
-        self.tagged("$relationship", self.object(parts))
+        self.tagged("relationship", self.object(parts))
     }
 }
 

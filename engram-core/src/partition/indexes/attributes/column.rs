@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::key::{Key, NUMBER_BYTES};
 use super::rows::Row;
 use super::sorted::Sorted;
-use crate::filter::{Number, Scalar};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
+use crate::value::{NumberKey, ValueRef};
 
 /// Whether an entry comes or goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,7 +60,7 @@ pub enum Unvalued {
 
 #[derive(Clone, Default)]
 pub struct Column {
-    pub numbers: Sorted<Number>,
+    pub numbers: Sorted<NumberKey>,
     pub texts: Texts,
     pub booleans: Sorted<bool>,
     pub nulls: Sorted<()>,
@@ -68,17 +68,18 @@ pub struct Column {
 }
 
 impl Column {
-    /// `None` is a list or an object.
-    pub fn edit(&mut self, edit: Edit, value: Option<Scalar<'_>>, row: Row, bytes: &mut usize) {
+    pub fn edit(&mut self, edit: Edit, value: ValueRef<'_>, row: Row, bytes: &mut usize) {
         match value {
-            Some(Scalar::Number(number)) => edit.apply(&mut self.numbers, number, row, bytes),
-            Some(Scalar::Boolean(boolean)) => edit.apply(&mut self.booleans, boolean, row, bytes),
-            Some(Scalar::Null) => edit.apply(&mut self.nulls, (), row, bytes),
-            Some(Scalar::Text(text)) if text.len() <= INDEXED_TEXT_BYTES_MAX => {
+            ValueRef::Number(number) => edit.apply(&mut self.numbers, number.key(), row, bytes),
+            ValueRef::Boolean(boolean) => edit.apply(&mut self.booleans, boolean, row, bytes),
+            ValueRef::Null => edit.apply(&mut self.nulls, (), row, bytes),
+            ValueRef::Text(text) if text.len() <= INDEXED_TEXT_BYTES_MAX => {
                 edit.apply_text(&mut self.texts, text, row, bytes);
             }
-            Some(Scalar::Text(_)) => edit.apply(&mut self.others, Unvalued::LongText, row, bytes),
-            None => edit.apply(&mut self.others, Unvalued::ListOrObject, row, bytes),
+            ValueRef::Text(_) => edit.apply(&mut self.others, Unvalued::LongText, row, bytes),
+            ValueRef::List(_) | ValueRef::Object(_) => {
+                edit.apply(&mut self.others, Unvalued::ListOrObject, row, bytes)
+            }
         }
     }
 

@@ -6,10 +6,11 @@ use super::properties::{ANY_KEY, Path};
 use super::rows::{Row, RowSet};
 use super::sorted::{Place, Sorted};
 use super::{Attributes, Steps};
-use crate::filter::{Comparison, Expression, Filter, Literal, Scalar, TaggedTexts, Test};
+use crate::filter::{Comparison, Expression, Filter, Literal, TaggedTexts, Test};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
 use crate::types::{MemoryHash, MemoryId, Relation};
+use crate::value::{ValueRef, top_level_keys};
 
 /// Rows of a set that one step copies and combines.
 const ROWS_PER_STEP: usize = 64;
@@ -230,15 +231,15 @@ impl Compiler<'_> {
             .filter(|path| name == other_name && !path.is_nested)?
             .values;
         let mut found = Matches::exactly(self.index.live.emptied());
-        match (value.scalar(), other_value.scalar()) {
-            (Scalar::Number(key), Scalar::Number(other_key)) => {
+        match (value.view(), other_value.view()) {
+            (ValueRef::Number(number), ValueRef::Number(other_number)) => {
                 let both = overlap(
-                    range(numbers, how, &key),
-                    range(numbers, other_how, &other_key),
+                    range(numbers, how, &number.key()),
+                    range(numbers, other_how, &other_number.key()),
                 );
                 self.add_range(&mut found.possible, numbers, PerRow::One, both);
             }
-            (Scalar::Text(key), Scalar::Text(other_key)) => {
+            (ValueRef::Text(key), ValueRef::Text(other_key)) => {
                 let both = overlap(range(texts, how, key), range(texts, other_how, other_key));
                 self.add_range(&mut found.possible, texts, PerRow::One, both);
                 self.doubt(&mut found, rows_of(others, &Unvalued::LongText));
@@ -363,15 +364,18 @@ impl Compiler<'_> {
             let mut long_text_may_pass = false;
             for literal in literals {
                 let rows = &mut found.possible;
-                match literal.scalar() {
-                    Scalar::Null => self.add(rows, &column.nulls, per_row, how, &()),
-                    Scalar::Boolean(key) => self.add(rows, &column.booleans, per_row, how, &key),
-                    Scalar::Number(key) => self.add(rows, &column.numbers, per_row, how, &key),
-                    Scalar::Text(key) => {
+                match literal.view() {
+                    ValueRef::Null => self.add(rows, &column.nulls, per_row, how, &()),
+                    ValueRef::Boolean(key) => self.add(rows, &column.booleans, per_row, how, &key),
+                    ValueRef::Number(number) => {
+                        self.add(rows, &column.numbers, per_row, how, &number.key())
+                    }
+                    ValueRef::Text(key) => {
                         self.add(rows, &column.texts, per_row, how, key);
                         long_text_may_pass |=
                             how != Comparison::Equal || key.len() > INDEXED_TEXT_BYTES_MAX;
                     }
+                    ValueRef::List(_) | ValueRef::Object(_) => {}
                 }
             }
             // A temporal value is an object.
@@ -401,8 +405,7 @@ impl Compiler<'_> {
 
     /// Adds the doubt about memories that may have unindexed values at a path.
     fn with_unindexed(&self, mut found: Matches, path: &str) -> Matches {
-        let outer_keys = path.match_indices('.').map(|(dot, _)| &path[..dot]);
-        for key in outer_keys.chain([path, ANY_KEY]) {
+        for key in top_level_keys(path).chain([ANY_KEY]) {
             self.doubt(&mut found, rows_of(&self.index.properties.unindexed, key));
         }
         found

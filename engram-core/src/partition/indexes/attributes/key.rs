@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::column::Unvalued;
 use super::key_list::{KeyList, TextList};
-use crate::filter::Number;
 use crate::index::VectorId;
 use crate::types::{MemoryHash, Unit};
+use crate::value::NumberKey;
 
 pub trait Key: Clone + Ord {
     /// What a key is looked up by.
@@ -59,7 +59,7 @@ macro_rules! fixed_width {
 fixed_width!((), 1, |()| [0], |_| ());
 fixed_width!(bool, 1, |it| [it.into()], |[it]| it != 0);
 fixed_width!(u64, 8, u64::to_le_bytes, u64::from_le_bytes);
-fixed_width!(Number, 10, Number::to_bytes, Number::from_bytes);
+fixed_width!(NumberKey, 10, NumberKey::to_bytes, NumberKey::from_bytes);
 fixed_width!(MemoryHash, 16, |it| it.0, MemoryHash);
 fixed_width!(VectorId, 8, |it| it.0.to_le_bytes(), |it| VectorId(
     u64::from_le_bytes(it)

@@ -7,11 +7,11 @@ use super::key::Key;
 use super::properties::ANY_KEY;
 use super::rows::Row;
 use super::sorted::Sorted;
-use crate::filter::Scalar;
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, SCHEMA_LABEL, ValueTest, is_schema_id, schema_hash};
 use crate::types::Value;
+use crate::value::{ValueRef, top_level_keys};
 
 /// The rows that have one key of an index, as the index holds them.
 fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<&'a [Row]> {
@@ -24,20 +24,20 @@ fn len(runs: &[&[Row]]) -> usize {
 
 impl Column {
     fn runs_of(&self, value: &Value) -> Vec<&[Row]> {
-        match Scalar::of(value) {
-            Some(Scalar::Boolean(key)) => runs_of(&self.booleans, &key),
-            Some(Scalar::Number(key)) => runs_of(&self.numbers, &key),
-            Some(Scalar::Text(key)) => runs_of(&self.texts, key),
-            Some(Scalar::Null) | None => Vec::new(),
+        match value.view() {
+            ValueRef::Boolean(key) => runs_of(&self.booleans, &key),
+            ValueRef::Number(number) => runs_of(&self.numbers, &number.key()),
+            ValueRef::Text(key) => runs_of(&self.texts, key),
+            ValueRef::Null | ValueRef::List(_) | ValueRef::Object(_) => Vec::new(),
         }
     }
 
     fn has(&self, value: &Value, row: Row) -> bool {
-        match Scalar::of(value) {
-            Some(Scalar::Boolean(key)) => self.booleans.contains(&key, row),
-            Some(Scalar::Number(key)) => self.numbers.contains(&key, row),
-            Some(Scalar::Text(key)) => self.texts.contains(key, row),
-            Some(Scalar::Null) | None => false,
+        match value.view() {
+            ValueRef::Boolean(key) => self.booleans.contains(&key, row),
+            ValueRef::Number(number) => self.numbers.contains(&number.key(), row),
+            ValueRef::Text(key) => self.texts.contains(key, row),
+            ValueRef::Null | ValueRef::List(_) | ValueRef::Object(_) => false,
         }
     }
 }
@@ -185,8 +185,7 @@ impl Attributes {
 
     /// The rows that may have one of the values although the index does not hold it.
     fn unindexed_at(&self, path: &str, values: &[Value]) -> Vec<Row> {
-        let outer_keys = path.match_indices('.').map(|(dot, _)| &path[..dot]);
-        let keys = outer_keys.chain([path, ANY_KEY]);
+        let keys = top_level_keys(path).chain([ANY_KEY]);
         let mut rows = Vec::from_iter(keys.flat_map(|it| rows_of(&self.properties.unindexed, it)));
         let is_long =
             |it: &Value| matches!(it, Value::Text(it) if it.len() > INDEXED_TEXT_BYTES_MAX);

@@ -9,11 +9,10 @@ use std::sync::Arc;
 use super::Indexed;
 use super::column::{Column, Edit, Texts};
 use super::rows::Row;
-use crate::filter::{Number, Scalar};
 use crate::limits::{
     INDEXED_BYTES_MAX, INDEXED_PATHS_MAX, INDEXED_TEXT_BYTES_MAX, INDEXED_VALUES_MAX,
 };
-use crate::types::{PropertyValue, Value};
+use crate::value::{ListRef, PropertiesRef, ValueRef};
 
 /// The key in [`Properties::unindexed`] that stands for all keys.
 pub const ANY_KEY: &str = "";
@@ -74,11 +73,8 @@ impl Properties {
             self.note_unindexed(edit, ANY_KEY, row);
             return;
         }
-        for (key, value) in &memory.properties {
-            self.edit_property(edit, key, row, |walk| walk.simple(key, value));
-        }
-        for (key, value) in &memory.values {
-            self.edit_property(edit, key, row, |walk| walk.value(key, value));
+        for (key, value) in PropertiesRef::new(&memory.properties, &memory.values).iter() {
+            self.edit_property(edit, key, value, row);
         }
         if edit == Edit::Remove {
             self.note_unindexed(edit, ANY_KEY, row);
@@ -87,13 +83,7 @@ impl Properties {
 
     /// A removal visits every value. The budget that was left at the insertion is not known, and an insertion skips a
     /// long list and goes on with the values behind it.
-    fn edit_property(
-        &mut self,
-        edit: Edit,
-        key: &str,
-        row: Row,
-        visit: impl FnOnce(&mut Walk<'_>),
-    ) {
+    fn edit_property(&mut self, edit: Edit, key: &str, value: ValueRef<'_>, row: Row) {
         let mut walk = Walk {
             values_left: match edit {
                 Edit::Insert => self.budget.values_per_property,
@@ -105,7 +95,7 @@ impl Properties {
             is_nested: false,
             is_complete: true,
         };
-        visit(&mut walk);
+        walk.value(key, value);
         if !walk.is_complete || edit == Edit::Remove {
             let fits = key.len() <= INDEXED_TEXT_BYTES_MAX;
             self.note_unindexed(edit, if fits { key } else { ANY_KEY }, row);
@@ -135,54 +125,29 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    fn simple(&mut self, path: &str, value: &PropertyValue) {
-        let scalar = match value {
-            PropertyValue::Text(text) => Some(Scalar::Text(text)),
-            PropertyValue::Number(number) => Some(Scalar::Number(Number::float(*number))),
-            PropertyValue::Boolean(boolean) => Some(Scalar::Boolean(*boolean)),
-            PropertyValue::List(_) => None,
-        };
-        self.enter(path, Role::Value, scalar);
-        if let PropertyValue::List(items) = value {
-            for item in items {
-                self.enter(path, Role::Member, Some(Scalar::Text(item)));
-            }
+    fn value(&mut self, path: &str, value: ValueRef<'_>) {
+        self.enter(path, Role::Value, value);
+        // A filter has to read such a memory anyway. Embeddings would otherwise fill the index.
+        if matches!(value, ValueRef::List(ListRef::Values(it)) if it.len() > self.values_left) {
+            self.is_complete = false;
+            return;
         }
-    }
-
-    fn value(&mut self, path: &str, value: &Value) {
-        self.enter(path, Role::Value, Scalar::of(value));
-        if let Value::List(items) = value {
-            // A filter has to read such a memory anyway. Embeddings would otherwise fill the index.
-            if items.len() > self.values_left {
-                self.is_complete = false;
-                return;
-            }
-            for member in items.iter().filter_map(Scalar::of) {
-                self.enter(path, Role::Member, Some(member));
-            }
+        for member in value.members().filter(|it| it.is_scalar()) {
+            self.enter(path, Role::Member, member);
         }
-        self.below(path, value);
-    }
-
-    fn below(&mut self, path: &str, value: &Value) {
-        match value {
-            Value::List(items) => items.iter().for_each(|item| self.below(path, item)),
-            Value::Object(fields) => {
-                self.is_nested = true;
-                for (key, inner) in fields {
-                    if self.values_left == 0 || path.len() + key.len() >= INDEXED_TEXT_BYTES_MAX {
-                        self.is_complete = false;
-                    } else {
-                        self.value(&format!("{path}.{key}"), inner);
-                    }
+        for fields in value.objects() {
+            self.is_nested = true;
+            for (key, inner) in fields {
+                if self.values_left == 0 || path.len() + key.len() >= INDEXED_TEXT_BYTES_MAX {
+                    self.is_complete = false;
+                } else {
+                    self.value(&format!("{path}.{key}"), inner.view());
                 }
             }
-            _ => {}
         }
     }
 
-    fn enter(&mut self, name: &str, role: Role, value: Option<Scalar<'_>>) {
+    fn enter(&mut self, name: &str, role: Role, value: ValueRef<'_>) {
         if self.values_left == 0 || name.len() > INDEXED_TEXT_BYTES_MAX {
             self.is_complete = false;
             return;

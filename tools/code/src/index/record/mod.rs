@@ -245,16 +245,8 @@ impl Record {
     }
 
     pub fn text(&self, key: &str) -> Option<&str> {
-        match &self
-            .properties
-            .iter()
-            .find(|(name, _)| *name == key)?
-            .1
-            .kind
-        {
-            Some(Kind::Text(text)) => Some(text),
-            _ => None,
-        }
+        let (_, value) = self.properties.iter().find(|(name, _)| *name == key)?;
+        value.as_text()
     }
 
     pub fn digests(&self) -> Digests {

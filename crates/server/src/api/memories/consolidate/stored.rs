@@ -10,7 +10,7 @@ use engram_core::derivation::{CONSOLIDATION_SOURCE, is_semantic_id};
 use engram_core::edges::SOURCE;
 use engram_core::scope::split_id;
 use engram_core::text::document::PROPERTY;
-use engram_core::types::{MemoryId, PropertyValue, Unit, Value, Values, set_property};
+use engram_core::types::{MemoryId, Unit, Value, Values, set_property};
 use engram_proto::v1;
 
 use crate::api::base::failure::{Failure, InputError};
@@ -33,13 +33,10 @@ pub(super) fn record_of(memory: &v1::Memory) -> Option<Record> {
 
 /// The value of the property `within`; null counts as absent.
 pub(super) fn owner_of(memory: &v1::Memory, within: &str) -> Option<Value> {
-    let value = match memory.values.get(within) {
-        _ if within.is_empty() => return None,
-        _ if within == WITHIN_SCOPES => Value::Text(split_id(&memory.id).0?.to_owned()),
-        Some(exact) => Value::try_from(exact.clone()).ok()?,
-        None => PropertyValue::try_from(memory.properties.get(within)?.clone())
-            .ok()?
-            .into(),
+    let value = match within {
+        "" => return None,
+        WITHIN_SCOPES => Value::Text(split_id(&memory.id).0?.to_owned()),
+        key => memory.exact_property(key)?,
     };
     (value != Value::Null).then_some(value)
 }

@@ -11,8 +11,9 @@ use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT, is_bla
 use engram_core::text::{self, NAME_LABEL, NameLink};
 use engram_core::time::{SUPERSEDED, VALID_FROM, VALID_TO, Validity, normalise_validity};
 use engram_core::types::{
-    MemoryId, Relation, Unit, Value, Values, check_parts_with_values, set_property, values_bytes,
+    MemoryId, Relation, Unit, Value, Values, check_parts_with_values, values_bytes,
 };
+use engram_core::value::split_properties;
 use engram_proto::convert::{DecodeError, values_from_api, values_to_api};
 use engram_proto::v1;
 
@@ -508,10 +509,7 @@ impl Document {
 
     /// The memory of a chunk, still without terms and vector.
     pub fn remember(&self, chunk: &PlannedChunk, marks: Values) -> Result<Op, InputError> {
-        let (mut properties, mut values) = (BTreeMap::new(), Values::new());
-        for (key, value) in &self.properties {
-            set_property(&mut properties, &mut values, key.clone(), value.clone());
-        }
+        let (properties, mut values) = split_properties(self.properties.clone());
         values.insert(PROPERTY.into(), Value::Object(marks));
         check_parts_with_values(&chunk.content, &self.labels, &properties, &values)?;
         Ok(Op::Remember(Remember {

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_core::command::{Op, Remember, Update};
 use engram_core::text::document::{DOCUMENT, PROPERTY};
 use engram_core::types::{PropertyValue, Unit, Value, Values};
+use engram_core::value::join_properties;
 use engram_proto::convert::properties_from_api;
 use engram_proto::v1;
 
@@ -99,10 +100,10 @@ impl Written {
 }
 
 /// All properties but the marks.
-fn own_properties(simple: BTreeMap<String, PropertyValue>, mut exact: Values) -> Values {
-    exact.extend(simple.into_iter().map(|(key, it)| (key, Value::from(it))));
-    exact.remove(PROPERTY);
-    exact
+fn own_properties(simple: BTreeMap<String, PropertyValue>, exact: Values) -> Values {
+    let mut all = join_properties(simple, exact);
+    all.remove(PROPERTY);
+    all
 }
 
 /// The id of the memory that has to be read before the operation is written.

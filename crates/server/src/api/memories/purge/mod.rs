@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use engram_core::derivation::Derivation;
 use engram_core::device_sync::DeviceId;
 use engram_core::text::document::PROPERTY;
-use engram_core::types::{MemoryHash, MemoryId, Value};
+use engram_core::types::{MemoryHash, MemoryId};
 use engram_proto::v1;
 
 pub(in crate::api) use self::copies::{copy_of, key_of, removal_of, restoration_of};
@@ -45,9 +45,7 @@ pub(in crate::api) enum Sender {
 }
 
 pub(super) fn derivation_of(memory: &v1::Memory) -> Option<Derivation> {
-    let marks = memory.values.get(PROPERTY).cloned();
-    let marks = marks.and_then(|marks| Value::try_from(marks).ok());
-    Derivation::of(&memory.id, marks.as_ref())
+    Derivation::of(&memory.id, memory.exact_property(PROPERTY).as_ref())
 }
 
 pub(in crate::api) fn parsed(ids: &[String]) -> Result<Vec<MemoryId>, InputError> {

@@ -58,13 +58,6 @@ pub(in crate::api) fn fields_of(memory: &v1::Memory) -> Values {
     }
 }
 
-pub(in crate::api) fn text_of(value: &Value) -> Option<&str> {
-    match value {
-        Value::Text(text) => Some(text),
-        _ => None,
-    }
-}
-
 /// Applications drop and insert all but spoken turns freely.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::api) enum Kind {
@@ -188,12 +181,18 @@ impl Turn {
         Some(Self {
             id: Some(memory.id.clone()),
             is_id_derived: fields.contains_key(ID_DERIVED),
-            alias: fields.get(ALIAS).and_then(text_of).map(str::to_owned),
+            alias: fields
+                .get(ALIAS)
+                .and_then(Value::as_text)
+                .map(str::to_owned),
             position: marks.turn.position,
             millis: marks.millis,
             is_time_assumed: fields.contains_key(TIME_ASSUMED),
             gist: Gist::of(&marks, marks.text(&memory.content)),
-            run: fields.get(RUN).and_then(text_of).and_then(Run::parse),
+            run: fields
+                .get(RUN)
+                .and_then(Value::as_text)
+                .and_then(Run::parse),
         })
     }
 
@@ -242,7 +241,7 @@ impl Turn {
         let Some(Value::List(traces)) = fields_of(memory).remove(FORGOTTEN) else {
             return Vec::new();
         };
-        let traces = traces.iter().filter_map(text_of);
+        let traces = traces.iter().filter_map(Value::as_text);
         traces.filter_map(Self::from_trace).collect()
     }
 }

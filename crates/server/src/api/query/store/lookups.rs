@@ -13,25 +13,15 @@ use engram_cypher::{NodeId, Result, Store as _, Value};
 use super::EngineStore;
 use super::caches::{ID_TOKEN, is_node_field};
 use super::nodes::number_of;
+use crate::api::memories::cypher_values::plain_scalar;
 
 /// The first page is small, so that a `LIMIT` ends a scan early.
 const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
 
-/// A value as the index holds it. Times have several spellings, so they are found by a scan of their key.
-fn index_key(value: &Value) -> Option<Stored> {
-    match value {
-        Value::Bool(boolean) => Some(Stored::Boolean(*boolean)),
-        Value::Int(integer) => Some(Stored::Integer((*integer).into())),
-        Value::Float(float) if float.is_finite() => Some(Stored::Float(*float)),
-        Value::String(text) => Some(Stored::Text(text.to_string())),
-        _ => None,
-    }
-}
-
 fn end_of(bound: &Bound<Value>) -> Option<Stored> {
     match bound {
-        Bound::Included(value) | Bound::Excluded(value) => index_key(value),
+        Bound::Included(value) | Bound::Excluded(value) => plain_scalar(value),
         Bound::Unbounded => None,
     }
 }
@@ -49,7 +39,7 @@ fn text_after(prefix: &str) -> Option<Stored> {
 
 /// Passes at least the values that pass the test.
 fn value_test(test: &Test) -> ValueTest {
-    let keys = test.values().map(|values| values.iter().map(index_key));
+    let keys = test.values().map(|values| values.iter().map(plain_scalar));
     match (keys.and_then(Iterator::collect), test) {
         (Some(keys), _) => ValueTest::OneOf(keys),
         (None, Test::Range(low, high)) => match (end_of(low), end_of(high)) {

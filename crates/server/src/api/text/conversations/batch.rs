@@ -16,7 +16,7 @@ use prost::Message as _;
 
 use crate::api::base::failure::InputError;
 use crate::api::base::input::{self, Requester};
-use crate::api::memories::turns::turn::{Gist, Kind, derived_id, text_of};
+use crate::api::memories::turns::turn::{Gist, Kind, derived_id};
 
 /// The key under which the command line names a message's file. It is stored in the property `engram`.
 const SOURCE_KEY: &str = "engram_source";
@@ -180,7 +180,7 @@ impl Message {
         }
         let mut properties = values_from_api(given.properties)?;
         let source = properties.remove(SOURCE_KEY);
-        let source = source.as_ref().and_then(text_of).map(|it| derived_id([it]));
+        let source = source.and_then(|it| Some(derived_id([it.as_text()?])));
         normalise_validity(&mut BTreeMap::new(), &mut properties).map_err(InputError::Invalid)?;
         input::check_values(&properties)?;
         let labels =

@@ -16,6 +16,7 @@ use engram_core::conversation::{MESSAGE_LABEL, MessageMarks};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::Release;
+use engram_core::value::join_properties;
 use engram_proto::convert::{properties_from_api, values_to_api};
 use engram_proto::v1;
 use futures::future::try_join_all;
@@ -200,8 +201,8 @@ impl TextRoom {
 fn chat_message(
     (marks, mut memory): (MessageMarks, v1::Memory),
 ) -> Result<v1::ChatMessage, InputError> {
-    let (simple, mut properties) = properties_from_api(memory.properties, memory.values)?;
-    properties.extend(simple.into_iter().map(|(key, it)| (key, it.into())));
+    let (simple, exact) = properties_from_api(memory.properties, memory.values)?;
+    let mut properties = join_properties(simple, exact);
     properties.remove(PROPERTY);
     memory.labels.retain(|label| label != MESSAGE_LABEL);
     Ok(v1::ChatMessage {

@@ -1,13 +1,14 @@
 //! From the messages of a request and their places to the writes. No I/O.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::conversation::MessageMarks;
 use engram_core::scope::split_id;
 use engram_core::text::document::PROPERTY;
 use engram_core::text::next_link;
-use engram_core::types::{MemoryId, Unit, Value, Values, set_property};
+use engram_core::types::{MemoryId, Unit, Value, Values};
+use engram_core::value::split_properties;
 use engram_proto::v1::{self, MessageOutcome};
 
 use super::align::Place;
@@ -18,7 +19,7 @@ use crate::api::base::failure::InputError;
 use crate::api::base::input;
 use crate::api::memories::turns::turn::{
     ALIAS, FORGOTTEN, Gist, ID_DERIVED, Kind, RUN, Run, SOURCE, TIME_ASSUMED, fields_of,
-    is_derived_id, text_of,
+    is_derived_id,
 };
 
 /// A shorter id may be a counter, which other conversations have too.
@@ -186,7 +187,7 @@ fn check_replacements(
         }
         let fields = fields_of(memory);
         let is_short = batch.plain_id(id).len() < UNIQUE_ID_BYTES;
-        let finding = match (fields.get(SOURCE).and_then(text_of), &message.source) {
+        let finding = match (fields.get(SOURCE).and_then(Value::as_text), &message.source) {
             (Some(stored), Some(sent)) if stored != sent.as_str() => Some("came from another file"),
             (None, Some(_)) if is_short => Some("has another text and an unknown origin"),
             _ => None,
@@ -323,10 +324,7 @@ impl Message {
     }
 
     fn remember(&self, id: MemoryId, marks: &MessageMarks, run: Option<&Run>) -> Op {
-        let (mut properties, mut values) = (BTreeMap::new(), Values::new());
-        for (key, value) in self.properties.clone() {
-            set_property(&mut properties, &mut values, key, value);
-        }
+        let (properties, mut values) = split_properties(self.properties.clone());
         let mut others = Values::from_iter(run.map(|it| (RUN.to_owned(), it.to_value())));
         if !self.has_time {
             others.insert(TIME_ASSUMED.to_owned(), Value::Boolean(true));

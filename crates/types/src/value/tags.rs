@@ -1,0 +1,32 @@
+//! A value that JSON lacks is stored and sent as an object whose only key is a tag, such as `{"$date": "2030-01-01"}`.
+//! The tags are a stored format.
+
+use std::collections::BTreeMap;
+
+/// Precedes the tag in the key.
+pub const MARK: &str = "$";
+
+pub const DATE: &str = "date";
+pub const TIME: &str = "time";
+pub const LOCAL_TIME: &str = "localtime";
+pub const DATE_TIME: &str = "datetime";
+pub const LOCAL_DATE_TIME: &str = "localdatetime";
+pub const DURATION: &str = "duration";
+pub const POINT: &str = "point";
+pub const BYTES: &str = "bytes";
+/// A float that is not finite.
+pub const FLOAT: &str = "float";
+/// A packed list of floats.
+pub const VECTOR: &str = "vector";
+/// Wraps a map that would otherwise be taken for a tagged value.
+pub const MAP: &str = "map";
+
+pub fn key(tag: &str) -> String {
+    [MARK, tag].concat()
+}
+
+/// The tag and the content of an object that has this form.
+pub fn of<T>(fields: &BTreeMap<String, T>) -> Option<(&str, &T)> {
+    let (key, content) = fields.first_key_value().filter(|_| fields.len() == 1)?;
+    Some((key.strip_prefix(MARK)?, content))
+}
