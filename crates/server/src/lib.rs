@@ -11,6 +11,7 @@ pub mod commands;
 pub mod doors;
 pub mod embedding;
 pub mod http;
+mod jobs;
 #[cfg(feature = "rocksdb")]
 pub mod local;
 pub mod security;

@@ -579,6 +579,18 @@ fn metrics_have_help_and_buckets_and_end_with_their_space() {
 }
 
 #[test]
+fn periodic_jobs_report_their_runs() {
+    let node = Node::start("");
+    for job in "expiry keyword-backfill reembeds history merges schedules residency".split(' ') {
+        let series = format!("\nengram_job_last_run_timestamp_seconds{{name=\"{job}\"}} ");
+        wait(&format!("{job} has run"), || {
+            let text = node.metrics();
+            (!text.split_once(&series)?.1.starts_with('0')).then_some(())
+        });
+    }
+}
+
+#[test]
 fn slow_calls_are_logged_with_their_trace_and_without_content() {
     const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
     let node = Node::start("--slow-query-millis 1 --log-format json");

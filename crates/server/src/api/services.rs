@@ -175,21 +175,13 @@ impl Services {
         } = &*self.inner;
         engram_cluster::overlay::start(overlay, Arc::clone(links), membership.clone());
         self.start_access();
-        let sweep = MemoriesRoom::clone(self).sweep_expired();
-        self.router().seams().spawn("expiry", sweep);
-        let backfill = TextRoom::clone(self).backfill_keywords();
-        self.router().seams().spawn("keyword-backfill", backfill);
-        let reembeds = TextRoom::clone(self).drive_reembeds();
-        self.router().seams().spawn("reembeds", reembeds);
-        let upkeep = HistoryRoom::clone(self).keep_histories();
-        self.router().seams().spawn("history", upkeep);
-        let splits = AdminRoom::clone(self).keep_splits();
-        self.router().seams().spawn("splits", splits);
-        let large = AdminRoom::clone(self).split_large_partitions();
-        self.router().seams().spawn("automatic-splits", large);
-        let schedules = MemoriesRoom::clone(self).run_schedules();
-        self.router().seams().spawn("schedules", schedules);
-        let residency = AdminRoom::clone(self).keep_residency();
-        self.router().seams().spawn("residency", residency);
+        self.start_expiry();
+        self.start_keyword_backfill();
+        self.start_reembeds();
+        self.start_history_upkeep();
+        self.start_splits();
+        self.start_automatic_splits();
+        self.start_schedules();
+        self.start_residency();
     }
 }

@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use super::SecurityError;
 use super::expiry::{WARNING_MILLIS, timestamp};
 use super::tls::{Loaded, TlsFiles, unusable};
+use crate::jobs::Job;
 
 /// How often the files are read.
 const RELOAD_PERIOD: Duration = Duration::from_secs(2);
@@ -67,6 +68,7 @@ impl LiveTls {
 
     /// Reloads and warns until `stop`. `report` gets the earliest expiry, in Unix milliseconds.
     pub async fn watch(self, report: impl Fn(u64), stop: CancellationToken) {
+        let job = Job::new("certificates", &self.seams);
         let mut last_error: Option<String> = None;
         let mut last_warning: Option<((bool, blake3::Hash), Duration)> = None;
         while !stop.is_cancelled() {
@@ -93,11 +95,14 @@ impl LiveTls {
             );
             stop.run_until_cancelled(self.seams.until_next_look(RELOAD_PERIOD))
                 .await;
-            let live = self.clone();
+            let (live, _run) = (self.clone(), job.begin_run());
             let error = self.seams.blocking(move || live.reload()).await.err();
             let error = error.map(|error| error.to_string());
             if let Some(error) = error.as_ref().filter(|_| error != last_error) {
                 tracing::warn!(%error, "TLS files were not reloaded; the previous ones stay in use");
+            }
+            if error.is_some() {
+                job.record_failure();
             }
             last_error = error;
         }

@@ -29,7 +29,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/server",
-        "embedding security commands api doors http server local",
+        "jobs embedding security commands api doors http server local",
     ),
 ];
 

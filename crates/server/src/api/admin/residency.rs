@@ -4,6 +4,7 @@
 //! which one of them would next find work in it, and is opened when the settings behind that time change.
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +30,8 @@ const WAKES_PER_CROWDED_ROUND: usize = 4;
 /// What the rounds remember.
 #[derive(Default)]
 struct Rounds {
+    /// The last value of [`Replicas::loads`].
+    loads: u64,
     /// The index of the map that the closed partitions were last compared with.
     compared: Option<u64>,
     /// Closed under other settings than their spaces have now.
@@ -97,39 +100,40 @@ fn with_closing(map: &ClusterMap, now_millis: u64, close: impl FnOnce(Closing<'_
 }
 
 impl AdminRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn keep_residency(self) {
-        let (seams, replicas) = (self.router().seams(), &self.state.replicas);
-        let keeping = async {
-            let (mut rounds, mut groups) = (Rounds::default(), 0);
-            loop {
-                let crowded = async {
-                    replicas.until_crowded().await;
-                    seams.clock.sleep(CROWDED_PAUSE).await;
-                };
-                select(
-                    Box::pin(seams.until_next_look(ROUND_PERIOD)),
-                    Box::pin(crowded),
-                )
-                .await;
-                // A group that starts brings closed partitions that have not been compared.
-                if std::mem::replace(&mut groups, replicas.loads()) != groups {
-                    rounds.compared = None;
-                }
-                let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
-                let (replicas, bytes_max) =
-                    (Arc::clone(replicas), self.inner.room.open_bytes_max());
-                let kept_bytes_max = self.inner.room.kept_file_bytes_max();
-                let round = move || {
-                    rounds.wake(&replicas, &map, now_millis);
-                    with_closing(&map, now_millis, |it| replicas.close_idle(it, bytes_max));
-                    replicas.keep_vector_files(kept_bytes_max);
-                    rounds
-                };
-                rounds = seams.blocking(round).await;
-            }
+    pub(in crate::api) fn start_residency(&self) {
+        self.job("residency").whenever(
+            (self.clone(), Rounds::default()),
+            |(it, _), _| Box::pin(it.until_residency_round()),
+            |(it, rounds), _| Box::pin(it.keep_residency(rounds)),
+        );
+    }
+
+    async fn until_residency_round(&self) {
+        let seams = self.router().seams();
+        let crowded = async {
+            self.state.replicas.until_crowded().await;
+            seams.clock.sleep(CROWDED_PAUSE).await;
         };
-        self.stops().run_until_cancelled(Box::pin(keeping)).await;
+        select(pin!(seams.until_next_look(ROUND_PERIOD)), pin!(crowded)).await;
+    }
+
+    async fn keep_residency(&self, kept: &mut Rounds) {
+        let (seams, replicas) = (self.router().seams(), Arc::clone(&self.state.replicas));
+        let mut rounds = std::mem::take(kept);
+        // A group that starts brings closed partitions that have not been compared.
+        if std::mem::replace(&mut rounds.loads, replicas.loads()) != rounds.loads {
+            rounds.compared = None;
+        }
+        let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
+        let bytes_max = self.inner.room.open_bytes_max();
+        let kept_bytes_max = self.inner.room.kept_file_bytes_max();
+        let round = move || {
+            rounds.wake(&replicas, &map, now_millis);
+            with_closing(&map, now_millis, |it| replicas.close_idle(it, bytes_max));
+            replicas.keep_vector_files(kept_bytes_max);
+            rounds
+        };
+        *kept = seams.blocking(round).await;
     }
 
     /// Opens some of the closed partitions that hold expired memories, for a process that ends before its first round.

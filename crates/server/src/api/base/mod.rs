@@ -41,6 +41,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Controls, REQUESTS_IN_FLIGHT_MAX};
 use crate::embedding::Embedders;
+use crate::jobs::Job;
 
 /// The lowest room, which every other one reaches. Cheap to clone.
 #[derive(Clone)]
@@ -108,6 +109,11 @@ impl Base {
     #[must_use]
     pub(crate) fn stops(&self) -> &CancellationToken {
         &self.inner.stops
+    }
+
+    /// A background job that ends when the node takes no new calls.
+    pub(super) fn job(&self, name: &'static str) -> Job {
+        Job::new(name, self.router().seams()).until(self.stops())
     }
 
     /// The models and providers of this node.

@@ -9,12 +9,12 @@ use engram_core::history::{HistoryCommand, PinId};
 use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_core::types::SpaceId;
-use futures::future::join;
 
 use super::HistoryRoom;
 use super::merge_job::Applied;
 use crate::api::base::spaces::retention_in;
 use crate::api::{WAIT_DEFAULT, WAIT_MAX};
+use crate::jobs::Job;
 
 const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
 /// Rounds after which unused past states are freed.
@@ -25,29 +25,19 @@ const COMMANDS_PER_ROUND: usize = 256;
 const RESERVATION_KEPT: Duration = Duration::from_secs(2 * WAIT_MAX.as_secs());
 
 impl HistoryRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn keep_histories(self) {
-        let seams = self.router().seams();
-        let partitions = async {
-            for round in 1_u64.. {
-                seams.until_next_look(UPKEEP_PERIOD).await;
-                self.keep_partitions(round.is_multiple_of(EVICTION_ROUNDS))
-                    .await;
-            }
-        };
-        let spaces = async {
-            let mut jobs = BTreeMap::new();
-            loop {
-                seams.until_next_look(UPKEEP_PERIOD).await;
-                jobs = self.keep_spaces(&jobs).await;
-            }
-        };
-        self.stops()
-            .run_until_cancelled(Box::pin(join(partitions, spaces)))
-            .await;
+    pub(in crate::api) fn start_history_upkeep(&self) {
+        let (history, merges) = (self.job("history"), self.job("merges"));
+        history.every(UPKEEP_PERIOD, (self.clone(), 0_u64), |(it, round), job| {
+            *round += 1;
+            Box::pin(it.keep_partitions(round.is_multiple_of(EVICTION_ROUNDS), job))
+        });
+        let state = (self.clone(), BTreeMap::new());
+        merges.every(UPKEEP_PERIOD, state, |(it, running), job| {
+            Box::pin(async move { *running = it.keep_spaces(running, job).await })
+        });
     }
 
-    async fn keep_partitions(&self, evicts: bool) {
+    async fn keep_partitions(&self, evicts: bool, upkeep: &Job) {
         let (router, here) = (self.router(), self.router().here());
         for (group, partition) in here.open_partitions() {
             if evicts {
@@ -63,6 +53,7 @@ impl HistoryRoom {
                 let applied = self.command_history(place, command, router.deadline(WAIT_DEFAULT));
                 if let Err(error) = applied.await {
                     tracing::debug!(partition = %place.id, %error, "the upkeep of history failed");
+                    upkeep.record_failure();
                     break;
                 }
             }
@@ -70,7 +61,11 @@ impl HistoryRoom {
     }
 
     /// Drives the jobs that were running a round ago too, and returns those that run now.
-    async fn keep_spaces(&self, before: &BTreeMap<SpaceId, u64>) -> BTreeMap<SpaceId, u64> {
+    async fn keep_spaces(
+        &self,
+        before: &BTreeMap<SpaceId, u64>,
+        upkeep: &Job,
+    ) -> BTreeMap<SpaceId, u64> {
         let (router, mut jobs) = (self.router(), BTreeMap::new());
         if self.inner.controls.leader() != Some(router.local()) {
             return jobs;
@@ -108,6 +103,7 @@ impl HistoryRoom {
             };
             if let Err(error) = driven {
                 tracing::debug!(space = space.config.name, %error, "a merge is not finished yet");
+                upkeep.record_failure();
             }
         }
         jobs

@@ -20,21 +20,17 @@ use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::write_of;
 
+const JOB: &str = "expiry";
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 const SWEEP_WAIT: Duration = Duration::from_secs(5);
 /// Expired memories that one log entry removes.
 const EXPIRED_PER_SWEEP_MAX: usize = 1_024;
 
 impl MemoriesRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn sweep_expired(self) {
-        let sweeping = async {
-            loop {
-                self.router().seams().until_next_look(SWEEP_PERIOD).await;
-                while self.sweep_partitions().await {}
-            }
-        };
-        self.stops().run_until_cancelled(Box::pin(sweeping)).await;
+    pub(in crate::api) fn start_expiry(&self) {
+        self.job(JOB).every(SWEEP_PERIOD, self.clone(), |it, _| {
+            Box::pin(async move { while it.sweep_partitions().await {} })
+        });
     }
 
     /// Says whether a partition may have more to remove at once.
@@ -51,7 +47,10 @@ impl MemoriesRoom {
                     metrics::counter!("engram_memories_expired_total").increment(removed as u64);
                     has_more |= removed == EXPIRED_PER_SWEEP_MAX;
                 }
-                Err(error) => tracing::debug!(partition = %id, %error, "the expiry sweep failed"),
+                Err(error) => {
+                    tracing::debug!(partition = %id, %error, "the expiry sweep failed");
+                    self.job(JOB).record_failure();
+                }
             }
         }
         has_more

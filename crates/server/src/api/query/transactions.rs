@@ -150,7 +150,8 @@ impl QueryRoom {
         };
         state.open.insert(id.clone(), entry);
         if !std::mem::replace(&mut state.is_swept, true) {
-            seams.spawn("transaction-sweep", self.clone().sweep_transactions());
+            let (job, services) = (self.job("transaction-sweep"), self.clone());
+            job.sweep(SWEEP_EVERY, move |stops| services.sweep_transactions(stops));
         }
         Ok(id)
     }
@@ -250,24 +251,15 @@ impl QueryRoom {
         Ok((running, Borrowed { registry, id }))
     }
 
-    /// Ends when no transaction is left, so that an idle node has no timer.
-    async fn sweep_transactions(self) {
+    /// Ends the transactions that are past a time limit, and returns whether any is left.
+    fn sweep_transactions(&self, stops: bool) -> bool {
         let clock = &self.router().seams().clock;
-        loop {
-            let stops = tokio::select! {
-                biased;
-                () = self.stops().cancelled() => true,
-                () = clock.sleep(SWEEP_EVERY) => false,
-            };
-            let (mut state, now) = (self.queries.transactions.0.lock(), clock.monotonic());
-            state.open.retain(|_, it| {
-                let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
-                !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX
-            });
-            if state.open.is_empty() {
-                state.is_swept = false;
-                return;
-            }
-        }
+        let (mut state, now) = (self.queries.transactions.0.lock(), clock.monotonic());
+        state.open.retain(|_, it| {
+            let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
+            !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX
+        });
+        state.is_swept = !state.open.is_empty();
+        state.is_swept
     }
 }

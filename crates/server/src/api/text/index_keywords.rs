@@ -23,6 +23,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::writes::no_text;
+use crate::jobs::Job;
 
 const BACKFILL_PERIOD: Duration = Duration::from_millis(500);
 const BACKFILL_WAIT: Duration = Duration::from_secs(10);
@@ -59,18 +60,14 @@ impl TextRoom {
         Ok(v1::IndexKeywordsResponse { pending })
     }
 
-    /// Runs until the node stops.
-    pub(in crate::api) async fn backfill_keywords(self) {
-        let filling = async {
-            loop {
-                self.router().seams().until_next_look(BACKFILL_PERIOD).await;
-                self.backfill_partitions().await;
-            }
-        };
-        self.stops().run_until_cancelled(Box::pin(filling)).await;
+    pub(in crate::api) fn start_keyword_backfill(&self) {
+        let job = self.job("keyword-backfill");
+        job.every(BACKFILL_PERIOD, self.clone(), |it, job| {
+            Box::pin(it.backfill_partitions(job))
+        });
     }
 
-    async fn backfill_partitions(&self) {
+    async fn backfill_partitions(&self, job: &Job) {
         let (here, map) = (self.router().here(), self.router().map());
         for (group, partition) in here.open_partitions() {
             let Some((space, _)) = map.partition(partition.id()) else {
@@ -83,6 +80,7 @@ impl TextRoom {
                     Ok(last) => after = last,
                     Err(error) => {
                         tracing::debug!(partition = %partition.id(), %error, "the keyword backfill failed");
+                        job.record_failure();
                         break;
                     }
                 }

@@ -11,6 +11,7 @@ use engram_core::types::PartitionId;
 use crate::api::WAIT_DEFAULT;
 use crate::api::admin::AdminRoom;
 use crate::api::base::failure::Failure;
+use crate::jobs::Job;
 
 const PERIOD: Duration = Duration::from_secs(2);
 /// Pause after a split that could not begin.
@@ -31,31 +32,39 @@ fn median(mut sample: Vec<u16>) -> Option<u16> {
 }
 
 impl AdminRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn split_large_partitions(self) {
-        let (seams, mut watch) = (self.router().seams(), self.router().watch_map());
-        let mut paused: BTreeMap<PartitionId, Duration> = BTreeMap::new();
-        let work = async {
-            while (watch
-                .wait_for(|map| map.scaling_spaces().any(|it| it.1.split_bytes > 0))
-                .await)
-                .is_ok()
+    pub(in crate::api) fn start_automatic_splits(&self) {
+        self.job("automatic-splits").whenever(
+            (self.clone(), BTreeMap::new()),
+            |(it, _), _| Box::pin(it.until_size_check()),
+            |(it, paused), job| Box::pin(it.split_large_partitions(paused, job)),
+        );
+    }
+
+    /// Sets no timer while no space splits automatically.
+    async fn until_size_check(&self) {
+        let mut map = self.router().watch_map();
+        let wanted = map.wait_for(|map| map.scaling_spaces().any(|it| it.1.split_bytes > 0));
+        drop(wanted.await);
+        self.router().seams().until_next_look(PERIOD).await;
+    }
+
+    async fn split_large_partitions(
+        &self,
+        paused: &mut BTreeMap<PartitionId, Duration>,
+        job: &Job,
+    ) {
+        let clock = &self.router().seams().clock;
+        paused.retain(|_, until| clock.monotonic() < *until);
+        for (space, partition, bytes_max) in self.led_partitions() {
+            let id = partition.id();
+            if !paused.contains_key(&id)
+                && let Err(reason) = Box::pin(self.cut_if_large(&space, partition, bytes_max)).await
             {
-                seams.until_next_look(PERIOD).await;
-                paused.retain(|_, until| seams.clock.monotonic() < *until);
-                for (space, partition, bytes_max) in self.led_partitions() {
-                    let id = partition.id();
-                    if !paused.contains_key(&id)
-                        && let Err(reason) =
-                            Box::pin(self.cut_if_large(&space, partition, bytes_max)).await
-                    {
-                        tracing::warn!(partition = %id, %reason, "a large partition is not split yet");
-                        paused.insert(id, seams.clock.monotonic() + RETRY_PAUSE);
-                    }
-                }
+                tracing::warn!(partition = %id, %reason, "a large partition is not split yet");
+                job.record_failure();
+                paused.insert(id, clock.monotonic() + RETRY_PAUSE);
             }
-        };
-        self.stops().run_until_cancelled(work).await;
+        }
     }
 
     /// Those of spaces that split automatically, each with its limit. A closed partition does not grow.

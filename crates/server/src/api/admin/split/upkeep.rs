@@ -13,6 +13,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use super::copy::Copying;
 use crate::api::WAIT_DEFAULT;
 use crate::api::admin::AdminRoom;
+use crate::jobs;
 
 /// How often a node looks whether it has come to lead a parent, which may be sealed.
 const PERIOD: Duration = Duration::from_millis(200);
@@ -33,8 +34,12 @@ fn is_splitting(space: &SpaceRecord) -> bool {
 }
 
 impl AdminRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn keep_splits(self) {
+    pub(in crate::api) fn start_splits(&self) {
+        let upkeep = self.job("splits");
+        upkeep.spawn(Box::pin(self.clone().keep_splits(upkeep.clone())));
+    }
+
+    async fn keep_splits(self, upkeep: jobs::Job) {
         let (seams, mut watch) = (self.router().seams(), self.router().watch_map());
         let mut running = BTreeSet::new();
         let mut jobs: FuturesUnordered<BoxFuture<'_, Job>> = FuturesUnordered::new();
@@ -44,12 +49,11 @@ impl AdminRoom {
             let splitting = Vec::from_iter(map.split_spaces().filter(|it| is_splitting(it)));
             for job in splitting.iter().flat_map(|root| self.due_jobs(&map, root)) {
                 if running.insert(job) {
-                    jobs.push(self.run_job(job).boxed());
+                    jobs.push(self.run_job(job, &upkeep).boxed());
                 }
             }
             tokio::select! {
                 biased;
-                () = self.stops().cancelled() => return,
                 Some(job) = jobs.next() => drop(running.remove(&job)),
                 changed = watch.changed() => if changed.is_err() { return },
                 () = seams.clock.sleep(PERIOD), if !splitting.is_empty() => {}
@@ -78,13 +82,15 @@ impl AdminRoom {
         jobs
     }
 
-    async fn run_job(&self, job: Job) -> Job {
+    async fn run_job(&self, job: Job, upkeep: &jobs::Job) -> Job {
+        let _run = upkeep.begin_run();
         let result = match job {
             Job::Copy(space, parent) => Box::pin(self.copy_parent(space, parent)).await,
             Job::Drain(space, parent, node) => Box::pin(self.drain(space, parent, node)).await,
         };
         if let Err(reason) = &result {
             tracing::info!(?job, reason, "a step of a split will be tried again");
+            upkeep.record_failure();
         }
         let pause = if result.is_ok() { JOB_PAUSE } else { PERIOD };
         self.router().seams().clock.sleep(pause).await;

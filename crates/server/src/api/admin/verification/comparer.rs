@@ -23,6 +23,7 @@ use futures::future::join_all;
 use super::decision::{Action, Evidence, Faults, decide};
 use crate::api::admin::AdminRoom;
 use crate::api::admin::verify::read_query;
+use crate::jobs::Job;
 
 /// Pause after each partition, which bounds the rate of comparisons.
 const PARTITION_PAUSE: Duration = Duration::from_millis(10);
@@ -34,6 +35,7 @@ const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_hours(24);
 
 pub(super) struct Comparer {
+    pub job: Job,
     pub services: AdminRoom,
     pub consensus: Consensus,
     pub replicas: Arc<Replicas>,
@@ -69,6 +71,7 @@ impl Comparer {
             let due = schedules.iter_mut().filter(|(_, it)| it.due <= now);
             match due.min_by_key(|(_, it)| (it.troubled_since.is_none(), it.due)) {
                 Some((group, schedule)) => {
+                    let _run = self.job.begin_run();
                     *schedule = self.check(*group, &groups[group], *schedule).await;
                 }
                 None => {
@@ -134,7 +137,10 @@ impl Comparer {
                         self.report(Kind::Rebuilt, &faults);
                         return self.routine();
                     }
-                    Err(error) => tracing::warn!(%group, %error, "a rebuild has to wait"),
+                    Err(error) => {
+                        tracing::warn!(%group, %error, "a rebuild has to wait");
+                        self.job.record_failure();
+                    }
                 }
             }
         }

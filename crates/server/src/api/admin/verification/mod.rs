@@ -23,25 +23,24 @@ pub(crate) fn start(
     config: &Config,
 ) {
     metrics::gauge!("engram_verification_alarms").set(0);
-    let (seams, stops) = (services.router().seams(), services.stops());
     let scrubber = scrubber::Scrubber {
-        seams: seams.clone(),
+        job: services.job("scrubber"),
+        seams: services.router().seams().clone(),
         replicas: Arc::clone(&replicas),
         config: config.verification,
         // A rebuild waits for these scrubs, and then reads as much at this rate.
         requested_bytes_per_second: (config.snapshot_bytes_per_second)
             .max(config.verification.scrub_bytes_per_second),
     };
-    let scrubbing = stops.clone().run_until_cancelled_owned(scrubber.run());
-    seams.spawn("scrubber", async move { _ = Box::pin(scrubbing).await });
+    scrubber.job.clone().spawn(Box::pin(scrubber.run()));
     if let Some(interval) = config.verification.interval {
         let comparer = comparer::Comparer {
+            job: services.job("comparer"),
             services: services.clone(),
             consensus,
             replicas,
             interval,
         };
-        let comparing = stops.clone().run_until_cancelled_owned(comparer.run());
-        seams.spawn("comparer", async move { _ = Box::pin(comparing).await });
+        comparer.job.clone().spawn(Box::pin(comparer.run()));
     }
 }

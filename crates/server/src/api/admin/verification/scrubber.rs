@@ -14,6 +14,8 @@ use engram_core::planted;
 use engram_core::storage::WritePosition;
 use engram_core::types::PartitionId;
 
+use crate::jobs::Job;
+
 /// Bytes that one step reads.
 const STEP_BYTES_MAX: u64 = 256 << 10;
 /// What a step counts at least, so that many empty partitions keep to the rate too.
@@ -22,6 +24,7 @@ const STEP_BYTES_MIN: u64 = 64 << 10;
 const LOOK_PERIOD: Duration = Duration::from_secs(1);
 
 pub(super) struct Scrubber {
+    pub job: Job,
     pub seams: Seams,
     pub replicas: Arc<Replicas>,
     pub config: VerificationConfig,
@@ -138,6 +141,7 @@ impl Scrubber {
 
     /// Returns the pass unless it is over, and the pause that keeps to the rate.
     async fn step(&self, mut pass: Pass, bytes_per_second: u64) -> (Option<Pass>, Duration) {
+        let _run = self.job.begin_run();
         let before = pass.scrub.bytes();
         let step = move || {
             let found = pass.scrub.step(STEP_BYTES_MAX);
@@ -160,6 +164,7 @@ impl Scrubber {
             Ok(_) => self.finish(&pass, None),
             Err(error) => {
                 tracing::warn!(partition = %id, %error, "a scrub failed and will be repeated");
+                self.job.record_failure();
                 metrics::counter!("engram_scrub_failures_total").increment(1);
             }
         }

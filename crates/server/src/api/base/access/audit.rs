@@ -22,6 +22,7 @@ use super::principal::{Identity, Principal};
 use super::quoted;
 use super::rules::{Effect, Need};
 use super::steward::Reservation;
+use crate::jobs::Job;
 
 /// Refusals of one kind that are recorded per second.
 const AUDIT_REFUSALS_PER_SECOND_MAX: u32 = 100;
@@ -262,16 +263,20 @@ impl AuditLog {
         self.has_news.notify_one();
     }
 
-    pub async fn write_files(self: Arc<Self>, seams: Seams) {
+    pub async fn write_files(self: Arc<Self>, seams: Seams, job: Job) {
         let mut is_failing = false;
         loop {
             self.has_news.notified().await;
+            let _run = job.begin_run();
             let (log, inner) = (Arc::clone(&self), seams.clone());
             let written = seams.blocking(move || log.flush(&inner)).await;
             if let (Err(error), false) = (&written, is_failing) {
                 tracing::error!(%error, directory = %self.directory.display(), "cannot write the audit log");
             }
             is_failing = written.is_err();
+            if is_failing {
+                job.record_failure();
+            }
             seams.clock.sleep(WRITE_PAUSE).await;
         }
     }

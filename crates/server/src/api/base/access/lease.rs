@@ -11,6 +11,7 @@ use tokio::sync::{Notify, watch};
 
 use super::AccessFailure;
 use crate::api::base::Base;
+use crate::jobs::Job;
 
 /// How long a confirmation lets a node accept keys.
 pub const KEY_LEASE: Duration = Duration::from_millis(1_500);
@@ -83,12 +84,16 @@ impl Base {
         }
     }
 
-    pub(super) async fn renew_lease(self) {
+    pub(super) async fn renew_lease(self, job: Job) {
         let (lease, clock) = (&self.state.access.lease, &self.router().seams().clock);
         loop {
             lease.wanted.notified().await;
+            let _run = job.begin_run();
             let began = clock.monotonic();
             let is_confirmed = Box::pin(self.router().confirm_map(ATTEMPT_WAIT)).await;
+            if !is_confirmed {
+                job.record_failure();
+            }
             lease.confirmed.send_modify(|confirmed| {
                 if is_confirmed || planted!("revocation-by-old-map") {
                     *confirmed = Some(began);

@@ -26,6 +26,7 @@ use tonic_prost::ProstCodec;
 
 use super::meter::{Amount, Estimate, Room, Verdict};
 use crate::api::base::Base;
+use crate::jobs::Job;
 
 /// It takes a record of [`Message`] and returns one of [`Verdict`], each as a `google.protobuf.BytesValue`.
 const METHOD: &str = "/engram.peer.v1.Quota/Tell";
@@ -233,24 +234,20 @@ impl Base {
         let (mut loans, now) = (self.state.access.loans.lock(), seams.clock.monotonic());
         loans.open.entry(loan).or_insert_with(|| (room(), now)).1 = now;
         if !std::mem::replace(&mut loans.is_swept, true) {
-            seams.spawn("quota-loan-sweep", self.clone().sweep_loans());
+            let (job, services) = (Job::new("quota-loan-sweep", seams), self.clone());
+            job.sweep(RENEWAL_PERIOD, move |_| services.sweep_loans());
         }
     }
 
-    /// Ends when nothing is lent, so that an idle node has no timer.
-    async fn sweep_loans(self) {
+    /// Ends the loans that were not renewed, and returns whether any is left.
+    fn sweep_loans(&self) -> bool {
         let clock = &self.router().seams().clock;
-        loop {
-            clock.sleep(RENEWAL_PERIOD).await;
-            let (mut loans, now) = (self.state.access.loans.lock(), clock.monotonic());
-            (loans.open).retain(|_, (_, renewed)| {
-                now < *renewed + LOAN_LIFETIME || planted!("quota-loan-never-expires")
-            });
-            loans.is_swept = !loans.open.is_empty();
-            if !loans.is_swept {
-                return;
-            }
-        }
+        let (mut loans, now) = (self.state.access.loans.lock(), clock.monotonic());
+        (loans.open).retain(|_, (_, renewed)| {
+            now < *renewed + LOAN_LIFETIME || planted!("quota-loan-never-expires")
+        });
+        loans.is_swept = !loans.open.is_empty();
+        loans.is_swept
     }
 }
 

@@ -27,6 +27,7 @@ use super::messages::positions_of;
 use super::part::Views;
 use super::registry::{PARTICIPANTS_MAX, Traffic};
 use crate::api::WAIT_MAX;
+use crate::jobs::Job;
 
 /// How often queries are looked for whose coordinator has fallen silent.
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
@@ -199,26 +200,19 @@ impl Rounds {
         let mut table = self.0.table.lock();
         table.queries.insert(query, entry);
         if !std::mem::replace(&mut table.is_swept, true) {
-            self.0
-                .router
-                .seams()
-                .spawn("spread rounds", self.clone().sweep());
+            let rounds = self.clone();
+            Job::new("spread-sweep", self.0.router.seams())
+                .sweep(SWEEP_PERIOD, move |_| rounds.sweep());
         }
         Ok(part)
     }
 
-    /// Runs while there are queries.
-    async fn sweep(self) {
-        let seams = self.0.router.seams();
-        loop {
-            seams.clock.sleep(SWEEP_PERIOD).await;
-            let mut table = self.0.table.lock();
-            table.queries.retain(|_, it| !it.until.has_passed(seams));
-            table.is_swept = !table.queries.is_empty();
-            if !table.is_swept {
-                return;
-            }
-        }
+    /// Forgets the queries that are past their deadline, and returns whether any is left.
+    fn sweep(&self) -> bool {
+        let (seams, mut table) = (self.0.router.seams(), self.0.table.lock());
+        table.queries.retain(|_, it| !it.until.has_passed(seams));
+        table.is_swept = !table.queries.is_empty();
+        table.is_swept
     }
 
     /// Pins the partitions that activation has just reached, once they are as fresh as the query wants.

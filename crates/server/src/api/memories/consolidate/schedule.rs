@@ -14,6 +14,7 @@ use crate::api::WAIT_DEFAULT;
 use crate::api::base::extensions::within;
 use crate::api::base::failure::Failure;
 use crate::api::memories::MemoriesRoom;
+use crate::jobs::Job;
 
 const SCHEDULE_PERIOD: Duration = Duration::from_secs(1);
 const EVERY_MILLIS_MIN: u64 = 1_000;
@@ -54,21 +55,22 @@ impl MemoriesRoom {
         Ok(api_schedule(&space.extensions))
     }
 
-    /// Runs until the node stops.
-    pub(in crate::api) async fn run_schedules(self) {
-        let running = async {
-            loop {
-                self.router().seams().until_next_look(SCHEDULE_PERIOD).await;
-                while let Some((space, schedule)) = self.most_overdue() {
-                    if let Err(error) = Box::pin(self.run_scheduled(&space, schedule)).await {
-                        let space = &space.config.name;
-                        tracing::debug!(space, %error, "the end of a consolidation was not recorded");
-                        break;
-                    }
-                }
+    pub(in crate::api) fn start_schedules(&self) {
+        let job = self.job("schedules");
+        job.every(SCHEDULE_PERIOD, self.clone(), |it, job| {
+            Box::pin(it.run_schedules(job))
+        });
+    }
+
+    async fn run_schedules(&self, job: &Job) {
+        while let Some((space, schedule)) = self.most_overdue() {
+            if let Err(error) = Box::pin(self.run_scheduled(&space, schedule, job)).await {
+                let space = &space.config.name;
+                tracing::debug!(space, %error, "the end of a consolidation was not recorded");
+                job.record_failure();
+                break;
             }
-        };
-        self.stops().run_until_cancelled(Box::pin(running)).await;
+        }
     }
 
     fn most_overdue(&self) -> Option<(SpaceRecord, Schedule)> {
@@ -84,7 +86,12 @@ impl MemoriesRoom {
         (at <= now_millis).then(|| (space.clone(), schedule))
     }
 
-    async fn run_scheduled(&self, space: &SpaceRecord, schedule: Schedule) -> Result<(), Failure> {
+    async fn run_scheduled(
+        &self,
+        space: &SpaceRecord,
+        schedule: Schedule,
+        job: &Job,
+    ) -> Result<(), Failure> {
         let (router, id) = (self.router(), space.config.space);
         let mut map = router.watch_map();
         let replaced = async {
@@ -101,6 +108,7 @@ impl MemoriesRoom {
             metrics::counter!("engram_consolidation_failures_total").increment(1);
             let space = &space.config.name;
             tracing::warn!(space, failure, "a scheduled consolidation failed");
+            job.record_failure();
         }
         let run = LastRun {
             ended_millis: router.seams().clock.wall_millis(),

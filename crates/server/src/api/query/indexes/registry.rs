@@ -119,7 +119,8 @@ impl QueryRoom {
         let was_swept = std::mem::replace(&mut state.is_swept, true);
         drop((state, displaced));
         if !was_swept {
-            seams.spawn("index-sweep", self.clone().sweep_indexes());
+            let (job, services) = (self.job("index-sweep"), self.clone());
+            job.sweep(SWEEP_EVERY, move |stops| services.sweep_indexes(stops));
         }
         index
     }
@@ -158,22 +159,17 @@ impl QueryRoom {
         }
     }
 
-    /// Ends when nothing is left, so that an idle node has no timer.
-    async fn sweep_indexes(self) {
+    /// Frees idle indexes, and returns whether any is left.
+    fn sweep_indexes(&self, stops: bool) -> bool {
         let seams = self.router().seams();
-        loop {
-            let wait = seams.clock.sleep(SWEEP_EVERY);
-            let stops = self.stops().run_until_cancelled(wait).await.is_none();
-            let (mut state, now) = (self.queries.indexes.state.lock(), seams.clock.monotonic());
-            let unused = Vec::from_iter(state.held.extract_if(.., |it| stops || it.is_idle(now)));
-            if !unused.is_empty() {
-                seams.tasks.spawn_blocking(Box::new(move || drop(unused)));
-            }
-            state.is_swept = !state.held.is_empty();
-            if !state.is_swept {
-                return;
-            }
+        let mut state = self.queries.indexes.state.lock();
+        let now = seams.clock.monotonic();
+        let unused = Vec::from_iter(state.held.extract_if(.., |it| stops || it.is_idle(now)));
+        if !unused.is_empty() {
+            seams.tasks.spawn_blocking(Box::new(move || drop(unused)));
         }
+        state.is_swept = !state.held.is_empty();
+        state.is_swept
     }
 }
 

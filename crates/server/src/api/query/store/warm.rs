@@ -101,28 +101,21 @@ impl QueryRoom {
         let was_swept = std::mem::replace(&mut state.is_swept, true);
         drop(state);
         if !was_swept {
-            (self.router().seams()).spawn("query-cache-sweep", self.clone().sweep_warm());
+            let (job, services) = (self.job("query-cache-sweep"), self.clone());
+            job.sweep(SWEEP_EVERY, move |stops| services.sweep_warm(stops));
         }
     }
 
-    /// Ends when nothing is left, so that an idle node has no timer.
-    async fn sweep_warm(self) {
+    /// Frees unused caches, and returns whether any is left.
+    fn sweep_warm(&self, stops: bool) -> bool {
         let seams = self.router().seams();
-        loop {
-            let wait = self
-                .stops()
-                .run_until_cancelled(seams.clock.sleep(SWEEP_EVERY));
-            let stops = wait.await.is_none();
-            let mut state = self.queries.warm.0.lock();
-            let is_unused = |it: &mut Entry| stops || !std::mem::take(&mut it.is_recent);
-            let unused = Vec::from_iter(state.entries.extract_if(.., is_unused));
-            if !unused.is_empty() {
-                seams.tasks.spawn_blocking(Box::new(move || drop(unused)));
-            }
-            state.is_swept = !state.entries.is_empty();
-            if !state.is_swept {
-                return;
-            }
+        let mut state = self.queries.warm.0.lock();
+        let is_unused = |it: &mut Entry| stops || !std::mem::take(&mut it.is_recent);
+        let unused = Vec::from_iter(state.entries.extract_if(.., is_unused));
+        if !unused.is_empty() {
+            seams.tasks.spawn_blocking(Box::new(move || drop(unused)));
         }
+        state.is_swept = !state.entries.is_empty();
+        state.is_swept
     }
 }

@@ -24,6 +24,7 @@ use crate::api::base::reads::unfit;
 use crate::api::memories::content::vectors::Embedder;
 use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
+use crate::jobs::Job;
 
 /// How often the map is searched for changes of model without a driver.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
@@ -51,28 +52,25 @@ struct Round<'a> {
 }
 
 impl TextRoom {
-    /// Runs until the node stops.
-    pub(in crate::api) async fn drive_reembeds(self) {
-        let driven: Arc<Mutex<BTreeSet<SpaceId>>> = Arc::default();
-        let seams = self.router().seams();
-        let looking = async {
-            loop {
-                seams.until_next_look(LOOK_PERIOD).await;
-                let map = self.router().map();
-                let changing = map.spaces.values().filter(|it| it.reembedding().is_some());
-                for id in changing.map(|space| space.config.space) {
-                    if self.driven_space(id).is_some() && driven.lock().insert(id) {
-                        let (services, driven) = (self.clone(), Arc::clone(&driven));
-                        seams.spawn("reembed", async move {
-                            let driving = Box::pin(services.drive(id));
-                            services.stops().run_until_cancelled(driving).await;
-                            driven.lock().remove(&id);
-                        });
-                    }
-                }
+    pub(in crate::api) fn start_reembeds(&self) {
+        let (job, state) = (self.job("reembeds"), (self.clone(), Arc::default()));
+        job.every(LOOK_PERIOD, state, |(it, driven), job| {
+            Box::pin(async move { it.start_drivers(driven, job) })
+        });
+    }
+
+    fn start_drivers(&self, driven: &Arc<Mutex<BTreeSet<SpaceId>>>, job: &Job) {
+        let map = self.router().map();
+        let changing = map.spaces.values().filter(|it| it.reembedding().is_some());
+        for id in changing.map(|space| space.config.space) {
+            if self.driven_space(id).is_some() && driven.lock().insert(id) {
+                let (services, driven, driver) = (self.clone(), Arc::clone(driven), job.clone());
+                job.spawn(Box::pin(async move {
+                    Box::pin(services.drive(id, &driver)).await;
+                    driven.lock().remove(&id);
+                }));
             }
-        };
-        self.stops().run_until_cancelled(Box::pin(looking)).await;
+        }
     }
 
     /// The space, if it is changing its model and this node is to drive that.
@@ -85,7 +83,8 @@ impl TextRoom {
         (self.inner.controls.leader() == Some(local)).then(|| space.clone())
     }
 
-    async fn drive(&self, id: SpaceId) {
+    async fn drive(&self, id: SpaceId, driver: &Job) {
+        let _run = driver.begin_run();
         while let Some(space) = self.driven_space(id)
             && let Some(job) = space.reembedding()
         {
@@ -95,6 +94,7 @@ impl TextRoom {
                 job,
             };
             if let Err(failure) = round.run().await {
+                driver.record_failure();
                 round.recover(&failure).await;
             }
         }
