@@ -20,7 +20,7 @@ use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
 use crate::pool::Target;
 use crate::requests::{RequestIds, Ticket};
-use crate::retry::{self, EmbedderPauses};
+use crate::retry::EmbedderPauses;
 
 /// Batches that may be unanswered, unless the caller says otherwise.
 const IN_FLIGHT_DEFAULT: usize = 8;
@@ -214,12 +214,7 @@ impl Importer {
                     .client
                     .note_failure(self.route(), &stream.target, &error);
             }
-            let wait = self
-                .space
-                .client
-                .inner
-                .source
-                .jittered(retry::backoff(attempt));
+            let wait = self.space.client.inner.source.backoff(attempt);
             let pause = std::mem::take(&mut self.pause);
             if embedder_pauses.take(&error, pause) {
                 deadline = Deadline::after(self.stall_limit.saturating_add(pause));

@@ -17,7 +17,6 @@ use crate::error::{Error, Outcome};
 use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
 use crate::pool::Target;
-use crate::retry;
 
 /// Parts that wait for the connection.
 const PARTS_WAITING_MAX: usize = 2;
@@ -53,7 +52,7 @@ impl SpaceClient {
                 Err(error) => error,
             };
             self.client.note_failure(Route::Any, &target, &error);
-            let wait = self.client.inner.source.jittered(retry::backoff(attempt));
+            let wait = self.client.inner.source.backoff(attempt);
             if !error.retryable || wait >= deadline.remaining() {
                 return Err(Error {
                     outcome: Outcome::NotApplied,

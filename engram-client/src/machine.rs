@@ -14,6 +14,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_types::backoff::jittered;
 use futures::future::BoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::Instant;
@@ -111,8 +112,12 @@ impl Source {
         (self.0.as_ref()).map_or_else(|| since_epoch().as_millis() as u64, |it| it.wall_millis())
     }
 
-    /// A random duration in the upper half of `0..=limit`, so that clients which failed together
-    /// do not come back together.
+    /// The wait after the failed attempt with this number, counted from 0.
+    pub(crate) fn backoff(&self, attempt: u32) -> Duration {
+        self.jittered(crate::retry::BACKOFF.pause(attempt))
+    }
+
+    /// A random duration in the upper half of `limit`.
     pub(crate) fn jittered(&self, limit: Duration) -> Duration {
         let share = match &self.0 {
             None => rand::random::<u32>(),
@@ -122,7 +127,7 @@ impl Source {
                 u32::from_le_bytes(random)
             }
         };
-        limit / 2 + (limit / 2).mul_f64(f64::from(share) / f64::from(u32::MAX))
+        jittered(limit, share)
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engram_proto::v1;
+use engram_types::backoff::Backoff;
 use engram_types::scope::split_space;
 
 use crate::error::{Error, ErrorKind};
@@ -11,8 +12,8 @@ use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
 use crate::scopes::in_scope;
 
-/// The pause between two looks grows from the first to the second.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// Pauses between two looks.
+const BACKOFF: Backoff = Backoff::growing(Duration::from_millis(50), 1.25).up_to(PAUSE_MAX);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 /// A longer limit is shortened to this.
 const PURGE_WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3_600);
@@ -65,7 +66,7 @@ impl SpaceClient {
     /// See [`Error`]. An unavailable cluster is no error: the purges count as unfinished.
     pub async fn wait_for_purges(&self, limit: Duration) -> Result<Purges, Error> {
         let deadline = Deadline::after(limit.min(PURGE_WAIT_MAX));
-        let (mut awaited, mut pause) = (None, PAUSE_MIN);
+        let (mut awaited, mut looks) = (None, 0);
         loop {
             match self.look_at_purges(&mut awaited).await {
                 Err(error) if !is_passing(&error) => return Err(error),
@@ -78,8 +79,8 @@ impl SpaceClient {
             if unfinished.is_empty() || deadline.passed() {
                 return Ok(Purges { unfinished });
             }
-            machine::sleep(pause.min(deadline.remaining())).await;
-            pause = pause.mul_f32(1.25).min(PAUSE_MAX);
+            machine::sleep(BACKOFF.pause(looks).min(deadline.remaining())).await;
+            looks += 1;
         }
     }
 

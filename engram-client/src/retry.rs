@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use engram_types::backoff::Backoff;
 use parking_lot::Mutex;
 
 use crate::error::{Error, ErrorKind, Outcome};
@@ -14,8 +15,8 @@ use crate::error::{Error, ErrorKind, Outcome};
 pub(crate) const BUDGET_RETRIES: u32 = 256;
 /// Retries earned by a success.
 const BUDGET_PER_SUCCESS: f64 = 0.5;
-/// Wait before the second attempt; doubled for each further one.
-const BACKOFF_FIRST: Duration = Duration::from_millis(15);
+/// Waits between attempts, before jitter.
+pub(crate) const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(15)).up_to(BACKOFF_MAX);
 /// Longest wait between two attempts.
 const BACKOFF_MAX: Duration = Duration::from_millis(400);
 
@@ -58,7 +59,7 @@ pub(crate) fn next(error: &Error, safety: Safety, attempt: u32, followed: bool) 
     if error.leader_hint.is_some() && !followed {
         return Next::Follow;
     }
-    Next::Wait(backoff(attempt))
+    Next::Wait(BACKOFF.pause(attempt))
 }
 
 /// The time that a request has waited for the rate limit of an embedding provider. For a batch it
@@ -80,13 +81,6 @@ impl EmbedderPauses {
 
 /// Time that must be left for the attempt that follows a pause which the node asked for.
 pub(crate) const PACED_ATTEMPT_MIN: Duration = Duration::from_millis(100);
-
-/// Wait after attempt `attempt`, before jitter.
-pub(crate) fn backoff(attempt: u32) -> Duration {
-    BACKOFF_FIRST
-        .saturating_mul(1 << attempt.min(10))
-        .min(BACKOFF_MAX)
-}
 
 /// A memory has another version than the write expected: recorded for the request in the partition's log.
 const VERSION_MISMATCH: &str = "VERSION_MISMATCH";
@@ -178,13 +172,6 @@ mod tests {
         error.leader_hint = Some("n2".into());
         assert_eq!(next(&error, Safety::Read, 0, false), Next::Follow);
         assert!(matches!(next(&error, Safety::Read, 1, true), Next::Wait(_)));
-    }
-
-    #[test]
-    fn waits_grow_to_a_bound() {
-        let waits: Vec<Duration> = (0..40).map(backoff).collect();
-        assert!(waits.windows(2).all(|pair| pair[0] <= pair[1]));
-        assert_eq!(waits[39], BACKOFF_MAX);
     }
 
     #[test]

@@ -28,9 +28,9 @@ mod sync;
 pub mod walk;
 
 pub use engram_types::scope;
+#[doc(hidden)]
+pub use engram_types::{backoff, conversation, time, transaction, value};
 pub use engram_types::{
     command, derivation, device_sync, filter, history, limits, model as types, planted, split,
     state, text,
 };
-#[doc(hidden)]
-pub use engram_types::{conversation, time, transaction, value};

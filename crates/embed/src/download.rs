@@ -8,6 +8,7 @@ use std::io::{self, IsTerminal as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use engram_types::backoff::Backoff;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use reqwest::header::{ETAG, RANGE};
 use reqwest::{Client, Response, StatusCode, Url};
@@ -27,8 +28,8 @@ const TRANSFERS_MAX: usize = 3;
 const HUB_RETRIES_MAX: u32 = 5;
 /// How often it is repeated if the hub is unreachable or silent. It is less, so that a user who is offline soon knows.
 const HUB_RECONNECTS_MAX: u32 = 2;
-/// The pause before the first repetition, if the hub names none. It doubles.
-const HUB_PAUSE_FIRST: Duration = Duration::from_secs(1);
+/// Applies if the hub names no pause.
+const HUB_BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1));
 /// The hub counts requests over five minutes.
 const HUB_PAUSE_MAX: Duration = Duration::from_secs(300);
 
@@ -415,7 +416,7 @@ impl Download<'_> {
                     (Failure::Refused(cause), None, retries_max)
                 }
             };
-            let pause = asked.unwrap_or(HUB_PAUSE_FIRST * 2_u32.pow(retries));
+            let pause = asked.unwrap_or(HUB_BACKOFF.pause(retries));
             if retries >= retries_max || pause > HUB_PAUSE_MAX {
                 return Err(failure);
             }

@@ -9,6 +9,8 @@
 //! this crate. So a type that may grow has `#[cfg_attr(doc, non_exhaustive)]`: its documentation says so, and
 //! programs must treat it so. `#[doc(hidden)]` items are for the engine alone.
 
+#[doc(hidden)]
+pub mod backoff;
 pub mod command;
 #[doc(hidden)]
 pub mod conversation;

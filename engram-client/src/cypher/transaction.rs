@@ -16,7 +16,6 @@ use crate::error::{Error, ErrorKind, Outcome};
 use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
 use crate::pool::Target;
-use crate::retry;
 
 /// A serializable transaction. Clones share it, and its statements run one after another.
 ///
@@ -108,7 +107,7 @@ impl SpaceClient {
             let is_repeatable = transaction.is_repeatable().await;
             // The node ends it by itself if this fails.
             drop(transaction.rollback().await);
-            let wait = self.client.inner.source.jittered(retry::backoff(attempt));
+            let wait = self.client.inner.source.backoff(attempt);
             if !is_repeatable || wait >= deadline.remaining() {
                 return Err(error);
             }

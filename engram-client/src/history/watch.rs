@@ -16,7 +16,6 @@ use crate::client::Client;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::machine::{self, Deadline};
 use crate::memories::SpaceClient;
-use crate::retry::backoff;
 
 /// A node sends a message every 5 seconds, so a connection that is silent for this long is lost.
 const WATCH_SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -91,7 +90,7 @@ impl WatchStream {
                 return Err(error);
             }
             debug!(%error, "the watch resumes");
-            machine::sleep(self.client.inner.source.jittered(backoff(failures))).await;
+            machine::sleep(self.client.inner.source.backoff(failures)).await;
             failures += 1;
         }
     }

@@ -4,6 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use engram_proto::v1;
+use engram_types::backoff::Backoff;
 use engram_types::history::Cursor;
 use futures::future::{pending, select};
 
@@ -14,8 +15,8 @@ use crate::history::WatchStream;
 use crate::machine;
 use crate::memories::SpaceClient;
 
-/// The pause after a first failure. It doubles up to [`BACKOFF_MAX`].
-const BACKOFF_FIRST: Duration = Duration::from_secs(1);
+/// Pauses after failed rounds.
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_secs(1)).up_to(BACKOFF_MAX);
 const BACKOFF_MAX: Duration = Duration::from_secs(300);
 /// A live sync waits this long after a change, so that a burst of writes takes one round.
 const SETTLE: Duration = Duration::from_millis(50);
@@ -72,15 +73,16 @@ impl DeviceSync {
         interval: Option<Duration>,
         mut on_round: impl FnMut(Result<SyncReport, (Error, Duration)>),
     ) -> Error {
-        let mut backoff = BACKOFF_FIRST;
+        let mut failures = 0;
         loop {
             match Box::pin(self.sync_and_wait(hub, interval, &mut on_round)).await {
-                Ok(()) => backoff = BACKOFF_FIRST,
+                Ok(()) => failures = 0,
                 Err(error) if may_pass(&error) => {
-                    let pause = self.space.client.inner.source.jittered(backoff);
+                    let source = &self.space.client.inner.source;
+                    let pause = source.jittered(BACKOFF.pause(failures));
                     on_round(Err((error, pause)));
                     machine::sleep(pause).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
+                    failures += 1;
                 }
                 Err(error) => return error,
             }

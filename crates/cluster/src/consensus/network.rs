@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use engram_core::backoff::Backoff;
 use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::raft_client::RaftClient;
 use engram_proto::peer::raft_message::Body;
@@ -17,7 +18,7 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
-use openraft::network::{Backoff, RPCOption, stream_append_sequential};
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -41,7 +42,7 @@ const BARREN_STREAMS_MAX: u32 = 3;
 /// How long a target may take to say what it has of a snapshot.
 const OFFSET_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pauses before an unreachable target is tried again.
-const BACKOFF_MIN: Duration = Duration::from_millis(50);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(50)).up_to(BACKOFF_MAX);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
 
 /// Makes the networks of one group.
@@ -362,10 +363,8 @@ impl RaftNetworkV2<Types> for Network {
         }
     }
 
-    fn backoff(&self) -> Option<Backoff> {
-        let doubling = std::iter::successors(Some(BACKOFF_MIN), |pause| {
-            Some((*pause * 2).min(BACKOFF_MAX))
-        });
-        Some(Backoff::new(doubling))
+    fn backoff(&self) -> Option<openraft::network::Backoff> {
+        let pauses = (0..=u32::MAX).map(|attempt| BACKOFF.pause(attempt));
+        Some(openraft::network::Backoff::new(pauses))
     }
 }

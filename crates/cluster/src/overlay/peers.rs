@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use engram_core::backoff::Backoff;
 use engram_core::planted;
 use engram_core::types::{OverlayContext, PartitionId};
 
@@ -24,6 +25,7 @@ pub const PROBE_WAIT: Duration = Duration::from_millis(500);
 /// Pauses after failed calls. With [`PROBE_WAIT`], the longest of them is how late a heal may be seen.
 pub const BACK_OFF_MIN: Duration = Duration::from_millis(50);
 pub const BACK_OFF_MAX: Duration = Duration::from_millis(250);
+const BACKOFF: Backoff = Backoff::doubling(BACK_OFF_MIN).up_to(BACK_OFF_MAX);
 
 /// What one other node is to this one.
 #[derive(Debug, Default)]
@@ -129,7 +131,7 @@ impl Peer {
 
     /// Gives back what was asked: whether it arrived is not known.
     pub fn failed(&mut self, now: Duration) -> Option<Asked> {
-        self.due = now + back_off(self.failures);
+        self.due = now + BACKOFF.pause(self.failures);
         self.failures = self.failures.saturating_add(1);
         (self.turn, self.is_compared) = (None, false);
         self.asked.take()
@@ -140,11 +142,6 @@ impl Peer {
     pub fn is_probed(&self) -> bool {
         self.failures > 0
     }
-}
-
-fn back_off(failures: u32) -> Duration {
-    let factor = 1_u32 << failures.min(8);
-    (BACK_OFF_MIN * factor).min(BACK_OFF_MAX)
 }
 
 #[cfg(test)]

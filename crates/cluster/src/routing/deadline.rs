@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use engram_core::backoff::{Backoff, jittered};
+
 use crate::seams::Seams;
 
-/// Shortest and longest pause between two attempts of a request.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+/// Pauses between the attempts of a request.
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(20)).up_to(PAUSE_MAX);
 const PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// When a request is over, in the node's monotonic time.
@@ -39,14 +41,11 @@ pub struct Pauses {
 impl Pauses {
     /// The next pause: half of it fixed, half of it drawn.
     pub fn next(&mut self, seams: &Seams) -> Duration {
-        let full = PAUSE_MIN
-            .saturating_mul(1 << self.taken.min(8))
-            .min(PAUSE_MAX);
+        let full = BACKOFF.pause(self.taken);
         self.taken = self.taken.saturating_add(1);
         let mut drawn = [0; 4];
         seams.entropy.fill(&mut drawn);
-        let share = f64::from(u32::from_le_bytes(drawn)) / f64::from(u32::MAX);
-        full.mul_f64(0.5 + share / 2.0)
+        jittered(full, u32::from_le_bytes(drawn))
     }
 
     /// Sleeps for the next pause, or to the deadline when that is nearer.

@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_core::backoff::Backoff;
 use engram_core::command::PartitionCommand;
 use engram_core::partition::Partition;
 use engram_core::types::{GroupId, PartitionId};
@@ -30,7 +31,7 @@ use crate::seams::Seams;
 /// How often the node looks for purges.
 const PERIOD: Duration = Duration::from_secs(1);
 /// The pause after an erasure has advanced. It doubles up to [`PERIOD`] while none does.
-const PAUSE_MIN: Duration = Duration::from_millis(20);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(20)).up_to(PERIOD);
 /// Longest wait for the log to take a renewal.
 const RENEW_WAIT: Duration = Duration::from_secs(5);
 
@@ -70,8 +71,10 @@ impl Purging {
     /// Looks after purges until `stop`.
     pub async fn run(mut self, stop: CancellationToken) {
         self.load_abandoned().await;
-        let mut pause = PERIOD;
+        // Rounds since an erasure advanced. `None` while there is no reason to hurry.
+        let mut stalled: Option<u32> = None;
         loop {
+            let pause = stalled.map_or(PERIOD, |rounds| BACKOFF.pause(rounds));
             let round = async {
                 self.seams.until_next_look(pause).await;
                 self.compact_former_logs().await;
@@ -84,10 +87,10 @@ impl Purging {
                 () = stop.cancelled() => return,
                 has_advanced = round => has_advanced,
             };
-            pause = match (self.erasures.is_empty(), has_advanced) {
-                (true, _) => PERIOD,
-                (false, true) => PAUSE_MIN,
-                (false, false) => (pause * 2).min(PERIOD),
+            stalled = match (self.erasures.is_empty(), has_advanced) {
+                (true, _) => None,
+                (false, true) => Some(0),
+                (false, false) => stalled.map(|rounds| rounds.saturating_add(1)),
             };
         }
     }

@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use engram_core::backoff::Backoff;
 use engram_core::types::{GroupId, NodeId};
 use engram_proto::peer::raft_client::RaftClient;
 use engram_proto::peer::raft_message::Body;
@@ -43,8 +44,8 @@ pub(super) const FRAME_MESSAGES_MAX: usize = 1_024;
 pub(super) const FRAMES_WAITING_MAX: usize = 4;
 /// How long a stream may take to open.
 const OPEN_WAIT: Duration = Duration::from_millis(1_000);
-/// Pause after a failed or broken connection: the first, and what doubling ends at.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
+/// Pauses after failed or broken connections.
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(50)).up_to(PAUSE_MAX);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
 
 /// Why a call had no answer. Whether it had an effect is unknown in each case.
@@ -262,7 +263,7 @@ struct Task {
 
 impl Task {
     async fn run(mut self) {
-        let mut pause = PAUSE_MIN;
+        let mut failures = 0;
         while let Some(first) = next_message(&mut self.small, &mut self.great).await {
             let began = self.seams.clock.monotonic();
             let Err(reason) = self.session(first).await else {
@@ -272,13 +273,11 @@ impl Task {
             self.waiting.fail_all(&reason);
             // A stream that held for a while was a good one: begin with a short pause again.
             let held = self.seams.clock.monotonic().saturating_sub(began);
-            pause = if held > OPEN_WAIT * 2 {
-                PAUSE_MIN
-            } else {
-                pause
-            };
-            self.refuse_during(pause, &reason).await;
-            pause = (pause * 2).min(PAUSE_MAX);
+            if held > OPEN_WAIT * 2 {
+                failures = 0;
+            }
+            self.refuse_during(BACKOFF.pause(failures), &reason).await;
+            failures = failures.saturating_add(1);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use engram_types::backoff::Backoff;
 use rand::RngExt as _;
 use reqwest::Response;
 use serde_json::Value;
@@ -10,7 +11,7 @@ use serde_json::Value;
 use super::key::ApiKey;
 use crate::error::{Error, ErrorKind};
 
-const FIRST_PAUSE: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(500));
 /// Characters of a provider's message that are passed on.
 const QUOTED_CHARS: usize = 400;
 /// Providers have no common code for an input that is too long, but their messages have one of these.
@@ -138,7 +139,7 @@ impl Refusal {
             Retry::After(pause) => Some(pause),
             Retry::Backoff => {
                 let jitter = rand::rng().random_range(0.75..=1.0);
-                Some((FIRST_PAUSE * 2_u32.pow(retries)).mul_f64(jitter))
+                Some(BACKOFF.pause(retries).mul_f64(jitter))
             }
         }
     }

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::OnceLock;
 use std::time::Duration;
 
+use engram_core::backoff::Backoff;
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -18,8 +19,8 @@ const REQUESTS_AT_ONCE: usize = 16;
 const PACK_SILENCE_MAX: Duration = Duration::from_secs(30);
 /// Attempts of a request for a part of a pack that fails in transit, or that a busy server refuses.
 const PACK_ATTEMPTS_MAX: u32 = 4;
-/// The pause before the second attempt, unless the server names one. Each later one is four times as long.
-const FIRST_PAUSE: Duration = Duration::from_millis(100);
+/// Applies if the server names no pause.
+const BACKOFF: Backoff = Backoff::growing(Duration::from_millis(100), 4.0);
 /// A request is not repeated if its server asks for a longer pause.
 const PACK_PAUSE_MAX: Duration = Duration::from_secs(5);
 const GAP_BYTES: u64 = 16 << 10;
@@ -77,7 +78,7 @@ impl HttpSource {
                     continue;
                 }
             }
-            let pause = asked.unwrap_or(FIRST_PAUSE * 4_u32.pow(attempts));
+            let pause = asked.unwrap_or(BACKOFF.pause(attempts));
             attempts += 1;
             if !may_pass || attempts == PACK_ATTEMPTS_MAX || pause > PACK_PAUSE_MAX {
                 return outcome;

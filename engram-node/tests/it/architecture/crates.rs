@@ -13,7 +13,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("crates/types", &[]),
     ("crates/platform", &[]),
     ("crates/http", &["platform"]),
-    ("crates/embed", &["http platform"]),
+    ("crates/embed", &["types http platform"]),
     ("crates/cypher", &["types"]),
     ("crates/bolt", &["cypher"]),
     ("crates/seams", &["types platform"]),

@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/types",
-        "planted state storage vector limits record model value scope time edges filter neighbors split text conversation derivation \
+        "backoff planted state storage vector limits record model value scope time edges filter neighbors split text conversation derivation \
          history+device_sync+command+transaction",
     ),
     (

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_types::backoff::Backoff;
 use futures::future::BoxFuture;
 use serde::Serialize;
 
@@ -19,7 +20,7 @@ pub(super) const BUILT_IN_KINDS: [&str; 2] = ["same_symbol", "broken_use"];
 pub(super) const PAIR_CONFLICTS_MAX: usize = 200;
 /// A check is repeated if another one has changed what was announced.
 const ATTEMPTS_MAX: u32 = 3;
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(500));
 
 /// The answer of [`Team::check`].
 #[derive(Clone, Debug, Serialize)]
@@ -323,7 +324,7 @@ impl Team {
                 if is_done || attempts == ATTEMPTS_MAX || !notices.failures.is_empty() {
                     return Ok(Check { notices, ..check });
                 }
-                self.seams.clock.sleep(RETRY_PAUSE * attempts).await;
+                self.seams.clock.sleep(BACKOFF.pause(attempts - 1)).await;
             }
         })
     }

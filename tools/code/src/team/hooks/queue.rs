@@ -12,6 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use engram_seams::Seams;
 use engram_seams::time::timestamp;
+use engram_types::backoff::Backoff;
 use serde::{Deserialize, Serialize};
 
 use super::scripts::start_path;
@@ -220,8 +221,9 @@ impl Queue {
         for attempt in 1..ATTEMPTS_MAX {
             if output.status.code() == Some(UNAVAILABLE) {
                 // Two clones that wrote at the same time must not meet again.
-                let pause = Duration::from_millis(u64::from(seams.random_id()[0]) * 8);
-                seams.clock.sleep(pause * attempt).await;
+                let first = Duration::from_millis(u64::from(seams.random_id()[0]) * 8);
+                let pause = Backoff::doubling(first).pause(attempt - 1);
+                seams.clock.sleep(pause).await;
                 output = command.output().map_err(TeamError::at(program))?;
             }
         }
