@@ -1,4 +1,4 @@
-//! The HTTP client of the model download, embedding providers, packs and webhooks, and how they read a refusal.
+//! The HTTP client of the model download, embedding providers, packs, webhooks and traces, and how they read a refusal.
 //!
 //! What must hold: no message holds the path or query of a URL, which can be secret; an `http://` URL needs no CA
 //! certificates; a request to this machine uses no proxy.
@@ -26,6 +26,10 @@ pub fn client(
     });
     client.map_err(|error| {
         let cause = describe(error);
+        if builder_for(url).build().is_ok() {
+            // The fault is in the settings of the caller.
+            return cause;
+        }
         format!("{cause}; install the system's CA certificates, or set SSL_CERT_FILE")
     })
 }

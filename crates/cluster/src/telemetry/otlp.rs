@@ -183,16 +183,20 @@ fn pem_file(general: &str) -> anyhow::Result<Option<(Vec<u8>, String)>> {
     Ok(Some((pem, origin)))
 }
 
-/// Applies the standard variables for TLS, which the SDK leaves to the HTTP client.
-fn with_tls(mut builder: reqwest::ClientBuilder) -> anyhow::Result<reqwest::ClientBuilder> {
-    if let Some((pem, origin)) = pem_file("OTEL_EXPORTER_OTLP_CERTIFICATE")? {
-        let roots = reqwest::Certificate::from_pem_bundle(&pem).unwrap_or_default();
-        ensure!(!roots.is_empty(), "{origin} holds no certificate in PEM");
-        builder = builder.tls_certs_only(roots);
-    }
+/// The CA certificates that replace the system's. The SDK leaves the standard variables for TLS to the HTTP client.
+fn roots() -> anyhow::Result<Option<Vec<reqwest::Certificate>>> {
+    let Some((pem, origin)) = pem_file("OTEL_EXPORTER_OTLP_CERTIFICATE")? else {
+        return Ok(None);
+    };
+    let roots = reqwest::Certificate::from_pem_bundle(&pem).unwrap_or_default();
+    ensure!(!roots.is_empty(), "{origin} holds no certificate in PEM");
+    Ok(Some(roots))
+}
+
+fn identity() -> anyhow::Result<Option<reqwest::Identity>> {
     let certificate = pem_file("OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE")?;
     match (certificate, pem_file("OTEL_EXPORTER_OTLP_CLIENT_KEY")?) {
-        (None, None) => Ok(builder),
+        (None, None) => Ok(None),
         (Some((certificate, first)), Some((key, second))) => {
             let identity = reqwest::Identity::from_pem(&[certificate, key].join(&b'\n'));
             let identity = identity.with_context(|| {
@@ -200,7 +204,7 @@ fn with_tls(mut builder: reqwest::ClientBuilder) -> anyhow::Result<reqwest::Clie
                     "{first} and {second} must hold a certificate and its unencrypted key in PEM"
                 )
             })?;
-            Ok(builder.identity(identity))
+            Ok(Some(identity))
         }
         (Some((_, origin)), None) => bail!("{origin} needs OTEL_EXPORTER_OTLP_CLIENT_KEY"),
         (None, Some((_, origin))) => bail!("{origin} needs OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE"),
@@ -216,22 +220,30 @@ struct Collector {
 
 impl Collector {
     fn new(url: &http::Uri) -> anyhow::Result<Self> {
-        engram_platform::tls::install_provider();
         let millis = variable("OTEL_EXPORTER_OTLP_TIMEOUT").and_then(|(_, it)| it.parse().ok());
         let wait = millis.filter(|it| *it > 0).map(Duration::from_millis);
-        let builder = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(wait.unwrap_or(EXPORT_WAIT))
-            // A connection would not outlive the runtime of its export.
-            .pool_max_idle_per_host(0);
-        let builder = match url.scheme_str() {
-            // Works on a system without CA certificates.
-            Some("http") => builder.tls_certs_only([]),
-            _ => with_tls(builder)?,
+        let wait = wait.unwrap_or(EXPORT_WAIT);
+        let (roots, identity) = match url.scheme_str() {
+            Some("http") => (None, None),
+            _ => (roots()?, identity()?),
         };
+        let client = engram_http::client(&url.to_string().parse()?, |mut builder| {
+            if let Some(roots) = &roots {
+                builder = builder.tls_certs_only(roots.clone());
+            }
+            if let Some(identity) = &identity {
+                builder = builder.identity(identity.clone());
+            }
+            builder
+                .no_proxy()
+                .redirect(reqwest::redirect::Policy::none())
+                .connect_timeout(wait)
+                .timeout(wait)
+                // A connection would not outlive the runtime of its export.
+                .pool_max_idle_per_host(0)
+        });
         Ok(Self {
-            client: builder.build()?,
+            client: client.map_err(anyhow::Error::msg)?,
             is_failing: AtomicBool::new(false),
         })
     }

@@ -20,7 +20,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("engram-core", &["types platform"]),
     ("engram-proto", &["types"]),
     ("engram-client", &["types proto"]),
-    ("crates/cluster", &["types proto seams core platform"]),
+    ("crates/cluster", &["types proto seams core platform http"]),
     (
         "crates/server",
         &[CLIENT, "core cluster bolt cypher embed pack"],

@@ -90,8 +90,7 @@ fn http_clients_are_built_in_one_place() {
         &["crates", "tools", "engram-node/src"],
         &[
             "crates/http",
-            // These two follow the settings of OpenTelemetry and of AWS.
-            "crates/cluster/src/telemetry/otlp.rs",
+            // `object_store` builds its own client, from the settings of AWS.
             "tools/backup/src/aws",
         ],
     );
