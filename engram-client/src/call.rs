@@ -188,8 +188,8 @@ pub(crate) fn cluster(channel: Channel) -> ClusterClient<Channel> {
 struct History {
     attempts: u32,
     unknown: bool,
-    /// Address that the next attempt follows.
-    hint: Option<String>,
+    /// Whether the latest attempt followed a hint.
+    followed: bool,
     /// What the last refusal asked to wait at least.
     pause: Duration,
     embedder_pauses: EmbedderPauses,
@@ -298,9 +298,8 @@ impl Client {
         let mut deadline = Deadline::after(self.settings.deadline);
         let mut history = History::default();
         self.inner.contact.begin();
+        let mut target = self.target(call, None, deadline).await?;
         loop {
-            let followed = history.hint.is_some();
-            let target = self.target(call, history.hint.take(), deadline).await?;
             let usual = self.settings.attempt;
             let limit = call.patience.limit(usual, deadline.remaining());
             let attempted = attempt(target.clone(), limit, history.attempts > 0);
@@ -325,20 +324,18 @@ impl Client {
             {
                 deadline = Deadline::after(self.settings.deadline.saturating_add(history.pause));
             }
-            self.settle(call, &mut history, error, followed, deadline)
-                .await?;
+            target = self.settle(call, &mut history, error, deadline).await?;
         }
     }
 
-    /// Waits until the next attempt, or ends the call with the error to report.
+    /// Waits until the next attempt and returns its node, or ends the call with the error to report.
     async fn settle(
         &self,
         call: Call<'_>,
         history: &mut History,
         mut error: Error,
-        followed: bool,
         deadline: Deadline,
-    ) -> Result<(), Error> {
+    ) -> Result<Target, Error> {
         if !self.settings.routing {
             // It may name a node that this client cannot reach.
             error.leader_hint = None;
@@ -348,7 +345,7 @@ impl Client {
             history.tls_failures += 1;
             error.retryable = history.tls_failures < self.inner.pool.nodes();
         }
-        let next = retry::next(&error, call.safety, history.attempts, followed);
+        let next = retry::next(&error, call.safety, history.attempts, history.followed);
         let pause = std::mem::take(&mut history.pause);
         let wait = match next {
             Next::GiveUp => None,
@@ -356,11 +353,7 @@ impl Client {
             Next::Wait(limit) => Some(pause.saturating_add(self.inner.source.jittered(limit))),
         };
         error.outcome = retry::outcome(&error, history.unknown, call.safety);
-        // An attempt that runs out of time would turn a plain refusal into an unknown outcome.
-        let needed = match pause.is_zero() {
-            true => Duration::ZERO,
-            false => retry::PACED_ATTEMPT_MIN,
-        };
+        let needed = retry::time_needed(self.settings.deadline, pause);
         let fits = |wait: &Duration| wait.saturating_add(needed) < deadline.remaining();
         let Some(wait) = wait.filter(fits) else {
             return Err(error);
@@ -377,9 +370,15 @@ impl Client {
         }
         history.unknown |= error.outcome == Outcome::Unknown;
         history.attempts += 1;
-        history.hint = error.leader_hint.take();
+        history.followed = error.leader_hint.is_some();
         machine::sleep(wait).await;
-        Ok(())
+        let hint = error.leader_hint.clone();
+        let target = self.target(call, hint, deadline).await?;
+        // The sleep may have ended late, and learning the route takes time too.
+        match needed < deadline.remaining() {
+            true => Ok(target),
+            false => Err(error),
+        }
     }
 
     /// The node for the next attempt: the hinted one, else the primary, else any.
@@ -411,8 +410,10 @@ impl Client {
         if let Found::Route(address) = find() {
             return address;
         }
+        // The attempt needs time too.
+        let limit = (deadline.remaining() / 2).min(LEARN_LIMIT);
         // Boxed: it is rare, and most of what a call would take.
-        Box::pin(self.learn(name, deadline.remaining().min(LEARN_LIMIT))).await;
+        Box::pin(self.learn(name, limit)).await;
         match find() {
             Found::Route(address) => address,
             Found::Learn => None,
@@ -539,7 +540,73 @@ impl Inner {
 
 #[cfg(test)]
 mod tests {
+    use std::future::pending;
+    use std::sync::Arc;
+
     use super::*;
+    use crate::machine::{Connecting, Machine};
+
+    /// No connection is ever made, or refused.
+    struct Unplugged;
+
+    impl Machine for Unplugged {
+        fn wall_millis(&self) -> u64 {
+            0
+        }
+
+        fn fill_random(&self, _: &mut [u8]) {}
+
+        fn connect(&self, _: &str) -> Connecting {
+            Box::pin(pending())
+        }
+    }
+
+    fn client() -> Client {
+        let builder = Client::builder().machine(Arc::new(Unplugged));
+        let builder = builder.endpoints(["a.invalid:1", "b.invalid:1"]);
+        builder.deadline(LEARN_LIMIT).build().unwrap()
+    }
+
+    /// A write whose first attempt is refused when `delay` ends, and whose second one hangs.
+    async fn assert_refused<F: Future + Send>(delay: impl Fn(Duration) -> F + Sync) {
+        let (client, delay) = (client(), &delay);
+        let attempt = |_, limit, retried| async move {
+            if retried {
+                pending::<()>().await;
+            }
+            delay(limit).await;
+            let cause = std::io::Error::from(std::io::ErrorKind::ConnectionRefused);
+            let mut status = Status::unavailable("refused");
+            status.set_source(Arc::new(cause));
+            Err::<(), _>(status)
+        };
+        let call = client.attempts(Call::write("test", Route::Any), attempt);
+        let error = call.await.unwrap_err();
+        assert_eq!(error.code, "CONNECTION_REFUSED");
+        assert_eq!(error.outcome, Outcome::NotApplied);
+    }
+
+    #[tokio::test]
+    async fn no_attempt_begins_just_before_the_deadline() {
+        let left = Duration::from_millis(80);
+        assert_refused(|limit| machine::sleep(limit.saturating_sub(left))).await;
+    }
+
+    #[tokio::test]
+    async fn no_attempt_begins_after_a_wait_that_ended_late() {
+        let mut call = Box::pin(assert_refused(|_| async {}));
+        if futures::FutureExt::now_or_never(&mut call).is_none() {
+            machine::sleep(LEARN_LIMIT).await;
+            call.await;
+        }
+    }
+
+    #[tokio::test]
+    async fn learning_the_route_leaves_time_for_the_attempt() {
+        let (client, call) = (client(), Call::write("test", Route::Bulk("s")));
+        let limit = client.attempts(call, |_, limit, _| async move { Ok(limit) });
+        assert!(!limit.await.unwrap().is_zero());
+    }
 
     #[test]
     fn large_work_may_take_half_of_the_time_and_never_more_than_is_left() {

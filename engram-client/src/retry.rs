@@ -79,8 +79,18 @@ impl EmbedderPauses {
     }
 }
 
-/// Time that must be left for the attempt that follows a pause which the node asked for.
-pub(crate) const PACED_ATTEMPT_MIN: Duration = Duration::from_millis(100);
+/// Time that must be left for a further attempt.
+const ATTEMPT_MIN: Duration = Duration::from_millis(100);
+
+/// The time that a further attempt needs in a call with this `deadline`, after the `pause` that a node asked for. An
+/// attempt that runs out of time would turn a plain refusal into an unknown outcome.
+pub(crate) fn time_needed(deadline: Duration, pause: Duration) -> Duration {
+    match pause.is_zero() {
+        // A call with a short deadline must still be able to try another node.
+        true => ATTEMPT_MIN.min(deadline / 4),
+        false => ATTEMPT_MIN,
+    }
+}
 
 /// A memory has another version than the write expected: recorded for the request in the partition's log.
 const VERSION_MISMATCH: &str = "VERSION_MISMATCH";

@@ -11,7 +11,7 @@ from types import SimpleNamespace
 import pytest
 
 import engram_graph as eg
-from engram_graph._client import client, ids, session
+from engram_graph._client import client, endpoints, ids, session, status
 from engram_graph._operations import batches
 from engram_graph._proto import engram_pb2, envelopes_pb2
 from nodes import engram, start_cluster, wait_until
@@ -69,6 +69,36 @@ async def test_errors_say_whether_the_write_was_applied(
         await space.remember(id="never sent")
     assert (raised.value.code, raised.value.outcome) == ("CONNECTION_REFUSED", "not applied")
     assert shared_db.space(space_name).missing("never sent") == ["never sent"]
+
+
+@pytest.mark.parametrize(
+    ("timeout", "refusal_seconds", "oversleep", "attempts"),
+    [(1, 0.92, 0, 1), (1, 0, 1, 1), (0.1, 0.035, 0, 2)],
+)
+async def test_no_attempt_begins_just_before_the_timeout(
+    monkeypatch, timeout, refusal_seconds, oversleep, attempts
+):
+    now, limits = 0, []
+
+    async def call(address, method, request, limit, is_streamed):
+        nonlocal now
+        limits.append(limit)
+        now += min(limit, refusal_seconds)
+        if limit < max(refusal_seconds, 0.02):
+            raise status.timed_out(address)
+        raise status.AttemptFailed(eg.UnavailableError("CONNECTION_REFUSED", "", retryable=True))
+
+    async def sleep(seconds):
+        nonlocal now
+        now += seconds + oversleep
+
+    monkeypatch.setattr(client, "time", SimpleNamespace(monotonic=lambda: now))
+    transport = SimpleNamespace(call=call, sleep=sleep)
+    caller = client.Client(transport, endpoints.Endpoints(["a.invalid:1"]), None)
+    rpc = client.Rpc("Memories/Remember", engram_pb2.RememberResponse, client.Safety.REPEATABLE)
+    with pytest.raises(eg.UnavailableError) as raised:
+        await caller.call(rpc, engram_pb2.RememberRequest(), timeout)
+    assert (raised.value.outcome, len(limits)) == ("not applied", attempts)
 
 
 async def test_dropping_a_space_is_not_repeated(either, relay, space_name):

@@ -31,6 +31,8 @@ R = TypeVar("R", bound=Message)
 
 ATTEMPT_SECONDS = 5.0
 """Time after which an attempt is given up in favour of another node."""
+ATTEMPT_MIN_SECONDS = 0.1
+"""Time that must be left for a further attempt."""
 LEARN_SECONDS = 1.0
 """Longest wait for a layout; without it the call goes to any node."""
 QUERY_SECONDS = 60.0
@@ -143,7 +145,7 @@ class Client:
                     )
                     break
                 except AttemptFailed as failure:
-                    retries = retries or Retries(self, rpc.safety, deadline)
+                    retries = retries or Retries(self, rpc.safety, timeout, deadline)
                     if space and isinstance(failure.error, UnavailableError):
                         self.routes.failed(line_of(space), address)
                     if rpc.patience == 1:
@@ -205,10 +207,12 @@ class Client:
 class Retries:
     """What a call remembers of its failed attempts."""
 
-    def __init__(self, client: Client, safety: Safety, deadline: float) -> None:
+    def __init__(self, client: Client, safety: Safety, timeout: float, deadline: float) -> None:
         self._client = client
         self._safety = safety
         self._deadline = deadline
+        # A call with a short timeout must still be able to try another node.
+        self._time_needed = min(ATTEMPT_MIN_SECONDS, max(timeout / 4, BACKOFF_FIRST_SECONDS))
         self._attempts = 0
         self._was_unknown = False
         self._embedder_pauses = 0.0
@@ -238,6 +242,10 @@ class Retries:
                 self._deadline = time.monotonic() + error.retry_after + timeout
         return self._deadline
 
+    def _is_late(self, wait: float) -> bool:
+        """An attempt that runs out of time would turn a plain refusal into an unknown outcome."""
+        return time.monotonic() + wait + self._time_needed >= self._deadline
+
     async def after(self, failure: AttemptFailed, address: str) -> str:
         """Waits, and returns the address for the next attempt; or raises the call's error."""
         client, error = self._client, self.judged(failure.error)
@@ -260,12 +268,13 @@ class Retries:
         self._followed_hint = not self._followed_hint and hint in client.endpoints.addresses
         wait = 0.0 if self._followed_hint else backoff(self._attempts)
         wait += error.retry_after
-        # An attempt with hardly any time would replace the cause with a timeout.
-        is_late = time.monotonic() + wait + BACKOFF_FIRST_SECONDS >= self._deadline
-        if not error.retryable or not may_repeat or is_late:
+        if not error.retryable or not may_repeat or self._is_late(wait):
             raise error from None
         self._attempts += 1
         await client.transport.sleep(wait)
+        # The sleep may have ended late.
+        if self._is_late(0):
+            raise error from None
         try:
             return hint if self._followed_hint else client.address()
         except EngramError as cause:

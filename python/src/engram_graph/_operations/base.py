@@ -120,7 +120,7 @@ class SpaceBase:
     ) -> AsyncGenerator[bytes, None]:
         """Yields the answers, each within the timeout. Only the first is asked for again."""
         client, has_yielded = self._client, False
-        retries = Retries(client, Safety.READ, time.monotonic() + self._timeout)
+        retries = Retries(client, Safety.READ, self._timeout, time.monotonic() + self._timeout)
         address = client.address()
         while True:
             stream = client.transport.stream(address, method, headers)

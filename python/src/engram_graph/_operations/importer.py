@@ -67,7 +67,7 @@ class Importer:
 
     async def _advance(self, *, awaits_ack: bool) -> None:
         deadline = time.monotonic() + self._timeout
-        retries = Retries(self._client, Safety.REPEATABLE, deadline)
+        retries = Retries(self._client, Safety.REPEATABLE, self._timeout, deadline)
         while True:
             if self._client.local is not None:
                 self._client.local.check()

@@ -147,7 +147,7 @@ class AsyncWatch:
         return await retries.after(failure, self._address)
 
     def _new_retries(self) -> Retries:
-        return Retries(self._client, Safety.READ, time.monotonic() + self._timeout)
+        return Retries(self._client, Safety.READ, self._timeout, time.monotonic() + self._timeout)
 
     def _disconnect(self) -> None:
         stream, self._stream = self._stream, None
