@@ -13,13 +13,14 @@ use crate::device_sync::{SyncCommand, SyncOutcome};
 pub use crate::edges::EvidenceSums;
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::model::{
-    ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId,
-    OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange, SpaceConfig,
-    Unit, Values, values_bytes,
+    ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, IndexCodes, MarkId, MemoryHash,
+    MemoryId, OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange,
+    SpaceConfig, Unit, Values, values_bytes,
 };
 use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
+use crate::transaction::Commit;
 
 /// One entry of a partition's log. Each applied command, whatever its outcome, takes one sequence.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,6 +63,21 @@ pub enum PartitionCommand {
     Split(SplitCommand),
     /// The last command: the partition and all its state go away.
     Drop,
+}
+
+/// The commands that came after [`PartitionCommand`] was released. `into` and [`PartitionCommand::internal`] convert.
+///
+/// Variant order is the format. Add a new one just before those with `skip`, which have older encodings: serde
+/// misnumbers a variant that follows a skipped one.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum InternalCommand {
+    /// Gives the vector index the codes that the cluster map of this index names.
+    #[serde(skip)]
+    SetCodes { codes: IndexCodes, map_index: u64 },
+    /// Commits a transaction.
+    #[serde(skip)]
+    Commit(Box<Commit>),
 }
 
 /// Operations of one client request. Each applies or is rejected by itself.

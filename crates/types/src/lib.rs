@@ -12,6 +12,7 @@
 #[doc(hidden)]
 pub mod backoff;
 pub mod command;
+mod compat;
 #[doc(hidden)]
 pub mod conversation;
 pub mod derivation;

@@ -21,8 +21,9 @@ use super::transaction::Uniqueness;
 use super::writes::apply_op::apply_op;
 use super::writes::step::{MEMORIES_PER_PIECE, Step};
 use super::{Applier, Logged, Newest, Partition, Published};
-use crate::command::{Applied, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write};
-use crate::history::HistoryCommand;
+use crate::command::{
+    Applied, InternalCommand, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write,
+};
 use crate::index::{
     Alone, Crew, GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition,
     NewVector, VectorId, gather,
@@ -206,6 +207,18 @@ impl Partition {
         step.purges = applier.purges;
         let (mut outcomes, mut table, mut mark) = (Vec::new(), TableChange::default(), None);
         match command {
+            _ if let Some((stamp, command)) = command.internal() => match &*command {
+                InternalCommand::SetCodes { codes, map_index } => {
+                    step.note_time(stamp);
+                    step.set_codes(*codes, *map_index);
+                    outcomes.push((0, OpOutcome::DONE));
+                }
+                InternalCommand::Commit(commit) => {
+                    let outcome;
+                    (outcome, table) = self.apply_commit(&mut step, applier, commit)?;
+                    outcomes.push((0, outcome));
+                }
+            },
             PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. } => {
                 return Err(ApplyError::CreatedTwice { partition: self.id });
             }
@@ -227,14 +240,6 @@ impl Partition {
                 if !step.follow_reembed(command)? {
                     outcomes.push((0, OpOutcome::ModelChanging));
                 }
-            }
-            PartitionCommand::History {
-                command: HistoryCommand::Commit(commit),
-                ..
-            } => {
-                let outcome;
-                (outcome, table) = self.apply_commit(&mut step, applier, commit)?;
-                outcomes.push((0, outcome));
             }
             PartitionCommand::History { stamp, command } => {
                 let outcome = self.apply_history(&mut step, *stamp, command)?;

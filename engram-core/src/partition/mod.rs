@@ -32,6 +32,7 @@
 mod apply;
 mod changes;
 mod checkpoint;
+mod compat;
 mod device_sync;
 mod history;
 mod indexes;

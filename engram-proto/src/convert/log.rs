@@ -6,7 +6,7 @@
 //! that applied different parts of it would drift apart.
 
 mod command;
-mod commit;
+mod compat;
 mod config;
 mod edges;
 mod load;

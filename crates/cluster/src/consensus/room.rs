@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
 
-use engram_core::command::{Op, PartitionCommand, Write as ClientWrite};
+use engram_core::command::{InternalCommand, Op, PartitionCommand, Write as ClientWrite};
 use engram_core::device_sync::SyncCommand;
 use engram_core::history::HistoryCommand;
 use engram_core::split::SplitCommand;
@@ -28,15 +28,17 @@ const LONG_LOG_DIVISOR: u64 = 16;
 #[must_use]
 pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
     let of_write = |write: &ClientWrite| write.ops.iter().filter_map(|(_, op)| of_op(op)).min();
+    if let Some((_, command)) = command.internal() {
+        return match &*command {
+            InternalCommand::SetCodes { .. } => None,
+            InternalCommand::Commit(commit) => {
+                let adds = commit.edges.iter().any(|(_, it)| *it != EdgeEdit::Remove);
+                of_write(&commit.write).or(adds.then_some(Fullness::Exhausted))
+            }
+        };
+    }
     match command {
         PartitionCommand::Write(write) => of_write(write),
-        PartitionCommand::History {
-            command: HistoryCommand::Commit(commit),
-            ..
-        } => {
-            let adds = commit.edges.iter().any(|(_, it)| *it != EdgeEdit::Remove);
-            of_write(&commit.write).or(adds.then_some(Fullness::Exhausted))
-        }
         PartitionCommand::Reembed(step) => (!step.vectors.is_empty()).then_some(Fullness::Full),
         PartitionCommand::Split(step) => {
             matches!(step, SplitCommand::Fill { .. }).then_some(Fullness::Full)

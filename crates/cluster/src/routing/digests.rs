@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use engram_core::partition::{Partition, Scrubbed};
 use engram_core::types::MarkId;
-use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{MarkAnswer, MarkDigests, MarkQuery, Served};
 
@@ -42,14 +41,6 @@ fn damage(partition: &Partition) -> String {
         Ok(Scrubbed::Damaged(damage)) => damage,
         Ok(_) => String::new(),
         Err(error) => format!("records cannot be read: {error}"),
-    }
-}
-
-/// The query for digests, if this is one.
-pub(super) fn query_of(query: Option<&Query>) -> Option<MarkQuery> {
-    match query {
-        Some(Query::Mark(query)) => Some(*query),
-        _ => None,
     }
 }
 

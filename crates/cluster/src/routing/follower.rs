@@ -17,6 +17,8 @@ use futures::future::{join, join_all};
 
 use super::reads::{Read, ReadAt};
 use super::refusal::Refusal;
+use super::snapshots::SnapshotRequest;
+use super::wire::Serve as _;
 use super::{Deadline, Router};
 use crate::control::scaling::ReaderState;
 use crate::control::{ClusterMap, PartitionRecord};
@@ -220,6 +222,7 @@ impl Router {
     /// the leader alone, or goes on where it began.
     fn is_of_state(&self, query: &ReadQuery) -> bool {
         self.here().reader_of(query).is_some()
+            || query.query.as_ref().is_some_and(SnapshotRequest::accepts)
             || matches!(
                 query.query,
                 Some(Query::Export(_) | Query::History(_) | Query::Sync(_))

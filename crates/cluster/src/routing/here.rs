@@ -17,7 +17,9 @@ use engram_core::types::{
 use engram_proto::convert::{decode_applied, decode_record, encode_group_command, encode_record};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{AsOf, FollowedGroup, RaftVote, ReadQuery, Served, StatusAnswer};
+use engram_proto::peer::{
+    AsOf, FollowedGroup, MarkQuery, RaftVote, ReadQuery, Served, StatusAnswer,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -33,6 +35,7 @@ use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::turns::Turns;
 use super::volatile::Volatile;
+use super::wire::Serve as _;
 use super::{DISK_FULL, HISTORY_EXPIRED, MODEL_CHANGING};
 use super::{closed, digests};
 use crate::config::BackupCuts;
@@ -485,8 +488,10 @@ impl Here {
             None => replica,
         };
         self.hide_expired(&replica);
-        if let Some(request) = query.query.as_ref().and_then(SnapshotRequest::of_query) {
-            let answer = Box::pin(self.inner.snapshots.serve(&replica, request?)).await;
+        if let Some(query) = &query.query
+            && SnapshotRequest::accepts(query)
+        {
+            let answer = Box::pin(self.inner.snapshots.serve(&replica, query)).await;
             if replica.has_damaged_index() {
                 self.inner.locals.wake_jobs();
             }
@@ -503,7 +508,8 @@ impl Here {
             let opened = backups.open(&state, query)?;
             return Ok(answer::served(&state, Answer::BackUpOpen(opened)));
         }
-        let for_digests = digests::query_of(query.query.as_ref());
+        let for_digests = query.query.as_ref().and_then(MarkQuery::from_query);
+        let for_digests = for_digests.map(|query| *query);
         let reader = self.reader_of(&query);
         reader.inspect(|_| self.inner.volatile.count_call(group));
         let inline = reader

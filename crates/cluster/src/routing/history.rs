@@ -74,6 +74,17 @@ pub enum HistoryQuestion {
     Duplicates(Option<MergeSpec>),
 }
 
+impl HistoryQuestion {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn to_query(&self, waits_beyond: Option<Sequence>) -> HistoryQuery {
+        HistoryQuery {
+            question: encode_record(self),
+            waits_beyond: waits_beyond.map(|sequence| sequence.0),
+        }
+    }
+}
+
 impl From<HistoryError> for Refusal {
     fn from(error: HistoryError) -> Self {
         match error {

@@ -12,6 +12,7 @@ mod accepted;
 mod answer;
 mod backups;
 mod closed;
+mod compat;
 mod deadline;
 mod dialer;
 mod digests;
@@ -38,6 +39,8 @@ mod sync;
 mod tests;
 mod turns;
 mod volatile;
+#[doc(hidden)]
+pub mod wire;
 mod writes;
 
 use std::collections::HashMap;

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView, Partition};
-use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::refusal::Refusal;
+use super::wire::{Named, Record, Serve as _};
 use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 use crate::seams::Seams;
 
@@ -21,14 +21,12 @@ const SNAPSHOTS_MAX: usize = 16_384;
 /// How long a snapshot is kept after the last question. A purge waits for it.
 pub const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(75);
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
-/// In `Query::Sync`, as the other reads that have no variant (ADR 0037).
-const NAME: &[u8] = b"\0snapshot\0";
 
 /// Names a snapshot on one node.
 pub type SnapshotId = [u8; 16];
 
 /// Variant order is part of the peer protocol.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SnapshotRequest {
     /// Of the scope with this name, or of the whole partition.
     Open(Option<String>),
@@ -43,28 +41,10 @@ pub enum SnapshotReply {
     Gone,
 }
 
-impl SnapshotRequest {
-    #[must_use]
-    pub fn to_query(&self) -> Query {
-        Query::Sync([NAME, &encode_record(self)].concat().into())
-    }
-
-    pub(super) fn of_query(query: &Query) -> Option<Result<Self, Refusal>> {
-        let Query::Sync(bytes) = query else {
-            return None;
-        };
-        Some(decode_record(bytes.strip_prefix(NAME)?).map_err(Refusal::from))
-    }
-}
-
-impl SnapshotReply {
-    #[must_use]
-    pub fn of_answer(answer: &Answer) -> Option<Self> {
-        match answer {
-            Answer::Sync(bytes) => decode_record(bytes).ok(),
-            _ => None,
-        }
-    }
+impl Named for SnapshotRequest {
+    const NAME: &'static str = "snapshot";
+    type Reply = SnapshotReply;
+    type Codec = Record;
 }
 
 /// Cheap to clone.
@@ -96,9 +76,9 @@ impl Snapshots {
     pub(super) async fn serve(
         &self,
         replica: &Partition,
-        request: SnapshotRequest,
+        query: &Query,
     ) -> Result<Answer, Refusal> {
-        let reply = match request {
+        let reply = match SnapshotRequest::parse(query)?.into_owned() {
             SnapshotRequest::Open(scope) => self.open(replica.graph_view(scope))?,
             SnapshotRequest::Ask(id, question) => match self.renewed(id) {
                 Some(view) => {
@@ -112,8 +92,8 @@ impl Snapshots {
                 SnapshotReply::Gone
             }
         };
-        match encode_record(&reply) {
-            bytes if bytes.len() < MESSAGE_BYTES_MAX => Ok(Answer::Sync(bytes)),
+        match SnapshotRequest::wrap_answer(reply) {
+            answer if answer.encoded_len() < MESSAGE_BYTES_MAX => Ok(answer),
             _ => Err(Refusal::Invalid(REPLY_TOO_LARGE.into())),
         }
     }

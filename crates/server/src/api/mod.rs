@@ -25,13 +25,16 @@ mod text;
 use std::pin::Pin;
 use std::time::Duration;
 
-use engram_cluster::routing::{Reader, Readers};
-use engram_proto::peer;
+use engram_cluster::routing::{Reader, Readers, wire};
+use engram_core::device_sync::Version;
+use engram_core::partition::MergeGrowth;
+use engram_core::types::MemoryHash;
+use engram_proto::{peer, v1};
 use futures::Stream;
 use tonic::Status;
 
 use self::admin::{codes, scope_size, usage};
-use self::base::partition_read::reader;
+use self::base::partition_read::{reader, readers};
 use self::memories::{export, purge, turns};
 use self::text::search;
 
@@ -78,28 +81,28 @@ macro_rules! stands_on {
 }
 use stands_on;
 
-/// The reads that this node's partitions answer.
-const READERS: &[Reader] = &[
-    reader::<peer::CompareQuery>(),
-    reader::<peer::CountQuery>(),
-    reader::<peer::ExistsQuery>(),
-    reader::<peer::ExpandQuery>(),
-    reader::<peer::GetQuery>(),
-    reader::<peer::ListQuery>(),
-    reader::<peer::NeighborsQuery>(),
-    reader::<peer::ReachQuery>(),
-    reader::<peer::RecallQuery>(),
-    reader::<peer::TextQuery>(),
-    reader::<codes::CodesQuery>(),
-    reader::<turns::LastMessages>(),
-    reader::<purge::HistoryPurges>(),
-    reader::<purge::SyncVersions>(),
-    reader::<export::ScopeExport>(),
-    reader::<history::MergeGrowthQuery>(),
-    reader::<scope_size::ScopeSize>(),
-    reader::<search::TurnsQuery>(),
-    reader::<usage::UsageQuery>(),
-];
+// The reads that this node's partitions answer. A released row never changes.
+readers! {
+    peer::CompareQuery,
+    peer::CountQuery,
+    peer::ExistsQuery,
+    peer::ExpandQuery,
+    peer::GetQuery,
+    peer::ListQuery,
+    peer::NeighborsQuery,
+    peer::ReachQuery,
+    peer::RecallQuery,
+    peer::TextQuery;
+    "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
+    "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
+    "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
+    "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
+    "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
+    "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;
+    "sync-versions": purge::SyncVersions => Vec<(MemoryHash, Version, bool)>, RecordInProtobuf;
+    "turns": search::TurnsQuery => search::TurnsAnswer, Protobuf;
+    "usage": usage::UsageQuery => v1::GetUsageResponse, Protobuf;
+}
 
 inventory::submit!(Readers(READERS));
 

@@ -63,10 +63,9 @@ pub enum HistoryCommand {
         codes: IndexCodes,
         map_index: u64,
     },
-    /// Commits a transaction. It has an encoding of its own, which releases before 0.3 do not read.
+    /// Only `compat` modules use it.
     #[doc(hidden)]
-    #[serde(skip)]
-    Commit(Box<crate::transaction::Commit>),
+    Internal(crate::command::InternalCommand),
 }
 
 /// One partition's part of a merge or revert.

@@ -3,8 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Lookup;
-use crate::command::{PartitionCommand, Write};
-use crate::history::HistoryCommand;
+use crate::command::Write;
 use crate::model::{EdgeKey, MemoryHash, Values};
 
 /// Applies wholly, or not at all. Its one outcome is recorded under the request id of `write`.
@@ -54,50 +53,4 @@ pub enum Observation {
 pub enum Heading {
     Out,
     In,
-}
-
-impl PartitionCommand {
-    /// The operations of a client's request that it carries, by themselves or in a transaction.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn write(&self) -> Option<&Write> {
-        match self {
-            Self::Write(write) => Some(write),
-            _ => self.commit().map(|commit| &commit.write),
-        }
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn write_mut(&mut self) -> Option<&mut Write> {
-        match self {
-            Self::Write(write) => Some(write),
-            Self::History {
-                command: HistoryCommand::Commit(commit),
-                ..
-            } => Some(&mut commit.write),
-            _ => None,
-        }
-    }
-
-    #[doc(hidden)]
-    #[must_use]
-    pub fn commit(&self) -> Option<&Commit> {
-        match self {
-            Self::History {
-                command: HistoryCommand::Commit(commit),
-                ..
-            } => Some(commit),
-            _ => None,
-        }
-    }
-}
-
-impl From<Commit> for PartitionCommand {
-    fn from(commit: Commit) -> Self {
-        Self::History {
-            stamp: commit.write.stamp,
-            command: HistoryCommand::Commit(Box::new(commit)),
-        }
-    }
 }

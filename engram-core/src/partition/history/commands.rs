@@ -137,11 +137,7 @@ impl Partition {
         command: &HistoryCommand,
     ) -> Result<HistoryOutcome, StorageError> {
         let (sequence, millis) = (step.sequence(), stamp.millis());
-        let settings = std::sync::Arc::clone(&step.history.settings);
-        step.changes.stamp = stamp;
-        if settings.is_on && settings.floor_millis.is_none() {
-            step.change_settings(|settings| settings.floor_millis = Some(millis));
-        }
+        step.note_time(stamp);
         let merged = match command {
             HistoryCommand::Configure { is_on, map_index } => {
                 step.configure(*is_on, *map_index, millis);
@@ -156,11 +152,9 @@ impl Partition {
                 step.unpin(*pin)?;
                 Ok(HistoryOutcome::Done)
             }
-            HistoryCommand::SetCodes { codes, map_index } => {
-                step.set_codes(*codes, *map_index);
-                Ok(HistoryOutcome::Done)
+            HistoryCommand::SetCodes { .. } | HistoryCommand::Internal(_) => {
+                unreachable!("it is applied as an internal command")
             }
-            HistoryCommand::Commit(_) => unreachable!("a commit is applied as a request"),
             HistoryCommand::Merge(spec) => step.merge_page(&self.store.view(), spec),
             HistoryCommand::DropEdges(spec) => step.drop_edges(&self.store.view(), spec),
             HistoryCommand::Announce(spec, memories) => {
@@ -177,6 +171,14 @@ impl Partition {
 }
 
 impl Step<'_> {
+    /// Takes the leader's stamp as the time of the command, and of the oldest kept state if that has none.
+    pub(in crate::partition) fn note_time(&mut self, stamp: Hlc) {
+        self.changes.stamp = stamp;
+        if self.history.settings.is_on && self.history.settings.floor_millis.is_none() {
+            self.change_settings(|settings| settings.floor_millis = Some(stamp.millis()));
+        }
+    }
+
     fn configure(&mut self, is_on: bool, map_index: u64, millis: u64) {
         let sequence = self.sequence();
         self.change_settings(|settings| {

@@ -1,6 +1,5 @@
 //! Switching the codes of the vector index (ADR 0042). A generation with the new codes is linked while the old one serves.
 
-use crate::history::HistoryCommand;
 use crate::index::{Job, VectorId};
 use crate::partition::Partition;
 use crate::partition::records::read;
@@ -15,13 +14,13 @@ impl Partition {
         (!is_switching).then_some(codes)
     }
 
-    /// The command that gives the index the codes which the cluster map of this index names, if it has others.
+    /// Whether the index has yet to get the codes that the cluster map of this index names.
+    #[doc(hidden)]
     #[must_use]
-    pub fn due_codes_command(&self, codes: IndexCodes, map_index: u64) -> Option<HistoryCommand> {
+    pub fn lacks_codes(&self, codes: IndexCodes, map_index: u64) -> bool {
         let published = self.published.read();
         let is_current = map_index >= published.history.settings.map_index;
-        (is_current && published.state.config.index.codes() != codes)
-            .then_some(HistoryCommand::SetCodes { codes, map_index })
+        is_current && published.state.config.index.codes() != codes
     }
 
     /// Gives a job the vectors that its generation cannot copy. If storage fails, the job is offered again.

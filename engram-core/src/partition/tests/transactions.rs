@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::support::{
     CLIENT, Driven, P, associate, bytes_of, dissociate, id, relation, remember, write,
 };
-use crate::command::{Op, OpOutcome, PartitionCommand, Rejection, Write};
+use crate::command::{InternalCommand, Op, OpOutcome, PartitionCommand, Rejection, Write};
 use crate::history::HistoryOutcome;
 use crate::partition::indexes::attributes::{Attributes, Budget};
 use crate::partition::{Direction, GraphAnswer, GraphQuestion, WholeRecord};
@@ -75,7 +75,8 @@ fn commit(counter: u64, premises: Premises, ops: Vec<Op>) -> Commit {
 }
 
 fn outcome(driven: &mut Driven, commit: Commit) -> OpOutcome {
-    driven.apply(commit.into()).outcomes.remove(0).1
+    let command = InternalCommand::Commit(Box::new(commit));
+    driven.apply(command.into()).outcomes.remove(0).1
 }
 
 fn has(driven: &Driven, name: &str) -> bool {

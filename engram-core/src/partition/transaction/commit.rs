@@ -1,7 +1,6 @@
 //! Applies the commit of a transaction: all of its changes, or none.
 
 use crate::command::{OpOutcome, Rejection};
-use crate::history::HistoryOutcome;
 use crate::partition::records::requests::{Admission, TableChange};
 use crate::partition::writes::apply_op::apply_op;
 use crate::partition::writes::step::Step;
@@ -9,9 +8,6 @@ use crate::partition::{Applier, Partition};
 use crate::storage::StorageError;
 use crate::transaction::{Commit, EdgeEdit};
 use crate::types::{Dot, EdgeKey, Sequence, Values};
-
-const COMMITTED: OpOutcome = OpOutcome::History(HistoryOutcome::Done);
-const CONFLICT: OpOutcome = OpOutcome::History(HistoryOutcome::Conflict);
 
 impl Partition {
     /// The command must be alone in its run, so that the published indexes show the state before it.
@@ -36,11 +32,11 @@ impl Partition {
         if (write.ops.iter()).any(|(_, op)| step.reembed.refuses(op, model)) {
             return unchanged(step, OpOutcome::ModelChanging);
         }
-        let mut outcome = CONFLICT;
+        let mut outcome = OpOutcome::CONFLICT;
         if (self.graph_view_without_request(None)).satisfies(&commit.premises)? {
             let mut trial = step.again(applier);
             outcome = trial.apply_changes(commit)?;
-            if outcome == COMMITTED {
+            if outcome == OpOutcome::DONE {
                 *step = trial;
             }
         }
@@ -54,24 +50,24 @@ impl Partition {
 }
 
 impl Step<'_> {
-    /// Any outcome but [`COMMITTED`] leaves a step that must be discarded.
+    /// Any outcome but [`OpOutcome::DONE`] leaves a step that must be discarded.
     fn apply_changes(&mut self, commit: &Commit) -> Result<OpOutcome, StorageError> {
         for (key, edit) in &commit.edges {
             match edit {
                 EdgeEdit::Remove => self.clear_edge(key)?,
                 EdgeEdit::Properties(values) if self.replace_properties(key, values)? => {}
-                EdgeEdit::Properties(_) => return Ok(CONFLICT),
+                EdgeEdit::Properties(_) => return Ok(OpOutcome::CONFLICT),
             }
         }
         for (index, op) in &commit.write.ops {
             match apply_op(self, &commit.write, *index, op)? {
                 // It has expired since it was read.
-                OpOutcome::NoSuchMemory => return Ok(CONFLICT),
+                OpOutcome::NoSuchMemory => return Ok(OpOutcome::CONFLICT),
                 failure @ (OpOutcome::Rejected(_) | OpOutcome::OverLimit) => return Ok(failure),
                 _ => {}
             }
         }
-        Ok(COMMITTED)
+        Ok(OpOutcome::DONE)
     }
 
     /// False if the log has no such edge. New values count as written with the newest evidence, so that a removal of all

@@ -70,6 +70,18 @@ fn only_consensus_speaks_openraft() {
 }
 
 #[test]
+fn only_compat_modules_know_how_internal_commands_travel() {
+    assert_only_in(
+        &["HistoryCommand::Internal", "HistoryCommand::SetCodes"],
+        &["crates", "engram-proto/src"],
+        &[
+            "crates/types/src/compat.rs",
+            "engram-proto/src/convert/log/compat.rs",
+        ],
+    );
+}
+
+#[test]
 fn only_membership_speaks_foca() {
     assert_only_in(&["foca::"], SERVER, &["crates/cluster/src/membership"]);
 }

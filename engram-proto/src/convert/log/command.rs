@@ -1,11 +1,10 @@
 //! A partition's commands, and what applying one answers.
 
 use engram_types::command::{Applied, OpOutcome, PartitionCommand};
-use engram_types::history::HistoryCommand;
 use engram_types::limits::HASH_SLOTS;
 use engram_types::model::{Hlc, MarkId, Sequence, SlotRange, SpaceConfig};
 
-use super::{all, commit, known, required};
+use super::{all, compat, known, required};
 use crate::convert::{DecodeError, decode_record, encode_record};
 use crate::log as wire;
 
@@ -26,10 +25,7 @@ impl From<&PartitionCommand> for wire::PartitionCommand {
             }),
             PartitionCommand::History { stamp, command } => Command::History(wire::History {
                 stamp: stamp.0,
-                command: match command {
-                    HistoryCommand::Commit(it) => commit::encode(it),
-                    other => encode_record(other),
-                },
+                command: compat::encode(command),
             }),
             PartitionCommand::Sync { stamp, command } => Command::Sync(wire::DeviceSync {
                 stamp: stamp.0,
@@ -83,10 +79,7 @@ impl TryFrom<wire::PartitionCommand> for PartitionCommand {
             }
             Command::History(history) => Self::History {
                 stamp: Hlc(history.stamp),
-                command: match commit::decode(&history.command) {
-                    Some(commit) => HistoryCommand::Commit(Box::new(commit?)),
-                    None => decode_record(&history.command)?,
-                },
+                command: compat::decode(&history.command)?,
             },
             Command::Sync(sync) => Self::Sync {
                 stamp: Hlc(sync.stamp),

@@ -5,10 +5,10 @@
 //! with its node, or the node with its replica, another one is opened and `begun` is said again.
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{ATTEMPT_MAX, Deadline, KNOWN_CHUNKS_MAX, Pauses, ReadAt};
 use engram_core::planted;
 use engram_core::types::{NodeId, PartitionId};
-use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{BackUpOpenQuery, BackUpPageAnswer, BackUpPageQuery, ReadQuery};
 use engram_proto::v1::{self, back_up_event::Event};
@@ -141,16 +141,13 @@ impl Walk {
             services.router().deadline(OPEN_WAIT),
         );
         let known = self.known.clone();
-        let query = Query::BackUpOpen(BackUpOpenQuery { known });
-        let (_, read) = services.ask(&reading, self.place, query).await?;
-        let Answer::BackUpOpen(opened) = read.answer else {
-            return Err(unfit("the start of a backup"));
-        };
-        let mut begun = opened.begun.unwrap_or_default();
+        let query = BackUpOpenQuery { known };
+        let read = services.ask(&reading, self.place, query).await?;
+        let mut begun = read.answer.begun.unwrap_or_default();
         begun.node = read.node.0;
         let view = View {
             node: read.node,
-            handle: opened.view,
+            handle: read.answer.view,
             after: bytes::Bytes::new(),
             totals: v1::BackUpDone::default(),
         };
@@ -231,11 +228,7 @@ impl Walk {
 
 fn page_query(view: &View, close: bool) -> ReadQuery {
     let (view, after) = (view.handle, view.after.clone());
-    ReadQuery {
-        as_of: None,
-        model: None,
-        query: Some(Query::BackUpPage(BackUpPageQuery { view, after, close })),
-    }
+    BackUpPageQuery { view, after, close }.into_read_query()
 }
 
 fn event(event: Event) -> v1::BackUpEvent {

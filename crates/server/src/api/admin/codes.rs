@@ -7,7 +7,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::extensions::ExtensionChange;
 use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::{Deadline, Refusal};
-use engram_core::history::HistoryCommand;
+use engram_core::command::InternalCommand;
 use engram_core::partition::Partition;
 use engram_core::types::{IndexCodes, Release};
 use engram_proto::convert::DecodeError;
@@ -16,17 +16,12 @@ use futures::future::join_all;
 
 use super::AdminRoom;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::partition_read::{Named, PartitionRead};
+use crate::api::base::partition_read::PartitionRead;
 use crate::api::base::reads::linearizable;
 
 /// Asks a partition for its codes. They are unspecified during a switch.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct CodesQuery {}
-
-impl Named for CodesQuery {
-    const NAME: &'static str = "codes";
-    type Reply = v1::IndexDescription;
-}
 
 impl PartitionRead for CodesQuery {
     fn answer(&self, partition: &Partition) -> Result<v1::IndexDescription, Refusal> {
@@ -88,9 +83,9 @@ impl AdminRoom {
             return;
         };
         let (codes, map_index) = (root.config.index.codes(), map.index);
-        let command = || HistoryCommand::SetCodes { codes, map_index };
+        let command = || InternalCommand::SetCodes { codes, map_index }.into();
         let places = root.partitions.iter();
-        join_all(places.map(|place| self.command_history(*place, command(), deadline))).await;
+        join_all(places.map(|place| self.command_one(*place, command(), deadline))).await;
     }
 
     pub(crate) async fn describe_index(

@@ -4,11 +4,11 @@
 //! data), then the partition is read linearizably.
 
 use engram_cluster::control::{ControlCommand, ControlOutcome, PartitionRecord};
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt};
 use engram_core::command::PartitionCommand;
 use engram_core::types::MarkId;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::{ReadQuery, StatusQuery};
+use engram_proto::peer::StatusQuery;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
@@ -82,11 +82,7 @@ impl AdminRoom {
         }
         let written = clock.monotonic();
         probe.write_micros = written.saturating_sub(begun).as_micros() as u64;
-        let query = ReadQuery {
-            as_of: None,
-            model: None,
-            query: Some(Query::Status(StatusQuery::default())),
-        };
+        let query = StatusQuery::default().into_read_query();
         let read = self
             .router()
             .read(place, &query, &ReadAt::Linearizable, deadline)

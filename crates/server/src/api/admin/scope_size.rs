@@ -9,7 +9,7 @@ use engram_proto::v1;
 
 use super::AdminRoom;
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{Named, PartitionRead};
+use crate::api::base::partition_read::PartitionRead;
 use crate::api::base::reads::linearizable;
 use crate::api::base::spaces::api_space_of;
 
@@ -20,11 +20,6 @@ const EDGES_PER_PAGE: usize = 65_536;
 pub(in crate::api) struct ScopeSize {
     #[prost(string, tag = "1")]
     scope: String,
-}
-
-impl Named for ScopeSize {
-    const NAME: &'static str = "scope-size";
-    type Reply = v1::DescribeSpaceResponse;
 }
 
 impl PartitionRead for ScopeSize {

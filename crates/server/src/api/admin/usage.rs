@@ -9,16 +9,11 @@ use engram_proto::v1;
 
 use super::AdminRoom;
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{Named, PartitionRead};
+use crate::api::base::partition_read::PartitionRead;
 use crate::api::base::reads::linearizable;
 
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct UsageQuery {}
-
-impl Named for UsageQuery {
-    const NAME: &'static str = "usage";
-    type Reply = v1::GetUsageResponse;
-}
 
 impl PartitionRead for UsageQuery {
     fn answer(&self, partition: &Partition) -> Result<v1::GetUsageResponse, Refusal> {

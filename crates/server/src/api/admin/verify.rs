@@ -7,12 +7,12 @@
 use std::time::Duration;
 
 use engram_cluster::control::{ControlCommand, ControlOutcome, PartitionRecord};
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{ATTEMPT_MAX, Deadline, Pauses, ReadAt};
 use engram_core::command::PartitionCommand;
 use engram_core::types::{MarkId, NodeId};
-use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{MarkDigests, MarkQuery, ReadQuery};
+use engram_proto::peer::{MarkDigests, MarkQuery};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
 
@@ -95,7 +95,7 @@ impl AdminRoom {
         sequence: u64,
         deadline: Deadline,
     ) -> Result<MarkDigests, String> {
-        let (deep, query) = (query.deep, read_query(query));
+        let (deep, query) = (query.deep, query.into_read_query());
         let seams = self.router().seams();
         let mut pauses = Pauses::default();
         loop {
@@ -126,13 +126,6 @@ impl AdminRoom {
             }
             pauses.pause(seams, deadline).await;
         }
-    }
-}
-
-pub(in crate::api) fn read_query(query: MarkQuery) -> ReadQuery {
-    ReadQuery {
-        query: Some(Query::Mark(query)),
-        ..ReadQuery::default()
     }
 }
 

@@ -20,7 +20,7 @@ impl Base {
         question: &SyncQuestion,
     ) -> Result<T, Failure> {
         let query = Query::Sync(encode_record(question));
-        let answer = match self.ask(reading, place, query).await?.1.answer {
+        let answer = match self.send(reading, place, query, false).await?.answer {
             Answer::Sync(record) => decode_record(&record).ok(),
             _ => None,
         };

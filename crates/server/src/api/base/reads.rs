@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::wire::Ask;
 use engram_cluster::routing::{Deadline, REPLY_TOO_LARGE, Read, ReadAt, ReadError};
 use engram_core::types::PartitionId;
 use engram_proto::peer::read_query::Query;
@@ -130,16 +131,29 @@ impl Base {
     }
 
     /// Asks one partition a query that routing answers itself.
-    pub(in crate::api) async fn ask(
+    pub(in crate::api) async fn ask<R: Ask>(
         &self,
         reading: &Reading<'_>,
         place: PartitionRecord,
-        query: Query,
-    ) -> Result<(PartitionId, Read), Failure> {
-        Ok((place.id, self.send(reading, place, query, false).await?))
+        read: R,
+    ) -> Result<Part<R>, Failure> {
+        let sent = self.send(reading, place, read.into_query(), false);
+        Part::of(place.id, sent.await?)
     }
 
-    async fn send(
+    /// As [`Self::ask`], of all partitions. The answers are in slot order.
+    pub(in crate::api) async fn ask_all<R: Ask>(
+        &self,
+        reading: &Reading<'_>,
+        read: R,
+    ) -> Result<Vec<R::Partial>, Failure> {
+        let places = reading.space.partitions.iter();
+        let asked = places.map(|place| self.ask(reading, *place, read.clone()));
+        let parts = try_join_all(asked).await?;
+        Ok(parts.into_iter().map(|part| part.answer).collect())
+    }
+
+    pub(in crate::api) async fn send(
         &self,
         reading: &Reading<'_>,
         place: PartitionRecord,

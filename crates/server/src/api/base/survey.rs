@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt, Refusal};
 use engram_core::types::{GroupId, NodeId};
-use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{ReadQuery, StatusAnswer, StatusQuery};
 use engram_proto::v1;
@@ -124,11 +124,7 @@ impl Base {
 
 /// What a partition's replica is asked for its status.
 pub(in crate::api) fn status_query() -> ReadQuery {
-    ReadQuery {
-        as_of: None,
-        model: None,
-        query: Some(Query::Status(StatusQuery::default())),
-    }
+    StatusQuery::default().into_read_query()
 }
 
 /// What a node says of its replica of a partition.

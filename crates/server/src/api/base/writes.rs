@@ -4,7 +4,7 @@ use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Op, OpOutcome, PartitionCommand, Write};
 use engram_core::text::MemoryText;
-use engram_core::types::{Hlc, PartitionId};
+use engram_core::types::{Hlc, PartitionId, Sequence};
 use engram_proto::v1;
 use futures::future::join_all;
 
@@ -16,6 +16,21 @@ use super::schemas::outcome_without_write;
 use super::token::Positions;
 
 impl Base {
+    /// Applies a command that has one outcome, and returns that with its sequence.
+    pub(in crate::api) async fn command_one(
+        &self,
+        place: PartitionRecord,
+        command: PartitionCommand,
+        deadline: Deadline,
+    ) -> Result<(OpOutcome, Sequence), Failure> {
+        let partition = place.id;
+        let applied = self.router().command(place, command, deadline).await?;
+        if applied.outcomes.is_empty() {
+            return Err(WriteError::Gone { partition }.into());
+        }
+        Ok((only_outcome(partition, applied.outcomes)?, applied.sequence))
+    }
+
     /// The outcome of a request's only operation.
     pub(in crate::api) async fn write_one(
         &self,

@@ -1,16 +1,14 @@
 //! What folding left undecided in the associations of a space.
 
 use engram_cluster::routing::Deadline;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
-use engram_proto::peer::{ConflictsAnswer, ConflictsQuery};
+use engram_proto::peer::ConflictsQuery;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
 use super::GraphRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::reads::Reading;
 use crate::api::base::token::Freshness;
 
 /// Conflicts of one partition in one answer: all that are kept.
@@ -31,17 +29,12 @@ impl GraphRoom {
         input::at_most("the limit", "conflicts", limit as usize, CONFLICTS_MAX)?;
         let space = self.space(&request.space, deadline).await?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let asked = space.partitions.iter().map(|place| {
-            let query = Query::Conflicts(ConflictsQuery { limit });
-            self.ask(&reading, *place, query)
-        });
+        let places = space.partitions.iter();
+        let asked = places.map(|place| self.ask(&reading, *place, ConflictsQuery { limit }));
         let mut response = v1::ListConflictsResponse::default();
-        for (_, read) in try_join_all(asked).await? {
-            let Answer::Conflicts(ConflictsAnswer { conflicts, total }) = read.answer else {
-                return Err(unfit("a list of conflicts"));
-            };
-            response.total += total;
-            response.conflicts.extend(conflicts);
+        for part in try_join_all(asked).await? {
+            response.total += part.answer.total;
+            response.conflicts.extend(part.answer.conflicts);
         }
         Ok(response)
     }

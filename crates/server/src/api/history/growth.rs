@@ -7,7 +7,6 @@ use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::history::{Cursor, MergeSpec, Position};
 use engram_core::partition::{MergeGrowth, Partition};
 use engram_core::types::Release;
-use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::peer::CountQuery;
 use futures::future::try_join_all;
 use tokio::sync::oneshot;
@@ -16,26 +15,17 @@ use super::HistoryRoom;
 use crate::api::base::access::rules::stored_bytes;
 use crate::api::base::access::{Amount, Reservation};
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::base::reads::{Reading, linearizable, unfit};
+use crate::api::base::partition_read::PartitionRead;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
 
-#[derive(Clone, PartialEq, prost::Message)]
-pub(in crate::api) struct MergeGrowthQuery {
-    /// A record of the partition's part of the merge, and of the position at which the page begins.
-    #[prost(bytes = "vec", tag = "1")]
-    page: Vec<u8>,
-}
-
-impl Named for MergeGrowthQuery {
-    const NAME: &'static str = "merge-growth";
-    type Reply = Vec<u8>;
-}
+/// The partition's part of the merge, and the position at which the page begins.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+pub(in crate::api) struct MergeGrowthQuery(MergeSpec, Position);
 
 impl PartitionRead for MergeGrowthQuery {
-    fn answer(&self, partition: &Partition) -> Result<Vec<u8>, Refusal> {
-        let (spec, from): (MergeSpec, Position) = decode_record(&self.page)?;
-        Ok(encode_record(&partition.merge_growth(&spec, from)?).to_vec())
+    fn answer(&self, partition: &Partition) -> Result<MergeGrowth, Refusal> {
+        Ok(partition.merge_growth(&self.0, self.1)?)
     }
 }
 
@@ -100,10 +90,8 @@ impl HistoryRoom {
     ) -> Result<(Amount, u64), Failure> {
         let (mut added, mut freed, mut next) = (Amount::default(), 0, Some(Position::default()));
         while let Some(from) = next {
-            let page = encode_record(&(spec, from)).to_vec();
-            let read = self.read_one(target, place, MergeGrowthQuery { page });
-            let page = decode_record::<MergeGrowth>(&read.await?.answer);
-            let page = page.map_err(|_| unfit("the growth of a merge"))?;
+            let query = MergeGrowthQuery(spec.clone(), from);
+            let page = self.read_one(target, place, query).await?.answer;
             added = added.plus(Amount {
                 memories: page.created,
                 bytes: stored_bytes(page.records, page.bytes),

@@ -25,11 +25,10 @@ pub(super) use self::upkeep::due_command;
 pub(super) use growth::MergeGrowthQuery;
 
 use super::base::failure::{Failure, HistoryFailure};
-use super::base::writes::only_outcome;
 use super::stands_on;
 use super::text::TextRoom;
 use engram_cluster::control::{ControlCommand, HistoryChange, PartitionRecord, SpaceRecord};
-use engram_cluster::routing::{Deadline, WriteError};
+use engram_cluster::routing::Deadline;
 
 /// The operations of history and sync.
 #[derive(Clone)]
@@ -66,17 +65,11 @@ impl HistoryRoom {
     ) -> Result<(HistoryOutcome, Sequence), Failure> {
         let stamp = Hlc::default();
         let command = PartitionCommand::History { stamp, command };
-        let applied = self.router().command(place, command, deadline).await?;
-        if applied.outcomes.is_empty() {
-            return Err(WriteError::Gone {
-                partition: place.id,
-            }
-            .into());
-        }
-        match only_outcome(place.id, applied.outcomes)? {
+        let (outcome, sequence) = self.command_one(place, command, deadline).await?;
+        match outcome {
             OpOutcome::History(HistoryOutcome::Off) => Err(HistoryFailure::Off.into()),
             OpOutcome::History(HistoryOutcome::Expired) => Err(HistoryFailure::Expired.into()),
-            OpOutcome::History(outcome) => Ok((outcome, applied.sequence)),
+            OpOutcome::History(outcome) => Ok((outcome, sequence)),
             other => Err(super::base::writes::unfit(&other)),
         }
     }

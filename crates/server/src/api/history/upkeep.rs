@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use engram_cluster::control::{ClusterMap, HistoryChange};
+use engram_core::command::{InternalCommand, PartitionCommand};
 use engram_core::history::{HistoryCommand, PinId};
 use engram_core::partition::Partition;
 use engram_core::planted;
-use engram_core::types::SpaceId;
+use engram_core::types::{Hlc, SpaceId};
 
 use super::HistoryRoom;
 use super::merge_job::Applied;
@@ -50,7 +51,7 @@ impl HistoryRoom {
                 let Some((command, (_, place))) = due.zip(map.partition(partition.id())) else {
                     break;
                 };
-                let applied = self.command_history(place, command, router.deadline(WAIT_DEFAULT));
+                let applied = self.command_one(place, command, router.deadline(WAIT_DEFAULT));
                 if let Err(error) = applied.await {
                     tracing::debug!(partition = %place.id, %error, "the upkeep of history failed");
                     upkeep.record_failure();
@@ -115,10 +116,11 @@ pub(in crate::api) fn due_command(
     map: &ClusterMap,
     partition: &Partition,
     now_millis: u64,
-) -> Option<HistoryCommand> {
+) -> Option<PartitionCommand> {
     let (space, _) = map.partition(partition.id())?;
-    if let Some(command) = partition.due_codes_command(space.config.index.codes(), map.index) {
-        return Some(command);
+    let (codes, map_index) = (space.config.index.codes(), map.index);
+    if partition.lacks_codes(codes, map_index) {
+        return Some(InternalCommand::SetCodes { codes, map_index }.into());
     }
     // A map that is older than a pin does not know it.
     let is_released = |pin: PinId| {
@@ -131,5 +133,6 @@ pub(in crate::api) fn due_command(
         partition.due_history_command((retention_in(space), map.index), is_released, now_millis)?;
     // A revert reads the history that it goes back through.
     let waits = space.merge_job().is_some() && matches!(command, HistoryCommand::Trim { .. });
-    (!waits).then_some(command)
+    let stamp = Hlc::default();
+    (!waits).then_some(PartitionCommand::History { stamp, command })
 }

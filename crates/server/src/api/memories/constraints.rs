@@ -1,7 +1,8 @@
 //! Unique constraints and the writes that cannot check them one by one: merges, syncs, restores and bulk loads.
 
 use engram_cluster::control::{ControlRefusal, SpaceRecord};
-use engram_cluster::routing::{Deadline, HistoryQuestion};
+use engram_cluster::routing::Deadline;
+use engram_cluster::routing::wire::{Duplicates, HasSchema};
 use engram_core::history::MergeSpec;
 use engram_core::partition::Duplicate;
 use engram_core::transaction::{SCHEMA_ID, UNIQUE_PROPERTY};
@@ -58,7 +59,7 @@ impl MemoriesRoom {
             return Ok(false);
         }
         let reading = linearizable(space, deadline);
-        let asked = self.ask_all_history::<bool>(&reading, &HistoryQuestion::HasSchema);
+        let asked = self.ask_all(&reading, HasSchema);
         Ok(asked.await?.contains(&true))
     }
 
@@ -72,9 +73,8 @@ impl MemoriesRoom {
         let reading = &linearizable(target, deadline);
         let parts = target.partitions.iter().zip(specs);
         let asked = parts.map(|(place, spec)| async move {
-            let question = HistoryQuestion::Duplicates(Some(spec.clone()));
-            let answer = self.ask_history(reading, *place, (&question, None)).await;
-            answer.map(|(found, _)| found)
+            let asked = self.ask(reading, *place, Duplicates(Some(spec.clone())));
+            asked.await.map(|part| part.answer)
         });
         let Some(found) = describe_first(&try_join_all(asked).await?) else {
             return Ok(());
@@ -92,13 +92,10 @@ impl MemoriesRoom {
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        let (reading, question) = (
-            linearizable(space, deadline),
-            HistoryQuestion::Duplicates(None),
-        );
+        let reading = linearizable(space, deadline);
         let found = match self.router().map().release < Release::THIRD {
             true => Ok(Vec::new()),
-            false => self.ask_all_history(&reading, &question).await,
+            false => self.ask_all(&reading, Duplicates(None)).await,
         };
         let found = found.map_err(|cause| Failure::Incomplete {
             what: "the changes were applied, but the unique constraints were not checked",

@@ -7,8 +7,6 @@ use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{self, Deadline, Refusal};
 use engram_core::partition::Partition;
 use engram_core::planted;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::peer::{ExportAnswer, ExportQuery};
 use engram_proto::v1;
 use futures::{TryStreamExt as _, stream};
@@ -17,8 +15,8 @@ use super::MemoriesRoom;
 use super::import::BATCH_WAIT;
 use crate::api::Answers;
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::partition_read::PartitionRead;
+use crate::api::base::reads::Reading;
 use crate::api::base::scopes;
 use crate::api::base::token::{Freshness, Positions};
 
@@ -118,15 +116,7 @@ impl MemoriesRoom {
                 let read = self.read_one(&reading, place, ScopeExport { scope, query });
                 read.await?.answer
             }
-            None => match self
-                .ask(&reading, place, Query::Export(query))
-                .await?
-                .1
-                .answer
-            {
-                Answer::Export(page) => page,
-                _ => return Err(unfit("an export")),
-            },
+            None => self.ask(&reading, place, query).await?.answer,
         };
         if !has_dangling_edges {
             let targets = edges.iter().map(|edge| edge.to.clone());
@@ -146,11 +136,6 @@ pub(in crate::api) struct ScopeExport {
     pub scope: String,
     #[prost(message, optional, tag = "2")]
     pub query: Option<ExportQuery>,
-}
-
-impl Named for ScopeExport {
-    const NAME: &'static str = "scope-export";
-    type Reply = ExportAnswer;
 }
 
 impl PartitionRead for ScopeExport {

@@ -1,6 +1,7 @@
 //! The queries of a partition, answered by a pack.
 
 use bytes::Bytes;
+use engram_cluster::routing::wire::Serve as _;
 use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::conversation::TurnKey;
 use engram_core::filter::Filter;
@@ -19,7 +20,7 @@ use engram_proto::peer::{self, text_query};
 
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::packed::PackFailure;
-use crate::api::base::partition_read::{Wire as _, memory_ids, relations};
+use crate::api::base::partition_read::{memory_ids, relations};
 use crate::api::base::{input, scopes};
 use crate::api::graph::spread;
 use crate::api::memories::content::text_answers::{candidate, hashes, question, scored_memory};

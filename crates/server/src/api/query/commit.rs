@@ -1,8 +1,7 @@
 //! Commits a transaction: quota and embedder, then one command for the log.
 
 use engram_cluster::routing::{Deadline, WriteError};
-use engram_core::command::{Op, OpOutcome, PartitionCommand, Rejection};
-use engram_core::history::HistoryOutcome;
+use engram_core::command::{InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::transaction::Commit;
 use engram_proto::log;
@@ -84,11 +83,12 @@ impl QueryRoom {
         let place = draft.space.partitions[0];
         // The operations now have their terms and vectors.
         let estimate = draft.bytes + draft.ops.iter().map(Op::estimated_bytes).sum::<usize>();
-        let mut command = PartitionCommand::from(Commit {
+        let commit = Box::new(Commit {
             premises: draft.premises,
             edges: draft.edges,
             write: write_of(self.requester(None)?, (0..).zip(draft.ops).collect()),
         });
+        let mut command = PartitionCommand::from(InternalCommand::Commit(commit));
         if estimate > COMMAND_BYTES_MAX / 4 {
             let bytes = log::PartitionCommand::from(&command).encoded_len() + LEADER_BYTES;
             if bytes > COMMAND_BYTES_MAX {
@@ -107,10 +107,8 @@ impl QueryRoom {
             Err(error) => return Err(error.into()),
         };
         match only_outcome(place.id, applied.outcomes) {
-            Ok(OpOutcome::History(HistoryOutcome::Done)) => {
-                Ok(Positions::written(place.id, applied.sequence))
-            }
-            Ok(OpOutcome::History(HistoryOutcome::Conflict)) => {
+            Ok(OpOutcome::DONE) => Ok(Positions::written(place.id, applied.sequence)),
+            Ok(OpOutcome::CONFLICT) => {
                 metrics::counter!("engram_transaction_conflicts_total").increment(1);
                 Err(QueryFailure::Conflict.into())
             }

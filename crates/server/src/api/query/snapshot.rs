@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::snapshots::{SnapshotId, SnapshotReply, SnapshotRequest};
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, Read, ReadAt, ReadError, Refusal, Router};
 use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView};
 use engram_core::types::{Decay, HashSlot, NodeId, PartitionId, Sequence};
 use engram_cypher::Error;
 use engram_pack::Pack;
-use engram_proto::peer::ReadQuery;
 use futures::future::try_join_all;
 
 use super::QueryRoom;
@@ -54,21 +54,14 @@ fn unavailable(partition: PartitionId, cause: String) -> Failure {
     })
 }
 
-fn query_of(request: &SnapshotRequest) -> ReadQuery {
-    ReadQuery {
-        query: Some(request.to_query()),
-        ..ReadQuery::default()
-    }
-}
-
 /// Has a replica of each partition take a snapshot. Take all before a failure is returned, so that all are released.
 async fn open_all(
     services: &QueryRoom,
     reading: &Reading<'_>,
 ) -> Vec<Result<(Read, SnapshotId, GraphSummary), Failure>> {
     let open = SnapshotRequest::Open(reading.space.scope().map(|it| it.name().to_owned()));
-    let reads = services.send_all(reading, &open.to_query(), false).await;
-    let opened = |read: Read| match SnapshotReply::of_answer(&read.answer) {
+    let reads = services.send_all(reading, &open.into_query(), false).await;
+    let opened = |read: Read| match SnapshotRequest::unwrap_answer(read.answer.clone()) {
         Some(SnapshotReply::Opened(id, summary)) => Ok((read, id, summary)),
         _ => Err(unfit("opening a snapshot")),
     };
@@ -259,10 +252,13 @@ impl Remote {
         deadline: Deadline,
         question: GraphQuestion,
     ) -> Result<GraphAnswer, Failure> {
-        let query = query_of(&SnapshotRequest::Ask(self.id, question));
+        let query = SnapshotRequest::Ask(self.id, question).into_read_query();
         let wait = deadline.left(self.router.seams());
         let read = (self.router).read_at(self.node, self.partition, &query, &ReadAt::Stale, wait);
-        let cause = match read.await.map(|it| SnapshotReply::of_answer(&it.answer)) {
+        let cause = match read
+            .await
+            .map(|it| SnapshotRequest::unwrap_answer(it.answer))
+        {
             Ok(Some(SnapshotReply::Answer(answer))) => return Ok(answer),
             Ok(Some(SnapshotReply::Gone)) => "it no longer has the snapshot".to_owned(),
             Ok(_) => return Err(unfit("a question about a snapshot")),
@@ -279,7 +275,7 @@ impl Remote {
 impl Drop for Remote {
     fn drop(&mut self) {
         let (router, node, partition) = (self.router.clone(), self.node, self.partition);
-        let query = query_of(&SnapshotRequest::Release(self.id));
+        let query = SnapshotRequest::Release(self.id).into_read_query();
         // If this is lost, the snapshot expires.
         self.router.seams().spawn("snapshot-release", async move {
             let read = router.read_at(node, partition, &query, &ReadAt::Stale, WAIT_DEFAULT);

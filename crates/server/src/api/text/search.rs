@@ -31,7 +31,7 @@ use engram_proto::peer::{self, ScoredMemory};
 use engram_proto::v1;
 
 use self::options::Options;
-pub(in crate::api) use self::turns::TurnsQuery;
+pub(in crate::api) use self::turns::{TurnsAnswer, TurnsQuery};
 use super::TextRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;

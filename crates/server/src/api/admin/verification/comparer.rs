@@ -11,6 +11,7 @@ use engram_cluster::consensus::Consensus;
 use engram_cluster::control::{ClusterMap, PartitionRecord};
 use engram_cluster::membership::Liveness;
 use engram_cluster::replica::Replicas;
+use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{ATTEMPT_MAX, ReadAt};
 use engram_core::command::PartitionCommand;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release};
@@ -22,7 +23,6 @@ use futures::future::join_all;
 
 use super::decision::{Action, Evidence, Faults, decide};
 use crate::api::admin::AdminRoom;
-use crate::api::admin::verify::read_query;
 use crate::jobs::Job;
 
 /// Pause after each partition, which bounds the rate of comparisons.
@@ -219,7 +219,7 @@ impl Comparer {
         let asked = nodes.iter().copied();
         let asked = asked.filter(|node| *node == router.local() || !is_dead(*node));
         let newest = asked.map(|node| {
-            let query = read_query(query(node, true));
+            let query = query(node, true).into_read_query();
             async move {
                 let read = router.read_at(node, place.id, &query, &ReadAt::Stale, ATTEMPT_MAX);
                 match read.await.ok()?.answer {

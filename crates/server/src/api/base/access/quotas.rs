@@ -16,8 +16,6 @@ use engram_core::limits::CONTENT_BYTES_MAX;
 use engram_core::types::Release;
 use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::v1;
 use futures::future::OptionFuture;
 use parking_lot::Mutex;
@@ -29,7 +27,7 @@ use super::rules::{Growth, Need, stored_bytes};
 use super::steward::{Claim, Reservation};
 use crate::api::base::Base;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::{linearizable, unfit};
+use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
 
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
@@ -433,13 +431,10 @@ impl Base {
         for space in spaces {
             let reading = linearizable(space, deadline);
             for place in &space.partitions {
-                let query = Query::Status(StatusQuery {
+                let query = StatusQuery {
                     measures_records: quota.bytes > 0,
-                });
-                let (_, read) = self.ask(&reading, *place, query).await?;
-                let Answer::Status(status) = read.answer else {
-                    return Err(unfit("a status"));
                 };
+                let status = self.ask(&reading, *place, query).await?.answer;
                 usage = usage.plus(Amount {
                     memories: status.memories,
                     bytes: status.record_bytes,

@@ -8,14 +8,20 @@ use async_trait::async_trait;
 use engram_cluster::config::BackupCuts;
 use engram_cluster::control::{ClusterMap, GroupRecord, PartitionRecord, SpaceRecord};
 use engram_cluster::routing::fakes::{self, Follower, Held, NoClocks, NoGroups};
+use engram_cluster::routing::snapshots::SnapshotRequest;
+use engram_cluster::routing::wire::{Named, Protobuf};
 use engram_cluster::routing::{
     ForwardService, Groups, Here, LinkError, ReadAt, ReadError, Remote, Router,
 };
 use engram_core::command::{Expected, Op, Remember};
 use engram_core::device_sync::SyncQuestion;
-use engram_core::types::{ClientId, GroupId, NodeId, Sequence, SlotRange, SpaceId, Unit};
+use engram_core::types::{ClientId, GroupId, MemoryHash, Sequence, SlotRange, SpaceId, Unit};
 use engram_proto::convert::encode_record;
+use engram_proto::peer;
 use engram_proto::peer::forward_server::Forward as _;
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use prost::Message;
 use tokio::sync::watch;
 
 use super::*;
@@ -42,6 +48,7 @@ struct Length {
 impl Named for Length {
     const NAME: &'static str = "length";
     type Reply = u64;
+    type Codec = Protobuf;
 }
 
 impl PartitionRead for Length {
@@ -247,4 +254,18 @@ fn a_name_matches_neither_a_longer_name_nor_a_sync_question() {
     let question = encode_record(&SyncQuestion::Status);
     assert_ne!(question[0], 0);
     assert!(!Length::accepts(&Query::Sync(question)));
+}
+
+#[tokio::test]
+async fn reads_of_records_keep_the_bytes_of_0_3() {
+    let open = Query::Sync(b"\0snapshot\0\x01\0\0".to_vec().into());
+    assert_eq!(SnapshotRequest::Open(None).into_query(), open);
+
+    let hashes = encode_record(&vec![MemoryHash::of("tea")]);
+    for name in ["\0sync-versions\0", "\0history-purges\0"] {
+        let parts: [&[u8]; 3] = [name.as_bytes(), &[0x0a, hashes.len() as u8], &hashes];
+        let read = forward(Query::Sync(parts.concat().into()), READERS).await;
+        let empty_list = Answer::Sync(vec![0x0a, 2, 1, 0].into());
+        assert_eq!(read.unwrap().answer, empty_list);
+    }
 }

@@ -24,7 +24,6 @@ use engram_core::spread::{
 use engram_core::types::NodeId;
 use engram_core::walk::WalkDirection;
 use engram_proto::peer::StatusQuery;
-use engram_proto::peer::read_query::Query as Read;
 use engram_proto::v1::{self, neighbors_request::Direction, spread_event::Event};
 use futures::future::{Fuse, join_all};
 use futures::{FutureExt as _, StreamExt as _, stream};
@@ -561,8 +560,8 @@ impl GraphRoom {
             if let Some(position) = ready_at(place.id) {
                 return (place, Ok((router.local(), position)));
             }
-            let read = self.ask(reading, *place, Read::Status(StatusQuery::default()));
-            let read = read.await.map(|(_, read)| (read.node, read.position));
+            let read = self.ask(reading, *place, StatusQuery::default());
+            let read = read.await.map(|read| (read.node, read.position));
             (place, read)
         });
         let mut plans: BTreeMap<NodeId, Vec<PartitionPlan>> = BTreeMap::new();

@@ -81,7 +81,7 @@ impl GraphRoom {
         let space = self.space_with_id(claim.space)?;
         let at_primary = Reading::new(&space, &Freshness::Linearizable, reading.deadline);
         let (first, query) = (space.partitions[0], Read::Claim(encode_record(&claim)));
-        let (_, read) = self.ask(&at_primary, first, query).await?;
+        let read = self.send(&at_primary, first, query, false).await?;
         let refractory: Option<Vec<MemoryHash>> = match read.answer {
             Answer::Refractory(record) => decode_record(&record).ok(),
             _ => None,

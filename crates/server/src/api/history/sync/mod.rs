@@ -11,7 +11,7 @@ mod restore;
 use std::collections::BTreeMap;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
-use engram_cluster::routing::{Deadline, WriteError};
+use engram_cluster::routing::Deadline;
 use engram_core::command::{OpOutcome, PartitionCommand};
 use engram_core::device_sync::{InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome};
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
@@ -26,7 +26,6 @@ use serde::de::DeserializeOwned;
 use super::HistoryRoom;
 use crate::api::base::failure::{Failure, SyncFailure};
 use crate::api::base::input;
-use crate::api::base::writes::only_outcome;
 
 /// Items in one call. The answers of all partitions together can exceed a page.
 const ITEMS_MAX: Limit = limit(4 * SYNC_PAGE_ITEMS_MAX + 1_024, 1_044);
@@ -121,13 +120,9 @@ impl HistoryRoom {
         command: SyncCommand,
         deadline: Deadline,
     ) -> Result<SyncOutcome, Failure> {
-        let (stamp, partition) = (Hlc::default(), place.id);
+        let stamp = Hlc::default();
         let command = PartitionCommand::Sync { stamp, command };
-        let applied = self.router().command(place, command, deadline).await?;
-        if applied.outcomes.is_empty() {
-            return Err(WriteError::Gone { partition }.into());
-        }
-        match only_outcome(partition, applied.outcomes)? {
+        match self.command_one(place, command, deadline).await?.0 {
             OpOutcome::Sync(SyncOutcome::Refused(refusal)) => {
                 Err(SyncFailure::from(refusal).into())
             }

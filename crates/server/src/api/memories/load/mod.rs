@@ -18,8 +18,6 @@ use engram_core::storage::StorageError;
 use engram_core::types::Sequence;
 use engram_proto::convert::fixed;
 use engram_proto::peer::load_state::State;
-use engram_proto::peer::read_query::Query;
-use engram_proto::peer::served::Answer;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
 use engram_proto::v1::bulk_load_progress::Phase;
@@ -36,7 +34,7 @@ use super::MemoriesRoom;
 use crate::api::Answers;
 use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 
@@ -116,13 +114,8 @@ impl MemoriesRoom {
         }
         let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
         let states = space.partitions.iter().map(|place| async move {
-            let (_, read) = self
-                .ask(reading, *place, Query::Status(StatusQuery::default()))
-                .await?;
-            let Answer::Status(status) = read.answer else {
-                return Err(unfit("a status"));
-            };
-            let load = status.load.unwrap_or_default();
+            let read = self.ask(reading, *place, StatusQuery::default()).await?;
+            let load = read.answer.load.unwrap_or_default();
             Place::of(*place, id, (load, read.position.sequence))
         });
         let places = try_join_all(states).await?;

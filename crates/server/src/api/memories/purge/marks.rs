@@ -8,31 +8,21 @@ use engram_core::device_sync::{Sourced, Version};
 use engram_core::limits::{HASH_SLOTS, LIST_LIMIT_MAX};
 use engram_core::partition::Partition;
 use engram_core::types::{MemoryHash, PartitionId, Release};
-use engram_proto::convert::{decode_record, encode_record};
-use prost::Message;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{Named, PartitionRead};
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::partition_read::PartitionRead;
+use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
 
 /// Asks for the versions that sync has of some memories.
-#[derive(Clone, PartialEq, Message)]
-pub(in crate::api) struct SyncVersions {
-    /// A record of their hashes.
-    #[prost(bytes = "vec", tag = "1")]
-    memories: Vec<u8>,
-}
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::api) struct SyncVersions(Vec<MemoryHash>);
 
 /// Asks which of some memories history marks as purged.
-#[derive(Clone, PartialEq, Message)]
-pub(in crate::api) struct HistoryPurges {
-    /// A record of their hashes.
-    #[prost(bytes = "vec", tag = "1")]
-    memories: Vec<u8>,
-}
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::api) struct HistoryPurges(Vec<MemoryHash>);
 
 pub(in crate::api) struct Synced {
     pub version: Version,
@@ -40,47 +30,32 @@ pub(in crate::api) struct Synced {
     pub is_pending: bool,
 }
 
-impl Named for SyncVersions {
-    const NAME: &'static str = "sync-versions";
-    type Reply = Vec<u8>;
-}
-
 impl PartitionRead for SyncVersions {
-    fn answer(&self, partition: &Partition) -> Result<Vec<u8>, Refusal> {
-        let memories: Vec<MemoryHash> = decode_record(&self.memories)?;
-        let found = partition.sync_versions(&memories);
-        let found = found.map_err(|error| Refusal::Storage(error.to_string()))?;
-        Ok(encode_record(&found).to_vec())
+    fn answer(&self, partition: &Partition) -> Result<Self::Partial, Refusal> {
+        let found = partition.sync_versions(&self.0);
+        found.map_err(|error| Refusal::Storage(error.to_string()))
     }
-}
-
-impl Named for HistoryPurges {
-    const NAME: &'static str = "history-purges";
-    type Reply = Vec<u8>;
 }
 
 impl PartitionRead for HistoryPurges {
-    fn answer(&self, partition: &Partition) -> Result<Vec<u8>, Refusal> {
-        let memories: Vec<MemoryHash> = decode_record(&self.memories)?;
-        let found = partition.purged_in_history(&memories);
-        let found = found.map_err(|error| Refusal::Storage(error.to_string()))?;
-        Ok(encode_record(&found).to_vec())
+    fn answer(&self, partition: &Partition) -> Result<Self::Partial, Refusal> {
+        let found = partition.purged_in_history(&self.0);
+        found.map_err(|error| Refusal::Storage(error.to_string()))
     }
 }
 
-/// The hashes of each partition, as records. A slot that no partition has is left out.
+/// The hashes of each partition. A slot that no partition has is left out.
 fn shares(
     space: &SpaceRecord,
     memories: &[Sourced<MemoryHash>],
-) -> Vec<(PartitionRecord, Vec<u8>)> {
+) -> Vec<(PartitionRecord, Vec<MemoryHash>)> {
     let mut shares: BTreeMap<PartitionId, (PartitionRecord, Vec<MemoryHash>)> = BTreeMap::new();
     for (hash, slot) in memories.iter().filter(|(_, slot)| slot.0 < HASH_SLOTS) {
         let place = space.partition_of(*slot);
         let share = shares.entry(place.id).or_insert((place, Vec::new()));
         share.1.push(*hash);
     }
-    let shares = shares.into_values();
-    Vec::from_iter(shares.map(|(place, hashes)| (place, encode_record(&hashes).to_vec())))
+    shares.into_values().collect()
 }
 
 impl MemoriesRoom {
@@ -90,9 +65,7 @@ impl MemoriesRoom {
         reading: &Reading<'_>,
         memories: &[Sourced<MemoryHash>],
     ) -> Result<BTreeMap<MemoryHash, Synced>, Failure> {
-        let found: Vec<(MemoryHash, Version, bool)> = self
-            .read_marks(reading, memories, |memories| SyncVersions { memories })
-            .await?;
+        let found = self.read_marks(reading, memories, SyncVersions).await?;
         let synced = |(hash, version, is_pending)| {
             (
                 hash,
@@ -110,18 +83,16 @@ impl MemoriesRoom {
         reading: &Reading<'_>,
         memories: &[Sourced<MemoryHash>],
     ) -> Result<BTreeSet<MemoryHash>, Failure> {
-        let found: Vec<MemoryHash> = self
-            .read_marks(reading, memories, |memories| HistoryPurges { memories })
-            .await?;
+        let found = self.read_marks(reading, memories, HistoryPurges).await?;
         Ok(found.into_iter().collect())
     }
 
     /// Finds nothing while a node of 0.2 is left, which could not answer.
-    async fn read_marks<R: PartitionRead<Partial = Vec<u8>>, T: DeserializeOwned>(
+    async fn read_marks<R: PartitionRead<Partial = Vec<T>>, T>(
         &self,
         reading: &Reading<'_>,
         memories: &[Sourced<MemoryHash>],
-        query: fn(Vec<u8>) -> R,
+        query: fn(Vec<MemoryHash>) -> R,
     ) -> Result<Vec<T>, Failure> {
         let (mut found, mut positions) = (Vec::new(), Positions::default());
         if self.require_nodes_of(Release::THIRD, "this read").is_err() {
@@ -132,8 +103,7 @@ impl MemoriesRoom {
             for (place, hashes) in shares(reading.space, part) {
                 reads.push((place, query(hashes)));
             }
-            for answer in self.read_each(reading, reads, &mut positions).await? {
-                let marks: Vec<T> = decode_record(&answer).map_err(|_| unfit("a read"))?;
+            for marks in self.read_each(reading, reads, &mut positions).await? {
                 found.extend(marks);
             }
         }

@@ -12,7 +12,7 @@ use prost::Message as _;
 
 use super::MemoriesRoom;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::partition_read::{FanOut, Named, Part, PartitionRead, check_size};
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead, check_size};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 
@@ -69,11 +69,6 @@ impl LastMessages {
         let last_turn = TurnKey::new(reading.space.scope(), session, last).at(last);
         Self { last_turn, limit }
     }
-}
-
-impl Named for LastMessages {
-    const NAME: &'static str = "last-messages";
-    type Reply = peer::GetAnswer;
 }
 
 impl PartitionRead for LastMessages {

@@ -19,7 +19,7 @@ use engram_proto::peer;
 use super::Rounds;
 use super::options::both;
 use crate::api::base::failure::Failure;
-use crate::api::base::partition_read::{FanOut, Named, Part, PartitionRead};
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
 use crate::api::base::reads::unfit;
 use crate::api::base::token::Positions;
 use crate::api::memories::content::text_answers::{hashes, question};
@@ -159,11 +159,6 @@ pub(in crate::api) struct ReadTurn {
     distance: Option<f32>,
     #[prost(double, repeated, tag = "8")]
     terms: Vec<f64>,
-}
-
-impl Named for TurnsQuery {
-    const NAME: &'static str = "turns";
-    type Reply = TurnsAnswer;
 }
 
 impl TurnsQuery {
