@@ -3,6 +3,8 @@
 //! The stream may break at any time; the importer opens another, at another node if need be, and
 //! sends again what was not acknowledged. Each batch keeps its request id, so it applies once.
 
+pub(crate) mod records;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -371,19 +373,23 @@ impl Importer {
             return Err(Error::protocol(message));
         }
         self.space.client.absorb(ack.token.as_ref());
-        self.truncated += ack.truncated;
-        self.stored += ack.memories + ack.edges;
         self.has_acknowledged = true;
         let number = self
             .unanswered
             .pop_front()
             .map_or(0, |pending| pending.number);
-        Ok(BatchReport {
+        Ok(self.report(number, ack))
+    }
+
+    fn report(&mut self, number: u64, ack: v1::ImportAck) -> BatchReport {
+        self.truncated += ack.truncated;
+        self.stored += ack.memories + ack.edges;
+        BatchReport {
             number,
             memories: ack.memories,
             edges: ack.edges,
             rejected: ack.rejected,
             present: ack.present,
-        })
+        }
     }
 }

@@ -68,6 +68,8 @@ pub use cypher::{Query, Tagged, Transaction, plain_json};
 pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};
+#[doc(hidden)]
+pub use import::records::{Records, batches};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
 #[doc(hidden)]

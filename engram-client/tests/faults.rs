@@ -7,7 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::{Client, ErrorKind, Outcome, types as v1};
+use engram_client::{Client, ErrorKind, Outcome, Records, batches, types as v1};
 use futures::Stream;
 use parking_lot::Mutex;
 use prost::Message as _;
@@ -473,6 +473,29 @@ async fn a_broken_import_goes_on_where_it_was() {
         assert!(arrived.next().is_some(), "batch {counter}");
         assert!(arrived.all(|id| id.retried), "batch {counter}");
     }
+}
+
+#[tokio::test]
+async fn a_load_reports_every_batch_of_its_source_in_order() {
+    let fake = Fake::default();
+    fake.0.lock().breaks.push_back(1);
+    let space = client(&[serve(fake).await]).space("s");
+    let memories = ["a", "b", "cc", "dddd", "e", "f"].map(memory);
+    let source = batches(memories, 3, |it| it.id.len() as u64);
+    let source = tokio_stream::iter(source.map(Records::Memories).map(Ok));
+    let mut sizes = Vec::new();
+    let accept = |report: engram_client::BatchReport| {
+        sizes.push(report.memories);
+        Ok(())
+    };
+    let mut importer = space.importer().in_flight(2);
+    importer
+        .load(source, accept, |error| error)
+        .await
+        .expect("loaded");
+    assert_eq!(sizes, [3, 1, 2]);
+    let last = importer.store(Records::Memories(vec![memory("g")])).await;
+    assert_eq!((last.expect("stored").number, importer.stored()), (3, 7));
 }
 
 #[tokio::test]

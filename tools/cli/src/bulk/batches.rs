@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 
 use super::load::{OnError, Rows};
 use crate::formats::error::{LoadError, io_error};
-use crate::formats::jsonl::BadLine;
-use crate::formats::record::Times;
-use crate::formats::records::Record;
+use crate::formats::jsonl::{BadLine, Embeddings, MemoryLine, bad};
+use crate::formats::record::{EdgeRecord, MemoryRecord, Times, read};
+use crate::formats::records::{Kind, Record};
 use crate::formats::source::Source;
 use engram_seams::Seams;
 
@@ -29,7 +29,7 @@ const EMBEDDED_ITEMS_MAX: usize = 32;
 pub(super) const AHEAD_MAX: usize = 2;
 
 /// What a line says.
-pub(super) enum Item {
+enum Item {
     Memory(v1::Memory, Times),
     Edge(v1::ImportEdge, Values, Times),
 }
@@ -161,32 +161,19 @@ impl Batch {
     }
 }
 
-/// Starts the thread. It ends with the source, with the first error, with the first refused line
-/// where none may be, or when nobody receives any more. `embeds`: the space embeds what brings no
-/// embedding.
-pub(super) fn batches(
-    seams: &Seams,
-    source: Source,
-    rows: Option<Rows>,
-    on_error: OnError,
-    embeds: bool,
-    read: impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send + 'static,
-) -> mpsc::Receiver<Result<Batch, LoadError>> {
-    let (sender, receiver) = mpsc::channel(AHEAD_MAX);
-    let maker = Maker {
-        file: source.name.clone(),
-        rows,
-        on_error,
-        embeds,
-        read: Box::new(read),
-    };
-    seams.tasks.spawn_blocking(Box::new(move || {
-        if let Err(error) = maker.all(source, &sender) {
-            // Who went away does not want to know.
-            drop(sender.blocking_send(Err(error)));
-        }
-    }));
-    receiver
+/// The batches of one source.
+pub(super) struct Batches {
+    file: String,
+    receiver: mpsc::Receiver<Result<Batch, LoadError>>,
+}
+
+impl Batches {
+    /// Must not be called after the last batch.
+    pub async fn next(&mut self) -> Result<Batch, LoadError> {
+        let stopped = "internal error: the reader stopped before the end of the file";
+        let batch = self.receiver.recv().await;
+        batch.ok_or_else(|| io_error(&self.file)(std::io::Error::other(stopped)))?
+    }
 }
 
 fn changed(file: String) -> LoadError {
@@ -196,31 +183,49 @@ fn changed(file: String) -> LoadError {
     }
 }
 
-type ReadItem = dyn Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> + Send;
-
-struct Maker {
-    file: String,
-    rows: Option<Rows>,
-    on_error: OnError,
-    embeds: bool,
-    read: Box<ReadItem>,
+/// How the records of a source are read and checked.
+pub(super) struct Parser {
+    pub kind: Kind,
+    pub rows: Option<Rows>,
+    pub embeddings: Embeddings,
+    /// The model that an embedding must be of; empty for any.
+    pub model: String,
+    /// The space embeds what brings no embedding.
+    pub embeds: bool,
+    pub is_bulk: bool,
+    pub on_error: OnError,
 }
 
-impl Maker {
+impl Parser {
+    /// Starts the thread. It ends with the source, with the first error, with the first refused line
+    /// where none may be, or when nobody receives any more.
+    pub fn start(self, source: Source, seams: &Seams) -> Batches {
+        let (sender, receiver) = mpsc::channel(AHEAD_MAX);
+        let file = source.name.clone();
+        seams.tasks.spawn_blocking(Box::new(move || {
+            if let Err(error) = self.all(source, &sender) {
+                // Who went away does not want to know.
+                drop(sender.blocking_send(Err(error)));
+            }
+        }));
+        Batches { file, receiver }
+    }
+
     fn all(
         mut self,
         source: Source,
         sender: &mpsc::Sender<Result<Batch, LoadError>>,
     ) -> Result<(), LoadError> {
-        let mut records = source.into_records().map_err(io_error(&self.file))?;
+        let file = source.name.clone();
+        let mut records = source.into_records().map_err(io_error(&file))?;
         let mut batch = Batch {
             is_source_empty: true,
             ..Batch::default()
         };
-        while let Some(line) = records.next_record().map_err(io_error(&self.file))? {
+        while let Some(line) = records.next_record().map_err(io_error(&file))? {
             let row = self.next_row()?;
             if self.rows.is_some() && row.is_none() {
-                return Err(changed(self.file));
+                return Err(changed(file));
             }
             self.take(&mut batch, line, row);
             batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
@@ -238,7 +243,7 @@ impl Maker {
         }
         if self.next_row()?.is_some() {
             // The file grew or shrank since its lines were counted.
-            return Err(changed(self.file));
+            return Err(changed(file));
         }
         batch.is_last = true;
         drop(sender.blocking_send(Ok(batch)));
@@ -250,7 +255,7 @@ impl Maker {
         batch.is_source_empty = false;
         batch.bytes += text.len();
         let read = match line.problem {
-            None => (self.read)(text, row).map_err(|bad| (bad.code, bad.reason)),
+            None => self.item(text, row).map_err(|bad| (bad.code, bad.reason)),
             Some(reason) => Err(("MALFORMED_LINE", reason)),
         };
         match read {
@@ -264,6 +269,38 @@ impl Maker {
                 reason,
             }),
         }
+    }
+
+    fn item(&self, line: &str, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
+        match self.kind {
+            Kind::Memories => self.memory(read(line)?, row),
+            Kind::Edges => self.edge(read(line)?),
+        }
+    }
+
+    fn memory(&self, record: MemoryRecord, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
+        let times = record.times();
+        let memory = MemoryLine::try_from(record)?.into_memory(row, self.embeddings)?;
+        let (model, actual) = (&self.model, &memory.embedding_model);
+        let differs = !model.is_empty() && !actual.is_empty() && actual != model;
+        if differs && !memory.embedding.is_empty() {
+            let reason = format!("the embedding is of model {actual:?}, the space uses {model:?}");
+            return Err(bad("WRONG_MODEL", reason));
+        }
+        Ok(Item::Memory(memory, times))
+    }
+
+    fn edge(&self, record: EdgeRecord) -> Result<Item, BadLine> {
+        let times = record.times();
+        let (line, properties) = record.into_parts()?;
+        let edge = line.into_edge()?;
+        if self.is_bulk && !properties.is_empty() {
+            return Err(bad(
+                "INVALID_PROPERTY",
+                "a bulk load cannot store the properties of an association; import it without --bulk",
+            ));
+        }
+        Ok(Item::Edge(edge, properties, times))
     }
 
     fn next_row(&mut self) -> Result<Option<Vec<f32>>, LoadError> {

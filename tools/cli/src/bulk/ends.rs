@@ -56,18 +56,11 @@ pub(super) struct Ends {
 }
 
 impl Ends {
-    pub fn of_space(rule: EndsRule, space: SpaceClient) -> Self {
-        Self {
-            space: Some(space),
-            ..Self::of_empty_space(rule)
-        }
-    }
-
-    /// For a bulk load, whose size the server limits.
-    pub fn of_empty_space(rule: EndsRule) -> Self {
+    /// A bulk load passes no space: that is empty, and the server limits the size of the load.
+    pub fn new(rule: EndsRule, space: Option<SpaceClient>) -> Self {
         Self {
             rule,
-            space: None,
+            space,
             existing: HashSet::new(),
             missing: MissingEnds::default(),
         }

@@ -1,4 +1,5 @@
-//! Loading: lines become batches, batches are sent, refused lines are reported.
+//! Loading files: lines become batches, batches are sent through the log or in a bulk load, and
+//! refused lines are reported.
 //!
 //! What must hold: memory is bounded by the batches in flight and those that wait for their turn.
 
@@ -7,11 +8,10 @@ use std::io::{BufReader, Read};
 use std::path::Path;
 use std::time::Duration;
 
-use engram_client::{BatchReport, Importer, Outcome, SpaceClient, types as v1};
+use engram_client::{BatchReport, BulkLoad, Importer, Outcome, Records, SpaceClient};
 use indicatif::ProgressBar;
-use tokio::sync::mpsc;
 
-use super::batches::{Batch, Item, Origin, Origins, Refused, batches};
+use super::batches::{Batch, Batches, Origin, Origins, Parser, Refused};
 use super::edge_writes::{Replaced, writes};
 use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
 use super::gaps::Gaps;
@@ -20,9 +20,10 @@ use super::repeats::Repeats;
 use super::timed::Timed;
 pub use crate::formats::error::LoadError;
 use crate::formats::error::io_error;
-use crate::formats::jsonl::{BadLine, Embeddings, MemoryLine, bad};
+use crate::formats::jsonl::Embeddings;
 use crate::formats::npy::{NpyError, NpyReader};
-use crate::formats::record::{EdgeRecord, MemoryRecord, Times, read};
+use crate::formats::record::Times;
+use crate::formats::records::Kind;
 pub use crate::formats::source::Source;
 use crate::formats::source::{is_same, name_of};
 use crate::terminal::progress::Progress;
@@ -98,26 +99,6 @@ pub(crate) struct Findings {
     pub gaps: Gaps,
     /// Records that got the current time although timestamps are kept, because they have none.
     pub untimed: u64,
-}
-
-impl Findings {
-    pub(super) fn note_empty_source(&mut self, file: &str, batch: &Batch) {
-        if batch.is_source_empty {
-            self.empty_files.push(file.to_owned());
-        }
-    }
-
-    pub(super) fn note_dropped_times(&mut self, batch: &Batch) {
-        let timed = batch.times.iter().filter(|times| **times != Times::NONE);
-        self.dropped_times += timed.count() as u64;
-    }
-}
-
-/// The thread that reads a file is gone, and has not said why.
-pub(super) fn unfinished(file: &str) -> LoadError {
-    io_error(file)(std::io::Error::other(
-        "internal error: the reader stopped before the end of the file",
-    ))
 }
 
 impl Rows {
@@ -237,41 +218,9 @@ fn count_unless_pipe(source: &mut Source) -> Result<Option<u64>, LoadError> {
     (!source.is_pipe()).then(|| source.count()).transpose()
 }
 
-/// Reads a record, and its row of the embeddings, as a memory. With `model`, the embedding must be
-/// of that model.
-pub(super) fn memory(
-    embeddings: Embeddings,
-    model: Option<String>,
-) -> impl Fn(&str, Option<Vec<f32>>) -> Result<Item, BadLine> {
-    move |line, row| {
-        let record = read::<MemoryRecord>(line)?;
-        let times = record.times();
-        let memory = MemoryLine::try_from(record)?.into_memory(row, embeddings)?;
-        let actual = &memory.embedding_model;
-        match &model {
-            Some(model)
-                if !memory.embedding.is_empty() && !actual.is_empty() && actual != model =>
-            {
-                let reason =
-                    format!("the embedding is of model {actual:?}, the space uses {model:?}");
-                Err(bad("WRONG_MODEL", reason))
-            }
-            _ => Ok(Item::Memory(memory, times)),
-        }
-    }
-}
-
 /// Whether it is the file of an export whose records are sent as memories, but are none.
 pub(super) fn holds_schemas(source: &Source) -> bool {
     Path::new(&source.name).ends_with(crate::formats::layout::SCHEMAS)
-}
-
-/// Reads a record as an association.
-pub(super) fn edge(line: &str, _row: Option<Vec<f32>>) -> Result<Item, BadLine> {
-    let record = read::<EdgeRecord>(line)?;
-    let times = record.times();
-    let (line, properties) = record.into_parts()?;
-    Ok(Item::Edge(line.into_edge()?, properties, times))
 }
 
 /// How to load.
@@ -296,8 +245,7 @@ impl Loader {
         Ok(loaded.0)
     }
 
-    /// Loads the memories of all inputs, then their associations, so that an end that arrives in
-    /// the same import is not missing.
+    /// Checks the inputs, and sends them through the log.
     pub(crate) async fn load_all(
         &self,
         mut inputs: Vec<Input>,
@@ -308,6 +256,18 @@ impl Loader {
             input.check_dimension(self.embeddings.dimension)?;
             input.check()?;
         }
+        self.send(inputs, rules, None, rejects).await
+    }
+
+    /// Sends the memories of all inputs, then their associations, so that an end that arrives in
+    /// the same import is not missing.
+    pub(super) async fn send(
+        &self,
+        inputs: Vec<Input>,
+        rules: &Rules,
+        bulk: Option<&mut BulkLoad>,
+        rejects: &mut Rejects,
+    ) -> Result<(Loaded, Findings), LoadError> {
         // Without associations no end is looked up, and no id needs to be cached.
         let has_edges = inputs.iter().any(|input| input.edges.is_some());
         let rule = if has_edges {
@@ -316,54 +276,48 @@ impl Loader {
             EndsRule::Ignore
         };
         let mut totals = Totals {
-            ends: Ends::of_space(rule, self.space.clone()),
+            ends: Ends::new(rule, bulk.is_none().then(|| self.space.clone())),
+            bulk,
             findings: Findings::default(),
             replaced: rules.replace.then(Replaced::default),
             stored: 0,
             rejects,
         };
         let mut loaded = Loaded::default();
-        let model = Some(rules.embedding_model.clone()).filter(|model| !model.is_empty());
-        for input in &mut inputs {
-            let Some(mut source) = input.memories.take() else {
-                continue;
-            };
-            let started = self.seams.clock.monotonic();
-            let uncounted = holds_schemas(&source).then_some(totals.stored);
-            let run = Run::new(self, rules, "memories", &mut source, &mut totals)?;
-            let (rows, read) = (
-                input.embeddings.take(),
-                memory(self.embeddings, model.clone()),
+        let (mut sources, mut edges) = (Vec::new(), Vec::new());
+        for input in inputs {
+            sources.extend(
+                input
+                    .memories
+                    .map(|it| (Kind::Memories, it, input.embeddings)),
             );
-            let embeds = rules.has_embedder && !rules.keep_times;
-            run.through(batches(
-                &self.seams,
-                source,
+            edges.extend(input.edges.map(|it| (Kind::Edges, it, None)));
+        }
+        sources.append(&mut edges);
+        for (kind, mut source, rows) in sources {
+            let (what, count, time) = match kind {
+                Kind::Memories => ("memories", &mut loaded.memories, &mut loaded.memories_time),
+                Kind::Edges => ("edges", &mut loaded.edges, &mut loaded.edges_time),
+            };
+            let (started, before) = (self.seams.clock.monotonic(), totals.stored);
+            let is_uncounted = kind == Kind::Memories && holds_schemas(&source);
+            let parser = Parser {
+                kind,
                 rows,
-                self.on_error,
-                embeds,
-                read,
-            ))
-            .await?;
-            totals.stored = uncounted.unwrap_or(totals.stored);
-            loaded.memories_time += self.seams.clock.monotonic() - started;
+                embeddings: self.embeddings,
+                model: rules.embedding_model.clone(),
+                embeds: rules.has_embedder && !rules.keep_times,
+                is_bulk: totals.bulk.is_some(),
+                on_error: self.on_error,
+            };
+            let run = Run::new(self, rules, what, &mut source, &mut totals)?;
+            Box::pin(run.through(parser.start(source, &self.seams))).await?;
+            if is_uncounted {
+                totals.stored = before;
+            }
+            *count += totals.stored - before;
+            *time += self.seams.clock.monotonic() - started;
         }
-        loaded.memories = totals.stored;
-        for mut source in inputs.into_iter().filter_map(|input| input.edges) {
-            let started = self.seams.clock.monotonic();
-            let run = Run::new(self, rules, "edges", &mut source, &mut totals)?;
-            run.through(batches(
-                &self.seams,
-                source,
-                None,
-                self.on_error,
-                false,
-                edge,
-            ))
-            .await?;
-            loaded.edges_time += self.seams.clock.monotonic() - started;
-        }
-        loaded.edges = totals.stored - loaded.memories;
         loaded.memories += totals.findings.ends_created;
         totals.findings.ends = totals.ends.into_missing();
         Ok((loaded, totals.findings))
@@ -373,6 +327,8 @@ impl Loader {
 /// State that outlives one source.
 struct Totals<'a> {
     ends: Ends,
+    /// Takes the records in place of the log.
+    bulk: Option<&'a mut BulkLoad>,
     findings: Findings,
     replaced: Option<Replaced>,
     stored: u64,
@@ -390,7 +346,10 @@ struct Sent {
 /// One source on its way into the space.
 struct Run<'a, 'b> {
     file: String,
-    space: SpaceClient,
+    /// The size of the source and how much of it was read, from which a bulk load estimates its lines.
+    bytes: u64,
+    bytes_read: u64,
+    lines: Option<u64>,
     importer: Importer,
     on_error: OnError,
     totals: &'a mut Totals<'b>,
@@ -418,9 +377,15 @@ impl<'a, 'b> Run<'a, 'b> {
         totals: &'a mut Totals<'b>,
     ) -> Result<Self, LoadError> {
         let timed = || Timed::new(loader.embeddings, loader.seams.clock.wall_millis());
+        let lines = match totals.bulk {
+            Some(_) => source.known_count().or((source.bytes > 0).then_some(0)),
+            None => count_unless_pipe(source)?,
+        };
         Ok(Self {
             file: source.name.clone(),
-            space: loader.space.clone(),
+            bytes: source.bytes,
+            bytes_read: 0,
+            lines,
             importer: loader.space.importer().in_flight(loader.in_flight),
             on_error: loader.on_error,
             totals,
@@ -430,7 +395,7 @@ impl<'a, 'b> Run<'a, 'b> {
             creator: source
                 .creates_ends
                 .then(|| (loader.space.importer(), timed())),
-            bar: loader.progress.bar(what, count_unless_pipe(source)?),
+            bar: loader.progress.bar(what, lines),
             sent: VecDeque::new(),
             reported: 0,
             stopped: None,
@@ -438,24 +403,22 @@ impl<'a, 'b> Run<'a, 'b> {
     }
 
     /// Sends all batches and waits for their answers.
-    async fn through(
-        mut self,
-        batches: mpsc::Receiver<Result<Batch, LoadError>>,
-    ) -> Result<(), LoadError> {
+    async fn through(mut self, batches: Batches) -> Result<(), LoadError> {
         let sent = self.send_all(batches).await;
         // The importer drops the reports that arrive just before an error.
         let unreported = self.importer.stored() - self.reported;
         let stored = self.totals.stored + self.totals.findings.ends_created + unreported;
-        sent.map_err(|error| after_storing(error, stored))?;
+        match self.totals.bulk {
+            // A bulk load stores nothing before its end.
+            Some(_) => sent?,
+            None => sent.map_err(|error| after_storing(error, stored))?,
+        }
         self.finish()
     }
 
-    async fn send_all(
-        &mut self,
-        mut batches: mpsc::Receiver<Result<Batch, LoadError>>,
-    ) -> Result<(), LoadError> {
+    async fn send_all(&mut self, mut batches: Batches) -> Result<(), LoadError> {
         loop {
-            let batch = match batches.recv().await.ok_or_else(|| unfinished(&self.file))? {
+            let batch = match batches.next().await {
                 Ok(batch) => batch,
                 Err(error) => {
                     self.drain().await?;
@@ -472,7 +435,9 @@ impl<'a, 'b> Run<'a, 'b> {
     }
 
     async fn send(&mut self, mut batch: Batch) -> Result<(), LoadError> {
-        self.totals.findings.note_empty_source(&self.file, &batch);
+        if batch.is_source_empty {
+            self.totals.findings.empty_files.push(self.file.clone());
+        }
         if self.creator.is_some() {
             self.create_ends(&batch).await?;
         } else {
@@ -483,6 +448,12 @@ impl<'a, 'b> Run<'a, 'b> {
         if self.counts_repeats {
             self.totals.findings.repeats.note(&self.file, &batch);
         }
+        let untimed = batch.times.iter().filter(|it| **it == Times::NONE).count();
+        match self.timed {
+            Some(_) => self.totals.findings.untimed += untimed as u64,
+            None => self.totals.findings.dropped_times += (batch.times.len() - untimed) as u64,
+        }
+        self.bytes_read += (batch.bytes + batch.origins.len() + batch.refused.len()) as u64;
         for refused in std::mem::take(&mut batch.refused) {
             self.bar.inc(1);
             self.reject(refused)?;
@@ -495,6 +466,23 @@ impl<'a, 'b> Run<'a, 'b> {
             .iter()
             .map(|memory| id_key(&memory.id))
             .collect();
+        let Some(load) = &mut self.totals.bulk else {
+            return self.send_to_log(batch, ids).await;
+        };
+        if self.stopped.is_none() {
+            self.totals.ends.add(ids);
+            load.send(batch.memories, batch.edges).await?;
+            self.bar.inc(batch.origins.len() as u64);
+            // The lines to come are as long as those that were.
+            let done = self.bar.position();
+            let all = done as f64 * self.bytes as f64 / self.bytes_read.max(1) as f64;
+            self.bar
+                .set_length(done.max(self.lines.unwrap_or(0)).max(all as u64));
+        }
+        Ok(())
+    }
+
+    async fn send_to_log(&mut self, mut batch: Batch, ids: Vec<IdKey>) -> Result<(), LoadError> {
         // Batches under way have no order among each other, and of two lines with one id the later counts.
         let distinct: HashSet<&IdKey> = ids.iter().collect();
         let mut under_way = self.sent.iter().flat_map(|sent| &sent.ids);
@@ -503,13 +491,8 @@ impl<'a, 'b> Run<'a, 'b> {
         }
         let replaces = self.totals.replaced.is_some() && !batch.edges.is_empty();
         let has_properties = batch.properties.iter().any(|values| !values.is_empty());
-        if self.timed.is_none() && (replaces || has_properties) {
-            return self.send_alone(batch).await;
-        }
-        let reports = if let Some(timed) = &mut self.timed {
+        let (records, origins) = if let Some(timed) = &mut self.timed {
             batch.is_last |= self.stopped.is_some();
-            let untimed = batch.times.iter().filter(|times| **times == Times::NONE);
-            self.totals.findings.untimed += untimed.count() as u64;
             if self.has_embedder {
                 self.totals.findings.unembedded += batch.without_embedding as u64;
             }
@@ -519,14 +502,21 @@ impl<'a, 'b> Run<'a, 'b> {
             if origins.is_empty() {
                 return Ok(());
             }
-            self.sent.push_back(Sent { origins, ids });
-            self.importer.send_chunk(chunk).await?
+            (Records::Chunk(chunk.into()), origins)
+        } else if replaces || has_properties {
+            // An error must not lose the rejects of earlier batches.
+            self.drain().await?;
+            let replaced = self.totals.replaced.as_mut();
+            let edges =
+                writes(batch.edges, &batch.properties, replaced).map_err(io_error(&self.file))?;
+            (Records::EdgeWrites(edges), batch.origins)
+        } else if batch.edges.is_empty() {
+            (Records::Memories(batch.memories), batch.origins)
         } else {
-            self.totals.findings.note_dropped_times(&batch);
-            let origins = batch.origins;
-            self.sent.push_back(Sent { origins, ids });
-            self.importer.send(batch.memories, batch.edges).await?
+            (Records::Edges(batch.edges), batch.origins)
         };
+        self.sent.push_back(Sent { origins, ids });
+        let reports = self.importer.send_records(records).await?;
         self.report_all(reports)
     }
 
@@ -536,6 +526,10 @@ impl<'a, 'b> Run<'a, 'b> {
         let Some((importer, timed)) = self.creator.as_mut().filter(|_| !memories.is_empty()) else {
             return Ok(());
         };
+        if let Some(load) = &mut self.totals.bulk {
+            self.totals.findings.ends_created += memories.len() as u64;
+            return Ok(load.send(memories, Vec::new()).await?);
+        }
         let failed = |reason: &str| {
             let error =
                 std::io::Error::other(format!("cannot create the end of an association: {reason}"));
@@ -544,39 +538,10 @@ impl<'a, 'b> Run<'a, 'b> {
         let chunk = timed
             .unless_present(memories)
             .map_err(|bad| failed(&bad.reason))?;
-        importer.send_chunk(chunk).await?;
-        for report in importer.finish().await? {
-            self.totals.findings.ends_created += report.memories;
-            if let Some(rejected) = report.rejected.first() {
-                return Err(failed(&rejected.reason));
-            }
-        }
-        Ok(())
-    }
-
-    /// Sends associations whose order matters, with no other batch under way.
-    async fn send_alone(&mut self, batch: Batch) -> Result<(), LoadError> {
-        self.drain().await?;
-        self.totals.findings.note_dropped_times(&batch);
-        let edges = writes(
-            batch.edges,
-            &batch.properties,
-            self.totals.replaced.as_mut(),
-        );
-        let request = v1::ImportEdgesRequest {
-            edges: edges.map_err(io_error(&self.file))?,
-            ..Default::default()
-        };
-        let ack = self.space.import_edges(request).await?;
-        self.sent.push_back(Sent {
-            origins: batch.origins,
-            ids: Vec::new(),
-        });
-        self.report(BatchReport {
-            edges: ack.edges,
-            rejected: ack.rejected,
-            ..Default::default()
-        })
+        let report = importer.store(Records::Chunk(chunk.into())).await?;
+        self.totals.findings.ends_created += report.memories;
+        let rejected = report.rejected.first();
+        rejected.map_or(Ok(()), |it| Err(failed(&it.reason)))
     }
 
     /// Waits for the answers to all batches under way.
@@ -632,7 +597,8 @@ impl<'a, 'b> Run<'a, 'b> {
         if self.on_error == OnError::Stop {
             self.stopped.get_or_insert_with(|| reject.clone());
         }
-        report(self.totals.rejects, reject)
+        let path = self.totals.rejects.path().display().to_string();
+        self.totals.rejects.add(reject).map_err(io_error(&path))
     }
 }
 
@@ -663,11 +629,6 @@ impl Refused {
             record: self.origin.text,
         }
     }
-}
-
-pub(super) fn report(rejects: &mut Rejects, reject: Reject) -> Result<(), LoadError> {
-    let path = rejects.path().display().to_string();
-    rejects.add(reject).map_err(io_error(&path))
 }
 
 impl From<Reject> for LoadError {

@@ -2,14 +2,14 @@
 
 use engram_seams::Seams;
 
-use super::batches::batches;
-use super::fill::plain_edge;
+use super::batches::Parser;
 use super::gaps::Gaps;
-use super::load::{Input, OnError, edge, memory, unfinished};
+use super::load::{Input, OnError};
 use super::rejects::Reject;
 use super::repeats::Repeats;
 use crate::formats::error::LoadError;
 use crate::formats::jsonl::Embeddings;
+use crate::formats::records::Kind;
 
 #[derive(Debug, Default)]
 pub(crate) struct Rehearsed {
@@ -33,27 +33,26 @@ impl Rehearsal<'_> {
     pub async fn of(&mut self, input: Input) -> Result<Rehearsed, LoadError> {
         input.check_dimension(self.embeddings.dimension)?;
         let mut rehearsed = Rehearsed::default();
-        let has_memories = input.memories.is_some();
+        let kind = match input.memories {
+            Some(_) => Kind::Memories,
+            None => Kind::Edges,
+        };
         let Some(source) = input.memories.or(input.edges) else {
             return Ok(rehearsed);
         };
         let (file, is_converted) = (source.name.clone(), source.conversion().is_some());
-        let (memory, is_bulk) = (memory(self.embeddings, None), self.is_bulk);
-        let read = move |text: &str, row| match (has_memories, is_bulk) {
-            (true, _) => memory(text, row),
-            (false, true) => plain_edge(text, row),
-            (false, false) => edge(text, row),
+        let parser = Parser {
+            kind,
+            rows: input.embeddings,
+            embeddings: self.embeddings,
+            model: String::new(),
+            embeds: false,
+            is_bulk: self.is_bulk,
+            on_error: OnError::Skip,
         };
-        let mut batches = batches(
-            self.seams,
-            source,
-            input.embeddings,
-            OnError::Skip,
-            false,
-            read,
-        );
+        let mut batches = parser.start(source, self.seams);
         loop {
-            let batch = batches.recv().await.ok_or_else(|| unfinished(&file))??;
+            let batch = batches.next().await?;
             if is_converted {
                 self.repeats.note(&file, &batch);
             }

@@ -256,15 +256,5 @@ fn jobs_of<T>(
     target: u64,
     weight: impl Fn(&T) -> u64,
 ) -> Vec<Vec<T>> {
-    let (mut jobs, mut job, mut sum) = (Vec::new(), Vec::new(), 0);
-    for item in items {
-        sum += weight(&item);
-        job.push(item);
-        if sum >= target {
-            jobs.push(std::mem::take(&mut job));
-            sum = 0;
-        }
-    }
-    jobs.extend((!job.is_empty()).then_some(job));
-    jobs
+    engram_client::batches(items, target, weight).collect()
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engram_client::types::{ListRequest, Memory};
+use engram_client::{BatchReport, Records};
 use engram_types::derivation::{CODE_FACTS_OF, CODE_FACTS_PREFIX};
 use flate2::Compression;
 use flate2::read::DeflateDecoder;
@@ -206,16 +207,21 @@ impl Indexer {
             if !parts.is_empty() || !surplus.is_empty() {
                 writer.state.begin().await?;
             }
-            let (mut importer, mut reports) = (writer.space.importer(), Vec::new());
-            for batch in jobs_of(parts, BATCH_BYTES, |it| it.data.len() as u64) {
-                reports.extend(
-                    importer
-                        .send(batch.iter().map(Part::to_memory).collect(), Vec::new())
-                        .await?,
-                );
-            }
-            reports.extend(importer.finish().await?);
-            if let Some(reject) = reports.iter().flat_map(|it| &it.rejected).next() {
+            let records = |parts: Vec<Part>| {
+                Ok(Records::Memories(
+                    parts.iter().map(Part::to_memory).collect(),
+                ))
+            };
+            let source = jobs_of(parts, BATCH_BYTES, |it| it.data.len() as u64);
+            let source = futures::stream::iter(source).map(records);
+            let mut rejected = Vec::new();
+            let accept = |report: BatchReport| {
+                rejected.extend(report.rejected);
+                Ok(())
+            };
+            let mut importer = writer.space.importer();
+            importer.load(source, accept, IndexError::from).await?;
+            if let Some(reject) = rejected.first() {
                 return Err(IndexError::Repository(format!(
                     "the space refused the facts of a file: {}",
                     reject.reason

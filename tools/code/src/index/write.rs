@@ -4,8 +4,8 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use engram_client::SpaceClient;
 use engram_client::types::{self as v1, EdgeWrite, Memory, UpdateRequest};
+use engram_client::{Importer, Records, SpaceClient};
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
@@ -157,18 +157,13 @@ impl Writer {
     async fn import_memories(&self, memories: Vec<Memory>) -> Result<(), IndexError> {
         let mut importer = self.space.importer();
         for batch in batches(memories, self.texts_per_batch()) {
-            let ids = Vec::from_iter(batch.iter().map(|memory| memory.id.clone()));
-            let mut reports = importer.send(batch, Vec::new()).await?;
-            reports.extend(importer.finish().await?);
-            for report in reports {
-                for reject in &report.rejected {
-                    ids.get(reject.position as usize)
-                        .inspect(|id| self.refuse(id, &reject.reason));
-                }
-                let counts = &mut self.written.lock().report;
-                counts.added += report.memories;
-                counts.texts_written += report.memories;
+            let (added, rejected) = store(&mut importer, Records::Memories(batch)).await?;
+            for (id, reject) in rejected {
+                self.refuse(&id, &reject.reason);
             }
+            let counts = &mut self.written.lock().report;
+            counts.added += added;
+            counts.texts_written += added;
         }
         Ok(())
     }
@@ -178,23 +173,10 @@ impl Writer {
         &self,
         edges: Vec<EdgeWrite>,
     ) -> Result<Vec<(String, String)>, IndexError> {
-        let mut refused = Vec::new();
+        let (mut importer, mut refused) = (self.space.importer(), Vec::new());
         for edges in batches(edges, EDGES_PER_BATCH) {
-            let sources = Vec::from_iter(edges.iter().map(|edge| edge.from.clone()));
-            let ack = self
-                .space
-                .import_edges(v1::ImportEdgesRequest {
-                    edges,
-                    ..Default::default()
-                })
-                .await?;
-            let source =
-                |position: u32| sources.get(position as usize).cloned().unwrap_or_default();
-            refused.extend(
-                ack.rejected
-                    .into_iter()
-                    .map(|it| (source(it.position), it.reason)),
-            );
+            let (_, rejected) = store(&mut importer, Records::EdgeWrites(edges)).await?;
+            refused.extend(rejected.into_iter().map(|(from, it)| (from, it.reason)));
         }
         Ok(refused)
     }
@@ -256,20 +238,15 @@ impl Writer {
         updates: Vec<UpdateRequest>,
         size: usize,
     ) -> Result<u64, IndexError> {
-        let mut updated = 0;
+        let (mut importer, mut updated) = (self.space.importer(), 0);
         let weight = |it: &UpdateRequest| (it.encoded_len().max(BYTES_PER_BATCH / size)) as u64;
         for updates in super::jobs_of(updates, BYTES_PER_BATCH as u64, weight) {
-            let ids = Vec::from_iter(updates.iter().map(|it| it.id.clone()));
-            let request = v1::UpdateManyRequest {
-                updates,
-                ..Default::default()
-            };
-            let ack = self.space.update_many(request).await?;
-            updated += ack.memories;
-            for reject in ack.rejected {
-                match ids.get(reject.position as usize) {
-                    Some(id) if reject.code != "UNKNOWN_MEMORY" => self.refuse(id, &reject.reason),
-                    _ => self.is_stale.store(true, Ordering::Relaxed),
+            let (count, rejected) = store(&mut importer, Records::Updates(updates)).await?;
+            updated += count;
+            for (id, reject) in rejected {
+                match reject.code.as_str() {
+                    "UNKNOWN_MEMORY" => self.is_stale.store(true, Ordering::Relaxed),
+                    _ => self.refuse(&id, &reject.reason),
                 }
             }
         }
@@ -298,6 +275,24 @@ impl Writer {
                 .push(format!("{id} was not written: {reason}"));
         }
     }
+}
+
+/// Returns how many memories were written, and each rejection with the id of its memory or source.
+pub(super) async fn store(
+    importer: &mut Importer,
+    records: Records,
+) -> Result<(u64, Vec<(String, v1::ImportReject)>), engram_client::Error> {
+    let ids: Vec<String> = match &records {
+        Records::Memories(all) => all.iter().map(|it| it.id.clone()).collect(),
+        Records::Updates(all) => all.iter().map(|it| it.id.clone()).collect(),
+        Records::Edges(all) => all.iter().map(|it| it.from.clone()).collect(),
+        Records::EdgeWrites(all) => all.iter().map(|it| it.from.clone()).collect(),
+        Records::Chunk(_) => Vec::new(),
+    };
+    let report = importer.store(records).await?;
+    let id = |position: u32| ids.get(position as usize).cloned().unwrap_or_default();
+    let rejected = report.rejected.into_iter().map(|it| (id(it.position), it));
+    Ok((report.memories, rejected.collect()))
 }
 
 fn move_of(mut record: Record) -> UpdateRequest {

@@ -3,7 +3,8 @@
 //! its slot now.
 
 use clap::{ArgMatches, Args};
-use engram_client::{BatchReport, Client, types as v1};
+use engram_client::{BatchReport, Client, Records, SpaceClient, types as v1};
+use futures::stream::{self, LocalBoxStream, StreamExt as _};
 use serde_json::{Value, json};
 use v1::decay::Law;
 
@@ -26,7 +27,7 @@ use engram_seams::Seams;
 use engram_types::state::StateKind;
 
 /// Chunks that may be unanswered.
-pub(super) const CHUNKS_IN_FLIGHT: usize = 4;
+const CHUNKS_IN_FLIGHT: usize = 4;
 /// Refused records that are told one by one.
 const REJECTS_SHOWN: usize = 10;
 
@@ -456,15 +457,12 @@ async fn fill(
     let total = space.memories() + space.edges();
     let bar = Progress::Shown.bar("restore", Some(total));
     let mut restored = Restored::of(name);
-    let mut importer = client.space(name).importer().in_flight(CHUNKS_IN_FLIGHT);
+    let chunks = space
+        .chunks()
+        .map(|it| Ok(Records::Chunk(backup.chunk(it.hash)?.into())));
+    let (target, chunks) = (client.space(name), stream::iter(chunks).boxed_local());
     let failed = |error| interrupted(Failure::of_steps(error), name);
-    for entry in space.chunks() {
-        let bytes = backup.chunk(entry.hash)?;
-        let sent = importer.send_chunk(bytes).await;
-        restored.take(&bar, sent.map_err(failed)?);
-    }
-    let rest = importer.finish().await;
-    restored.take(&bar, rest.map_err(failed)?);
+    restored.load(&target, chunks, &bar, &failed).await?;
     bar.finish_and_clear();
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
     restored.check_answered(total)?;
@@ -500,8 +498,15 @@ impl Restored {
         Ok(())
     }
 
-    pub fn take(&mut self, bar: &indicatif::ProgressBar, reports: Vec<BatchReport>) {
-        for report in reports {
+    /// Sends the chunks of a backup or a pack, and counts what became of their records.
+    pub async fn load(
+        &mut self,
+        target: &SpaceClient,
+        chunks: LocalBoxStream<'_, Result<Records, Failure>>,
+        bar: &indicatif::ProgressBar,
+        failed: &dyn Fn(engram_client::Error) -> Failure,
+    ) -> Result<(), Failure> {
+        let count = |report: BatchReport| {
             let rejected = report.rejected.len() as u64;
             bar.inc(report.memories + report.edges + report.present + rejected);
             self.memories += report.memories;
@@ -512,7 +517,10 @@ impl Restored {
             let shown = report.rejected.iter().take(room);
             self.first_rejects
                 .extend(shown.map(|reject| format!("{}: {}", reject.code, reject.reason)));
-        }
+            Ok(())
+        };
+        let mut importer = target.importer().in_flight(CHUNKS_IN_FLIGHT);
+        importer.load(chunks, count, failed).await
     }
 
     pub fn lines(&self) -> Vec<String> {

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
-use engram_client::{Client, SpaceClient, settings_of};
+use engram_client::{Client, Records, SpaceClient, settings_of};
 use engram_proto::v1::{self, back_up_event::Event};
 use engram_seams::Seams;
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
-use super::restore::{CHUNKS_IN_FLIGHT, RestoreArgs, Restored, duplicates_of, interrupted};
+use super::restore::{RestoreArgs, Restored, duplicates_of, interrupted};
 use super::system::Parts;
 use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::terminal::failure::{Exit, Failure};
@@ -69,7 +70,7 @@ async fn restore(
         .clone()
         .unwrap_or_else(|| settings.name.clone());
     // A damaged pack must leave no half of a space.
-    source.each_chunk(async |_| Ok(())).await?;
+    source.chunks().map_ok(drop).try_collect::<()>().await?;
     if args.dry_run {
         let (memories, edges) = (source.about.memories, source.about.edges);
         let value =
@@ -118,19 +119,19 @@ async fn restore(
 }
 
 impl Source {
-    async fn each_chunk(
-        &self,
-        mut visit: impl AsyncFnMut(v1::BackupChunk) -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
-        for partition in &self.about.partitions {
-            let mut events = self.space.back_up(partition.id, Vec::new()).await?;
+    fn chunks(&self) -> impl Stream<Item = Result<v1::BackupChunk, Failure>> {
+        let next_chunk = |mut events: engram_client::BackUpStream| async move {
             while let Some(event) = events.next().await? {
                 if let Some(Event::Chunk(chunk)) = event.event {
-                    visit(chunk).await?;
+                    return Ok(Some((chunk, events)));
                 }
             }
-        }
-        Ok(())
+            Ok::<_, Failure>(None)
+        };
+        stream::iter(&self.about.partitions)
+            .then(|partition| self.space.back_up(partition.id, Vec::new()))
+            .map_ok(move |events| stream::try_unfold(events, next_chunk))
+            .try_flatten()
     }
 
     async fn fill(&self, target: &SpaceClient, seams: &Seams) -> Result<Restored, Failure> {
@@ -142,22 +143,15 @@ impl Source {
             Progress::Shown.bar("restore", Some(total)),
             Restored::of(target.name()),
         );
-        let mut importer = target.importer().in_flight(CHUNKS_IN_FLIGHT);
         // The chunks also hold the schemas.
         let mut sent = 0;
-        self.each_chunk(async |chunk| {
+        let chunks = self.chunks().map_ok(|chunk| {
             sent += chunk.memories + chunk.edges;
-            restored.take(
-                &bar,
-                importer
-                    .send_chunk(chunk.data)
-                    .await
-                    .map_err(Failure::of_steps)?,
-            );
-            Ok(())
-        })
-        .await?;
-        restored.take(&bar, importer.finish().await.map_err(Failure::of_steps)?);
+            Records::Chunk(chunk.data)
+        });
+        restored
+            .load(target, chunks.boxed_local(), &bar, &Failure::of_steps)
+            .await?;
         bar.finish_and_clear();
         restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
         restored.check_answered(sent.max(total)).map(|()| restored)

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use engram_client::{BatchReport, Client, SpaceClient, types as v1};
+use engram_client::{BatchReport, Client, Records, SpaceClient, batches, types as v1};
 use engram_seams::Seams;
 use engram_types::limits::WINDOW_SLOTS_MAX;
+use futures::stream;
 
 use super::data::Dataset;
 use crate::terminal::failure::{Exit, Failure};
@@ -20,41 +21,33 @@ pub async fn fill(space: &SpaceClient, data: &Dataset) -> Result<(), Failure> {
     let shape = data.shape;
     let total = shape.memories * (1 + shape.associations);
     let bar = Progress::Shown.bar("loading", Some(total));
-    let accept = |reports: Vec<BatchReport>| -> Result<(), Failure> {
-        for report in reports {
-            if let Some(reject) = report.rejected.first() {
-                let message = format!("the load was refused: {} ({})", reject.reason, reject.code);
-                return Err(Failure {
-                    code: reject.code.clone(),
-                    ..Failure::new(Exit::Refused, message, "a smaller --memories")
-                });
-            }
-            bar.inc(report.memories + report.edges);
+    let accept = |report: BatchReport| {
+        if let Some(reject) = report.rejected.first() {
+            let message = format!("the load was refused: {} ({})", reject.reason, reject.code);
+            return Err(Failure {
+                code: reject.code.clone(),
+                ..Failure::new(Exit::Refused, message, "a smaller --memories")
+            });
         }
+        bar.inc(report.memories + report.edges);
         Ok(())
     };
     let mut importer = space.importer();
     let memory_bytes = 1 + shape.content_bytes + 4 * shape.dimension;
     let per_batch = (BATCH_BYTES / memory_bytes).clamp(1, BATCH_ITEMS);
     let memories = (0..shape.memories).map(|number| data.memory(number));
-    for batch in batches(memories, per_batch) {
-        accept(importer.send(batch, Vec::new()).await?)?;
+    let source = batches(memories, per_batch as u64, |_| 1).map(Records::Memories);
+    importer
+        .load(stream::iter(source.map(Ok)), accept, Failure::from)
+        .await?;
+    if shape.associations == 0 {
+        return Ok(());
     }
-    accept(importer.finish().await?)?;
-    if shape.associations > 0 {
-        let associations = (0..shape.memories).flat_map(|number| data.associations(number));
-        for batch in batches(associations, BATCH_ITEMS) {
-            accept(importer.send(Vec::new(), batch).await?)?;
-        }
-    }
-    accept(importer.finish().await?)
-}
-
-fn batches<T>(mut items: impl Iterator<Item = T>, size: usize) -> impl Iterator<Item = Vec<T>> {
-    std::iter::from_fn(move || {
-        let batch: Vec<T> = items.by_ref().take(size).collect();
-        (!batch.is_empty()).then_some(batch)
-    })
+    let associations = (0..shape.memories).flat_map(|number| data.associations(number));
+    let source = batches(associations, BATCH_ITEMS as u64, |_| 1).map(Records::Edges);
+    importer
+        .load(stream::iter(source.map(Ok)), accept, Failure::from)
+        .await
 }
 
 /// Returns the description of the indexed space.

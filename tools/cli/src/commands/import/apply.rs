@@ -1,6 +1,6 @@
 //! `engram import` of a diff. The whole file is checked before its first operation is sent.
 
-use engram_client::{Error, Outcome, SpaceClient, types as v1};
+use engram_client::{Error, Outcome, Records, SpaceClient, types as v1};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
@@ -247,25 +247,14 @@ async fn write(
             }
         }
     }
-    if !memories.is_empty() {
-        let mut importer = space.importer();
-        let mut reports = importer.send(memories, Vec::new()).await?;
-        reports.extend(importer.finish().await?);
-        return Ok(reports.into_iter().flat_map(|it| it.rejected).next());
-    }
-    if !edges.is_empty() {
-        let request = v1::ImportEdgesRequest {
-            edges,
-            ..Default::default()
-        };
-        return Ok(space
-            .import_edges(request)
-            .await?
-            .rejected
-            .into_iter()
-            .next());
-    }
-    let deletions = stream::iter(deletions).buffer_unordered(DELETIONS_IN_FLIGHT);
-    deletions.try_collect::<()>().await?;
-    Ok(None)
+    let records = if !memories.is_empty() {
+        Records::Memories(memories)
+    } else if !edges.is_empty() {
+        Records::EdgeWrites(edges)
+    } else {
+        let deletions = stream::iter(deletions).buffer_unordered(DELETIONS_IN_FLIGHT);
+        return deletions.try_collect().await.map(|()| None);
+    };
+    let report = space.importer().store(records).await?;
+    Ok(report.rejected.into_iter().next())
 }

@@ -20,7 +20,6 @@ use super::space::ShapeArgs;
 use crate::bulk::colocate::{Colocated, colocate_sources};
 use crate::bulk::duplicates;
 use crate::bulk::ends::EndsRule;
-use crate::bulk::fill::Filler;
 use crate::bulk::load::{Findings, IN_FLIGHT_DEFAULT, Input, Loaded, Loader, OnError, Rules};
 use crate::bulk::rejects::Rejects;
 use crate::context::{ClientArgs, DatabaseUse};
@@ -166,28 +165,22 @@ pub async fn run(
         embedding_model: space.embedding_model,
         has_embedder: !space.embedder.is_empty(),
     };
+    let loader = Loader {
+        space: client.space(&args.space),
+        embeddings,
+        on_error: args.on_error,
+        in_flight: args.in_flight,
+        progress: Progress::Shown,
+        seams: seams.clone(),
+    };
     let (counts, findings) = if args.bulk {
-        let filler = Filler {
-            space: client.space(&args.space),
-            embeddings,
-            on_error: args.on_error,
-            progress: Progress::Shown,
-            seams: seams.clone(),
-            load: args
-                .load
-                .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes),
-        };
-        let (filled, findings) = filler.fill_with(inputs.all, &rules, &mut rejects).await?;
+        let id = args
+            .load
+            .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes);
+        let filling = loader.fill(id, inputs.all, rules.missing_ends, &mut rejects);
+        let (filled, findings) = filling.await?;
         (Counts::of_bulk_load(&filled), findings)
     } else {
-        let loader = Loader {
-            space: client.space(&args.space),
-            embeddings,
-            on_error: args.on_error,
-            in_flight: args.in_flight,
-            progress: Progress::Shown,
-            seams: seams.clone(),
-        };
         let (loaded, findings) = loader.load_all(inputs.all, &rules, &mut rejects).await?;
         (Counts::of_import(kinds, &loaded, &findings), findings)
     };

@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 
-use engram_client::types::{ListRequest, Memory, UpdateManyRequest, UpdateRequest};
-use engram_client::{Error, SpaceClient};
+use engram_client::types::{ListRequest, Memory, UpdateRequest};
+use engram_client::{Error, Records, SpaceClient};
 use prost::Message as _;
 
 use super::format::{Document, Fact, Facts, Line, Weight};
+use crate::index::write::store;
 use crate::schema::{hash_text, property};
 
 const MEMORIES_PER_CALL: usize = 256;
@@ -187,18 +188,12 @@ pub(super) async fn send(
     space: &SpaceClient,
     updates: BTreeMap<String, UpdateRequest>,
 ) -> Result<Vec<String>, Error> {
-    let mut refused = Vec::new();
+    let (mut importer, mut refused) = (space.importer(), Vec::new());
     let weight =
         |it: &UpdateRequest| it.encoded_len().max(BYTES_PER_CALL / MEMORIES_PER_CALL) as u64;
     for updates in crate::index::jobs_of(updates.into_values(), BYTES_PER_CALL as u64, weight) {
-        let ids = Vec::from_iter(updates.iter().map(|it| it.id.clone()));
-        let request = UpdateManyRequest {
-            updates,
-            ..Default::default()
-        };
-        for reject in Box::pin(space.update_many(request)).await?.rejected {
-            let id = ids.get(reject.position as usize);
-            refused.extend(id.map(|id| format!("{id} was not updated: {}", reject.reason)));
+        for (id, reject) in store(&mut importer, Records::Updates(updates)).await?.1 {
+            refused.push(format!("{id} was not updated: {}", reject.reason));
         }
     }
     Ok(refused)

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_backup::{Backup, ChunkEntry, ChunkHash, PartitionEntry};
-use engram_client::{SpaceClient, plain_json, types as v1};
+use engram_client::{Records, SpaceClient, plain_json, types as v1};
 use engram_proto::convert::ChunkBuilder;
 use engram_seams::Seams;
 use engram_types::command::Op;
@@ -14,7 +14,7 @@ use engram_types::transaction::is_schema_id;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::delta::{Delta, edge_of, key_of, memory_of, read};
-use crate::commands::backup::restore::{CHUNKS_IN_FLIGHT, Restored};
+use crate::commands::backup::restore::Restored;
 use crate::terminal::failure::{Exit, Failure};
 
 const REMOVALS_IN_FLIGHT: usize = 64;
@@ -149,19 +149,14 @@ impl Writer<'_> {
         line: &SpaceClient,
         parts: impl Iterator<Item = Result<ChunkBuilder, Failure>>,
     ) -> Result<(), Failure> {
-        let mut importer = line.importer().in_flight(CHUNKS_IN_FLIGHT);
         let mut expected = self.restored.answered();
-        for part in parts {
-            let part = part?;
-            if part.records() > 0 {
-                expected += part.records() as u64;
-                let reports = importer.send_chunk(part.finish()).await;
-                let reports = reports.map_err(Failure::of_steps)?;
-                self.restored.take(&self.bar, reports);
-            }
-        }
-        let reports = importer.finish().await.map_err(Failure::of_steps)?;
-        self.restored.take(&self.bar, reports);
+        let chunks = stream::iter(parts)
+            .try_filter(|part| std::future::ready(part.records() > 0))
+            .inspect_ok(|part| expected += part.records() as u64)
+            .map_ok(|part| Records::Chunk(part.finish().into()));
+        self.restored
+            .load(line, chunks.boxed_local(), &self.bar, &Failure::of_steps)
+            .await?;
         self.restored.check_answered(expected)
     }
 }
