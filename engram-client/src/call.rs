@@ -121,6 +121,31 @@ impl<'a> Call<'a> {
     }
 }
 
+/// The future of a call whose attempts all send the same request.
+macro_rules! send {
+    ($client:expr, $request:ident, $call:ident, $($service:ident)::+.$method:ident) => {
+        $client.call(
+            $call,
+            |_| $request.to_owned(),
+            |channel, request| async move { $($service)::+(channel).$method(request).await },
+        )
+    };
+}
+
+/// As `send`, without telling the node the attempt's time limit, which would end a long stream.
+macro_rules! open_stream {
+    ($client:expr, $request:ident, $call:ident, $service:ident.$method:ident) => {
+        $client.call(
+            $call,
+            |_| $request.clone(),
+            |channel, mut request| async move {
+                request.metadata_mut().remove("grpc-timeout");
+                $service(channel).$method(request).await
+            },
+        )
+    };
+}
+
 /// Sends a read of a space with the session's token, and adds the token of the answer to the session.
 macro_rules! send_read {
     ($space:ident, $request:ident, $call:expr, $service:ident.$method:ident) => {{
@@ -161,7 +186,7 @@ macro_rules! send_write {
     }};
 }
 
-pub(crate) use {send_read, send_write};
+pub(crate) use {open_stream, send, send_read, send_write};
 
 pub(crate) fn edits(channel: Channel) -> EditsClient<Channel> {
     EditsClient::new(channel)

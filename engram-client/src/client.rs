@@ -8,7 +8,7 @@ use engram_proto::v1;
 use tonic::metadata::{Ascii, MetadataValue};
 
 use crate::builder::ClientBuilder;
-use crate::call::{Call, Patience, Route};
+use crate::call::{Call, Patience, Route, cluster, send, spaces};
 use crate::contact::LatestContact;
 use crate::error::{Error, Outcome};
 use crate::machine::{self, Source};
@@ -151,30 +151,16 @@ impl Client {
             safety,
             patience,
         };
-        self.with_deadline(deadline)
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move {
-                    crate::call::spaces(channel).create_space(request).await
-                },
-            )
-            .await
+        let client = self.with_deadline(deadline);
+        send!(client, request, call, spaces.create_space).await
     }
 
     /// # Errors
     /// See [`Error`].
     pub async fn list_spaces(&self) -> Result<Vec<v1::Space>, Error> {
         let call = Call::read("list spaces", Route::Any);
-        let answer = self
-            .call(
-                call,
-                |_| v1::ListSpacesRequest {},
-                |channel, request| async move {
-                    crate::call::spaces(channel).list_spaces(request).await
-                },
-            )
-            .await?;
+        let request = v1::ListSpacesRequest {};
+        let answer = send!(self, request, call, spaces.list_spaces).await?;
         Ok(answer.spaces)
     }
 
@@ -185,10 +171,7 @@ impl Client {
             name: self.scoped(name.to_owned()),
         };
         let call = Call::read("describe space", Route::Any);
-        self.call(call, |_| request.clone(), |channel, request| async move {
-            crate::call::spaces(channel).describe_space(request).await
-        })
-        .await
+        send!(self, request, call, spaces.describe_space).await
     }
 
     /// Drops a space with all that it holds. Not repeated after an unknown outcome, since a space
@@ -206,10 +189,7 @@ impl Client {
             safety: Safety::Once,
             patience: Patience::All,
         };
-        self.call(call, |_| request.clone(), |channel, request| async move {
-            crate::call::spaces(channel).drop_space(request).await
-        })
-        .await?;
+        send!(self, request, call, spaces.drop_space).await?;
         self.inner.routes.forget(name);
         Ok(())
     }
@@ -220,27 +200,16 @@ impl Client {
     /// See [`Error`].
     pub async fn status(&self) -> Result<v1::StatusResponse, Error> {
         let call = Call::read("cluster status", Route::Any);
-        self.call(
-            call,
-            |_| v1::StatusRequest {},
-            |channel, request| async move { crate::call::cluster(channel).status(request).await },
-        )
-        .await
+        let request = v1::StatusRequest {};
+        send!(self, request, call, cluster.status).await
     }
 
     /// # Errors
     /// See [`Error`].
     pub async fn nodes(&self) -> Result<Vec<v1::Node>, Error> {
         let call = Call::read("list nodes", Route::Any);
-        let answer = self
-            .call(
-                call,
-                |_| v1::ListNodesRequest {},
-                |channel, request| async move {
-                    crate::call::cluster(channel).list_nodes(request).await
-                },
-            )
-            .await?;
+        let request = v1::ListNodesRequest {};
+        let answer = send!(self, request, call, cluster.list_nodes).await?;
         self.inner
             .pool
             .learn(answer.nodes.iter().map(|node| node.client_address.clone()));
@@ -256,15 +225,7 @@ impl Client {
             space: space.unwrap_or_default().to_owned(),
         };
         let call = Call::read("list partitions", Route::Any);
-        let answer = self
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move {
-                    crate::call::cluster(channel).list_partitions(request).await
-                },
-            )
-            .await?;
+        let answer = send!(self, request, call, cluster.list_partitions).await?;
         Ok(answer.partitions)
     }
 
@@ -283,14 +244,7 @@ impl Client {
             limit,
         };
         let call = Call::read("list conflicts", Route::Any);
-        self.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move {
-                crate::call::cluster(channel).list_conflicts(request).await
-            },
-        )
-        .await
+        send!(self, request, call, cluster.list_conflicts).await
     }
 
     /// Compares the digests of every replica, per partition at one sequence. `deep` also
@@ -304,11 +258,6 @@ impl Client {
             deep,
         };
         let call = Call::waiting("verify", Route::Any);
-        self.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move { crate::call::cluster(channel).verify(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.verify).await
     }
 }

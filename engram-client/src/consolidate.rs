@@ -5,7 +5,7 @@ use engram_proto::v1::consolidation_client::ConsolidationClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, open_stream, send};
 use crate::error::{Error, Outcome};
 use crate::memories::SpaceClient;
 use crate::streams::next;
@@ -30,16 +30,8 @@ impl SpaceClient {
             true => Call::read("consolidate", Route::Any),
             false => Call::write("consolidate", Route::Any),
         };
-        let mut events = (self.client)
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, mut request| async move {
-                    request.metadata_mut().remove("grpc-timeout");
-                    consolidation(channel).consolidate(request).await
-                },
-            )
-            .await?;
+        let mut events =
+            open_stream!(self.client, request, call, consolidation.consolidate).await?;
         let mut report = None;
         loop {
             let mut error = match next(&mut events, self, "consolidate").await {
@@ -76,13 +68,8 @@ impl SpaceClient {
             every_millis,
             rules: Some(rules),
         };
-        (self.client)
-            .call(
-                Call::write("set schedule", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move { consolidation(channel).set_schedule(request).await },
-            )
-            .await
+        let call = Call::write("set schedule", Route::Any);
+        send!(self.client, request, call, consolidation.set_schedule).await
     }
 
     /// The schedule, and the outcome of its last run.
@@ -92,13 +79,8 @@ impl SpaceClient {
     pub async fn consolidation_schedule(&self) -> Result<v1::ConsolidationSchedule, Error> {
         let space = self.name.clone();
         let request = v1::GetScheduleRequest { space };
-        (self.client)
-            .call(
-                Call::read("get schedule", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move { consolidation(channel).get_schedule(request).await },
-            )
-            .await
+        let call = Call::read("get schedule", Route::Any);
+        send!(self.client, request, call, consolidation.get_schedule).await
     }
 
     /// A memory that fired in a spread does not fire again for so many milliseconds; 0 turns that off.
@@ -110,14 +92,13 @@ impl SpaceClient {
             space: self.name.clone(),
             refractory_millis,
         };
-        (self.client)
-            .call(
-                Call::write("set refractory period", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move {
-                    consolidation(channel).set_refractory_period(request).await
-                },
-            )
-            .await
+        let call = Call::write("set refractory period", Route::Any);
+        send!(
+            self.client,
+            request,
+            call,
+            consolidation.set_refractory_period
+        )
+        .await
     }
 }

@@ -3,7 +3,7 @@
 use engram_proto::v1;
 use engram_proto::v1::disks_client::DisksClient;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -13,15 +13,10 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn full_nodes(&self) -> Result<Vec<u64>, Error> {
-        let answer: v1::DescribeDisksResponse = self
-            .call(
-                Call::read("describe disks", Route::Any),
-                |_| v1::DescribeDisksRequest {},
-                |channel, request| async move {
-                    DisksClient::new(channel).describe_disks(request).await
-                },
-            )
-            .await?;
+        let request = v1::DescribeDisksRequest {};
+        let call = Call::read("describe disks", Route::Any);
+        let answer: v1::DescribeDisksResponse =
+            send!(self, request, call, DisksClient::new.describe_disks).await?;
         Ok(answer.full_nodes)
     }
 
@@ -33,13 +28,10 @@ impl Client {
     pub async fn compact(&self, run: u64) -> Result<Vec<v1::NodeCompaction>, Error> {
         loop {
             // A node holds its answer back for a moment unless it has finished.
-            let answer: v1::CompactResponse = self
-                .call(
-                    Call::write("compact", Route::Any),
-                    |_| v1::CompactRequest { run },
-                    |channel, request| async move { DisksClient::new(channel).compact(request).await },
-                )
-                .await?;
+            let request = v1::CompactRequest { run };
+            let call = Call::write("compact", Route::Any);
+            let answer: v1::CompactResponse =
+                send!(self, request, call, DisksClient::new.compact).await?;
             if answer.nodes.iter().all(|node| node.finished) {
                 return Ok(answer.nodes);
             }

@@ -2,7 +2,7 @@
 
 use engram_proto::v1;
 
-use crate::call::{Call, Patience, Route, edits, send_write};
+use crate::call::{Call, Patience, Route, edits, send, send_write};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -49,13 +49,8 @@ impl SpaceClient {
         mut request: v1::ForgetWhereRequest,
     ) -> Result<v1::ForgetWhereResponse, Error> {
         request.space.clone_from(&self.name);
-        let answer = (self.client)
-            .call(
-                Call::write("forget by filter", Route::Space(&self.name)).large(),
-                |_| request.clone(),
-                |channel, request| async move { edits(channel).forget_where(request).await },
-            )
-            .await?;
+        let call = Call::write("forget by filter", Route::Space(&self.name)).large();
+        let answer = send!(self.client, request, call, edits.forget_where).await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer)
     }

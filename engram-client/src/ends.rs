@@ -9,7 +9,7 @@ use std::time::Duration;
 use engram_proto::v1;
 use engram_types::model::MemoryId;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::error::{Error, ErrorKind};
 use crate::lookup::lookup;
 use crate::memories::SpaceClient;
@@ -153,14 +153,7 @@ impl SpaceClient {
             token: self.session_for(None, consistency.into()),
         };
         let call = Call::read("look up ids", Route::Space(&self.name));
-        let answer = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { lookup(channel).missing(request).await },
-            )
-            .await?;
+        let answer = send!(self.client, request, call, lookup.missing).await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer.missing)
     }

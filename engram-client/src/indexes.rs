@@ -3,7 +3,7 @@
 use engram_proto::v1;
 use engram_proto::v1::indexes_client::IndexesClient;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -14,14 +14,12 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn set_codes(&self, codes: v1::Codes) -> Result<v1::IndexDescription, Error> {
-        let request = |_| v1::SetCodesRequest {
+        let request = v1::SetCodesRequest {
             space: self.name.clone(),
             codes: codes.into(),
         };
-        let send =
-            |channel, request| async move { IndexesClient::new(channel).set_codes(request).await };
         let call = Call::write("set codes", Route::Any).large();
-        self.client.call(call, request, send).await
+        send!(self.client, request, call, IndexesClient::new.set_codes).await
     }
 
     /// The codes of the space, and how far a switch has come.
@@ -29,13 +27,16 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn describe_index(&self) -> Result<v1::IndexDescription, Error> {
-        let request = |_| v1::DescribeIndexRequest {
+        let request = v1::DescribeIndexRequest {
             space: self.name.clone(),
         };
-        let send = |channel, request| async move {
-            IndexesClient::new(channel).describe_index(request).await
-        };
         let call = Call::read("describe index", Route::Any);
-        self.client.call(call, request, send).await
+        send!(
+            self.client,
+            request,
+            call,
+            IndexesClient::new.describe_index
+        )
+        .await
     }
 }

@@ -4,7 +4,7 @@
 
 use engram_proto::v1;
 
-use crate::call::{Call, Route, cluster, spaces};
+use crate::call::{Call, Route, cluster, send, spaces};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -19,12 +19,7 @@ impl Client {
         request: v1::AlterSpaceRequest,
     ) -> Result<v1::AlterSpaceResponse, Error> {
         let call = Call::write("alter space", Route::Any);
-        self.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move { spaces(channel).alter_space(request).await },
-        )
-        .await
+        send!(self, request, call, spaces.alter_space).await
     }
 
     /// Drains a node, takes it into maintenance or out of the cluster, or back. What stands in the
@@ -37,12 +32,7 @@ impl Client {
         request: v1::SetNodeStateRequest,
     ) -> Result<v1::SetNodeStateResponse, Error> {
         let call = Call::write("set node state", Route::Any);
-        self.call(
-            call,
-            |_| request,
-            |channel, request| async move { cluster(channel).set_node_state(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.set_node_state).await
     }
 
     /// Plans moves that spread replicas, primaries and bytes evenly, and starts them.
@@ -54,12 +44,7 @@ impl Client {
         request: v1::RebalanceRequest,
     ) -> Result<v1::RebalanceResponse, Error> {
         let call = Call::write("rebalance", Route::Any);
-        self.call(
-            call,
-            |_| request,
-            |channel, request| async move { cluster(channel).rebalance(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.rebalance).await
     }
 
     /// Moves one replica of a partition's group to another node; it goes on by itself.
@@ -71,12 +56,7 @@ impl Client {
         request: v1::MoveReplicaRequest,
     ) -> Result<v1::MoveReplicaResponse, Error> {
         let call = Call::write("move replica", Route::Any);
-        self.call(
-            call,
-            |_| request,
-            |channel, request| async move { cluster(channel).move_replica(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.move_replica).await
     }
 
     /// Makes another replica of a partition's group the primary; it follows in a moment.
@@ -88,12 +68,7 @@ impl Client {
         request: v1::TransferPrimaryRequest,
     ) -> Result<v1::TransferPrimaryResponse, Error> {
         let call = Call::write("transfer primary", Route::Any);
-        self.call(
-            call,
-            |_| request,
-            |channel, request| async move { cluster(channel).transfer_primary(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.transfer_primary).await
     }
 
     /// Moves under way, and those that wait for their turn.
@@ -102,13 +77,8 @@ impl Client {
     /// See [`Error`].
     pub async fn moves(&self) -> Result<Vec<v1::Move>, Error> {
         let call = Call::read("list moves", Route::Any);
-        let answer = self
-            .call(
-                call,
-                |_| v1::ListMovesRequest {},
-                |channel, request| async move { cluster(channel).list_moves(request).await },
-            )
-            .await?;
+        let request = v1::ListMovesRequest {};
+        let answer = send!(self, request, call, cluster.list_moves).await?;
         Ok(answer.moves)
     }
 
@@ -121,12 +91,7 @@ impl Client {
         request: v1::CancelMovesRequest,
     ) -> Result<v1::CancelMovesResponse, Error> {
         let call = Call::write("cancel moves", Route::Any);
-        self.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move { cluster(channel).cancel_moves(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.cancel_moves).await
     }
 
     /// From now on nodes write what their release writes, and none can go back to an older one.
@@ -138,12 +103,7 @@ impl Client {
         request: v1::FinishUpgradeRequest,
     ) -> Result<v1::FinishUpgradeResponse, Error> {
         let call = Call::write("finish upgrade", Route::Any);
-        self.call(
-            call,
-            |_| request,
-            |channel, request| async move { cluster(channel).finish_upgrade(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.finish_upgrade).await
     }
 
     /// One linearizable round trip through every partition.
@@ -152,11 +112,6 @@ impl Client {
     /// See [`Error`].
     pub async fn probe(&self, request: v1::ProbeRequest) -> Result<v1::ProbeResponse, Error> {
         let call = Call::read("probe", Route::Any);
-        self.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move { cluster(channel).probe(request).await },
-        )
-        .await
+        send!(self, request, call, cluster.probe).await
     }
 }

@@ -5,7 +5,7 @@ use engram_proto::v1::recovery_client::RecoveryClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::client::Client;
 use crate::error::Error;
 use crate::memories::SpaceClient;
@@ -20,12 +20,9 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn export_tenancy(&self) -> Result<v1::ExportTenancyResponse, Error> {
-        self.call(
-            Call::read("export keys and quotas", Route::Any).large(),
-            |_| v1::ExportTenancyRequest {},
-            |channel, request| async move { recovery(channel).export_tenancy(request).await },
-        )
-        .await
+        let request = v1::ExportTenancyRequest {};
+        let call = Call::read("export keys and quotas", Route::Any).large();
+        send!(self, request, call, recovery.export_tenancy).await
     }
 
     /// Stores a key of [`Self::export_tenancy`], and returns it as the cluster has it now. A key that is
@@ -35,12 +32,8 @@ impl Client {
     /// See [`Error`].
     pub async fn restore_key(&self, key: v1::StoredKey) -> Result<v1::ApiKey, Error> {
         let request = v1::RestoreKeyRequest { key: Some(key) };
-        self.call(
-            Call::write("restore key", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { recovery(channel).restore_key(request).await },
-        )
-        .await
+        let call = Call::write("restore key", Route::Any);
+        send!(self, request, call, recovery.restore_key).await
     }
 }
 
@@ -52,13 +45,8 @@ impl SpaceClient {
     pub async fn merge_base(&self) -> Result<v1::MergeBase, Error> {
         let space = self.name.clone();
         let request = v1::GetMergeBaseRequest { space };
-        (self.client)
-            .call(
-                Call::read("get merge base", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { recovery(channel).get_merge_base(request).await },
-            )
-            .await
+        let call = Call::read("get merge base", Route::Any).large();
+        send!(self.client, request, call, recovery.get_merge_base).await
     }
 
     /// Tells later merges of this branch how far its restore has come.
@@ -68,12 +56,8 @@ impl SpaceClient {
     pub async fn mark_restore(&self, mark: v1::RestoreMark) -> Result<(), Error> {
         let (space, mark) = (self.name.clone(), mark.into());
         let request = v1::MarkRestoreRequest { space, mark };
-        (self.client)
-            .call(
-                Call::write("mark restore", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move { recovery(channel).mark_restore(request).await },
-            )
+        let call = Call::write("mark restore", Route::Any);
+        send!(self.client, request, call, recovery.mark_restore)
             .await
             .map(drop)
     }

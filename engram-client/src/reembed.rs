@@ -3,7 +3,7 @@
 use engram_proto::v1;
 use engram_proto::v1::text_client::TextClient;
 
-use crate::call::{Call, Patience, Route};
+use crate::call::{Call, Patience, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -28,12 +28,6 @@ impl SpaceClient {
                 ..Call::write("reembed", Route::Any)
             },
         };
-        (self.client)
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { TextClient::new(channel).reembed(request).await },
-            )
-            .await
+        send!(self.client, request, call, TextClient::new.reembed).await
     }
 }

@@ -5,7 +5,7 @@ use engram_proto::v1::retrieval_client::RetrievalClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route, send_read};
+use crate::call::{Call, Route, send, send_read};
 use crate::error::{Error, ErrorKind};
 use crate::memories::SpaceClient;
 
@@ -64,13 +64,8 @@ impl SpaceClient {
         mut request: v1::SupersedeRequest,
     ) -> Result<v1::SupersedeResponse, Error> {
         request.space.clone_from(&self.name);
-        let answer = (self.client)
-            .call(
-                Call::write("supersede", Route::Space(&self.name)).large(),
-                |_| request.clone(),
-                |channel, request| async move { retrieval(channel).supersede(request).await },
-            )
-            .await?;
+        let call = Call::write("supersede", Route::Space(&self.name)).large();
+        let answer = send!(self.client, request, call, retrieval.supersede).await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer)
     }

@@ -3,7 +3,7 @@
 use engram_proto::v1;
 use engram_proto::v1::scaling_client::ScalingClient;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -18,12 +18,8 @@ impl SpaceClient {
         mut request: v1::SetScalingRequest,
     ) -> Result<v1::Layout, Error> {
         request.space.clone_from(&self.name);
-        let sent = self.client.call(
-            Call::write("set scaling", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { ScalingClient::new(channel).set_scaling(request).await },
-        );
-        sent.await
+        let call = Call::write("set scaling", Route::Any);
+        send!(self.client, request, call, ScalingClient::new.set_scaling).await
     }
 
     /// Those settings, and the nodes of each partition.
@@ -31,13 +27,10 @@ impl SpaceClient {
     /// # Errors
     /// See [`Error`].
     pub async fn layout(&self) -> Result<v1::Layout, Error> {
-        let sent = self.client.call(
-            Call::read("get layout", Route::Any),
-            |_| v1::GetLayoutRequest {
-                space: self.name.clone(),
-            },
-            |channel, request| async move { ScalingClient::new(channel).get_layout(request).await },
-        );
-        sent.await
+        let request = v1::GetLayoutRequest {
+            space: self.name.clone(),
+        };
+        let call = Call::read("get layout", Route::Any);
+        send!(self.client, request, call, ScalingClient::new.get_layout).await
     }
 }

@@ -3,7 +3,7 @@
 use engram_proto::v1;
 use engram_proto::v1::splits_client::SplitsClient;
 
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -16,12 +16,8 @@ impl Client {
         &self,
         request: v1::SplitSpaceRequest,
     ) -> Result<v1::SplitProgress, Error> {
-        self.call(
-            Call::write("split space", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { SplitsClient::new(channel).split_space(request).await },
-        )
-        .await
+        let call = Call::write("split space", Route::Any);
+        send!(self, request, call, SplitsClient::new.split_space).await
     }
 
     /// How far the split of a space is.
@@ -29,13 +25,10 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn split_progress(&self, name: &str) -> Result<v1::SplitProgress, Error> {
-        self.call(
-            Call::read("get split", Route::Any),
-            |_| v1::GetSplitRequest {
-                name: name.to_owned(),
-            },
-            |channel, request| async move { SplitsClient::new(channel).get_split(request).await },
-        )
-        .await
+        let request = v1::GetSplitRequest {
+            name: name.to_owned(),
+        };
+        let call = Call::read("get split", Route::Any);
+        send!(self, request, call, SplitsClient::new.get_split).await
     }
 }

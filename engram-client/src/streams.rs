@@ -3,7 +3,7 @@
 use engram_proto::v1::{self, neighbors_request::Direction};
 use tonic::Streaming;
 
-use crate::call::{Call, Route, memories};
+use crate::call::{Call, Route, memories, open_stream, packs};
 use crate::error::{Error, ErrorKind};
 use crate::machine;
 use crate::memories::SpaceClient;
@@ -237,17 +237,7 @@ impl SpaceClient {
             known: known.into(),
         };
         let call = Call::read("back up", Route::Any);
-        let events = self
-            .client
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, mut request| async move {
-                    request.metadata_mut().remove("grpc-timeout");
-                    memories(channel).back_up(request).await
-                },
-            )
-            .await?;
+        let events = open_stream!(self.client, request, call, memories.back_up).await?;
         Ok(BackUpStream {
             events,
             space: self.clone(),
@@ -272,14 +262,8 @@ impl SpaceClient {
         let request = v1::ReadForPackRequest {
             space: self.name.clone(),
         };
-        let opened = self.client.call(
-            Call::read("pack", Route::Any),
-            |_| request.clone(),
-            |channel, mut request| async move {
-                request.metadata_mut().remove("grpc-timeout");
-                crate::call::packs(channel).read_for_pack(request).await
-            },
-        );
+        let call = Call::read("pack", Route::Any);
+        let opened = open_stream!(self.client, request, call, packs.read_for_pack);
         Ok(PackInputs(opened.await?, self.clone()))
     }
 }

@@ -6,7 +6,7 @@ use engram_proto::v1::usage_client::UsageClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::client::Client;
 use crate::error::Error;
 
@@ -28,12 +28,8 @@ impl Client {
             let [a, b, c, d] = [(); 4].map(|()| self.inner.source.random());
             request.secret = format!("engram_key_{a:016x}{b:016x}{c:016x}{d:016x}");
         }
-        self.call(
-            Call::write("create key", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { tenancy(channel).create_key(request).await },
-        )
-        .await
+        let call = Call::write("create key", Route::Any);
+        send!(self, request, call, tenancy.create_key).await
     }
 
     /// The keys by name, revoked and expired ones included.
@@ -41,13 +37,11 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn list_keys(&self) -> Result<Vec<v1::ApiKey>, Error> {
-        self.call(
-            Call::read("list keys", Route::Any),
-            |_| v1::ListKeysRequest {},
-            |channel, request| async move { tenancy(channel).list_keys(request).await },
-        )
-        .await
-        .map(|response| response.keys)
+        let request = v1::ListKeysRequest {};
+        let call = Call::read("list keys", Route::Any);
+        send!(self, request, call, tenancy.list_keys)
+            .await
+            .map(|response| response.keys)
     }
 
     /// Revokes a key. Within 2 seconds no node accepts it. Safe to repeat.
@@ -55,14 +49,11 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn revoke_key(&self, name: &str) -> Result<v1::ApiKey, Error> {
-        self.call(
-            Call::write("revoke key", Route::Any),
-            |_| v1::RevokeKeyRequest {
-                name: name.to_owned(),
-            },
-            |channel, request| async move { tenancy(channel).revoke_key(request).await },
-        )
-        .await
+        let request = v1::RevokeKeyRequest {
+            name: name.to_owned(),
+        };
+        let call = Call::write("revoke key", Route::Any);
+        send!(self, request, call, tenancy.revoke_key).await
     }
 
     /// Changes the quota of a space. Safe to repeat.
@@ -70,12 +61,8 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn set_quota(&self, request: v1::SetQuotaRequest) -> Result<v1::Quota, Error> {
-        self.call(
-            Call::write("set quota", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { tenancy(channel).set_quota(request).await },
-        )
-        .await
+        let call = Call::write("set quota", Route::Any);
+        send!(self, request, call, tenancy.set_quota).await
     }
 
     /// The quota of a space and what the space uses.
@@ -83,14 +70,11 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn quota(&self, space: &str) -> Result<v1::GetQuotaResponse, Error> {
-        self.call(
-            Call::read("get quota", Route::Any).large(),
-            |_| v1::GetQuotaRequest {
-                space: space.to_owned(),
-            },
-            |channel, request| async move { tenancy(channel).get_quota(request).await },
-        )
-        .await
+        let request = v1::GetQuotaRequest {
+            space: space.to_owned(),
+        };
+        let call = Call::read("get quota", Route::Any).large();
+        send!(self, request, call, tenancy.get_quota).await
     }
 
     /// What the bytes of a space and its branches are made of. Needs every node on 0.3.
@@ -98,14 +82,12 @@ impl Client {
     /// # Errors
     /// See [`Error`].
     pub async fn usage(&self, space: &str) -> Result<Vec<v1::UsagePart>, Error> {
-        self.call(
-            Call::read("get usage", Route::Any).large(),
-            |_| v1::GetUsageRequest {
-                space: space.to_owned(),
-            },
-            |channel, request| async move { UsageClient::new(channel).get_usage(request).await },
-        )
-        .await
-        .map(|response| response.parts)
+        let request = v1::GetUsageRequest {
+            space: space.to_owned(),
+        };
+        let call = Call::read("get usage", Route::Any).large();
+        send!(self, request, call, UsageClient::new.get_usage)
+            .await
+            .map(|response| response.parts)
     }
 }

@@ -7,7 +7,7 @@ use engram_proto::v1::text_client::TextClient;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route, send_read};
+use crate::call::{Call, Patience, Route, send, send_read};
 use crate::client::Client;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::memories::SpaceClient;
@@ -97,13 +97,8 @@ impl SpaceClient {
             ..Call::write("add", Route::Space(&self.name))
         };
         let deadline = self.client.settings.deadline.max(ADD_REQUEST_DEADLINE);
-        let answer = (self.client.with_deadline(deadline))
-            .call(
-                call,
-                |_| request.clone(),
-                |channel, request| async move { text(channel).add(request).await },
-            )
-            .await?;
+        let client = self.client.with_deadline(deadline);
+        let answer = send!(client, request, call, text.add).await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer)
     }
@@ -140,13 +135,8 @@ impl SpaceClient {
     pub async fn index_keywords(&self) -> Result<v1::IndexKeywordsResponse, Error> {
         let space = self.name.clone();
         let request = v1::IndexKeywordsRequest { space };
-        (self.client)
-            .call(
-                Call::write("index keywords", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { text(channel).index_keywords(request).await },
-            )
-            .await
+        let call = Call::write("index keywords", Route::Any).large();
+        send!(self.client, request, call, text.index_keywords).await
     }
 }
 

@@ -13,7 +13,7 @@ use tonic::transport::Channel;
 pub use self::transaction::Transaction;
 pub use self::values::{Tagged, plain_json};
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route, send_read};
+use crate::call::{Call, Patience, Route, send, send_read};
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::memories::SpaceClient;
 use crate::retry::Safety;
@@ -150,11 +150,7 @@ impl SpaceClient {
             safety: Safety::Once,
             patience: Patience::All,
         };
-        let sent = self.client.call(
-            call,
-            |_| request.clone(),
-            |channel, request| async move { cypher(channel).query(request).await },
-        );
+        let sent = send!(self.client, request, call, cypher.query);
         let answer = sent.await.map_err(final_if_unknown)?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer)

@@ -4,7 +4,7 @@ use engram_proto::v1;
 use tonic::Streaming;
 
 use super::history;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, open_stream};
 use crate::client::Client;
 use crate::error::Error;
 use crate::memories::SpaceClient;
@@ -48,17 +48,8 @@ impl Client {
     /// See [`Error`].
     pub async fn diff(&self, mut request: v1::DiffRequest) -> Result<DiffStream, Error> {
         (request.base, request.target) = (self.scoped(request.base), self.scoped(request.target));
-        let mut batches = self
-            .call(
-                Call::read("diff", Route::Any),
-                |_| request.clone(),
-                |channel, mut request| async move {
-                    // The attempt's time limit would end a long diff.
-                    request.metadata_mut().remove("grpc-timeout");
-                    history(channel).diff(request).await
-                },
-            )
-            .await?;
+        let call = Call::read("diff", Route::Any);
+        let mut batches = open_stream!(self, request, call, history.diff).await?;
         let space = self.space(request.target);
         let first = next(&mut batches, &space, "diff").await?;
         Ok(DiffStream {

@@ -12,7 +12,7 @@ use tonic::transport::Channel;
 pub use self::diff::DiffStream;
 pub use self::watch::WatchStream;
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route};
+use crate::call::{Call, Patience, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 use crate::retry::Safety;
@@ -54,13 +54,8 @@ impl SpaceClient {
         let request = v1::GetCursorRequest {
             revision: self.name.clone(),
         };
-        let answer = (self.client)
-            .call(
-                Call::read("get cursor", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).get_cursor(request).await },
-            )
-            .await?;
+        let call = Call::read("get cursor", Route::Any);
+        let answer = send!(self.client, request, call, history.get_cursor).await?;
         Ok(answer.cursor)
     }
 
@@ -77,13 +72,8 @@ impl SpaceClient {
             space: &self.name,
             id: &request.id,
         };
-        (self.client)
-            .call(
-                Call::read("list versions", route),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).list_versions(request).await },
-            )
-            .await
+        let call = Call::read("list versions", route);
+        send!(self.client, request, call, history.list_versions).await
     }
 
     /// What the history costs, and the tags and branches that pin it.
@@ -94,13 +84,8 @@ impl SpaceClient {
         let request = v1::DescribeHistoryRequest {
             space: self.name.clone(),
         };
-        (self.client)
-            .call(
-                Call::read("describe history", Route::Any),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).describe_history(request).await },
-            )
-            .await
+        let call = Call::read("describe history", Route::Any);
+        send!(self.client, request, call, history.describe_history).await
     }
 
     /// Sets how long changes are kept, in milliseconds. 0 keeps none, and -1 keeps them for ever.
@@ -112,12 +97,8 @@ impl SpaceClient {
             space: self.name.clone(),
             retention_millis,
         };
-        (self.client)
-            .call(
-                Call::write("set retention", Route::Any).large(),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).set_retention(request).await },
-            )
+        let call = Call::write("set retention", Route::Any).large();
+        send!(self.client, request, call, history.set_retention)
             .await
             .map(drop)
     }
@@ -132,13 +113,8 @@ impl SpaceClient {
             revision: self.name.clone(),
             name: name.to_owned(),
         };
-        (self.client)
-            .call(
-                once("create tag"),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).create_tag(request).await },
-            )
-            .await
+        let call = once("create tag");
+        send!(self.client, request, call, history.create_tag).await
     }
 
     /// Drops a tag.
@@ -150,12 +126,8 @@ impl SpaceClient {
             space: self.name.clone(),
             name: name.to_owned(),
         };
-        (self.client)
-            .call(
-                once("drop tag"),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).drop_tag(request).await },
-            )
+        let call = once("drop tag");
+        send!(self.client, request, call, history.drop_tag)
             .await
             .map(drop)
     }
@@ -171,12 +143,7 @@ impl SpaceClient {
             revision: self.name.clone(),
             name: name.to_owned(),
         };
-        (self.client)
-            .call(
-                once("create branch"),
-                |_| request.clone(),
-                |channel, request| async move { history(channel).create_branch(request).await },
-            )
-            .await
+        let call = once("create branch");
+        send!(self.client, request, call, history.create_branch).await
     }
 }

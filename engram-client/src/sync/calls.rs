@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Route};
+use crate::call::{Call, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
@@ -35,11 +35,8 @@ impl SpaceClient {
         let request = v1::ListDevicesRequest {
             space: self.name.clone(),
         };
-        let answer = self.client.call(
-            Call::read("list devices", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { service(channel).list_devices(request).await },
-        );
+        let call = Call::read("list devices", Route::Any);
+        let answer = send!(self.client, request, call, service.list_devices);
         Ok(answer.await?.devices)
     }
 
@@ -52,11 +49,8 @@ impl SpaceClient {
             space: self.name.clone(),
             device: id.to_owned(),
         };
-        let answer = self.client.call(
-            Call::write("retire device", Route::Any),
-            |_| request.clone(),
-            |channel, request| async move { service(channel).retire_device(request).await },
-        );
+        let call = Call::write("retire device", Route::Any);
+        let answer = send!(self.client, request, call, service.retire_device);
         answer.await.map(drop)
     }
 

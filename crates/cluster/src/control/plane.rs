@@ -218,11 +218,6 @@ impl ControlPlane {
         attempt: usize,
         wait: Duration,
     ) -> Result<ControlReply, Failed> {
-        let not_applied = |reason: String| Failed {
-            reason,
-            applied: MayBeApplied::No,
-            hint: None,
-        };
         let leader = self.target(hint, attempt);
         let leader = leader.ok_or_else(|| not_applied("no leader is known".into()))?;
         let reply = if leader == self.local() {
@@ -257,11 +252,6 @@ impl ControlPlane {
         command: Bytes,
         wait: Duration,
     ) -> Result<Bytes, Failed> {
-        let not_applied = |reason: String| Failed {
-            reason,
-            applied: MayBeApplied::No,
-            hint: None,
-        };
         let channel = self.shared.peers.channel(leader);
         let channel = channel.map_err(|error| not_applied(error.to_string()))?;
         let clocks = self.shared.clocks.get();
@@ -384,6 +374,14 @@ fn is_repeatable(command: &ControlCommand) -> bool {
         | ControlCommand::FinishUpgrade { .. } => true,
         // The second one could drop a space that was created under the same name in between.
         ControlCommand::DropSpace { .. } => false,
+    }
+}
+
+fn not_applied(reason: String) -> Failed {
+    Failed {
+        reason,
+        applied: MayBeApplied::No,
+        hint: None,
     }
 }
 

@@ -36,7 +36,7 @@ use engram_client::{Client, SpaceClient};
 use futures::future::BoxFuture;
 
 pub use authored::Authored;
-pub(crate) use conflicts::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, Pair, to_memory};
+pub(crate) use conflicts::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, Pair};
 pub use conflicts::{Conflict, ConflictKind, ConflictOptions, Conflicts, Side, Sides, Tier};
 pub use context::{Context, Passage};
 pub use cycles::{Cycle, CycleOptions, CycleStep, Cycles};

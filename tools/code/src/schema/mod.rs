@@ -367,18 +367,23 @@ impl IndexState {
     }
 
     pub fn to_memory(&self) -> Memory {
-        let mut memory = Memory {
-            id: Self::ID.to_owned(),
-            labels: vec![label::INDEX.to_owned()],
-            ..Memory::default()
-        };
-        if let Ok(serde_json::Value::Object(fields)) = serde_json::to_value(self) {
-            for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
-                memory.set_property(key, value);
-            }
-        }
-        memory
+        to_memory(Self::ID.to_owned(), label::INDEX, self)
     }
+}
+
+/// A memory without content whose properties are the fields of `record`.
+pub(crate) fn to_memory(id: String, label: &str, record: &impl Serialize) -> Memory {
+    let mut memory = Memory {
+        id,
+        labels: vec![label.to_owned()],
+        ..Memory::default()
+    };
+    if let Ok(serde_json::Value::Object(fields)) = serde_json::to_value(record) {
+        for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
+            memory.set_property(key, value);
+        }
+    }
+    memory
 }
 
 #[cfg(test)]

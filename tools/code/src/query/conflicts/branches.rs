@@ -1,6 +1,6 @@
 //! The git branches that a space holds, each read at one point.
 
-use engram_client::types::{GetRequest, Memory};
+use engram_client::types::GetRequest;
 use engram_client::{Client, ErrorKind};
 use serde::{Deserialize, Serialize};
 
@@ -81,21 +81,6 @@ pub(super) fn is_at(state: &IndexState, commit: &str) -> bool {
     state.complete && !state.dirty && state.commit.as_deref() == Some(commit)
 }
 
-/// A memory without content whose properties are the fields of `record`.
-pub(crate) fn to_memory(id: String, label: &str, record: &impl Serialize) -> Memory {
-    let mut memory = Memory {
-        id,
-        labels: vec![label.to_owned()],
-        ..Memory::default()
-    };
-    if let Ok(serde_json::Value::Object(fields)) = serde_json::to_value(record) {
-        for (key, value) in fields.into_iter().filter(|(_, value)| !value.is_null()) {
-            memory.set_property(key, value);
-        }
-    }
-    memory
-}
-
 impl Home {
     /// What the ids and paths of the repository begin with.
     pub fn prefix(&self) -> String {
@@ -142,7 +127,7 @@ impl Home {
     }
 
     pub async fn write_record(&self, space: &str, record: &BranchRecord) -> Result<(), Error> {
-        let memory = to_memory(self.record_id(), "code:branch", record);
+        let memory = schema::to_memory(self.record_id(), "code:branch", record);
         Box::pin(self.client.space(space).remember(memory)).await?;
         Ok(())
     }

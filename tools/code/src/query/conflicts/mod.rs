@@ -16,7 +16,7 @@ use futures::future::BoxFuture;
 use schemars::JsonSchema;
 use serde::Serialize;
 
-pub(crate) use self::branches::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX, to_memory};
+pub(crate) use self::branches::{BranchRecord, GitBranch, Home, OWN_COMMITS_MAX};
 use self::changes::Changes;
 pub(crate) use self::open::Pair;
 use super::limits::{CALLS_MAX, CONFLICTS_MAX};

@@ -20,7 +20,7 @@ pub(super) use self::ledger::Ledger;
 use self::ledger::{Entry, LABEL, Update};
 use super::policy::{Notifier, Policy};
 use super::{Check, Team, TeamError};
-use crate::query::to_memory;
+use crate::schema::to_memory;
 
 /// For each notifier. The next check goes on.
 const UPDATES_PER_CHECK_MAX: usize = 50;
