@@ -29,7 +29,7 @@ pub mod walk;
 
 pub use engram_types::scope;
 #[doc(hidden)]
-pub use engram_types::{backoff, conversation, time, transaction, value};
+pub use engram_types::{backoff, cache, conversation, time, transaction, value};
 pub use engram_types::{
     command, derivation, device_sync, filter, history, limits, model as types, planted, split,
     state, text,

@@ -11,8 +11,12 @@
 
 #[doc(hidden)]
 pub mod backoff;
+#[doc(hidden)]
+pub mod cache;
 pub mod command;
 mod compat;
+#[doc(hidden)]
+pub mod components;
 #[doc(hidden)]
 pub mod conversation;
 pub mod derivation;

@@ -1,7 +1,5 @@
 //! A graph as arrays, and its strongly connected components.
 
-const UNSET: u32 = u32::MAX;
-
 pub struct Graph {
     /// Where each vertex's targets begin, and where the last one's end.
     starts: Vec<u32>,
@@ -35,49 +33,7 @@ impl Graph {
     }
 }
 
-/// The component of each vertex and their number, by Tarjan's algorithm without recursion. A component
-/// is numbered after all that it reaches.
+/// The component of each vertex and their number. A component is numbered after all that it reaches.
 pub fn components(graph: &Graph) -> (Vec<u32>, usize) {
-    let vertices = graph.vertices();
-    let (mut order, mut low, mut component) = (
-        vec![UNSET; vertices],
-        vec![0; vertices],
-        vec![UNSET; vertices],
-    );
-    let (mut open, mut path) = (Vec::new(), Vec::new());
-    let (mut visited, mut count) = (0, 0);
-    for root in 0..vertices {
-        if order[root] == UNSET {
-            path.push((root, 0));
-        }
-        while let Some((vertex, done)) = path.pop() {
-            if done == 0 {
-                (order[vertex], low[vertex], visited) = (visited, visited, visited + 1);
-                open.push(vertex);
-            }
-            if let Some(target) = graph
-                .targets(vertex as u32)
-                .get(done)
-                .map(|it| *it as usize)
-            {
-                path.push((vertex, done + 1));
-                if order[target] == UNSET {
-                    path.push((target, 0));
-                } else if component[target] == UNSET {
-                    low[vertex] = low[vertex].min(order[target]);
-                }
-                continue;
-            }
-            if let Some((parent, _)) = path.last() {
-                low[*parent] = low[*parent].min(low[vertex]);
-            }
-            if low[vertex] == order[vertex] {
-                while let Some(member) = open.pop_if(|member| order[*member] >= order[vertex]) {
-                    component[member] = count;
-                }
-                count += 1;
-            }
-        }
-    }
-    (component, count as usize)
+    engram_types::components::strong(graph.vertices(), |vertex| graph.targets(vertex))
 }

@@ -88,8 +88,10 @@ fn push_mixed(text: &mut String, bytes: &[u8]) -> usize {
 /// [`push_mixed`] for a stream.
 pub struct Mixed<R> {
     source: R,
+    /// Present if the source is UTF-16.
+    unit: Option<fn([u8; 2]) -> u16>,
     undecoded: Vec<u8>,
-    decoded: Cursor<String>,
+    decoded: Cursor<Vec<u8>>,
     has_foreign_bytes: bool,
 }
 
@@ -97,9 +99,20 @@ impl<R: Read> Mixed<R> {
     pub fn new(source: R) -> Self {
         Self {
             source,
+            unit: None,
             undecoded: Vec::new(),
             decoded: Cursor::default(),
             has_foreign_bytes: false,
+        }
+    }
+
+    /// Transcodes UTF-16 in the byte order of `unit` instead. Invalid input becomes a byte that is
+    /// invalid in UTF-8, so that its line is rejected and not stored with a replacement character.
+    #[doc(hidden)]
+    pub fn utf16(source: R, unit: fn([u8; 2]) -> u16) -> Self {
+        Self {
+            unit: Some(unit),
+            ..Self::new(source)
         }
     }
 
@@ -111,6 +124,34 @@ impl<R: Read> Mixed<R> {
     fn refill(&mut self) -> io::Result<()> {
         let read = (self.source.by_ref().take(BLOCK_BYTES)).read_to_end(&mut self.undecoded)?;
         let ended = (read as u64) < BLOCK_BYTES;
+        self.decoded = Cursor::new(match self.unit {
+            Some(unit) => self.take_utf16(unit, ended),
+            None => self.take_mixed(ended)?,
+        });
+        Ok(())
+    }
+
+    fn take_utf16(&mut self, unit: fn([u8; 2]) -> u16, ended: bool) -> Vec<u8> {
+        const INVALID: u8 = 0xff;
+        let pairs = self.undecoded.as_chunks::<2>().0;
+        let mut units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        // The second half of a surrogate pair may be in the next block.
+        units.pop_if(|last| !ended && (0xd800..0xdc00).contains(last));
+        self.undecoded.drain(..units.len() * 2);
+        let mut text = Vec::with_capacity(units.len());
+        for letter in char::decode_utf16(units) {
+            match letter {
+                Ok(letter) => text.extend(letter.encode_utf8(&mut [0; 4]).as_bytes()),
+                Err(_) => text.push(INVALID),
+            }
+        }
+        if ended && self.undecoded.pop().is_some() {
+            text.push(INVALID);
+        }
+        text
+    }
+
+    fn take_mixed(&mut self, ended: bool) -> io::Result<Vec<u8>> {
         // The rest of a character may be in the next block.
         let last = self.undecoded.utf8_chunks().last().filter(|_| !ended);
         let whole = self.undecoded.len() - last.map_or(0, |chunk| chunk.invalid().len());
@@ -121,8 +162,7 @@ impl<R: Read> Mixed<R> {
             return Err(io::Error::other(NotText::Encoding));
         }
         self.undecoded.drain(..whole);
-        self.decoded = Cursor::new(text);
-        Ok(())
+        Ok(text.into_bytes())
     }
 }
 

@@ -3,7 +3,6 @@
 //! Reads that do not depend on each other are awaited together, because each wait can be a round trip.
 
 mod blocks;
-mod cache;
 mod entries;
 mod graph;
 mod hashes;
@@ -15,6 +14,7 @@ mod text;
 mod vectors;
 mod vertices;
 
+use engram_core::cache::Cache;
 use engram_core::index::IndexShape;
 use engram_core::index::detached::DetachedGraph;
 use engram_core::types::MemoryHash;
@@ -22,7 +22,6 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
 use self::blocks::Pages;
-use self::cache::Cache;
 pub use self::graph::{Follow, Neighbors};
 use crate::format::{
     self, DIRECTORY_OFFSET, Directory, HEADER_BYTES, Header, Origin, Row, Totals, VectorTables,

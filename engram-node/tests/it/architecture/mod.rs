@@ -197,6 +197,7 @@ fn the_core_is_sans_io() {
         &["engram-core/src", "crates/types/src"],
         &[
             // Their maps are only looked up, so their order shows nowhere.
+            "crates/types/src/cache.rs",
             "crates/types/src/text/batch.rs",
             "crates/types/src/text/excerpt.rs",
             "crates/types/src/text/languages.rs",

@@ -2,6 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
+use engram_code::encoding::Mixed;
 use flate2::bufread::GzDecoder;
 
 pub(crate) type Reader<'a> = Box<dyn Read + Send + 'a>;
@@ -108,12 +109,7 @@ pub(crate) fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
     source.read_exact(&mut [0; 3][..mark_bytes])?;
     Ok(match unit {
         None => source,
-        Some(unit) => Box::new(Utf16 {
-            source,
-            unit,
-            undecoded: Vec::new(),
-            decoded: Cursor::default(),
-        }),
+        Some(unit) => Box::new(Mixed::utf16(source, unit)),
     })
 }
 
@@ -152,49 +148,5 @@ fn gzip_error(error: io::Error) -> io::Error {
         ErrorKind::UnexpectedEof => invalid("the gzip data is truncated"),
         ErrorKind::InvalidInput => invalid(format!("the gzip data is damaged: {error}")),
         _ => error,
-    }
-}
-
-/// Transcodes UTF-16. Invalid input becomes a byte that is invalid in UTF-8, so that its line is
-/// rejected instead of being stored with a replacement character.
-struct Utf16<'a> {
-    source: Reader<'a>,
-    unit: fn([u8; 2]) -> u16,
-    undecoded: Vec<u8>,
-    decoded: Cursor<Vec<u8>>,
-}
-
-impl Utf16<'_> {
-    const INVALID: u8 = 0xff;
-
-    fn refill(&mut self) -> io::Result<()> {
-        let mut block = self.source.by_ref().take(BUFFER_BYTES as u64);
-        let ended = block.read_to_end(&mut self.undecoded)? < BUFFER_BYTES;
-        let pairs = self.undecoded.as_chunks::<2>().0;
-        let mut units: Vec<u16> = pairs.iter().copied().map(self.unit).collect();
-        // The second half of a surrogate pair may be in the next block.
-        units.pop_if(|last| !ended && (0xd800..0xdc00).contains(last));
-        self.undecoded.drain(..units.len() * 2);
-        let mut text = Vec::with_capacity(units.len());
-        for letter in char::decode_utf16(units) {
-            match letter {
-                Ok(letter) => text.extend(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(Self::INVALID),
-            }
-        }
-        if ended && self.undecoded.pop().is_some() {
-            text.push(Self::INVALID);
-        }
-        self.decoded = Cursor::new(text);
-        Ok(())
-    }
-}
-
-impl Read for Utf16<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.fill_buf()?.is_empty() {
-            self.refill()?;
-        }
-        self.decoded.read(buffer)
     }
 }

@@ -2,6 +2,8 @@
 
 use std::collections::VecDeque;
 
+use engram_types::components::strong;
+
 use super::limits::CYCLE_PASSES_MAX;
 
 const NONE: usize = usize::MAX;
@@ -9,39 +11,16 @@ const NONE: usize = usize::MAX;
 /// The targets of each vertex.
 pub(super) type Adjacency = [Vec<usize>];
 
-/// The components that contain a cycle (Tarjan's algorithm). Each is sorted.
+/// The components that contain a cycle. Each is sorted.
 pub(super) fn cyclic_components(graph: &Adjacency) -> Vec<Vec<usize>> {
-    // `order` is the time of discovery. `low` becomes NONE when a vertex's component is complete.
-    let (mut order, mut low) = (vec![NONE; graph.len()], vec![NONE; graph.len()]);
-    let (mut open, mut components, mut time) = (Vec::new(), Vec::new(), 0);
-    for root in 0..graph.len() {
-        // Each vertex on the way down, with the number of its targets that were followed.
-        let mut descent = Vec::from_iter((order[root] == NONE).then_some((root, 0)));
-        while let Some((vertex, followed)) = descent.pop() {
-            if followed == 0 {
-                (order[vertex], low[vertex]) = (time, time);
-                time += 1;
-                open.push(vertex);
-            } else {
-                low[vertex] = low[vertex].min(low[graph[vertex][followed - 1]]);
-            }
-            if let Some(&target) = graph[vertex].get(followed) {
-                descent.push((vertex, followed + 1));
-                descent.extend((order[target] == NONE).then_some((target, 0)));
-            } else if low[vertex] == order[vertex] {
-                let first = open
-                    .iter()
-                    .rposition(|it| *it == vertex)
-                    .unwrap_or_default();
-                let mut component = open.split_off(first);
-                component.iter().for_each(|member| low[*member] = NONE);
-                if component.len() > 1 || graph[vertex].contains(&vertex) {
-                    component.sort_unstable();
-                    components.push(component);
-                }
-            }
-        }
+    let narrow = |targets: &Vec<usize>| Vec::from_iter(targets.iter().map(|it| *it as u32));
+    let targets = Vec::from_iter(graph.iter().map(narrow));
+    let (numbers, count) = strong(graph.len(), |vertex| &targets[vertex as usize]);
+    let mut components = vec![Vec::new(); count];
+    for (vertex, number) in numbers.into_iter().enumerate() {
+        components[number as usize].push(vertex);
     }
+    components.retain(|it| it.len() > 1 || graph[it[0]].contains(&it[0]));
     components
 }
 

@@ -1,4 +1,4 @@
-//! Decoded blocks, within a budget. What was used since it was last looked at gets a second chance (CLOCK).
+//! A cache within a budget of bytes. What was used since it was last looked at gets a second chance (CLOCK).
 
 use std::any::Any;
 use std::collections::VecDeque;
