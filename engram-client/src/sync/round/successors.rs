@@ -79,7 +79,7 @@ struct Relative {
 
 impl Relative {
     fn of(memory: v1::Memory) -> Option<Self> {
-        let value = |key: &str| Value::try_from(memory.values.get(key)?.clone()).ok();
+        let value = |key: &str| memory.exact_property(key);
         let derivation = Derivation::of(&memory.id, value(PROPERTY).as_ref())?;
         let mut line = vec![MemoryHash::of(&memory.id)];
         line.extend(predecessors_in(value(REPLACES).as_ref()));

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_core::command::{Op, Remember};
 use engram_core::consolidate::{INSTANCE_OF, Member};
 use engram_core::derivation::{REPLACES, predecessors_in, predecessors_value, successor_filter};
-use engram_core::types::{HashSlot, MemoryHash, Value};
+use engram_core::types::{HashSlot, MemoryHash};
 use engram_proto::convert::is_as_consolidated;
 use engram_proto::v1;
 
@@ -56,8 +56,7 @@ impl Relative {
 }
 
 fn predecessors_of(memory: &v1::Memory) -> Vec<MemoryHash> {
-    let stored = memory.values.get(REPLACES).cloned();
-    predecessors_in(stored.and_then(|it| Value::try_from(it).ok()).as_ref())
+    predecessors_in(memory.exact_property(REPLACES).as_ref())
 }
 
 pub(super) fn name_predecessors(successor: &mut Remember, predecessor: &v1::Memory) {
@@ -242,4 +241,18 @@ pub struct MergeSides<'a> {
     pub ours: Reading<'a>,
     pub theirs: Reading<'a>,
     pub fork: Reading<'a>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn predecessors_are_found_in_the_form_that_a_merge_or_an_import_stores() {
+        let hash = MemoryHash::of("earlier");
+        let simple = predecessors_value([hash].into_iter()).to_simple().unwrap();
+        let mut memory = v1::Memory::default();
+        (memory.properties).insert(REPLACES.to_owned(), (&simple).into());
+        assert_eq!(predecessors_of(&memory), [hash]);
+    }
 }
