@@ -9,11 +9,13 @@ mod command;
 mod compat;
 mod config;
 mod edges;
+mod field;
 mod load;
 mod memory;
 mod op;
 mod overlay;
 mod reembed;
+mod scalars;
 mod text;
 
 use bytes::Bytes;

@@ -5,15 +5,11 @@ use std::collections::BTreeMap;
 use engram_types::model::{HashSlot, MemoryHash, MemoryId, PartitionId, Relation, Unit};
 use engram_types::neighbors::{Ask, Expanded, Heading, WalkEdge};
 
-use super::DecodeError;
+use super::{DecodeError, hashes_to_peer};
 use crate::peer::{ExpandAnswer, ExpandQuery};
 
 /// Bytes of a hash.
 const HASH: usize = 16;
-
-fn hashes_to_bytes(hashes: &[MemoryHash]) -> bytes::Bytes {
-    hashes.iter().flat_map(|hash| hash.0).collect()
-}
 
 fn hashes(what: &'static str, bytes: &[u8]) -> Result<Vec<MemoryHash>, DecodeError> {
     let chunks = bytes.chunks(HASH);
@@ -26,9 +22,9 @@ impl From<&Ask> for ExpandQuery {
     /// Without relations, filter and time, which are the caller's.
     fn from(ask: &Ask) -> Self {
         Self {
-            own: hashes_to_bytes(&ask.own),
+            own: hashes_to_peer(&ask.own),
             out_edges: ask.out_edges,
-            into: hashes_to_bytes(&ask.into),
+            into: hashes_to_peer(&ask.into),
             edges_max: u32::try_from(ask.edges_max).unwrap_or(u32::MAX),
             ..Self::default()
         }

@@ -1,63 +1,44 @@
 //! The configuration of a space in a log entry.
 
-use engram_types::model::{Decay, IndexParameters, Metric, Quantization, SpaceConfig, SpaceId};
+use engram_types::model::{Decay, IndexParameters, Metric, Quantization, SpaceConfig};
 
+use super::field::{Field, conversions, fields, message};
 use super::{known, required};
 use crate::convert::DecodeError;
 use crate::log as wire;
 
-impl From<&SpaceConfig> for wire::SpaceConfig {
-    fn from(config: &SpaceConfig) -> Self {
-        let metric = match config.metric {
-            Metric::Cosine => wire::Metric::Cosine,
-            Metric::Dot => wire::Metric::Dot,
-            Metric::L2 => wire::Metric::L2,
-        };
-        Self {
-            space: config.space.0,
-            name: config.name.clone(),
-            dimension: config.dimension,
-            metric: metric.into(),
-            index: Some(wire::IndexParameters {
-                algorithm: config.index.algorithm,
-                m: config.index.m,
-                ef_construction: config.index.ef_construction,
-                level_seed: config.index.level_seed,
-                quantization: quantization_to_wire(config.index.quantization).into(),
-            }),
-            embedding_model: config.embedding_model.clone(),
-            decay: decay_to_wire(config.decay),
-        }
-    }
+conversions! { SpaceConfig as wire::SpaceConfig }
+
+message! { SpaceConfig as SpaceConfig {
+    space, name, dimension, metric, index = "index parameters", embedding_model, decay
+} }
+message! { IndexParameters as IndexParameters { algorithm, m, ef_construction, level_seed, quantization } }
+
+fields! {
+    IndexParameters as Option<wire::IndexParameters>:
+        |it| Some(Field::encode(it)),
+        |what, it| Field::decode(what, required(what, it)?);
+    Quantization as i32: |it| quantization_to_wire(*it).into(), |_, it| quantization_from_wire(it);
+    Decay as Option<wire::Decay>: |it| decay_to_wire(*it), |_, it| decay_from_wire(it);
 }
 
-impl TryFrom<wire::SpaceConfig> for SpaceConfig {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::SpaceConfig) -> Result<Self, DecodeError> {
-        let metric = match wire::Metric::try_from(message.metric) {
-            Ok(wire::Metric::Cosine) => Metric::Cosine,
-            Ok(wire::Metric::Dot) => Metric::Dot,
-            Ok(wire::Metric::L2) => Metric::L2,
-            Ok(wire::Metric::Unspecified) => return Err(DecodeError::Missing("metric")),
-            Err(_) => return Err(DecodeError::NotUnderstood("a metric")),
-        };
-        let index = required("index parameters", message.index)?;
-        Ok(Self {
-            space: SpaceId(message.space),
-            name: message.name,
-            dimension: message.dimension,
-            metric,
-            index: IndexParameters {
-                algorithm: index.algorithm,
-                m: index.m,
-                ef_construction: index.ef_construction,
-                level_seed: index.level_seed,
-                quantization: quantization_from_wire(index.quantization)?,
-            },
-            embedding_model: message.embedding_model,
-            decay: decay_from_wire(message.decay)?,
+impl Field<i32> for Metric {
+    fn encode(metric: &Self) -> i32 {
+        i32::from(match metric {
+            Self::Cosine => wire::Metric::Cosine,
+            Self::Dot => wire::Metric::Dot,
+            Self::L2 => wire::Metric::L2,
         })
+    }
+
+    fn decode(what: &'static str, number: i32) -> Result<Self, DecodeError> {
+        match wire::Metric::try_from(number) {
+            Ok(wire::Metric::Cosine) => Ok(Self::Cosine),
+            Ok(wire::Metric::Dot) => Ok(Self::Dot),
+            Ok(wire::Metric::L2) => Ok(Self::L2),
+            Ok(wire::Metric::Unspecified) => Err(DecodeError::Missing(what)),
+            Err(_) => Err(DecodeError::NotUnderstood("a metric")),
+        }
     }
 }
 

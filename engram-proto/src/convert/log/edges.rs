@@ -1,9 +1,10 @@
 //! Edges in a log entry.
 
 use engram_types::command::{Detach, EvidenceSums, OutEdge, PutEdge, ReplaceEdges, RestoreEdge};
-use engram_types::model::{HashSlot, Hlc, MemoryHash, Values};
+use engram_types::model::{Hlc, Values};
 
-use super::{memory_id, relation, required, unit};
+use super::field::{Field, conversions, fields, message};
+use super::{memory_id, relation, required};
 use crate::convert::{DecodeError, fixed, values_from_api, values_to_api};
 use crate::log as wire;
 
@@ -19,44 +20,32 @@ fn edge_from_wire(message: wire::EdgeWithProperties) -> Result<(OutEdge, Values)
     Ok((edge, values_from_api(message.properties)?))
 }
 
-impl From<&OutEdge> for wire::OutEdge {
-    fn from(edge: &OutEdge) -> Self {
-        Self {
-            to: edge.to.as_str().to_owned(),
-            relation: edge.relation.as_str().to_owned(),
-            weight: edge.weight.bits(),
-            confidence: edge.confidence.bits(),
-        }
-    }
+conversions! {
+    OutEdge as wire::OutEdge,
+    PutEdge as wire::PutEdge,
+    ReplaceEdges as wire::ReplaceEdges,
+    Detach as wire::Detach,
+    RestoreEdge as wire::RestoreEdge
 }
 
-impl TryFrom<wire::OutEdge> for OutEdge {
-    type Error = DecodeError;
+message! { OutEdge as OutEdge { to, relation, weight, confidence } }
+message! { ReplaceEdges as ReplaceEdges { from, source, edges } }
+message! { Detach as Detach { slot, targets = "target", purge } }
 
-    fn try_from(message: wire::OutEdge) -> Result<Self, DecodeError> {
-        Ok(Self {
-            to: memory_id("to", message.to)?,
-            relation: relation(message.relation)?,
-            weight: unit("weight", message.weight)?,
-            confidence: unit("confidence", message.confidence)?,
-        })
-    }
+fields! {
+    (OutEdge, Values) as wire::EdgeWithProperties: |it| edge_to_wire(&it.0, &it.1), |_, it| edge_from_wire(it);
 }
 
-impl From<&PutEdge> for wire::PutEdge {
-    fn from(put: &PutEdge) -> Self {
-        Self {
+impl Field<wire::PutEdge> for PutEdge {
+    fn encode(put: &Self) -> wire::PutEdge {
+        wire::PutEdge {
             from: put.from.as_str().to_owned(),
             edge: Some(edge_to_wire(&put.edge, &put.properties)),
             replace: put.replace,
         }
     }
-}
 
-impl TryFrom<wire::PutEdge> for PutEdge {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::PutEdge) -> Result<Self, DecodeError> {
+    fn decode(_: &'static str, message: wire::PutEdge) -> Result<Self, DecodeError> {
         let (edge, properties) = edge_from_wire(required("edge", message.edge)?)?;
         Ok(Self {
             from: memory_id("from", message.from)?,
@@ -67,63 +56,10 @@ impl TryFrom<wire::PutEdge> for PutEdge {
     }
 }
 
-impl From<&ReplaceEdges> for wire::ReplaceEdges {
-    fn from(replace: &ReplaceEdges) -> Self {
-        let edge = |(edge, properties): &(OutEdge, Values)| edge_to_wire(edge, properties);
-        Self {
-            from: replace.from.as_str().to_owned(),
-            source: replace.source.clone(),
-            edges: replace.edges.iter().map(edge).collect(),
-        }
-    }
-}
-
-impl TryFrom<wire::ReplaceEdges> for ReplaceEdges {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::ReplaceEdges) -> Result<Self, DecodeError> {
-        let edges = message.edges.into_iter().map(edge_from_wire);
-        Ok(Self {
-            from: memory_id("from", message.from)?,
-            source: message.source,
-            edges: edges.collect::<Result<_, _>>()?,
-        })
-    }
-}
-
-impl From<&Detach> for wire::Detach {
-    fn from(detach: &Detach) -> Self {
-        let hash = |hash: &MemoryHash| hash.0.to_vec().into();
-        Self {
-            slot: detach.slot.0.into(),
-            targets: detach.targets.iter().map(hash).collect(),
-            purge: detach.purge,
-        }
-    }
-}
-
-impl TryFrom<wire::Detach> for Detach {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::Detach) -> Result<Self, DecodeError> {
-        let slot = u16::try_from(message.slot).map_err(|_| DecodeError::OutOfRange {
-            what: "slot",
-            actual: message.slot.into(),
-        })?;
-        let targets = message.targets.iter();
-        let targets = targets.map(|hash| fixed("target", hash).map(MemoryHash));
-        Ok(Self {
-            slot: HashSlot(slot),
-            targets: targets.collect::<Result<_, _>>()?,
-            purge: message.purge,
-        })
-    }
-}
-
-impl From<&RestoreEdge> for wire::RestoreEdge {
-    fn from(restore: &RestoreEdge) -> Self {
+impl Field<wire::RestoreEdge> for RestoreEdge {
+    fn encode(restore: &Self) -> wire::RestoreEdge {
         let evidence = &restore.evidence;
-        Self {
+        wire::RestoreEdge {
             from: restore.from.as_str().to_owned(),
             to: restore.to.as_str().to_owned(),
             relation: restore.relation.as_str().to_owned(),
@@ -133,12 +69,8 @@ impl From<&RestoreEdge> for wire::RestoreEdge {
             newest: evidence.newest.0,
         }
     }
-}
 
-impl TryFrom<wire::RestoreEdge> for RestoreEdge {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::RestoreEdge) -> Result<Self, DecodeError> {
+    fn decode(_: &'static str, message: wire::RestoreEdge) -> Result<Self, DecodeError> {
         let sum = |what, bytes: &[u8]| fixed(what, bytes).map(u128::from_le_bytes);
         let evidence = EvidenceSums {
             sum_wc: sum("sum_wc", &message.sum_wc)?,

@@ -2,34 +2,17 @@
 
 use engram_types::command::{EdgeChange, OverlayDelta};
 use engram_types::model::{
-    ActorId, EdgeContext, EdgeKey, Hlc, MemoryHash, OverlayContext, OverlayDot, RequestId, Sequence,
+    ActorId, EdgeContext, EdgeKey, Hlc, OverlayContext, OverlayDot, RequestId, Sequence,
 };
 
+use super::field::{Field, conversions, message};
 use super::{all, client, known, memory_id, relation, required, unit};
 use crate::convert::{DecodeError, fixed};
 use crate::log as wire;
 
-impl From<&EdgeKey> for wire::EdgeName {
-    fn from(key: &EdgeKey) -> Self {
-        Self {
-            from: key.from.0.to_vec().into(),
-            to: key.to.0.to_vec().into(),
-            relation: key.relation.as_str().to_owned(),
-        }
-    }
-}
+conversions! { EdgeKey as wire::EdgeName, EdgeContext as wire::EdgeContext }
 
-impl TryFrom<wire::EdgeName> for EdgeKey {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::EdgeName) -> Result<Self, DecodeError> {
-        Ok(Self {
-            from: MemoryHash(fixed("from", &message.from)?),
-            to: MemoryHash(fixed("to", &message.to)?),
-            relation: relation(message.relation)?,
-        })
-    }
-}
+message! { EdgeKey as EdgeName { from, to, relation } }
 
 impl From<OverlayDot> for wire::OverlayDot {
     fn from(dot: OverlayDot) -> Self {
@@ -82,20 +65,16 @@ impl TryFrom<wire::OverlayContext> for OverlayContext {
     }
 }
 
-impl From<&EdgeContext> for wire::EdgeContext {
-    fn from(context: &EdgeContext) -> Self {
+impl Field<wire::EdgeContext> for EdgeContext {
+    fn encode(context: &Self) -> wire::EdgeContext {
         let overlay = (!context.overlay.is_empty()).then(|| (&context.overlay).into());
-        Self {
+        wire::EdgeContext {
             sequence: context.sequence.0,
             overlay,
         }
     }
-}
 
-impl TryFrom<wire::EdgeContext> for EdgeContext {
-    type Error = DecodeError;
-
-    fn try_from(message: wire::EdgeContext) -> Result<Self, DecodeError> {
+    fn decode(_: &'static str, message: wire::EdgeContext) -> Result<Self, DecodeError> {
         let overlay = message.overlay.map(OverlayContext::try_from).transpose()?;
         Ok(Self {
             sequence: Sequence(message.sequence),
