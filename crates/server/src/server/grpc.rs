@@ -22,13 +22,13 @@ use tonic::transport::Server;
 use tower::util::{BoxCloneSyncService, MapResponse};
 use tower::{Layer as _, Service};
 
-use super::errors::ClientErrors;
-use super::timeout::Timeout;
-use super::together::Together;
+use super::errors::Format;
+use super::timeout;
+use super::together::Pieces;
 use super::tracked::Tracked;
 use super::unsent::count_until_sent;
 use crate::api::Services;
-use crate::doors::grpc::guard::Guard;
+use crate::doors::grpc::guard;
 #[cfg(feature = "rocksdb")]
 use crate::doors::http::HttpDoor;
 use crate::security::Security;
@@ -88,7 +88,7 @@ pub fn client_port(
     let service = guarded(seams, routes, services, config);
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
-    let service = Together.layer(MapResponse::new(service, count_until_sent));
+    let service = MapResponse::new(service, |it| count_until_sent(it).map(Pieces::of));
     serve(
         seams.clone(),
         gate,
@@ -104,13 +104,13 @@ fn guarded(
     services: &Services,
     config: &Config,
 ) -> BoxCloneSyncService<http::Request<Body>, http::Response<Body>, Infallible> {
-    BoxCloneSyncService::new(ClientErrors(Timeout {
-        inner: Guard {
-            routes,
-            services: services.clone(),
-        },
-        seams: seams.clone(),
-        limit: config.limits.request_timeout,
+    let (seams, services) = (seams.clone(), services.clone());
+    let limit = config.limits.request_timeout;
+    BoxCloneSyncService::new(tower::service_fn(move |request: http::Request<Body>| {
+        let (seams, routes, services) = (seams.clone(), routes.clone(), services.clone());
+        let format = Format::for_request(request.headers());
+        let call = move |request| guard::call(routes, services, request);
+        async move { Ok(format.rewrite(timeout::within(&seams, limit, request, call).await)) }
     }))
 }
 

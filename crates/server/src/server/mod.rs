@@ -17,6 +17,7 @@ mod errors;
 mod grpc;
 pub mod logging;
 mod machines;
+mod mapped;
 pub mod ports;
 mod reflection;
 #[cfg(feature = "rocksdb")]

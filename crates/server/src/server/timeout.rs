@@ -4,13 +4,11 @@
 //! so that its service answers in time and says what happened. A timer covers what has no deadline, such as a
 //! request whose message never arrives.
 
-use std::task::{Context, Poll};
 use std::time::Duration;
 
-use engram_cluster::seams::{BoxFuture, Seams};
+use engram_cluster::seams::Seams;
 use http::HeaderValue;
 use tonic::body::Body;
-use tower::Service;
 
 use crate::api::{WAIT_DEFAULT, WAIT_MAX, parse_timeout, request_timed_out};
 
@@ -20,45 +18,24 @@ const GRACE: Duration = Duration::from_millis(500);
 /// Its reply begins at once and goes on until its deadline; the timeout is for the beginning of a reply.
 const SPREAD: &str = "/engram.v1.Memories/Spread";
 
-#[derive(Clone)]
-pub struct Timeout<S> {
-    pub inner: S,
-    pub seams: Seams,
-    pub limit: Duration,
-}
-
-impl<S, Q> Service<http::Request<Q>> for Timeout<S>
-where
-    S: Service<http::Request<Q>, Response = http::Response<Body>>,
-    S::Future: Send + 'static,
-    S::Error: Send,
-{
-    type Response = S::Response;
-    type Error = S::Error;
-    type Future = BoxFuture<Result<S::Response, S::Error>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.inner.poll_ready(context)
+pub async fn within<F: Future<Output = http::Response<Body>>>(
+    seams: &Seams,
+    limit: Duration,
+    mut request: http::Request<Body>,
+    call: impl FnOnce(http::Request<Body>) -> F,
+) -> http::Response<Body> {
+    let given = request.headers().get(GRPC_TIMEOUT);
+    let given = given.and_then(|value| parse_timeout(value.to_str().ok()?));
+    if given.is_some_and(|given| given <= limit) {
+        // tonic runs a timer for the client's own deadline.
+        return call(request).await;
     }
-
-    fn call(&mut self, mut request: http::Request<Q>) -> Self::Future {
-        let given = request.headers().get(GRPC_TIMEOUT);
-        let given = given.and_then(|value| parse_timeout(value.to_str().ok()?));
-        let limit = self.limit;
-        if given.is_some_and(|given| given <= limit) {
-            // tonic runs a timer for the client's own deadline.
-            return Box::pin(self.inner.call(request));
-        }
-        if given.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX) > limit
-            && request.uri().path() != SPREAD
-            && let Ok(shorter) = HeaderValue::try_from(format!("{}m", limit.as_millis()))
-        {
-            request.headers_mut().insert(GRPC_TIMEOUT, shorter);
-        }
-        let (seams, response) = (self.seams.clone(), self.inner.call(request));
-        Box::pin(async move {
-            let response = seams.timeout(limit.saturating_add(GRACE), response).await;
-            response.unwrap_or_else(|_| Ok(request_timed_out(limit).into_http()))
-        })
+    if given.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX) > limit
+        && request.uri().path() != SPREAD
+        && let Ok(shorter) = HeaderValue::try_from(format!("{}m", limit.as_millis()))
+    {
+        request.headers_mut().insert(GRPC_TIMEOUT, shorter);
     }
+    let response = seams.timeout(limit.saturating_add(GRACE), call(request));
+    (response.await).unwrap_or_else(|_| request_timed_out(limit).into_http())
 }

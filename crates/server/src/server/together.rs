@@ -9,11 +9,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
-use futures::TryFutureExt as _;
-use futures::future::MapOk;
 use http_body::{Frame, SizeHint};
 use tonic::body::Body;
-use tower::{Layer, Service};
 
 /// Bytes of a frame that are still gathered. `h2` draws the line at 1,024.
 const PIECE_BYTES: usize = 1_000;
@@ -21,14 +18,6 @@ const PIECE_BYTES: usize = 1_000;
 const TOGETHER_BYTES_MAX: usize = 12 << 10;
 /// HTTP/1 copies each frame into a buffer that no memory limit counts, so a long answer leaves in such pieces.
 const LONG_PIECE_BYTES: usize = 256 << 10;
-
-/// The layer of a server whose answers leave together.
-#[derive(Clone, Copy, Debug)]
-pub struct Together;
-
-/// A service behind [`Together`].
-#[derive(Clone, Debug)]
-pub struct Gathered<S>(S);
 
 /// An answer in pieces.
 #[derive(Debug)]
@@ -38,33 +27,8 @@ pub struct Pieces {
     rest: Bytes,
 }
 
-impl<S> Layer<S> for Together {
-    type Service = Gathered<S>;
-
-    fn layer(&self, inner: S) -> Gathered<S> {
-        Gathered(inner)
-    }
-}
-
-impl<S, B> Service<http::Request<B>> for Gathered<S>
-where
-    S: Service<http::Request<B>, Response = http::Response<Body>>,
-{
-    type Response = http::Response<Pieces>;
-    type Error = S::Error;
-    type Future = MapOk<S::Future, fn(http::Response<Body>) -> http::Response<Pieces>>;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(context)
-    }
-
-    fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        self.0.call(request).map_ok(|answer| answer.map(Pieces::of))
-    }
-}
-
 impl Pieces {
-    fn of(body: Body) -> Self {
+    pub fn of(body: Body) -> Self {
         Self {
             body,
             rest: Bytes::new(),

@@ -1,12 +1,12 @@
 //! Tells a connection which of its requests are under way, from their headers to the end of their replies.
 
-use std::pin::Pin;
 use std::task::{Context, Poll};
 
 use engram_cluster::seams::BoxFuture;
 use engram_cluster::transport::connections::{Connection, InUse};
-use http_body::{Body, Frame, SizeHint};
 use tower::Service;
+
+use super::mapped::Mapped;
 
 /// Methods whose streams stay open while nothing happens, or that need no token. They must not be able to
 /// occupy the port. A pipeline reports its own calls.
@@ -24,18 +24,12 @@ pub struct Tracked<S> {
     pub connection: Connection,
 }
 
-/// A reply that keeps its connection in use.
-pub struct Reply<B> {
-    body: B,
-    _in_use: InUse,
-}
-
 impl<S, Q, B> Service<http::Request<Q>> for Tracked<S>
 where
     S: Service<http::Request<Q>, Response = http::Response<B>>,
     S::Future: Send + 'static,
 {
-    type Response = http::Response<Reply<B>>;
+    type Response = http::Response<Mapped<B, InUse>>;
     type Error = S::Error;
     type Future = BoxFuture<Result<Self::Response, S::Error>>;
 
@@ -58,30 +52,8 @@ where
                 true => in_use,
                 false => connection.stream(),
             };
-            Ok(response.map(|body| Reply {
-                body,
-                _in_use: in_use,
-            }))
+            // The reply keeps its connection in use.
+            Ok(response.map(|body| Mapped::new(body, in_use, |_, frame| frame)))
         })
-    }
-}
-
-impl<B: Body + Unpin> Body for Reply<B> {
-    type Data = B::Data;
-    type Error = B::Error;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<B::Data>, B::Error>>> {
-        Pin::new(&mut self.body).poll_frame(context)
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
     }
 }

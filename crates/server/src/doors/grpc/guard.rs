@@ -1,7 +1,6 @@
 //! The layer in front of the client port's services: authenticates each call, and ends the replies of
 //! keys that are no longer valid.
 
-use std::convert::Infallible;
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -10,11 +9,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use engram_cluster::seams::BoxFuture;
+use engram_cluster::telemetry::Observed;
 use http_body::Frame;
 use tonic::Status;
 use tonic::body::Body;
+use tonic::service::Routes;
 use tonic::transport::server::TcpConnectInfo;
-use tower::Service;
+use tower::Service as _;
 
 use crate::api::Services;
 use crate::api::base::access::{AccessFailure, Principal};
@@ -22,60 +23,39 @@ use crate::api::base::access::{AccessFailure, Principal};
 /// How often the key of an open stream is checked. With the lease on keys, it stays below 2 seconds.
 const RECHECK_PERIOD: Duration = Duration::from_millis(250);
 
-#[derive(Clone)]
-pub(crate) struct Guard<S> {
-    pub routes: S,
-    pub services: Services,
-}
-
 pub(crate) fn remote_address(extensions: &http::Extensions) -> Option<SocketAddr> {
     extensions.get::<TcpConnectInfo>()?.remote_addr()
 }
 
-impl<S> Service<http::Request<Body>> for Guard<S>
-where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
-    S: Clone + Send + 'static,
-    S::Future: Send,
-{
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Result<Self::Response, Infallible>>;
-
-    /// Routes are always ready.
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let Self {
-            mut routes,
-            services,
-        } = self.clone();
-        Box::pin(async move {
-            let (mut head, body) = request.into_parts();
-            // The HTTP door authenticates before it parses the body.
-            if head.extensions.get::<Principal>().is_none() {
-                let address = remote_address(&head.extensions);
-                let principal = services
-                    .authenticate(head.uri.path(), &head.headers, address)
-                    .await;
-                match principal {
-                    Ok(principal) => drop(head.extensions.insert(principal)),
-                    Err(status) => return Ok(status.into_http()),
-                }
+/// Routes are always ready, so they are called at once.
+pub(crate) fn call(
+    mut routes: Observed<Routes>,
+    services: Services,
+    request: http::Request<Body>,
+) -> BoxFuture<http::Response<Body>> {
+    Box::pin(async move {
+        let (mut head, body) = request.into_parts();
+        // The HTTP door authenticates before it parses the body.
+        if head.extensions.get::<Principal>().is_none() {
+            let address = remote_address(&head.extensions);
+            let principal = services
+                .authenticate(head.uri.path(), &head.headers, address)
+                .await;
+            match principal {
+                Ok(principal) => drop(head.extensions.insert(principal)),
+                Err(status) => return status.into_http(),
             }
-            let principal = head.extensions.get::<Principal>();
-            let with_key = principal.filter(|it| it.key().is_some()).cloned();
-            let Ok(response) = routes.call(http::Request::from_parts(head, body)).await;
-            Ok(match with_key {
-                Some(principal) => {
-                    response.map(|body| Body::new(Revocable::new(body, services, principal)))
-                }
-                None => response,
-            })
-        })
-    }
+        }
+        let principal = head.extensions.get::<Principal>();
+        let with_key = principal.filter(|it| it.key().is_some()).cloned();
+        let Ok(response) = routes.call(http::Request::from_parts(head, body)).await;
+        match with_key {
+            Some(principal) => {
+                response.map(|body| Body::new(Revocable::new(body, services, principal)))
+            }
+            None => response,
+        }
+    })
 }
 
 /// A reply that ends with an error once its key is no longer valid. One that is ready at once sets no timer.
