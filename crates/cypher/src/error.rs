@@ -97,6 +97,11 @@ impl Error {
     }
 }
 
+/// An argument has the right type and a wrong value.
+pub(crate) fn invalid(message: impl Into<String>) -> Error {
+    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if let Some(Position { line, column }) = self.0.position {

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::{Executor, type_error};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, Result, invalid};
 use crate::functions::GraphFunction;
 use crate::plan::expression::{Expr, Key, Labels, MapSelector, Name};
 use crate::store::{Store, Token};
@@ -219,9 +219,7 @@ impl Executor<'_> {
     /// The tokens of a string, or of each string of a list.
     fn dynamic_tokens(&mut self, expr: &Expr) -> Result<Vec<Token>> {
         let value = self.evaluate(expr)?;
-        let names = value
-            .as_list()
-            .map_or(std::slice::from_ref(&value), |it| it);
+        let names = value.as_items();
         self.budget.work(names.len())?;
         names
             .iter()
@@ -236,11 +234,7 @@ pub(super) fn checked_name(value: &Value) -> Result<&Arc<str>> {
         Value::String(name) if !name.is_empty() => Ok(name),
         Value::String(_) => {
             let message = "a label, a relationship type or a property key cannot be empty";
-            Err(Error::new(
-                ErrorKind::Argument,
-                "InvalidArgumentValue",
-                message,
-            ))
+            Err(invalid(message))
         }
         other => Err(type_error("a string as a label, a type or a key", other)),
     }

@@ -177,7 +177,7 @@ impl<'a> Executor<'a> {
 
 #[inline]
 pub(super) fn relationships_in(value: &Value) -> impl Iterator<Item = RelationshipId> {
-    let values = value.as_list().map_or(std::slice::from_ref(value), |it| it);
+    let values = value.as_items();
     values.iter().filter_map(|it| match it {
         Value::Relationship(relationship) => Some(*relationship),
         _ => None,

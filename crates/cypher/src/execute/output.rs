@@ -11,7 +11,7 @@ use crate::budget::Reservation;
 use crate::error::Result;
 use crate::outcome::{Node, Output, Path, Relationship};
 use crate::store::{CONTENT_FIELD, Store};
-use crate::transaction::{Entity, Graph, has_entity};
+use crate::transaction::{Entity, Graph};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// A node or a relationship, apart from its properties.
@@ -83,7 +83,7 @@ impl Loader<'_, '_> {
     }
 
     fn output(&mut self, value: &Value) -> Result<Output> {
-        if !has_entity(value) {
+        if !value.holds_entity() {
             self.charge(value.size_bytes())?;
             return Ok(Output::Value(value.clone()));
         }

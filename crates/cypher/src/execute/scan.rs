@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Ends, Lookup, LookupKey, Scan, members};
 use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
-use crate::transaction::{Entity, has_entity};
+use crate::transaction::Entity;
 use crate::value::Value;
 
 impl<'a> Executor<'a> {
@@ -86,7 +86,7 @@ impl<'a> Executor<'a> {
                 self.graph.relationship_by_element_id(id)?.into()
             }
             (LookupKey::RelationshipProperty { kind, key }, _)
-                if !value.is_null() && !has_entity(value) =>
+                if !value.is_null() && !value.holds_entity() =>
             {
                 let found = self.graph.relationships_with(kind, key, value)?;
                 return Ok(found.into_iter().map(Value::from).collect());

@@ -5,8 +5,9 @@ use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
 use unicode_segmentation::UnicodeSegmentation as _;
 
+use crate::Result;
+use crate::error::invalid;
 use crate::value::excerpt;
-use crate::{Error, ErrorKind, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Analyser {
@@ -80,7 +81,7 @@ impl Analyser {
         found.ok_or_else(|| {
             let known = NAMES.map(|it| it.0).join(", ");
             let message = format!("there is no analyser {}; use one of {known}", excerpt(name));
-            Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
+            invalid(message)
         })
     }
 

@@ -127,7 +127,7 @@ impl TextIndex {
 }
 
 fn positions_by_term(analyser: Analyser, value: &Value) -> BTreeMap<String, Vec<u32>> {
-    let items = value.as_list().map_or(std::slice::from_ref(value), |it| it);
+    let items = value.as_items();
     let (mut found, mut start) = (BTreeMap::<String, Vec<u32>>::new(), 0_u32);
     for text in items.iter().filter_map(Value::as_str) {
         let terms = analyser.terms(text, Role::Document);

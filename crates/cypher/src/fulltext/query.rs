@@ -2,6 +2,7 @@
 
 use std::ops::Bound;
 
+use crate::error::invalid;
 use crate::value::excerpt;
 use crate::{Error, ErrorKind, Result};
 
@@ -111,7 +112,7 @@ impl Parser<'_> {
             place.count() + 1,
             excerpt(self.text)
         );
-        Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
+        invalid(message)
     }
 
     /// Skips white space first.

@@ -1,6 +1,7 @@
 //! Calls a scalar function: checks its arguments, and gives its body typed access to them.
 
 use super::{Function, Kind};
+use crate::error::invalid;
 use crate::value::{List, Map, Types, check_size};
 use crate::{Error, ErrorKind, Result, Value};
 
@@ -32,6 +33,7 @@ impl Function {
         }
         let call = Call {
             name: self.name,
+            result: self.result,
             arguments,
             context,
         };
@@ -70,6 +72,7 @@ impl Function {
 /// One call of a function. The arguments have passed the check of its signature, on which the accessors rely.
 pub struct Call<'a> {
     name: &'static str,
+    pub(super) result: Types,
     pub(super) arguments: &'a [Value],
     context: &'a Context<'a>,
 }
@@ -140,11 +143,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) fn invalid(&self, cause: impl std::fmt::Display) -> Error {
-        Error::new(
-            ErrorKind::Argument,
-            "InvalidArgumentValue",
-            format!("{}(): {cause}", self.name),
-        )
+        invalid(format!("{}(): {cause}", self.name))
     }
 
     pub(super) fn wrong_item(&self, expected: &str, item: &Value) -> Error {

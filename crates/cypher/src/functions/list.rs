@@ -227,10 +227,7 @@ fn total(call: &Call) -> Result<Total> {
 
 fn flatten(call: &Call) -> Result<Value> {
     call.reserve(1, call.value(0).size_bytes())?;
-    let items = call.list(0).iter().flat_map(|item| {
-        item.as_list()
-            .map_or(std::slice::from_ref(item), |inner| inner)
-    });
+    let items = call.list(0).iter().flat_map(Value::as_items);
     Ok(items.cloned().collect::<List>().into())
 }
 

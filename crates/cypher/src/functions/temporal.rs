@@ -9,36 +9,31 @@ use crate::{Result, Value};
 
 const TEXT_OR_MAP: Types = Types::STRING.or(Types::MAP);
 
-const fn constructor(
-    name: &'static str,
-    result: Types,
-    description: &'static str,
-    body: Body,
-) -> Function {
+const fn constructor(name: &'static str, result: Types, description: &'static str) -> Function {
     const INPUT: &[Parameter] = &[optional("input", TEXT_OR_MAP.or(Types::TEMPORAL))];
-    scalar(name, INPUT, result, description, body).reading(Source::Clock)
+    scalar(name, INPUT, result, description, construct).reading(Source::Clock)
 }
 
-const fn clock(name: &'static str, result: Types, body: Body) -> Function {
+const fn clock(name: &'static str, result: Types) -> Function {
     const ZONE: &[Parameter] = &[optional("timezone", TEXT_OR_MAP)];
     scalar(
         name,
         ZONE,
         result,
         "The present. All clocks stand still during a statement.",
-        body,
+        current,
     )
     .reading(Source::Clock)
 }
 
-const fn truncation(name: &'static str, result: Types, body: Body) -> Function {
+const fn truncation(name: &'static str, result: Types) -> Function {
     const INPUT: &[Parameter] = &[
         required("unit", Types::STRING),
         optional("input", Types::TEMPORAL),
         optional("fields", Types::MAP),
     ];
     let description = "The input, or the present, rounded down to a unit such as `'day'`, with `fields` then set.";
-    scalar(name, INPUT, result, description, body).reading(Source::Clock)
+    scalar(name, INPUT, result, description, truncate).reading(Source::Clock)
 }
 
 const fn difference(name: &'static str, description: &'static str, body: Body) -> Function {
@@ -54,25 +49,15 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "date",
         Types::DATE,
         "A date from ISO 8601 text, a map of fields or another value. Without input, today in UTC.",
-        |call| construct(call, Kind::Date),
     ),
-    clock("date.realtime", Types::DATE, |call| {
-        current(call, Kind::Date)
-    }),
-    clock("date.statement", Types::DATE, |call| {
-        current(call, Kind::Date)
-    }),
-    clock("date.transaction", Types::DATE, |call| {
-        current(call, Kind::Date)
-    }),
-    truncation("date.truncate", Types::DATE, |call| {
-        truncate(call, Kind::Date)
-    }),
+    clock("date.realtime", Types::DATE),
+    clock("date.statement", Types::DATE),
+    clock("date.transaction", Types::DATE),
+    truncation("date.truncate", Types::DATE),
     constructor(
         "datetime",
         Types::DATE_TIME,
         "An instant in a time zone, by default UTC. The input is as for `date`.",
-        |call| construct(call, Kind::DateTime),
     ),
     scalar(
         "datetime.fromEpoch",
@@ -95,18 +80,10 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "The instant so long after the start of 1970, in UTC.",
         |call| from_epoch(i128::from(call.int(0)) * i128::from(NANOS_PER_MILLI)),
     ),
-    clock("datetime.realtime", Types::DATE_TIME, |call| {
-        current(call, Kind::DateTime)
-    }),
-    clock("datetime.statement", Types::DATE_TIME, |call| {
-        current(call, Kind::DateTime)
-    }),
-    clock("datetime.transaction", Types::DATE_TIME, |call| {
-        current(call, Kind::DateTime)
-    }),
-    truncation("datetime.truncate", Types::DATE_TIME, |call| {
-        truncate(call, Kind::DateTime)
-    }),
+    clock("datetime.realtime", Types::DATE_TIME),
+    clock("datetime.statement", Types::DATE_TIME),
+    clock("datetime.transaction", Types::DATE_TIME),
+    truncation("datetime.truncate", Types::DATE_TIME),
     scalar(
         "duration",
         &[required("input", TEXT_OR_MAP.or(Types::DURATION))],
@@ -138,58 +115,29 @@ pub(super) const FUNCTIONS: &[Function] = &[
         "localdatetime",
         Types::LOCAL_DATE_TIME,
         "A date and a time without a zone. The input is as for `date`.",
-        |call| construct(call, Kind::LocalDateTime),
     ),
-    clock("localdatetime.realtime", Types::LOCAL_DATE_TIME, |call| {
-        current(call, Kind::LocalDateTime)
-    }),
-    clock("localdatetime.statement", Types::LOCAL_DATE_TIME, |call| {
-        current(call, Kind::LocalDateTime)
-    }),
-    clock(
-        "localdatetime.transaction",
-        Types::LOCAL_DATE_TIME,
-        |call| current(call, Kind::LocalDateTime),
-    ),
-    truncation("localdatetime.truncate", Types::LOCAL_DATE_TIME, |call| {
-        truncate(call, Kind::LocalDateTime)
-    }),
+    clock("localdatetime.realtime", Types::LOCAL_DATE_TIME),
+    clock("localdatetime.statement", Types::LOCAL_DATE_TIME),
+    clock("localdatetime.transaction", Types::LOCAL_DATE_TIME),
+    truncation("localdatetime.truncate", Types::LOCAL_DATE_TIME),
     constructor(
         "localtime",
         Types::LOCAL_TIME,
         "A time of day without a zone. The input is as for `date`.",
-        |call| construct(call, Kind::LocalTime),
     ),
-    clock("localtime.realtime", Types::LOCAL_TIME, |call| {
-        current(call, Kind::LocalTime)
-    }),
-    clock("localtime.statement", Types::LOCAL_TIME, |call| {
-        current(call, Kind::LocalTime)
-    }),
-    clock("localtime.transaction", Types::LOCAL_TIME, |call| {
-        current(call, Kind::LocalTime)
-    }),
-    truncation("localtime.truncate", Types::LOCAL_TIME, |call| {
-        truncate(call, Kind::LocalTime)
-    }),
+    clock("localtime.realtime", Types::LOCAL_TIME),
+    clock("localtime.statement", Types::LOCAL_TIME),
+    clock("localtime.transaction", Types::LOCAL_TIME),
+    truncation("localtime.truncate", Types::LOCAL_TIME),
     constructor(
         "time",
         Types::TIME,
         "A time of day at an offset, by default that of UTC. The input is as for `date`.",
-        |call| construct(call, Kind::Time),
     ),
-    clock("time.realtime", Types::TIME, |call| {
-        current(call, Kind::Time)
-    }),
-    clock("time.statement", Types::TIME, |call| {
-        current(call, Kind::Time)
-    }),
-    clock("time.transaction", Types::TIME, |call| {
-        current(call, Kind::Time)
-    }),
-    truncation("time.truncate", Types::TIME, |call| {
-        truncate(call, Kind::Time)
-    }),
+    clock("time.realtime", Types::TIME),
+    clock("time.statement", Types::TIME),
+    clock("time.transaction", Types::TIME),
+    truncation("time.truncate", Types::TIME),
     scalar(
         "timestamp",
         &[],
@@ -204,18 +152,30 @@ pub(super) const FUNCTIONS: &[Function] = &[
     .reading(Source::Clock),
 ];
 
-fn construct(call: &Call, kind: Kind) -> Result<Value> {
-    match call.optional(0) {
-        Some(input) => temporal::construct(kind, input, call.now_nanos()),
-        None => current(call, kind),
+/// What a constructor, a clock or a truncation makes is the result in its signature.
+fn kind(call: &Call) -> Kind {
+    match call.result {
+        Types::DATE => Kind::Date,
+        Types::LOCAL_TIME => Kind::LocalTime,
+        Types::TIME => Kind::Time,
+        Types::LOCAL_DATE_TIME => Kind::LocalDateTime,
+        Types::DATE_TIME => Kind::DateTime,
+        other => unreachable!("{other} is not one temporal type"),
     }
 }
 
-fn current(call: &Call, kind: Kind) -> Result<Value> {
-    temporal::current(kind, call.optional(0), call.now_nanos())
+fn construct(call: &Call) -> Result<Value> {
+    match call.optional(0) {
+        Some(input) => temporal::construct(kind(call), input, call.now_nanos()),
+        None => current(call),
+    }
 }
 
-fn truncate(call: &Call, kind: Kind) -> Result<Value> {
+fn current(call: &Call) -> Result<Value> {
+    temporal::current(kind(call), call.optional(0), call.now_nanos())
+}
+
+fn truncate(call: &Call) -> Result<Value> {
     let input = call
         .optional(1)
         .cloned()
@@ -225,7 +185,7 @@ fn truncate(call: &Call, kind: Kind) -> Result<Value> {
         .and_then(Value::as_map)
         .cloned()
         .unwrap_or_default();
-    temporal::truncate(kind, call.text(0), &input, &fields, call.now_nanos())
+    temporal::truncate(kind(call), call.text(0), &input, &fields, call.now_nanos())
 }
 
 fn from_epoch(nanos: i128) -> Result<Value> {

@@ -10,7 +10,6 @@ use crate::error::Result;
 use crate::functions::Aggregation;
 use crate::store::{Direction, Test, Token};
 use crate::syntax::ast::{Bounds, Listing};
-use crate::transaction::has_entity;
 use crate::value::{Value, operators};
 
 pub(crate) type Plan = Vec<Operator>;
@@ -104,11 +103,13 @@ impl Relation {
         use Bound::{Excluded, Included, Unbounded};
         Ok(Some(match self {
             Self::IsNotNull => Test::IsNotNull,
-            _ if value.is_null() || has_entity(&value) && self == Self::Equals => return Ok(None),
+            _ if value.is_null() || value.holds_entity() && self == Self::Equals => {
+                return Ok(None);
+            }
             Self::Equals => Test::Equals(value),
             Self::In => Test::In(
                 members(&value)?
-                    .filter(|it| !has_entity(it))
+                    .filter(|it| !it.holds_entity())
                     .cloned()
                     .collect(),
             ),

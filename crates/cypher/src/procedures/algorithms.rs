@@ -4,7 +4,7 @@ use rustc_hash::FxHashSet;
 
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
 use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Result, invalid};
 use crate::store::{Projection, Token};
 use crate::value::{Map, NodeId, Path, Value, excerpt};
 
@@ -250,10 +250,6 @@ fn numbers_of(wanted: &[NodeId], nodes: &[NodeId]) -> Result<Vec<u32>> {
     Ok(numbers)
 }
 
-fn invalid(message: String) -> Error {
-    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
-}
-
 /// The last argument of each procedure.
 struct Config {
     map: Map,
@@ -301,12 +297,7 @@ impl Config {
         read: fn(&'a Value) -> Option<T>,
     ) -> Result<Vec<T>> {
         let items = self.setting(key, expected, |value| {
-            value
-                .as_list()
-                .map_or(std::slice::from_ref(value), |list| list)
-                .iter()
-                .map(read)
-                .collect()
+            value.as_items().iter().map(read).collect()
         })?;
         Ok(items.unwrap_or_default())
     }

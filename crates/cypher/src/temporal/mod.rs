@@ -25,6 +25,7 @@ pub use time::{DateTime, LocalDateTime, LocalTime, Time};
 pub(crate) use truncate::truncate;
 pub use zone::Zone;
 
+use crate::error::invalid;
 use crate::{Error, ErrorKind, Result};
 
 const SECONDS_PER_DAY: i64 = 86_400;
@@ -33,10 +34,6 @@ pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
 const NANOS_PER_MINUTE: i64 = 60 * NANOS_PER_SECOND;
 const NANOS_PER_HOUR: i64 = 60 * NANOS_PER_MINUTE;
 const NANOS_PER_DAY: i64 = 24 * NANOS_PER_HOUR;
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
-}
 
 fn in_range(name: &str, value: i64, min: i64, max: i64) -> Result<i64> {
     if (min..=max).contains(&value) {

@@ -85,7 +85,7 @@ impl Graph<'_> {
             commit(changes)?;
             self.note_commit(deleted)?;
         }
-        for value in values.iter_mut().filter(|it| super::has_entity(it)) {
+        for value in values.iter_mut().filter(|it| it.holds_entity()) {
             *value = self.committed(value)?;
         }
         self.discard_writes();

@@ -11,7 +11,6 @@ mod writes;
 
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
 pub(crate) use graph::{Buffer, Entity, Graph};
-pub(crate) use writes::has_entity;
 
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};

@@ -320,7 +320,7 @@ impl Graph<'_> {
 /// Engram stores maps too, but the specification forbids a list of maps.
 fn check_storable(value: &Value) -> Result<()> {
     let is_map = |it: &Value| matches!(it, Value::Map(_));
-    let refused = if has_entity(value) {
+    let refused = if value.holds_entity() {
         "a node, a relationship or a path; store its element id"
     } else if value.as_list().is_some_and(|it| it.iter().any(is_map)) {
         "a list of maps; store a map of lists, or create a node for each map"
@@ -329,14 +329,4 @@ fn check_storable(value: &Value) -> Result<()> {
     };
     let message = format!("a property cannot hold {refused}");
     Err(Error::new(ErrorKind::Type, "InvalidPropertyType", message))
-}
-
-/// Whether there is a handle anywhere in the value.
-pub(crate) fn has_entity(value: &Value) -> bool {
-    match value {
-        Value::Node(_) | Value::Relationship(_) | Value::Path(_) => true,
-        Value::List(items) => items.iter().any(has_entity),
-        Value::Map(map) => map.values().any(has_entity),
-        _ => false,
-    }
 }

@@ -8,8 +8,9 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use engram_types::value::tags;
 
 use super::{List, Value};
+use crate::Result;
+use crate::error::invalid;
 use crate::temporal::DateTime;
-use crate::{Error, ErrorKind, Result};
 
 /// How much of a user's text an error repeats.
 const EXCERPT_CHARS_MAX: usize = 80;
@@ -158,8 +159,6 @@ impl Value {
 
     /// The inverse of [`Value::to_tagged_text`] and [`List::to_packed_text`].
     pub fn from_tagged_text(tag: &str, text: &str) -> Result<Self> {
-        let invalid =
-            |message: String| Error::new(ErrorKind::Argument, "InvalidArgumentValue", message);
         let unreadable =
             |expected: &str| invalid(format!("cannot read {} as {expected}", excerpt(text)));
         Ok(match tag {

@@ -189,6 +189,12 @@ impl Value {
         }
     }
 
+    /// The items of a list. Any other value counts as a list of itself.
+    #[inline]
+    pub(crate) fn as_items(&self) -> &[Self] {
+        self.as_list().map_or(std::slice::from_ref(self), |it| it)
+    }
+
     pub fn as_map(&self) -> Option<&Map> {
         if let Self::Map(map) = self {
             Some(map)

@@ -9,6 +9,10 @@ fn type_error(message: String) -> Error {
     Error::new(ErrorKind::Type, "InvalidArgumentType", message)
 }
 
+fn wrong_type(rule: &str, found: &Value) -> Error {
+    type_error(format!("{rule}, not {}", found.type_name()))
+}
+
 /// The result for operands that no rule of `operator` covers.
 fn null_or_mismatch(operator: &str, a: &Value, b: &Value) -> Result<Value> {
     if a.is_null() || b.is_null() {
@@ -174,10 +178,7 @@ pub fn negate(value: &Value) -> Result<Value> {
 pub fn plus(value: &Value) -> Result<Value> {
     match value {
         Value::Null | Value::Int(_) | Value::Float(_) | Value::Duration(_) => Ok(value.clone()),
-        _ => Err(type_error(format!(
-            "a sign needs a number or a duration, not {}",
-            value.type_name()
-        ))),
+        _ => Err(wrong_type("a sign needs a number or a duration", value)),
     }
 }
 
@@ -187,10 +188,7 @@ pub fn truth(value: &Value) -> Result<Option<bool>> {
     match value {
         Value::Bool(value) => Ok(Some(*value)),
         Value::Null => Ok(None),
-        _ => Err(type_error(format!(
-            "a condition must be BOOLEAN, not {}",
-            value.type_name()
-        ))),
+        _ => Err(wrong_type("a condition must be BOOLEAN", value)),
     }
 }
 
@@ -200,10 +198,7 @@ pub fn is_in(item: &Value, list: &Value) -> Result<Option<bool>> {
         Value::List(list) => list,
         Value::Null => return Ok(None),
         _ => {
-            return Err(type_error(format!(
-                "IN needs a LIST on its right, not {}",
-                list.type_name()
-            )));
+            return Err(wrong_type("IN needs a LIST on its right", list));
         }
     };
     let mut result = Some(false);
@@ -271,10 +266,7 @@ pub fn index(container: &Value, key: &Value) -> Result<Value> {
                 .cloned()
                 .unwrap_or_default())
         }
-        (Value::List(_), _) => Err(type_error(format!(
-            "the index of a list must be INTEGER, not {}",
-            key.type_name()
-        ))),
+        (Value::List(_), _) => Err(wrong_type("the index of a list must be INTEGER", key)),
         (Value::Map(_) | Value::Point(_), Value::String(key)) => property(container, key),
         (_, Value::String(key)) if has_temporal_components(container) => property(container, key),
         (Value::Map(_) | Value::Node(_) | Value::Relationship(_), _) => {
@@ -285,10 +277,7 @@ pub fn index(container: &Value, key: &Value) -> Result<Value> {
                 message,
             ))
         }
-        _ => Err(type_error(format!(
-            "only lists and maps can be indexed, not {}",
-            container.type_name()
-        ))),
+        _ => Err(wrong_type("only lists and maps can be indexed", container)),
     }
 }
 
@@ -298,20 +287,14 @@ pub fn slice(list: &Value, from: Option<&Value>, to: Option<&Value>) -> Result<V
         return Ok(Value::Null);
     }
     let Value::List(items) = list else {
-        return Err(type_error(format!(
-            "only lists can be sliced, not {}",
-            list.type_name()
-        )));
+        return Err(wrong_type("only lists can be sliced", list));
     };
     let position = |bound: Option<&Value>, default: usize| match bound {
         None => Ok(default),
         Some(Value::Int(bound)) => {
             Ok(from_start(*bound, items.len()).clamp(0, items.len() as i64) as usize)
         }
-        Some(other) => Err(type_error(format!(
-            "the bounds of a slice must be INTEGER, not {}",
-            other.type_name()
-        ))),
+        Some(other) => Err(wrong_type("the bounds of a slice must be INTEGER", other)),
     };
     Ok(items
         .get(position(from, 0)?..position(to, items.len())?)

@@ -6,7 +6,8 @@ use std::str::FromStr;
 
 use super::display::Float;
 use super::{Map, Value, excerpt};
-use crate::{Error, ErrorKind, Result};
+use crate::error::invalid;
+use crate::{Error, Result};
 
 /// The equatorial radius that Neo4j measures with, so that distances agree.
 const EARTH_RADIUS_METRES: f64 = 6_378_140.0;
@@ -70,10 +71,6 @@ impl Crs {
     fn is_geographic(self) -> bool {
         matches!(self, Self::Wgs84 | Self::Wgs84In3d)
     }
-}
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
 }
 
 /// A point with finite coordinates. On the Earth they are longitude, latitude and height in metres.

@@ -12,6 +12,7 @@ use regex_automata::nfa::thompson;
 use regex_automata::{Anchored, Input, MatchKind};
 
 use super::{Value, excerpt};
+use crate::error::invalid;
 use crate::{Error, ErrorKind, Result};
 
 const PATTERN_BYTES_MAX: usize = 64 << 10;
@@ -128,11 +129,7 @@ fn failure(action: &str, mut error: &dyn std::error::Error) -> Error {
         .last()
         .unwrap_or_default()
         .trim_start_matches("error: ");
-    Error::new(
-        ErrorKind::Argument,
-        "InvalidArgumentValue",
-        format!("{action}: {cause}"),
-    )
+    invalid(format!("{action}: {cause}"))
 }
 
 /// Cypher's expressions are Java's, which quote between `\Q` and `\E`, and whose short classes hold only ASCII unless

@@ -4,7 +4,6 @@ use super::{empty_map, first_nodes, invalid, map_of};
 use crate::error::Result;
 use crate::procedures::{BuiltIn, Context, FieldType, Rows, Signature};
 use crate::store::{Direction, Ends, Predicate, Selection, Test, Token};
-use crate::transaction::has_entity;
 use crate::value::Value;
 
 type Properties = Vec<(Token, Value)>;
@@ -56,7 +55,7 @@ fn identifying(map: &Value, context: &Context<'_, '_>) -> Result<Properties> {
     let properties = properties_of(map, context)?;
     if properties
         .iter()
-        .any(|it| it.1.is_null() || has_entity(&it.1))
+        .any(|it| it.1.is_null() || it.1.holds_entity())
     {
         let message = "an identifying property cannot be null, a node or a relationship";
         return Err(invalid(message));

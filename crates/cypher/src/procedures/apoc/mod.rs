@@ -8,7 +8,7 @@ mod schema;
 use std::sync::Arc;
 
 use super::{BuiltIn, Context};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Result, invalid};
 use crate::store::{Selection, Token};
 use crate::value::{Map, NodeId, Value};
 
@@ -20,10 +20,6 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
         schema::procedures(),
     ];
     groups.into_iter().flatten().collect()
-}
-
-fn invalid(message: impl Into<String>) -> Error {
-    Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
 }
 
 fn empty_map() -> Value {

@@ -145,7 +145,7 @@ fn wanted(map: &Value, kind: DefinitionKind) -> Result<Vec<Definition>> {
     let mut definitions = Vec::new();
     for (label, entries) in &map_of(map) {
         for entry in entries.as_list().ok_or_else(wrong)? {
-            let keys = entry.as_list().map_or(std::slice::from_ref(entry), |it| it);
+            let keys = entry.as_items();
             let keys: Option<Vec<_>> = keys.iter().map(|it| it.as_str().map(Arc::from)).collect();
             let keys = keys.filter(|it| !it.is_empty()).ok_or_else(wrong)?;
             let labels = vec![Arc::clone(label)];
