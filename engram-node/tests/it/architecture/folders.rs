@@ -33,9 +33,16 @@ const LAYERS: &[(&str, &str)] = &[
     ),
 ];
 
-/// The top-level modules that the product code of the file at `path`, below `src`, names. Re-exports that keep a
-/// path of 0.1 do not count.
-fn imports(path: &str, source: &str) -> BTreeSet<String> {
+/// The same for the folders of a large module: its crate, its name, and its layers.
+const ROOMS: &[(&str, &str, &str)] = &[(
+    "crates/server",
+    "api",
+    "base graph memories text history admin query pack services+Services compat peers",
+)];
+
+/// The children of the module `root` that the product code of the file at `path`, below it, names.
+/// Re-exports that keep a path of 0.1 do not count.
+fn imports(root: &str, path: &str, source: &str) -> BTreeSet<String> {
     let product = source.split("\nmod tests {").next().unwrap_or_default();
     let lines = product
         .lines()
@@ -43,9 +50,12 @@ fn imports(path: &str, source: &str) -> BTreeSet<String> {
         .map(|line| line.split("//").next().unwrap_or_default());
     let code = lines.collect::<Vec<_>>().join(" ");
     let depth = path.trim_end_matches("/mod.rs").split('/').count();
-    let code = code.replace(&format!(" {}", "super::".repeat(depth)), " crate::");
+    let code = code.replace(
+        &format!(" {}", "super::".repeat(depth)),
+        &format!(" {root}::"),
+    );
     let mut names = BTreeSet::new();
-    for rest in code.split("crate::").skip(1) {
+    for rest in code.split(&format!("{root}::")).skip(1) {
         let is_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
         let first = |path: &str| {
             path.trim_start()
@@ -73,15 +83,16 @@ fn imports(path: &str, source: &str) -> BTreeSet<String> {
 }
 
 /// The folders above the file's own that it imports.
-fn upward_imports(layers: &str, path: &str, source: &str) -> Vec<String> {
+fn upward_imports(root: &str, layers: &str, path: &str, source: &str) -> Vec<String> {
     let level = |name: &str| {
         layers
             .split(' ')
             .position(|layer| layer.split('+').any(|it| it == name))
     };
     let folder = path.split(['/', '.']).next().unwrap();
-    let own = level(folder).unwrap_or_else(|| panic!("add the folder {folder} to LAYERS"));
-    let names = imports(path, source).into_iter();
+    let own =
+        level(folder).unwrap_or_else(|| panic!("add the folder {folder} to the layers of {root}"));
+    let names = imports(root, path, source).into_iter();
     names
         .filter(|name| level(name).is_some_and(|it| it > own))
         .collect()
@@ -89,7 +100,7 @@ fn upward_imports(layers: &str, path: &str, source: &str) -> Vec<String> {
 
 #[test]
 fn an_upward_import_is_found_in_every_form() {
-    let upward = |path, source| upward_imports("low a+b high", path, source);
+    let upward = |path, source| upward_imports("crate", "low a+b high", path, source);
     assert_eq!(upward("low/x.rs", "use crate::high::Thing;"), ["high"]);
     assert_eq!(
         upward("a/x.rs", "use crate::{b, low::{x, y}, high};"),
@@ -97,13 +108,28 @@ fn an_upward_import_is_found_in_every_form() {
     );
     assert_eq!(upward("low/mod.rs", "use super::a::Thing;"), ["a"]);
     assert_eq!(upward("low/x.rs", "use super::high; // crate::a"), [""; 0]);
+
+    let upward = |path, source| upward_imports("crate::api", "low high", path, source);
+    assert_eq!(upward("low/x.rs", "use crate::api::{high, low};"), ["high"]);
+    assert_eq!(upward("low/mod.rs", "use super::high::Thing;"), ["high"]);
+    assert_eq!(upward("low/x.rs", "use crate::high::Thing;"), [""; 0]);
 }
 
 #[test]
 fn no_folder_imports_one_above_it() {
     let mut found = Vec::new();
-    for (directory, layers) in LAYERS {
-        let root = workspace().join(directory).join("src");
+    let crates = LAYERS
+        .iter()
+        .map(|(name, layers)| (format!("{name}/src"), "crate".to_owned(), layers));
+    let rooms = ROOMS.iter().map(|(name, module, layers)| {
+        (
+            format!("{name}/src/{module}"),
+            format!("crate::{module}"),
+            layers,
+        )
+    });
+    for (directory, module, layers) in crates.chain(rooms) {
+        let root = workspace().join(&directory);
         let mut files = Vec::new();
         rust_files(&root, &mut files);
         for file in files {
@@ -115,12 +141,13 @@ fn no_folder_imports_one_above_it() {
             let is_test = ["tests", "fakes.rs", "samples.rs"]
                 .iter()
                 .any(|it| path.contains(it));
-            if !is_test && path != "lib.rs" {
-                let upward = upward_imports(layers, path, &fs::read_to_string(&file).unwrap());
+            if !is_test && path != "lib.rs" && path != "mod.rs" {
+                let upward =
+                    upward_imports(&module, layers, path, &fs::read_to_string(&file).unwrap());
                 found.extend(
                     upward
                         .iter()
-                        .map(|it| format!("{directory}/src/{path} imports {it}")),
+                        .map(|it| format!("{directory}/{path} imports {it}")),
                 );
             }
         }

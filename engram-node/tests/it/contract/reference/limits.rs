@@ -29,8 +29,8 @@ const TOPICS: &[(&str, &[&str])] = &[
     ),
     ("Spreading activation", &["/spread"]),
     ("Vector index", &["/index/"]),
-    ("History", &["/history/"]),
     ("Sync", &["sync/"]),
+    ("History", &["/history/", "/past/"]),
     ("Security", &["/security/", "/access/"]),
     (
         "Client connections",

@@ -1,4 +1,4 @@
-//! What each operation touches, by the name of its method in [`Services`](crate::api::Services).
+//! What each operation touches, by the name of its handler.
 //!
 //! The rules are written in the table of operations, in the terms defined here. The gRPC door calls the rule
 //! for every request, so an operation without one does not compile.
