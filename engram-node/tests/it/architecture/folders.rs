@@ -34,11 +34,19 @@ const LAYERS: &[(&str, &str)] = &[
 ];
 
 /// The same for the folders of a large module: its crate, its name, and its layers.
-const ROOMS: &[(&str, &str, &str)] = &[(
-    "crates/server",
-    "api",
-    "base graph memories text history admin query pack services+Services compat peers",
-)];
+const ROOMS: &[(&str, &str, &str)] = &[
+    (
+        "crates/server",
+        "api",
+        "base graph memories text history admin query pack services+Services compat peers",
+    ),
+    (
+        "engram-core",
+        "partition",
+        "records overlay indexes+reads changes writes maintenance checkpoint history device_sync transaction open \
+         transfer split apply compat",
+    ),
+];
 
 /// The children of the module `root` that the product code of the file at `path`, below it, names.
 /// Re-exports that keep a path of 0.1 do not count.
