@@ -17,7 +17,7 @@ pub type Step<S> = for<'a> fn(&'a mut S, &'a Job) -> BoxFuture<'a, ()>;
 #[derive(Clone)]
 pub struct Job {
     name: &'static str,
-    seams: Seams,
+    pub seams: Seams,
     stop: CancellationToken,
     running: Gauge,
     last_run: Gauge,
@@ -59,15 +59,17 @@ impl Job {
     }
 
     /// Waits for `due`, runs, and waits again.
-    pub fn whenever<S: Send + 'static>(self, mut state: S, due: Step<S>, run: Step<S>) {
-        let job = self.clone();
-        self.spawn(Box::pin(async move {
-            loop {
-                due(&mut state, &job).await;
-                let _run = job.begin_run();
-                run(&mut state, &job).await;
-            }
-        }));
+    pub fn whenever<S: Send + 'static>(self, state: S, due: Step<S>, run: Step<S>) {
+        self.spawn(Box::pin(self.clone().repeat(state, due, run)));
+    }
+
+    /// As [`Self::whenever`], in the caller's task and until it is dropped.
+    pub async fn repeat<S>(self, mut state: S, due: Step<S>, run: Step<S>) {
+        loop {
+            due(&mut state, &self).await;
+            let _run = self.begin_run();
+            run(&mut state, &self).await;
+        }
     }
 
     /// Calls `sweep` after each `pause` for as long as it returns that something is left, so that an idle node has no

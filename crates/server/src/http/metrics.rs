@@ -9,6 +9,7 @@ use tokio_util::sync::CancellationToken;
 use super::catalog;
 use super::recorder::NodeRecorder;
 use super::transient::Subjects;
+use crate::jobs::Job;
 
 /// How often samples of histograms are folded, so that they do not pile up between scrapes.
 const UPKEEP_PERIOD: Duration = Duration::from_secs(5);
@@ -66,11 +67,10 @@ fn start_counters() {
 
 /// Folds samples until `stop`.
 pub async fn upkeep(seams: Seams, metrics: Metrics, stop: CancellationToken) {
-    loop {
-        tokio::select! {
-            biased;
-            () = stop.cancelled() => return,
-            () = seams.clock.sleep(UPKEEP_PERIOD) => metrics.0.run_upkeep(),
-        }
-    }
+    let folding = Job::new("metrics-upkeep", &seams).repeat(
+        metrics,
+        |_, job| job.seams.clock.sleep(UPKEEP_PERIOD),
+        |metrics, _| Box::pin(async move { metrics.0.run_upkeep() }),
+    );
+    stop.run_until_cancelled(folding).await;
 }

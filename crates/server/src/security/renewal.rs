@@ -67,45 +67,22 @@ impl LiveTls {
     }
 
     /// Reloads and warns until `stop`. `report` gets the earliest expiry, in Unix milliseconds.
-    pub async fn watch(self, report: impl Fn(u64), stop: CancellationToken) {
-        let job = Job::new("certificates", &self.seams);
-        let mut last_error: Option<String> = None;
-        let mut last_warning: Option<((bool, blake3::Hash), Duration)> = None;
-        while !stop.is_cancelled() {
-            let current = self.current();
-            let state = (self.ready().is_ok(), current.digest);
-            let now = self.seams.clock.monotonic();
-            let is_due = last_warning.is_none_or(|(before, at)| {
-                before != state || now.saturating_sub(at) >= WARNING_PERIOD
-            });
-            if is_due {
-                last_warning = Some((state, now));
-                self.warn(&current);
-            }
-            for (certificate, millis) in current.expiries() {
-                metrics::gauge!("engram_tls_certificate_expiry_timestamp_seconds", "certificate" => certificate)
-                    .set((millis / 1_000) as f64);
-            }
-            report(
-                current
-                    .expiries()
-                    .map(|(_, millis)| millis)
-                    .min()
-                    .unwrap_or(0),
-            );
-            stop.run_until_cancelled(self.seams.until_next_look(RELOAD_PERIOD))
-                .await;
-            let (live, _run) = (self.clone(), job.begin_run());
-            let error = self.seams.blocking(move || live.reload()).await.err();
-            let error = error.map(|error| error.to_string());
-            if let Some(error) = error.as_ref().filter(|_| error != last_error) {
-                tracing::warn!(%error, "TLS files were not reloaded; the previous ones stay in use");
-            }
-            if error.is_some() {
-                job.record_failure();
-            }
-            last_error = error;
-        }
+    pub fn watch(self, report: Box<dyn Fn(u64) + Send>, stop: &CancellationToken) {
+        let job = Job::new("certificates", &self.seams).until(stop);
+        let watcher = Watcher {
+            tls: self,
+            report,
+            last_error: None,
+            last_warning: None,
+        };
+        job.whenever(
+            watcher,
+            |watcher, job| {
+                watcher.report_expiry();
+                Box::pin(job.seams.until_next_look(RELOAD_PERIOD))
+            },
+            |watcher, job| Box::pin(watcher.reload(job)),
+        );
     }
 
     fn warn(&self, current: &Loaded) {
@@ -150,5 +127,52 @@ impl LiveTls {
         );
         self.current.store(Arc::new(loaded));
         Ok(())
+    }
+}
+
+struct Watcher {
+    tls: LiveTls,
+    report: Box<dyn Fn(u64) + Send>,
+    last_error: Option<String>,
+    last_warning: Option<((bool, blake3::Hash), Duration)>,
+}
+
+impl Watcher {
+    fn report_expiry(&mut self) {
+        let tls = &self.tls;
+        let current = tls.current();
+        let state = (tls.ready().is_ok(), current.digest);
+        let now = tls.seams.clock.monotonic();
+        let is_due = self
+            .last_warning
+            .is_none_or(|(before, at)| before != state || now.saturating_sub(at) >= WARNING_PERIOD);
+        if is_due {
+            self.last_warning = Some((state, now));
+            tls.warn(&current);
+        }
+        for (certificate, millis) in current.expiries() {
+            metrics::gauge!("engram_tls_certificate_expiry_timestamp_seconds", "certificate" => certificate)
+                .set((millis / 1_000) as f64);
+        }
+        (self.report)(
+            current
+                .expiries()
+                .map(|(_, millis)| millis)
+                .min()
+                .unwrap_or(0),
+        );
+    }
+
+    async fn reload(&mut self, job: &Job) {
+        let live = self.tls.clone();
+        let error = job.seams.blocking(move || live.reload()).await.err();
+        let error = error.map(|error| error.to_string());
+        if let Some(error) = error.as_ref().filter(|_| error != self.last_error) {
+            tracing::warn!(%error, "TLS files were not reloaded; the previous ones stay in use");
+        }
+        if error.is_some() {
+            job.record_failure();
+        }
+        self.last_error = error;
     }
 }

@@ -301,8 +301,7 @@ impl Parts {
         if let Some(tls) = self.tls.clone() {
             let (beats, node) = (beats.clone(), self.member().node);
             let report = move |millis| beats.set_certificate_expiry(node, millis);
-            self.seams
-                .spawn("certificates", tls.watch(report, background.clone()));
+            tls.watch(Box::new(report), &background);
         }
         let membership = self.start_membership(ports.datagrams, &core, &background);
         let stops = Stops::default();

@@ -263,22 +263,25 @@ impl AuditLog {
         self.has_news.notify_one();
     }
 
-    pub async fn write_files(self: Arc<Self>, seams: Seams, job: Job) {
-        let mut is_failing = false;
-        loop {
-            self.has_news.notified().await;
-            let _run = job.begin_run();
-            let (log, inner) = (Arc::clone(&self), seams.clone());
-            let written = seams.blocking(move || log.flush(&inner)).await;
-            if let (Err(error), false) = (&written, is_failing) {
-                tracing::error!(%error, directory = %self.directory.display(), "cannot write the audit log");
-            }
-            is_failing = written.is_err();
-            if is_failing {
-                job.record_failure();
-            }
-            seams.clock.sleep(WRITE_PAUSE).await;
+    pub fn start(self: Arc<Self>, seams: &Seams) {
+        Job::new("audit-log", seams).whenever(
+            (self, false),
+            |(log, _), _| Box::pin(log.has_news.notified()),
+            |(log, is_failing), job| Box::pin(log.write_files(is_failing, job)),
+        );
+    }
+
+    async fn write_files(self: &Arc<Self>, is_failing: &mut bool, job: &Job) {
+        let (log, seams) = (Arc::clone(self), job.seams.clone());
+        let written = job.seams.blocking(move || log.flush(&seams)).await;
+        if let (Err(error), false) = (&written, *is_failing) {
+            tracing::error!(%error, directory = %self.directory.display(), "cannot write the audit log");
         }
+        *is_failing = written.is_err();
+        if *is_failing {
+            job.record_failure();
+        }
+        job.seams.clock.sleep(WRITE_PAUSE).await;
     }
 
     fn flush(&self, seams: &Seams) -> std::io::Result<()> {

@@ -25,19 +25,11 @@ const ATTEMPT_WAIT: Duration = Duration::from_millis(750);
 /// Between two attempts. It bounds the work that unknown keys can cause.
 const ATTEMPT_PAUSE: Duration = Duration::from_millis(25);
 
+#[derive(Default)]
 pub(super) struct Lease {
     /// When the last successful confirmation began.
     confirmed: watch::Sender<Option<Duration>>,
     wanted: Notify,
-}
-
-impl Default for Lease {
-    fn default() -> Self {
-        Self {
-            confirmed: watch::Sender::new(None),
-            wanted: Notify::new(),
-        }
-    }
 }
 
 impl Base {
@@ -84,22 +76,26 @@ impl Base {
         }
     }
 
-    pub(super) async fn renew_lease(self, job: Job) {
+    pub(super) fn start_lease(&self) {
+        Job::new("key-lease", self.router().seams()).whenever(
+            self.clone(),
+            |base, _| Box::pin(base.state.access.lease.wanted.notified()),
+            |base, job| Box::pin(base.renew_lease(job)),
+        );
+    }
+
+    async fn renew_lease(&self, job: &Job) {
         let (lease, clock) = (&self.state.access.lease, &self.router().seams().clock);
-        loop {
-            lease.wanted.notified().await;
-            let _run = job.begin_run();
-            let began = clock.monotonic();
-            let is_confirmed = Box::pin(self.router().confirm_map(ATTEMPT_WAIT)).await;
-            if !is_confirmed {
-                job.record_failure();
-            }
-            lease.confirmed.send_modify(|confirmed| {
-                if is_confirmed || planted!("revocation-by-old-map") {
-                    *confirmed = Some(began);
-                }
-            });
-            clock.sleep(ATTEMPT_PAUSE).await;
+        let began = clock.monotonic();
+        let is_confirmed = Box::pin(self.router().confirm_map(ATTEMPT_WAIT)).await;
+        if !is_confirmed {
+            job.record_failure();
         }
+        lease.confirmed.send_modify(|confirmed| {
+            if is_confirmed || planted!("revocation-by-old-map") {
+                *confirmed = Some(began);
+            }
+        });
+        clock.sleep(ATTEMPT_PAUSE).await;
     }
 }

@@ -45,7 +45,6 @@ pub(crate) use self::steward::{Reservation, StewardService};
 use super::Base;
 use super::auth::{Authenticator, bearer_token, method_name, required_role};
 use super::failure::Failure;
-use crate::jobs::Job;
 use crate::security::Role;
 use engram_cluster::config::AuditConfig;
 use engram_cluster::control::tenancy::{Key, KeyHash};
@@ -136,13 +135,9 @@ fn quoted(text: &str) -> String {
 
 impl Base {
     pub(in crate::api) fn start_access(&self) {
-        let seams = self.router().seams();
-        let job = Job::new("key-lease", seams);
-        job.spawn(Box::pin(self.clone().renew_lease(job.clone())));
+        self.start_lease();
         if self.state.access.audit.is_on() {
-            let audit = Arc::clone(&self.state.access.audit);
-            let job = Job::new("audit-log", seams);
-            job.spawn(Box::pin(audit.write_files(seams.clone(), job.clone())));
+            Arc::clone(&self.state.access.audit).start(self.router().seams());
         }
     }
 

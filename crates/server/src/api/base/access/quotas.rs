@@ -29,6 +29,7 @@ use crate::api::base::Base;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
+use crate::jobs::Job;
 
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
 /// The pause after a failed measurement, and before a refused write is worth repeating.
@@ -390,12 +391,14 @@ impl Base {
     /// Measures until no call has asked for more.
     async fn keep_measuring(self, shared: Arc<SharedMeter>, space: String, quota: Quota) {
         let (clock, meter) = (&self.router().seams().clock, &shared.meter);
+        let job = Job::new("quota", self.router().seams());
         let mut goes_on = true;
         while goes_on {
             let next_begins = meter.borrow().next_begins;
             clock
                 .sleep(next_begins.saturating_sub(clock.monotonic()))
                 .await;
+            let _run = job.begin_run();
             let (began, deadline) = (clock.monotonic(), self.router().deadline(MEASURE_LIMIT));
             meter.send_modify(|meter| meter.begin_measurement(began));
             let measured = self.across_splits(|| Box::pin(self.measure(&space, quota, deadline)));
@@ -406,6 +409,7 @@ impl Base {
                 Ok(_) => MEASURE_PAUSE,
                 Err(error) => {
                     tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
+                    job.record_failure();
                     RETRY_PAUSE
                 }
             };
