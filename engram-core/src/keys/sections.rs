@@ -8,51 +8,113 @@ use crate::state::{OnDrop, StateKind};
 use crate::storage::Family;
 use crate::types::PartitionId;
 
-/// The keys of a partition that have one family and one tag.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Section {
-    State,
-    Generations,
-    Deaths,
-    Clients,
-    Requests,
-    Marks,
-    Adopted,
-    Installing,
-    FoldConflicts,
-    Purges,
-    Loaded,
-    Reembed,
-    StagedVectors,
-    HistorySettings,
-    HistoryTotals,
-    SplitState,
-    OverlayClosed,
-    StandIns,
-    StoredLinks,
-    Journal,
-    Memories,
-    Vectors,
-    Edges,
-    ReverseEdges,
-    Overlay,
-    SourceRemovals,
-    EdgeProperties,
-    ChangeLog,
-    MemoryUndos,
-    EdgeUndos,
-    EdgeRemovals,
-    FormerVectors,
-    Merged,
-    SyncSettings,
-    MemoryVersions,
-    EdgeVersions,
-    SyncQueue,
-    PendingEdgeOps,
-    Watermarks,
-    SyncConflicts,
-    Devices,
-    DeviceLink,
+/// Declares the sections of each kind of state, with their places. A kind that is missing does not compile.
+macro_rules! sections {
+    ($($($kind:ident)|+ { $($section:ident: $place:expr,)* })*) => {
+        /// The keys of a partition that have one family and one tag.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub(crate) enum Section {
+            $($($section,)*)*
+        }
+
+        impl Section {
+            fn of_kind(kind: StateKind) -> &'static [Self] {
+                match kind {
+                    $($(StateKind::$kind)|+ => &[$(Self::$section),*],)*
+                }
+            }
+
+            /// Its family, and its tag unless it has the family to itself.
+            fn place(self) -> (Family, Option<u8>) {
+                match self {
+                    $($(Self::$section => $place,)*)*
+                }
+            }
+        }
+    };
+}
+
+sections! {
+    Memory {
+        Memories: (Family::Memories, None),
+    }
+    // They are stored as memories.
+    Chunk | Name | SemanticMemory | Schema {}
+    Vector {
+        Vectors: (Family::Vectors, None),
+        Generations: metadata(super::GENERATION),
+        Deaths: metadata(super::DEATH),
+        StandIns: metadata(super::STAND_INS),
+        StoredLinks: metadata(super::LINKS),
+    }
+    StagedVector {
+        StagedVectors: metadata(super::STAGED),
+    }
+    Association {
+        Edges: edges(super::EDGE),
+        ReverseEdges: edges(super::REVERSE),
+        SourceRemovals: edges(super::SOURCE_REMOVALS),
+        EdgeProperties: edges(super::EDGE_PROPERTIES),
+    }
+    LocalChange {
+        Overlay: edges(super::OVERLAY),
+        OverlayClosed: metadata(split::OVERLAY_CLOSED),
+    }
+    HistoryRecord {
+        ChangeLog: edges(history::LOG),
+        MemoryUndos: edges(history::MEMORY_UNDO),
+        EdgeUndos: edges(history::EDGE_UNDO),
+        EdgeRemovals: edges(history::REMOVAL),
+        FormerVectors: edges(history::VECTOR),
+    }
+    MergeRecord {
+        Merged: edges(history::MERGED),
+    }
+    SyncVersion {
+        SyncSettings: edges(device_sync::SETTINGS),
+        MemoryVersions: edges(device_sync::MEMORY),
+        EdgeVersions: edges(device_sync::EDGE),
+        SyncQueue: edges(device_sync::QUEUE),
+        PendingEdgeOps: edges(device_sync::EDGE_OP),
+        Watermarks: edges(device_sync::WATERMARK),
+        SyncConflicts: edges(device_sync::CONFLICT),
+    }
+    Device {
+        Devices: edges(device_sync::DEVICE),
+        DeviceLink: edges(device_sync::LINK),
+    }
+    RequestRecord {
+        Clients: metadata(super::CLIENT),
+        Requests: metadata(super::REQUEST),
+    }
+    PartitionState {
+        State: metadata(super::STATE),
+        Marks: metadata(super::MARK),
+        Adopted: metadata(super::ADOPTED),
+        FoldConflicts: metadata(super::CONFLICT),
+        Purges: metadata(super::PURGES),
+        Loaded: metadata(super::LOADED),
+        Reembed: metadata(super::REEMBED),
+        HistorySettings: metadata(history::SETTINGS),
+        HistoryTotals: metadata(history::TOTALS),
+        SplitState: metadata(split::STATE),
+    }
+    LogEntry {
+        Installing: metadata(super::INSTALLING),
+    }
+    IndexFile {
+        Journal: metadata(super::JOURNAL),
+    }
+    // Files, and parts of the cluster map.
+    StagedTable | SpaceSettings | Tag | Branch | Schedule | Key | Quota | AuditRecord {}
+}
+
+fn metadata(tag: u8) -> (Family, Option<u8>) {
+    (Family::Metadata, Some(tag))
+}
+
+fn edges(tag: u8) -> (Family, Option<u8>) {
+    (Family::Edges, Some(tag))
 }
 
 /// All sections with their kinds, in the order of a snapshot.
@@ -65,123 +127,6 @@ static ALL: LazyLock<Vec<(Section, StateKind)>> = LazyLock::new(|| {
 });
 
 impl Section {
-    fn of_kind(kind: StateKind) -> &'static [Self] {
-        match kind {
-            StateKind::Memory => &[Self::Memories],
-            // They are stored as memories.
-            StateKind::Chunk | StateKind::Name | StateKind::SemanticMemory | StateKind::Schema => {
-                &[]
-            }
-            StateKind::Vector => &[
-                Self::Vectors,
-                Self::Generations,
-                Self::Deaths,
-                Self::StandIns,
-                Self::StoredLinks,
-            ],
-            StateKind::StagedVector => &[Self::StagedVectors],
-            StateKind::Association => &[
-                Self::Edges,
-                Self::ReverseEdges,
-                Self::SourceRemovals,
-                Self::EdgeProperties,
-            ],
-            StateKind::LocalChange => &[Self::Overlay, Self::OverlayClosed],
-            StateKind::HistoryRecord => &[
-                Self::ChangeLog,
-                Self::MemoryUndos,
-                Self::EdgeUndos,
-                Self::EdgeRemovals,
-                Self::FormerVectors,
-            ],
-            StateKind::MergeRecord => &[Self::Merged],
-            StateKind::SyncVersion => &[
-                Self::SyncSettings,
-                Self::MemoryVersions,
-                Self::EdgeVersions,
-                Self::SyncQueue,
-                Self::PendingEdgeOps,
-                Self::Watermarks,
-                Self::SyncConflicts,
-            ],
-            StateKind::Device => &[Self::Devices, Self::DeviceLink],
-            StateKind::RequestRecord => &[Self::Clients, Self::Requests],
-            StateKind::PartitionState => &[
-                Self::State,
-                Self::Marks,
-                Self::Adopted,
-                Self::FoldConflicts,
-                Self::Purges,
-                Self::Loaded,
-                Self::Reembed,
-                Self::HistorySettings,
-                Self::HistoryTotals,
-                Self::SplitState,
-            ],
-            StateKind::LogEntry => &[Self::Installing],
-            StateKind::IndexFile => &[Self::Journal],
-            // Files, and parts of the cluster map.
-            StateKind::StagedTable
-            | StateKind::SpaceSettings
-            | StateKind::Tag
-            | StateKind::Branch
-            | StateKind::Schedule
-            | StateKind::Key
-            | StateKind::Quota
-            | StateKind::AuditRecord => &[],
-        }
-    }
-
-    /// Its family, and its tag unless it has the family to itself.
-    fn place(self) -> (Family, Option<u8>) {
-        let metadata = |tag| (Family::Metadata, Some(tag));
-        let edges = |tag| (Family::Edges, Some(tag));
-        match self {
-            Self::State => metadata(super::STATE),
-            Self::Generations => metadata(super::GENERATION),
-            Self::Deaths => metadata(super::DEATH),
-            Self::Clients => metadata(super::CLIENT),
-            Self::Requests => metadata(super::REQUEST),
-            Self::Marks => metadata(super::MARK),
-            Self::Adopted => metadata(super::ADOPTED),
-            Self::Installing => metadata(super::INSTALLING),
-            Self::FoldConflicts => metadata(super::CONFLICT),
-            Self::Purges => metadata(super::PURGES),
-            Self::Loaded => metadata(super::LOADED),
-            Self::Reembed => metadata(super::REEMBED),
-            Self::StagedVectors => metadata(super::STAGED),
-            Self::HistorySettings => metadata(history::SETTINGS),
-            Self::HistoryTotals => metadata(history::TOTALS),
-            Self::SplitState => metadata(split::STATE),
-            Self::OverlayClosed => metadata(split::OVERLAY_CLOSED),
-            Self::StandIns => metadata(super::STAND_INS),
-            Self::StoredLinks => metadata(super::LINKS),
-            Self::Journal => metadata(super::JOURNAL),
-            Self::Memories => (Family::Memories, None),
-            Self::Vectors => (Family::Vectors, None),
-            Self::Edges => edges(super::EDGE),
-            Self::ReverseEdges => edges(super::REVERSE),
-            Self::Overlay => edges(super::OVERLAY),
-            Self::SourceRemovals => edges(super::SOURCE_REMOVALS),
-            Self::EdgeProperties => edges(super::EDGE_PROPERTIES),
-            Self::ChangeLog => edges(history::LOG),
-            Self::MemoryUndos => edges(history::MEMORY_UNDO),
-            Self::EdgeUndos => edges(history::EDGE_UNDO),
-            Self::EdgeRemovals => edges(history::REMOVAL),
-            Self::FormerVectors => edges(history::VECTOR),
-            Self::Merged => edges(history::MERGED),
-            Self::SyncSettings => edges(device_sync::SETTINGS),
-            Self::MemoryVersions => edges(device_sync::MEMORY),
-            Self::EdgeVersions => edges(device_sync::EDGE),
-            Self::SyncQueue => edges(device_sync::QUEUE),
-            Self::PendingEdgeOps => edges(device_sync::EDGE_OP),
-            Self::Watermarks => edges(device_sync::WATERMARK),
-            Self::SyncConflicts => edges(device_sync::CONFLICT),
-            Self::Devices => edges(device_sync::DEVICE),
-            Self::DeviceLink => edges(device_sync::LINK),
-        }
-    }
-
     pub fn all() -> impl Iterator<Item = (Self, StateKind)> {
         ALL.iter().copied()
     }

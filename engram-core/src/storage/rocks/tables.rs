@@ -38,7 +38,7 @@ impl Drop for Unfinished {
     }
 }
 
-fn failed(path: &Path) -> impl Fn(io::Error) -> StorageError + '_ {
+fn failed<E: ToString>(path: &Path) -> impl Fn(E) -> StorageError + '_ {
     move |error| StorageError::Table {
         what: path.display().to_string(),
         reason: error.to_string(),
@@ -84,16 +84,9 @@ struct Sink<'a> {
     path: &'a Path,
 }
 
-fn refused(path: &Path) -> impl Fn(rocksdb::Error) -> StorageError + '_ {
-    move |error| StorageError::Table {
-        what: path.display().to_string(),
-        reason: error.to_string(),
-    }
-}
-
 impl TableSink for Sink<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-        self.writer.put(key, value).map_err(refused(self.path))
+        self.writer.put(key, value).map_err(failed(self.path))
     }
 }
 
@@ -168,10 +161,10 @@ impl Tables for RocksStorage {
             writer: SstFileWriter::create(&options),
             path,
         };
-        sink.writer.open(path).map_err(refused(path))?;
+        sink.writer.open(path).map_err(failed(path))?;
         fill(&mut sink)?;
         // Syncs the file, too.
-        sink.writer.finish().map_err(refused(path))?;
+        sink.writer.finish().map_err(failed(path))?;
         let mut hasher = blake3::Hasher::new();
         let mut file = File::open(path).map_err(failed(path))?;
         hasher.update_reader(&mut file).map_err(failed(path))?;
