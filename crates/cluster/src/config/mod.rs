@@ -486,6 +486,13 @@ impl LimitArgs {
     }
 }
 
+fn refuse_zero(option: &'static str, is_zero: bool) -> Result<(), ConfigError> {
+    match is_zero {
+        true => Err(invalid(option, "0", "must be at least 1")),
+        false => Ok(()),
+    }
+}
+
 impl Config {
     fn check(&self) -> Result<(), ConfigError> {
         check_address("--listen", &self.listen, PortZero::Allowed)?;
@@ -518,13 +525,10 @@ impl Config {
                 "must be at least 1024 (four index windows)",
             ));
         }
-        if self.snapshot_bytes_per_second == 0 {
-            return Err(invalid(
-                "--snapshot-bytes-per-second",
-                "0",
-                "must be at least 1",
-            ));
-        }
+        refuse_zero(
+            "--snapshot-bytes-per-second",
+            self.snapshot_bytes_per_second == 0,
+        )?;
         if let Err(error) = tracing_subscriber::EnvFilter::try_new(&self.log_level) {
             return Err(invalid("--log-level", &self.log_level, &error.to_string()));
         }
@@ -560,20 +564,11 @@ impl Config {
 
 impl Limits {
     fn check(&self) -> Result<(), ConfigError> {
-        if self.requests_per_connection_max == 0 {
-            return Err(invalid(
-                "--requests-per-connection-max",
-                "0",
-                "must be at least 1",
-            ));
-        }
-        if self.request_timeout.is_zero() {
-            return Err(invalid(
-                "--request-timeout-millis",
-                "0",
-                "must be at least 1",
-            ));
-        }
+        refuse_zero(
+            "--requests-per-connection-max",
+            self.requests_per_connection_max == 0,
+        )?;
+        refuse_zero("--request-timeout-millis", self.request_timeout.is_zero())?;
         Ok(())
     }
 }

@@ -45,6 +45,8 @@ pub const CLUSTER_PARTITIONS_MAX: usize = 262_144;
 /// Longest address, zone or version of a node, in bytes.
 pub const NODE_TEXT_BYTES_MAX: usize = 256;
 
+type Outcome = Result<ControlOutcome, ControlRefusal>;
+
 /// Applies one command.
 pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
     map.index += 1;
@@ -108,17 +110,26 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
     }
 }
 
+fn space_of(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceRecord, ControlRefusal> {
+    let unknown = || ControlRefusal::UnknownSpace {
+        name: id.to_string(),
+    };
+    map.spaces.get_mut(&id).ok_or_else(unknown)
+}
+
+fn not_possible<T>(reason: impl Into<String>) -> Result<T, ControlRefusal> {
+    Err(ControlRefusal::NotPossible {
+        reason: reason.into(),
+    })
+}
+
 fn take(next: &mut u64) -> u64 {
     let id = *next;
     *next += 1;
     id
 }
 
-fn init_cluster(
-    map: &mut ClusterMap,
-    cluster: ClusterId,
-    founder: &NodeDescription,
-) -> Result<ControlOutcome, ControlRefusal> {
+fn init_cluster(map: &mut ClusterMap, cluster: ClusterId, founder: &NodeDescription) -> Outcome {
     if map.is_founded() && map.cluster != cluster {
         let reason = format!("this cluster is {}, not {cluster}", map.cluster);
         return Err(ControlRefusal::OtherCluster { reason });
@@ -151,7 +162,7 @@ fn set_voters(
     map: &mut ClusterMap,
     expected: &BTreeSet<NodeId>,
     voters: &BTreeSet<NodeId>,
-) -> Result<ControlOutcome, ControlRefusal> {
+) -> Outcome {
     if map.control == *voters {
         return Ok(ControlOutcome::Done);
     }
@@ -172,7 +183,7 @@ fn set_voters(
 }
 
 /// Decided here, since a node may go back to the older release at any time before.
-fn finish_upgrade(map: &mut ClusterMap, to: Release) -> Result<ControlOutcome, ControlRefusal> {
+fn finish_upgrade(map: &mut ClusterMap, to: Release) -> Outcome {
     let older = |node: &&NodeRecord| node.release() < to;
     if let Some(node) = map.nodes.values().find(older)
         && !planted!("upgrade-not-checked-again")
@@ -209,10 +220,7 @@ fn check_node(node: &NodeDescription) -> Result<(), ControlRefusal> {
     Ok(())
 }
 
-fn register_node(
-    map: &mut ClusterMap,
-    node: &NodeDescription,
-) -> Result<ControlOutcome, ControlRefusal> {
+fn register_node(map: &mut ClusterMap, node: &NodeDescription) -> Outcome {
     check_node(node)?;
     if let Some((id, _)) = map.left.iter().find(|(_, it)| **it == node.identity) {
         let reason = format!(
@@ -256,12 +264,9 @@ fn register_node(
     })
 }
 
-fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Result<ControlOutcome, ControlRefusal> {
-    let unknown = || ControlRefusal::UnknownSpace {
-        name: id.to_string(),
-    };
+fn index_keywords(map: &mut ClusterMap, id: SpaceId) -> Outcome {
     let analyser = map.newest_analyser();
-    let space = map.spaces.get_mut(&id).ok_or_else(unknown)?;
+    let space = space_of(map, id)?;
     if space.text.is_none() {
         history::check_unpinned(space, "get a keyword index")?;
     }
@@ -293,7 +298,7 @@ fn create_space(
     space: &NewSpace,
     text: Option<&TextSettings>,
     retention_millis: Option<u64>,
-) -> Result<ControlOutcome, ControlRefusal> {
+) -> Outcome {
     if let Some(existing) = map.space(&space.config.name) {
         let has_grown = map.scaling_of(existing).split_bytes > 0
             && existing.partitions.len() > space.placement.len();
@@ -441,58 +446,37 @@ fn text_difference(existing: &SpaceRecord, wanted: Option<&TextSettings>) -> Opt
 /// What distinguishes the existing space from the wanted one. The level seed and the placement
 /// were drawn by a proposer: a repeated request has others.
 fn difference(existing: &SpaceRecord, wanted: &NewSpace, has_grown: bool) -> Option<String> {
-    let differs = |what: &str, existing: String, wanted: String| {
-        (existing != wanted).then(|| format!("its {what} is {existing}, not {wanted}"))
+    let name = |it: &dyn std::fmt::Debug| format!("{it:?}").to_lowercase();
+    let settings = |config: &SpaceConfig, partitions: usize, replicas: u32, fallback| {
+        [
+            ("dimension", config.dimension.to_string()),
+            ("metric", name(&config.metric)),
+            ("partitions", partitions.to_string()),
+            ("replicas", replicas.to_string()),
+            ("m", config.index.m.to_string()),
+            ("ef_construction", config.index.ef_construction.to_string()),
+            ("quantization", name(&config.index.quantization)),
+            ("embedding model", format!("{:?}", config.embedding_model)),
+            ("decay", format!("{:?}", config.decay)),
+            ("local fallback", name(&fallback)),
+        ]
     };
-    let (have, want) = (&existing.config, &wanted.config);
-    differs(
-        "dimension",
-        have.dimension.to_string(),
-        want.dimension.to_string(),
-    )
-    .or_else(|| {
-        let name = |config: &SpaceConfig| format!("{:?}", config.metric).to_lowercase();
-        differs("metric", name(have), name(want))
-    })
-    .or_else(|| {
-        let count = |count: usize| count.to_string();
-        differs(
-            "partitions",
-            count(existing.partitions.len()),
-            count(wanted.placement.len()),
-        )
-        .filter(|_| !has_grown)
-    })
-    .or_else(|| {
-        differs(
-            "replicas",
-            existing.replicas.to_string(),
-            wanted.replicas.to_string(),
-        )
-    })
-    .or_else(|| differs("m", have.index.m.to_string(), want.index.m.to_string()))
-    .or_else(|| {
-        let ef = |config: &SpaceConfig| config.index.ef_construction.to_string();
-        differs("ef_construction", ef(have), ef(want))
-    })
-    .or_else(|| {
-        let quantization = |config: &SpaceConfig| format!("{:?}", config.index.quantization);
-        let (have, want) = (quantization(have), quantization(want));
-        differs("quantization", have.to_lowercase(), want.to_lowercase())
-    })
-    .or_else(|| {
-        let model = |config: &SpaceConfig| format!("{:?}", config.embedding_model);
-        differs("embedding model", model(have), model(want))
-    })
-    .or_else(|| {
-        let decay = |config: &SpaceConfig| format!("{:?}", config.decay);
-        differs("decay", decay(have), decay(want))
-    })
-    .or_else(|| {
-        let (have, want) = (existing.local_fallback, wanted.local_fallback);
-        let name = |fallback| format!("{fallback:?}").to_lowercase();
-        differs("local fallback", name(have), name(want))
-    })
+    let (held, asked) = (existing.partitions.len(), wanted.placement.len());
+    let asked = if has_grown { held } else { asked };
+    let have = settings(
+        &existing.config,
+        held,
+        existing.replicas,
+        existing.local_fallback,
+    );
+    let want = settings(
+        &wanted.config,
+        asked,
+        wanted.replicas,
+        wanted.local_fallback,
+    );
+    let ((what, have), (_, want)) = have.iter().zip(&want).find(|(have, want)| have != want)?;
+    Some(format!("its {what} is {have}, not {want}"))
 }
 
 fn new_group(map: &mut ClusterMap, nodes: &[NodeId], shared: bool) -> GroupId {
@@ -539,7 +523,7 @@ fn shared_group(map: &mut ClusterMap, nodes: &[NodeId]) -> GroupId {
 }
 
 /// The first half: nobody who knows this map serves the space any more.
-fn drop_space(map: &mut ClusterMap, name: &str) -> Result<ControlOutcome, ControlRefusal> {
+fn drop_space(map: &mut ClusterMap, name: &str) -> Outcome {
     if let Some(space) = map.being_dropped(name) {
         let space = space.config.space;
         return Ok(ControlOutcome::SpaceDropped { space });

@@ -37,6 +37,10 @@ impl From<prost::DecodeError> for WireError {
     }
 }
 
+fn malformed(error: impl std::fmt::Display) -> WireError {
+    WireError::Malformed(error.to_string())
+}
+
 pub fn encode_command(command: &ControlCommand) -> Bytes {
     use wire::control_command::Command;
     let command = match command {
@@ -176,6 +180,10 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
 /// When the bytes are damaged or say something that this version does not know.
 pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
     use wire::control_command::Command;
+    let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
+    let new_space = |space: Option<wire::CreateSpace>| {
+        NewSpace::try_from(space.ok_or(WireError::Missing("the space"))?)
+    };
     let decoded = wire::ControlCommand::decode(bytes)?;
     if decoded.command.is_some() && decoded.encoded_len() != bytes.len() {
         // Fields of a later version: applying the rest would let this replica drift away.
@@ -193,49 +201,32 @@ pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
             Command::RegisterNode(node) => ControlCommand::RegisterNode(node.try_into()?),
             Command::CreateSpace(space) => ControlCommand::CreateSpace(space.try_into()?),
             Command::CreateTextSpace(create) => {
-                let space = create.space.ok_or(WireError::Missing("the space"))?;
-                let embedder = Some(create.embedder).filter(|name| !name.is_empty());
-                ControlCommand::CreateTextSpace(space.try_into()?, TextSettings::new(embedder))
+                ControlCommand::CreateTextSpace(new_space(create.space)?, text(create.embedder))
             }
-            Command::CreateSpaceWithHistory(create) => {
-                let space = create.space.ok_or(WireError::Missing("the space"))?;
-                let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
-                let text = create.embedder.map(text);
-                ControlCommand::CreateSpaceWithHistory(
-                    space.try_into()?,
-                    text,
-                    create.retention_millis,
-                )
-            }
+            Command::CreateSpaceWithHistory(create) => ControlCommand::CreateSpaceWithHistory(
+                new_space(create.space)?,
+                create.embedder.map(text),
+                create.retention_millis,
+            ),
             Command::ChangeHistory(wire::ChangeHistory { space, change }) => {
-                let change =
-                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                let change = decode_record(&change).map_err(malformed)?;
                 ControlCommand::ChangeHistory(SpaceId(space), change)
             }
             Command::Split(wire::Split { space, change }) => {
-                let change =
-                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
-                ControlCommand::Split(SpaceId(space), change)
+                ControlCommand::Split(SpaceId(space), decode_record(&change).map_err(malformed)?)
             }
-            Command::CreateRefractorySpace(create) => {
-                let space = create.space.ok_or(WireError::Missing("the space"))?;
-                let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
-                ControlCommand::CreateRefractorySpace(
-                    space.try_into()?,
-                    create.embedder.map(text),
-                    create.retention_millis,
-                    create.refractory_millis,
-                )
-            }
+            Command::CreateRefractorySpace(create) => ControlCommand::CreateRefractorySpace(
+                new_space(create.space)?,
+                create.embedder.map(text),
+                create.retention_millis,
+                create.refractory_millis,
+            ),
             Command::ChangeExtensions(wire::ChangeExtensions { space, change }) => {
-                let change =
-                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
+                let change = decode_record(&change).map_err(malformed)?;
                 ControlCommand::ChangeExtensions(SpaceId(space), change)
             }
             Command::ChangeTenancy(wire::ChangeTenancy { change }) => {
-                let change =
-                    decode_record(&change).map_err(|it| WireError::Malformed(it.to_string()))?;
-                ControlCommand::ChangeTenancy(change)
+                ControlCommand::ChangeTenancy(decode_record(&change).map_err(malformed)?)
             }
             Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
                 space: SpaceId(index.space),
@@ -413,8 +404,7 @@ impl TryFrom<wire::CreateSpace> for NewSpace {
         let config = space
             .config
             .ok_or(WireError::Missing("the configuration"))?;
-        let config = SpaceConfig::try_from(config)
-            .map_err(|error| WireError::Malformed(error.to_string()))?;
+        let config = SpaceConfig::try_from(config).map_err(malformed)?;
         let nodes = |set: wire::ReplicaSet| set.nodes.into_iter().map(NodeId).collect();
         let placement = space.partitions.into_iter().map(nodes).collect();
         Ok(Self {

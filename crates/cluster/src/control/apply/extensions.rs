@@ -4,17 +4,12 @@ use std::sync::Arc;
 
 use engram_core::types::SpaceId;
 
+use super::{Outcome, space_of};
 use crate::control::extensions::ExtensionChange;
 use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
 
-pub(super) fn change(
-    map: &mut ClusterMap,
-    id: SpaceId,
-    change: &ExtensionChange,
-) -> Result<ControlOutcome, ControlRefusal> {
-    let name = id.to_string();
-    let space = map.spaces.get_mut(&id);
-    let space = space.ok_or(ControlRefusal::UnknownSpace { name })?;
+pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange) -> Outcome {
+    let space = space_of(map, id)?;
     let extensions = Arc::make_mut(&mut space.extensions);
     match change {
         ExtensionChange::SetRefractory(millis) => extensions.refractory_millis = *millis,
@@ -44,7 +39,7 @@ pub(super) fn with_refractory(
     map: &mut ClusterMap,
     created: ControlOutcome,
     millis: u64,
-) -> Result<ControlOutcome, ControlRefusal> {
+) -> Outcome {
     let ControlOutcome::SpaceCreated { space, existed } = created else {
         return Ok(created);
     };

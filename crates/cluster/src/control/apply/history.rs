@@ -6,25 +6,12 @@ use engram_core::limits::{BRANCH_DEPTH_MAX, PINS_PER_SPACE_MAX};
 use engram_core::types::{PartitionId, SpaceConfig, SpaceId};
 
 use super::splits::check_not_splitting;
-use super::{check_room, take};
+use super::{Outcome, check_room, not_possible, space_of, take};
 use crate::control::command::{ControlOutcome, ControlRefusal};
 use crate::control::history::{
     BRANCH_SEPARATOR, FOREVER, HistoryChange, MergeJob, Pinned, SpaceHistory,
 };
 use crate::control::map::{ClusterMap, PartitionRecord, SpaceRecord};
-
-type Outcome = Result<ControlOutcome, ControlRefusal>;
-
-fn not_possible<T>(reason: String) -> Result<T, ControlRefusal> {
-    Err(ControlRefusal::NotPossible { reason })
-}
-
-fn space_of(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceRecord, ControlRefusal> {
-    let name = id.to_string();
-    map.spaces
-        .get_mut(&id)
-        .ok_or(ControlRefusal::UnknownSpace { name })
-}
 
 fn history_of(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceHistory, ControlRefusal> {
     let SpaceRecord {
@@ -105,9 +92,7 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &HistoryChange) 
         HistoryChange::DropTag(pin) => {
             let history = history_of(map, id)?;
             if history.merge.is_some() && history.is_named(*pin) {
-                return not_possible(
-                    "a merge or revert is being applied; wait for it to finish".into(),
-                );
+                return not_possible("a merge or revert is being applied; wait for it to finish");
             }
             history.tags.retain(|_, tag| tag.pin != *pin);
         }
@@ -139,7 +124,7 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &HistoryChange) 
 fn idle_history(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceHistory, ControlRefusal> {
     check_not_splitting(space_of(map, id)?, "get a tag, a branch or a merge")?;
     if space_of(map, id)?.reembedding().is_some() {
-        return not_possible("the space is changing its model; wait for that to finish".into());
+        return not_possible("the space is changing its model; wait for that to finish");
     }
     history_of(map, id)
 }
@@ -147,7 +132,7 @@ fn idle_history(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceHistory, 
 fn set_retention(space: &mut SpaceRecord, retention: Option<u64>) -> Result<(), ControlRefusal> {
     match retention {
         _ if space.parent().is_some() => {
-            return not_possible("a branch keeps all its changes until it is dropped".into());
+            return not_possible("a branch keeps all its changes until it is dropped");
         }
         Some(millis) => {
             Arc::make_mut(space.history.get_or_insert_default()).retention_millis = millis

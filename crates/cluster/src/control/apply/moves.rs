@@ -11,17 +11,9 @@ use engram_core::limits::REPLICAS_MAX;
 use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 
-use super::{take, takes_replicas};
+use super::{Outcome, not_possible, take, takes_replicas};
 use crate::control::command::{ControlOutcome, ControlRefusal, NewMove};
 use crate::control::map::{ClusterMap, GroupRecord, MoveId, MoveRecord, NodeState};
-
-type Outcome = Result<ControlOutcome, ControlRefusal>;
-
-fn not_possible(reason: impl Into<String>) -> Outcome {
-    Err(ControlRefusal::NotPossible {
-        reason: reason.into(),
-    })
-}
 
 fn group_of(map: &mut ClusterMap, group: GroupId) -> Result<&mut GroupRecord, ControlRefusal> {
     map.groups.get_mut(&group).ok_or(ControlRefusal::Conflict {

@@ -3,17 +3,9 @@
 use engram_core::command::ReembedPhase;
 use engram_core::types::{SpaceConfig, SpaceId};
 
+use super::{Outcome, space_of};
 use crate::control::command::{ControlOutcome, ControlRefusal};
 use crate::control::map::{ClusterMap, ReembedTarget, Reembedding, SpaceRecord, TextSettings};
-
-type Outcome = Result<ControlOutcome, ControlRefusal>;
-
-fn space_of(map: &mut ClusterMap, id: SpaceId) -> Result<&mut SpaceRecord, ControlRefusal> {
-    let unknown = || ControlRefusal::UnknownSpace {
-        name: id.to_string(),
-    };
-    map.spaces.get_mut(&id).ok_or_else(unknown)
-}
 
 fn conflict(reason: String) -> Outcome {
     Err(ControlRefusal::Conflict { reason })

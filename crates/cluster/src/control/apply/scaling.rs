@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::takes_replicas;
+use super::{Outcome, takes_replicas};
 use crate::control::scaling::{ReaderState, Readers, Scaling, ScalingChange, ScalingSettings};
 use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
 
@@ -13,10 +13,7 @@ fn scaling_of(map: &mut ClusterMap) -> &mut Scaling {
     &mut Arc::make_mut(&mut map.tenancy).scaling
 }
 
-pub(super) fn change(
-    map: &mut ClusterMap,
-    change: &ScalingChange,
-) -> Result<ControlOutcome, ControlRefusal> {
+pub(super) fn change(map: &mut ClusterMap, change: &ScalingChange) -> Outcome {
     match change {
         ScalingChange::Set {
             space,

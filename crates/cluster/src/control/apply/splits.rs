@@ -7,7 +7,7 @@ use engram_core::limits::PARTITIONS_MAX;
 use engram_core::split::divide;
 use engram_core::types::{NodeId, PartitionId, SlotRange, SpaceId};
 
-use super::{check_placement, check_room, free_unused_groups, new_group, take};
+use super::{Outcome, check_placement, check_room, free_unused_groups, new_group, take};
 use crate::control::command::{ControlOutcome, ControlRefusal};
 use crate::control::map::{ClusterMap, PartitionRecord, SpaceRecord};
 use crate::control::splits::{SplitChange, Splits};
@@ -27,11 +27,7 @@ pub(super) fn check_not_splitting(space: &SpaceRecord, what: &str) -> Result<(),
     Err(ControlRefusal::NotPossible { reason })
 }
 
-pub(super) fn change(
-    map: &mut ClusterMap,
-    id: SpaceId,
-    change: &SplitChange,
-) -> Result<ControlOutcome, ControlRefusal> {
+pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &SplitChange) -> Outcome {
     let name = id.to_string();
     let root = map.spaces.get(&id).cloned();
     let root = root.ok_or(ControlRefusal::UnknownSpace { name })?;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::Outcome;
 use crate::control::tenancy::{Key, Quota, Tenancy, TenancyChange};
 use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
 
@@ -10,10 +11,7 @@ pub const KEYS_MAX: usize = 4_096;
 /// How long a revoked or expired key is kept at least: longer than any repetition of its creation.
 const ENDED_KEY_KEPT_MILLIS: u64 = 24 * 3_600 * 1_000;
 
-pub(super) fn change(
-    map: &mut ClusterMap,
-    change: &TenancyChange,
-) -> Result<ControlOutcome, ControlRefusal> {
+pub(super) fn change(map: &mut ClusterMap, change: &TenancyChange) -> Outcome {
     let (quotas_max, _) = super::limits(map);
     let tenancy = Arc::make_mut(&mut map.tenancy);
     match change {
