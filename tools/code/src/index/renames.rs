@@ -51,6 +51,7 @@ impl Identity {
 }
 
 /// Matches what a run removes with what it added.
+#[derive(Default)]
 pub(super) struct Renames<'a> {
     added_by_name: HashMap<&'a str, Vec<&'a Identity>>,
     added_by_text: HashMap<(&'a str, &'a str), Vec<&'a Identity>>,
@@ -62,13 +63,7 @@ pub(super) struct Renames<'a> {
 
 impl<'a> Renames<'a> {
     pub fn new(removed: impl Iterator<Item = &'a Identity>, added: &'a [Identity]) -> Self {
-        let mut renames = Self {
-            added_by_name: HashMap::new(),
-            added_by_text: HashMap::new(),
-            added_by_path: HashMap::new(),
-            removed_by_path: HashMap::new(),
-            paths: HashMap::new(),
-        };
+        let mut renames = Self::default();
         let mut gone = HashSet::new();
         for old in removed {
             gone.insert(&old.id);

@@ -3,6 +3,7 @@
 use super::builder::{Builder, MAX_LIST_ITEMS, UNKNOWN};
 use super::ir::{Expr, ExprId};
 use super::kinds::{Field, Kind};
+use super::scopes::ScopeKind;
 use super::syntax::Node;
 
 pub(super) trait Walker<'t> {
@@ -25,6 +26,12 @@ pub(super) trait Walker<'t> {
         for child in node.children().filter(|&child| !is_label(child)) {
             self.visit(child);
         }
+    }
+
+    fn walk_block(&mut self, node: Node<'t>) {
+        let outer = self.builder().enter(ScopeKind::Block);
+        self.walk(node);
+        self.builder().leave(outer);
     }
 
     fn value(&mut self, node: Option<Node<'t>>) -> ExprId {

@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::schema::named::named;
+
 /// The hash of one question that resolution asked about the project. Stable across processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Key(pub u64);
@@ -59,73 +61,49 @@ pub struct Unresolved {
     pub line: u32,
 }
 
-/// What a reference does with its target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Relation {
-    Imports,
-    /// Calls a function, or constructs a type.
-    Calls,
-    /// Extends or implements a type, or overrides a method.
-    Implements,
-    Describes,
-    /// Names a function, type or constant without calling it.
-    References,
-}
-
-impl Relation {
-    /// The name of the association.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Imports => "IMPORTS",
-            Self::Calls => "CALLS",
-            Self::Implements => "IMPLEMENTS",
-            Self::Describes => "DESCRIBES",
-            Self::References => "REFERENCES",
-        }
+named! {
+    /// What a reference does with its target.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[non_exhaustive]
+    pub enum Relation {
+        Imports = "IMPORTS",
+        /// Calls a function, or constructs a type.
+        Calls = "CALLS",
+        /// Extends or implements a type, or overrides a method.
+        Implements = "IMPLEMENTS",
+        Describes = "DESCRIBES",
+        /// Names a function, type or constant without calling it.
+        References = "REFERENCES",
     }
 }
 
-/// The least certain step on the way to a target. Ordered from most to least certain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum How {
-    /// Defined in an enclosing scope, or in the same Go package.
-    Scope,
-    /// Named by an import or by a module path.
-    Import,
-    /// A path in a Markdown link or in front matter.
-    Link,
-    /// Brought into scope by an import of all names of a module.
-    GlobImport,
-    /// A member of `self`, `this`, `super` or a Go receiver.
-    Receiver,
-    /// A member of a value whose type is declared.
-    DeclaredType,
-    /// A member of a value whose type follows from a constructor or from a return type.
-    InferredType,
-    /// The only definition of that name in the project.
-    UniqueName,
-    /// Taken from a compiler's index. It replaces a whole resolution, so its rank is never compared.
-    Compiler,
+named! {
+    /// The least certain step on the way to a target. Ordered from most to least certain.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[non_exhaustive]
+    pub enum How {
+        /// Defined in an enclosing scope, or in the same Go package.
+        Scope = "scope",
+        /// Named by an import or by a module path.
+        Import = "import",
+        /// A path in a Markdown link or in front matter.
+        Link = "link",
+        /// Brought into scope by an import of all names of a module.
+        GlobImport = "glob_import",
+        /// A member of `self`, `this`, `super` or a Go receiver.
+        Receiver = "receiver",
+        /// A member of a value whose type is declared.
+        DeclaredType = "declared_type",
+        /// A member of a value whose type follows from a constructor or from a return type.
+        InferredType = "inferred_type",
+        /// The only definition of that name in the project.
+        UniqueName = "unique_name",
+        /// Taken from a compiler's index. It replaces a whole resolution, so its rank is never compared.
+        Compiler = "compiler",
+    }
 }
 
 impl How {
-    /// A stable name in lower case.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Scope => "scope",
-            Self::Import => "import",
-            Self::Link => "link",
-            Self::GlobImport => "glob_import",
-            Self::Receiver => "receiver",
-            Self::DeclaredType => "declared_type",
-            Self::InferredType => "inferred_type",
-            Self::UniqueName => "unique_name",
-            Self::Compiler => "compiler",
-        }
-    }
-
     /// A fixed rank of the evidence, not a measured probability.
     pub fn confidence(self) -> f32 {
         match self {
@@ -138,34 +116,25 @@ impl How {
     }
 }
 
-/// Why a call has no known target.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Reason {
-    /// A builtin, or something imported from outside the project.
-    External,
-    /// A method of a value whose type is not known.
-    UnknownReceiver,
-    /// Several definitions fit.
-    Ambiguous,
-    /// A parameter, a variable or a field that holds a function.
-    Dynamic,
-    /// The module or type is in the project, but has no definition of that name.
-    NotFound,
+named! {
+    /// Why a call has no known target.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[non_exhaustive]
+    pub enum Reason {
+        /// A builtin, or something imported from outside the project.
+        External = "external",
+        /// A method of a value whose type is not known.
+        UnknownReceiver = "unknown_receiver",
+        /// Several definitions fit.
+        Ambiguous = "ambiguous",
+        /// A parameter, a variable or a field that holds a function.
+        Dynamic = "dynamic",
+        /// The module or type is in the project, but has no definition of that name.
+        NotFound = "not_found",
+    }
 }
 
 impl Reason {
-    /// A stable name in lower case.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::External => "external",
-            Self::UnknownReceiver => "unknown_receiver",
-            Self::Ambiguous => "ambiguous",
-            Self::Dynamic => "dynamic",
-            Self::NotFound => "not_found",
-        }
-    }
-
     /// Whether the call may reach a symbol of the project, whose callers are then incomplete.
     pub fn may_be_internal(self) -> bool {
         self != Self::External

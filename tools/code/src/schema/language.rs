@@ -2,31 +2,35 @@
 
 use serde::{Deserialize, Serialize};
 
-/// A language, or a kind of manifest that resolution reads.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[non_exhaustive]
-pub enum Language {
-    Rust,
-    Python,
-    TypeScript,
-    Tsx,
-    /// JavaScript, with or without JSX.
-    JavaScript,
-    Go,
-    Markdown,
-    CargoManifest,
-    GoModule,
-    PackageJson,
-    /// `tsconfig.json` or `jsconfig.json`.
-    TsConfig,
-    Vue,
-    Svelte,
-    GoWorkspace,
-    PyProject,
-    /// `setup.cfg`, `pytest.ini` or `tox.ini`.
-    PythonIni,
-    /// Any other JSON file. It may be a configuration, or one that another extends.
-    Json,
+use crate::schema::named::named;
+
+named! {
+    /// A language, or a kind of manifest that resolution reads.
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+    #[non_exhaustive]
+    pub enum Language {
+        Rust = "rust",
+        Python = "python",
+        TypeScript = "typescript",
+        Tsx = "tsx",
+        /// JavaScript, with or without JSX.
+        JavaScript = "javascript",
+        Go = "go",
+        Markdown = "markdown",
+        CargoManifest = "cargo-manifest",
+        GoModule = "go-module",
+        PackageJson = "package-json",
+        /// `tsconfig.json` or `jsconfig.json`.
+        TsConfig = "tsconfig",
+        Vue = "vue",
+        Svelte = "svelte",
+        GoWorkspace = "go-workspace",
+        PyProject = "pyproject",
+        /// `setup.cfg`, `pytest.ini` or `tox.ini`.
+        PythonIni = "python-ini",
+        /// Any other JSON file. It may be a configuration, or one that another extends.
+        Json = "json",
+    }
 }
 
 impl Language {
@@ -55,29 +59,6 @@ impl Language {
                 _ => return None,
             },
         })
-    }
-
-    /// A stable name in lower case.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Rust => "rust",
-            Self::Python => "python",
-            Self::TypeScript => "typescript",
-            Self::Tsx => "tsx",
-            Self::JavaScript => "javascript",
-            Self::Go => "go",
-            Self::Markdown => "markdown",
-            Self::CargoManifest => "cargo-manifest",
-            Self::GoModule => "go-module",
-            Self::PackageJson => "package-json",
-            Self::TsConfig => "tsconfig",
-            Self::Vue => "vue",
-            Self::Svelte => "svelte",
-            Self::GoWorkspace => "go-workspace",
-            Self::PyProject => "pyproject",
-            Self::PythonIni => "python-ini",
-            Self::Json => "json",
-        }
     }
 
     /// Whether the file only configures resolution. A manifest has no symbols, and is the target of no

@@ -4,6 +4,7 @@
 //! users.
 
 mod language;
+pub(crate) mod named;
 mod symbol_kind;
 
 use std::collections::BTreeMap;

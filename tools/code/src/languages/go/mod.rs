@@ -125,11 +125,7 @@ impl<'t> Go<'_, 't> {
             | Kind::ExpressionSwitchStatement
             | Kind::ExpressionCase
             | Kind::DefaultCase
-            | Kind::CommunicationCase => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.walk(node);
-                self.b.leave(outer);
-            }
+            | Kind::CommunicationCase => self.walk_block(node),
             _ => self.walk(node),
         }
         Some(())

@@ -155,11 +155,7 @@ impl<'t> Rust<'_, 't> {
                 }
                 self.pattern(node.get(Field::Pattern)?, value, node.end());
             }
-            Kind::WhileExpression => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.walk(node);
-                self.b.leave(outer);
-            }
+            Kind::WhileExpression => self.walk_block(node),
             Kind::ForExpression => {
                 let items = self.value(node.get(Field::Value));
                 let item = self.b.add(Expr::Item(items));

@@ -205,11 +205,7 @@ impl<'t> Script<'_, 't> {
                 self.branches(node);
                 self.walk(node);
             }
-            Kind::StatementBlock | Kind::ForStatement | Kind::SwitchBody => {
-                let outer = self.b.enter(ScopeKind::Block);
-                self.walk(node);
-                self.b.leave(outer);
-            }
+            Kind::StatementBlock | Kind::ForStatement | Kind::SwitchBody => self.walk_block(node),
             Kind::ForInStatement | Kind::CatchClause => self.binding_block(node),
             Kind::JsxClosingElement => {}
             Kind::JsxOpeningElement | Kind::JsxSelfClosingElement => {
