@@ -145,6 +145,15 @@ impl ChangeSet {
         self.memories.get(&hash)?.before()
     }
 
+    /// The same as the command has left it so far.
+    pub fn memory_now(&self, hash: MemoryHash) -> Option<&MemoryRecord> {
+        self.memories.get(&hash)?.now()
+    }
+
+    pub fn edge_now(&self, key: &EdgeKey) -> Option<&EdgeRecord> {
+        self.edges.get(key)?.now()
+    }
+
     pub fn creates(&self, hash: MemoryHash) -> bool {
         (self.memories.get(&hash)).is_some_and(|it| !it.existed() && it.now().is_some())
     }

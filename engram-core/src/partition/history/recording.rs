@@ -100,11 +100,7 @@ impl Step<'_> {
             let Some((before, bytes)) = self.changes.memory_before(hash).zip(bytes) else {
                 return Ok(true);
             };
-            let now = self
-                .changes
-                .memories
-                .get(&hash)
-                .and_then(|touched| touched.now());
+            let now = self.changes.memory_now(hash);
             let now = now.map(|now| (now.memory.version, now.vector));
             // The keyword backfill keeps the version.
             if now.is_some_and(|(version, _)| version == before.memory.version) {

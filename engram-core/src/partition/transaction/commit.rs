@@ -78,11 +78,7 @@ impl Step<'_> {
         values: &Values,
     ) -> Result<bool, StorageError> {
         self.load_edge(key)?;
-        let record = self
-            .changes
-            .edges
-            .get(key)
-            .and_then(|touched| touched.now());
+        let record = self.changes.edge_now(key);
         let Some(state) = record.map(|it| &it.state).filter(|it| it.value().is_live()) else {
             return Ok(false);
         };

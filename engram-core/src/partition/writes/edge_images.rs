@@ -42,7 +42,7 @@ impl Step<'_> {
     }
 
     fn edge_after(&self, key: &EdgeKey, before: Option<&EdgeImage>) -> Option<EdgeImage> {
-        let record = self.changes.edges.get(key)?.now()?;
+        let record = self.changes.edge_now(key)?;
         let properties = match self.changes.edge_properties.get(key) {
             Some(touched) => touched.now().cloned().map(Properties::into_values),
             None => before.map(|before| before.properties.clone()),

@@ -140,11 +140,7 @@ impl Step<'_> {
 
     fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
         self.load_edge(key)?;
-        let record = self
-            .changes
-            .edges
-            .get(key)
-            .and_then(|touched| touched.now());
+        let record = self.changes.edge_now(key);
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }
 

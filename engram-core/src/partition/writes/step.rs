@@ -122,11 +122,7 @@ impl<'a> Step<'a> {
             let touched = self.load_memory(hash)?;
             self.changes.memories.insert(hash, Box::new(touched));
         }
-        Ok(self
-            .changes
-            .memories
-            .get(&hash)
-            .and_then(|touched| touched.now()))
+        Ok(self.changes.memory_now(hash))
     }
 
     fn load_memory(&mut self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
@@ -320,8 +316,10 @@ impl<'a> Step<'a> {
     }
 
     fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
-        let memories = std::mem::take(&mut self.changes.memories);
-        let changed = Vec::from_iter(memories.iter().filter(|(_, it)| it.is_changed()));
+        let mut memories = std::mem::take(&mut self.changes.memories);
+        // The change set lasts as long as its run, so it keeps no memory that was only read.
+        memories.retain(|_, it| it.is_changed());
+        let changed = Vec::from_iter(&memories);
         let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE.get(), &|place| {
             let (hash, touched) = changed[place];
             let key = keys::memory(self.partition, *hash);

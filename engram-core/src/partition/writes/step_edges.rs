@@ -340,7 +340,7 @@ impl Step<'_> {
 
     pub fn collides_at(&mut self, key: &EdgeKey, to: &MemoryId) -> Result<bool, StorageError> {
         self.load_edge(key)?;
-        let found = self.changes.edges.get(key).and_then(Touched::now);
+        let found = self.changes.edge_now(key);
         Ok(found.is_some_and(|record| record.to != *to))
     }
 
