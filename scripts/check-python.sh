@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/engram
 venv=$cache/lint-venv
 [ -x "$venv/bin/pip" ] || python3 -m venv "$venv"
-"$venv/bin/pip" install --quiet --disable-pip-version-check 'ruff==0.17.*' 'mypy==2.5.*' 'numpy==2.4.*'
+"$venv/bin/pip" install --quiet --disable-pip-version-check --no-compile 'ruff==0.17.*' 'mypy==2.5.*' 'numpy==2.4.*'
 
 "$venv/bin/ruff" check --no-cache
 mapfile -t files < <("$venv/bin/ruff" check --no-cache --show-files | grep '\.py$' | grep -v "^$(pwd -P)/\(benches/\)\?python/" | grep -v "/\(bolt\|console\|wasm\)/tests/")

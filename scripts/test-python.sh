@@ -13,5 +13,7 @@ for name in $(compgen -e); do
   [[ $name != ENGRAM_* || $name == ENGRAM_MODEL_* ]] || unset "$name"
 done
 export ENGRAM_BINARY="$binary" PYTHONPATH="$PWD/src"
+# The tests start many interpreters, and pip has not compiled their packages.
+export PYTHONPYCACHEPREFIX="$venv/bytecode" PYTHONDONTWRITEBYTECODE=
 export LANGSMITH_TRACING=false LANGCHAIN_TRACING_V2=false
 exec "$venv/bin/python" -m pytest "$@"
