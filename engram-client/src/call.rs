@@ -611,13 +611,13 @@ mod tests {
         assert_eq!(error.outcome, Outcome::NotApplied);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn no_attempt_begins_just_before_the_deadline() {
         let left = Duration::from_millis(80);
         assert_refused(|limit| machine::sleep(limit.saturating_sub(left))).await;
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn no_attempt_begins_after_a_wait_that_ended_late() {
         let mut call = Box::pin(assert_refused(|_| async {}));
         if futures::FutureExt::now_or_never(&mut call).is_none() {
@@ -626,7 +626,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn learning_the_route_leaves_time_for_the_attempt() {
         let (client, call) = (client(), Call::write("test", Route::Bulk("s")));
         let limit = client.attempts(call, |_, limit, _| async move { Ok(limit) });
