@@ -220,7 +220,9 @@ impl Server {
     /// Removes one batch of expired memories from each partition that this node leads.
     pub async fn sweep_expired(&self) {
         self.services.open_expired().await;
-        self.services.sweep_partitions().await;
+        self.services
+            .sweep_partitions(&mut Default::default())
+            .await;
     }
 
     /// Frees the disk space of what was dropped, which otherwise happens within a minute.

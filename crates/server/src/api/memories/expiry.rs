@@ -10,7 +10,7 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Op, OpOutcome};
 use engram_core::partition::{Partition, ReadError};
-use engram_core::types::MemoryId;
+use engram_core::types::{MemoryId, SpaceId};
 
 use super::MemoriesRoom;
 use super::content::names::is_name;
@@ -29,12 +29,16 @@ const EXPIRED_PER_SWEEP_MAX: usize = 1_024;
 impl MemoriesRoom {
     pub(in crate::api) fn start_expiry(&self) {
         self.job(JOB).every(SWEEP_PERIOD, self.clone(), |it, _| {
-            Box::pin(async move { while it.sweep_partitions().await {} })
+            Box::pin(async move {
+                let mut stalled = BTreeSet::new();
+                while it.sweep_partitions(&mut stalled).await {}
+            })
         });
     }
 
-    /// Says whether a partition may have more to remove at once.
-    pub(crate) async fn sweep_partitions(&self) -> bool {
+    /// Says whether a partition may have more to remove at once. `stalled` collects the spaces whose names cannot be
+    /// removed, so that a round waits for each only once.
+    pub(crate) async fn sweep_partitions(&self, stalled: &mut BTreeSet<SpaceId>) -> bool {
         let (here, mut has_more) = (self.router().here(), false);
         let now_millis = self.router().seams().clock.wall_millis();
         for (group, partition) in here.open_partitions() {
@@ -42,7 +46,7 @@ impl MemoriesRoom {
                 continue;
             }
             let id = partition.id();
-            match self.sweep(partition, now_millis).await {
+            match self.sweep(partition, now_millis, stalled).await {
                 Ok(removed) => {
                     metrics::counter!("engram_memories_expired_total").increment(removed as u64);
                     has_more |= removed == EXPIRED_PER_SWEEP_MAX;
@@ -56,7 +60,12 @@ impl MemoriesRoom {
         has_more
     }
 
-    async fn sweep(&self, partition: Arc<Partition>, now_millis: u64) -> Result<usize, Failure> {
+    async fn sweep(
+        &self,
+        partition: Arc<Partition>,
+        now_millis: u64,
+        stalled: &mut BTreeSet<SpaceId>,
+    ) -> Result<usize, Failure> {
         let router = self.router();
         let map = router.map();
         let Some((space, place)) = map.partition(partition.id()) else {
@@ -81,15 +90,19 @@ impl MemoriesRoom {
         };
         let found: Result<_, ReadError> = router.seams().blocking(find).await;
         let (mut ids, linking, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
-        if !names.is_empty() {
+        if !names.is_empty() && !stalled.contains(&space.config.space) {
             // While another partition is down, the memories that lead to the names wait for a later sweep.
             match Box::pin(self.forget_names_of_expired(space, &names)).await {
                 Ok(()) => ids.extend(linking),
-                Err(failure) if ids.is_empty() => return Err(failure),
                 Err(error) => {
-                    tracing::debug!(partition = %place.id, %error, "expired documents wait")
+                    tracing::debug!(partition = %place.id, %error, "expired documents wait");
+                    self.job(JOB).record_failure();
+                    stalled.insert(space.config.space);
                 }
             }
+        }
+        if ids.is_empty() {
+            return Ok(0);
         }
         let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
         let write = write_of(self.requester(None)?, ops);
