@@ -114,7 +114,7 @@ impl MemoriesRoom {
     }
 
     /// As [`Self::visit_matches`], for a call that needs the vectors or a token.
-    pub(super) async fn visit_pages(
+    pub(in crate::api) async fn visit_pages(
         &self,
         reading: &Reading<'_>,
         (filter, with_embedding): (&str, bool),

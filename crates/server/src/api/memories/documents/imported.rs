@@ -58,11 +58,11 @@ impl MemoriesRoom {
         &self,
         reading: &Reading<'_>,
         documents: BTreeSet<String>,
-        stale: &mut BTreeSet<String>,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         for ids in Vec::from_iter(documents).chunks(MEMORIES_PER_READ) {
             let firsts = self.stored(reading, ids, false, positions).await?;
+            let mut stale = Vec::new();
             for id in ids {
                 // Otherwise the document is new here, or its first chunk is still to come.
                 let Some(first) = firsts
@@ -74,8 +74,10 @@ impl MemoriesRoom {
                 let chunks = self.all_chunks(reading, id, false, positions).await?;
                 let gone = outdated(first, &chunks);
                 Box::pin(self.forget_chunks(reading, &gone, positions)).await?;
-                stale.insert(id.clone());
+                stale.push(id.clone());
             }
+            // Part by part, so that an import that runs out of time leaves few documents with old links.
+            Box::pin(self.relink(reading, &stale, positions)).await?;
         }
         Ok(())
     }

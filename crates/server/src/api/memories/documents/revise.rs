@@ -289,27 +289,27 @@ impl MemoriesRoom {
         })
     }
 
-    /// Writes the later chunks of those documents whose first chunk was written.
+    /// Writes the later chunks and the links of those documents whose first chunk was written.
     pub(in crate::api::memories) async fn settle_revised(
         &self,
         reading: &Reading<'_>,
         mut revisions: Vec<Revision>,
-        stale: &mut BTreeSet<String>,
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         for part in revisions.chunks_mut(MEMORIES_PER_READ) {
             let ids = Vec::from_iter(part.iter().map(|it| it.id.clone()));
             let mut stored = self.stored(reading, &ids, false, positions).await?;
-            let mut chunks = Vec::new();
+            let (mut chunks, mut stale) = (Vec::new(), Vec::new());
             for revision in part {
                 let marks = stored.get(&revision.id).and_then(marks_of);
                 if marks.as_ref() == Some(&revision.marks) {
                     stored.remove(&revision.id);
-                    stale.insert(revision.id.clone());
+                    stale.push(revision.id.clone());
                     chunks.append(&mut revision.chunks);
                 }
             }
             self.write_or_fail(reading, chunks, positions).await?;
+            Box::pin(self.relink(reading, &stale, positions)).await?;
         }
         Ok(())
     }

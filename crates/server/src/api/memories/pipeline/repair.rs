@@ -117,10 +117,10 @@ impl MemoriesRoom {
         for chunks in std::mem::take(&mut repair.chunks) {
             match chunks {
                 Chunks::Revised(revisions) => {
-                    Box::pin(self.settle_revised(reading, revisions, stale, positions)).await?;
+                    Box::pin(self.settle_revised(reading, revisions, positions)).await?;
                 }
                 Chunks::Imported(documents) => {
-                    Box::pin(self.settle_imported(reading, documents, stale, positions)).await?;
+                    Box::pin(self.settle_imported(reading, documents, positions)).await?;
                 }
                 Chunks::Merged(merged) => {
                     Box::pin(self.settle_merged(reading, &merged, stale, positions)).await?;

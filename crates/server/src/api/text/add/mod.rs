@@ -229,15 +229,15 @@ impl TextRoom {
         document: &MemoryId,
         positions: &mut Positions,
     ) -> Result<BTreeMap<MemoryId, (Option<Value>, Validity)>, Failure> {
-        let stored = self.all_chunks(reading, document.as_str(), false, positions);
-        let mut chunks = BTreeMap::new();
-        for memory in stored.await? {
-            chunks.insert(
-                input::memory_id("id", &memory.id)?,
-                (mark(&memory, CHUNK_DIGEST), memory.validity()),
-            );
-        }
-        Ok(chunks)
+        let (filter, mut chunks) = (chunks_of(document.as_str()), Vec::new());
+        let mut note = |memory: v1::Memory| {
+            let marks = (mark(&memory, CHUNK_DIGEST), memory.validity());
+            chunks.push((memory.id, marks));
+        };
+        self.visit_pages(reading, (&filter, false), &mut note, positions)
+            .await?;
+        let with_id = |(id, marks): (String, _)| Ok((input::memory_id("id", &id)?, marks));
+        chunks.into_iter().map(with_id).collect()
     }
 }
 
