@@ -100,6 +100,13 @@ impl ChangeSet {
         }
     }
 
+    /// Frees the old records, and those that were only read, which would otherwise stay until the command's run ends.
+    pub fn shrink(&mut self) {
+        self.memories.retain(|_, it| it.shrink());
+        self.edges.retain(|_, it| it.shrink());
+        self.edge_properties.retain(|_, it| it.shrink());
+    }
+
     /// The memories that are changed, or whose history is erased.
     pub fn changed_memories(&self) -> BTreeSet<MemoryHash> {
         let changed = self.memories.iter().filter(|(_, it)| it.is_changed());

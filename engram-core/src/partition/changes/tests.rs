@@ -38,7 +38,7 @@ fn followers_get_every_change_or_no_answer() {
     };
     let [mut changed, read] = [0, 0].map(|it| Touched::found(Properties::default(), it));
     changed.set(None);
-    let changes = ChangeSet {
+    let mut changes = ChangeSet {
         edge_properties: [(edge("changed"), changed), (edge("read"), read)].into(),
         ..ChangeSet::default()
     };
@@ -57,4 +57,8 @@ fn followers_get_every_change_or_no_answer() {
     tracker.note(&[&changes], [second, third], &batch);
     assert_eq!(tracker.between(third, second), None);
     assert_eq!(*keys.lock(), None);
+
+    changes.shrink();
+    assert!(changes.edge_properties.keys().eq([&edge("changed")]));
+    assert!(changes.edge_properties[&edge("changed")].before().is_none());
 }

@@ -48,6 +48,12 @@ impl<T> Touched<T> {
         self.changed = true;
     }
 
+    /// Frees the stored record, after which [`Self::before`] must not be called. Says whether the rest is needed.
+    pub(super) fn shrink(&mut self) -> bool {
+        self.replaced = None;
+        self.is_changed()
+    }
+
     pub fn existed(&self) -> bool {
         self.existed
     }

@@ -269,6 +269,7 @@ impl<'a> Step<'a> {
         self.write_edges();
         self.write_edge_properties();
         self.write_removals();
+        self.changes.shrink();
         for (id, record) in &self.changes.inserted {
             let key = keys::vector(self.partition, id.0);
             self.batch.put(Family::Vectors, key, keys::encode(record));
@@ -317,7 +318,6 @@ impl<'a> Step<'a> {
 
     fn write_memories(&mut self, crew: &dyn Crew) -> Result<(), StorageError> {
         let mut memories = std::mem::take(&mut self.changes.memories);
-        // The change set lasts as long as its run, so it keeps no memory that was only read.
         memories.retain(|_, it| it.is_changed());
         let changed = Vec::from_iter(&memories);
         let encoded = gather(crew, changed.len(), MEMORIES_PER_PIECE.get(), &|place| {
