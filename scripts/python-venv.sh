@@ -6,6 +6,7 @@ set -euo pipefail
 requirements="${1:-$(cd "$(dirname "$0")/.." && pwd)/python/requirements-dev.txt}"
 venv="${XDG_CACHE_HOME:-$HOME/.cache}/engram/${2:-python}-venv"
 if ! cmp -s "$requirements" "$venv/requirements.txt"; then
+  echo "Installing Python packages into $venv" >&2
   python3 -m venv "$venv" >&2
   programs=bin
   [[ ! -d $venv/Scripts ]] || programs=Scripts
