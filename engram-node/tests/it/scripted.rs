@@ -137,6 +137,11 @@ impl Script {
             let name = path.file_stem().unwrap().to_str().unwrap();
             Self::parse(name, &fs::read_to_string(&path).unwrap()).unwrap()
         };
+        if let Ok(name) = std::env::var("ENGRAM_SCRIPT") {
+            let path = PathBuf::from(format!("{SCRIPTS}/{name}.txt"));
+            assert!(path.is_file(), "ENGRAM_SCRIPT: there is no {path:?}");
+            return read(path).expand();
+        }
         fs::read_dir(SCRIPTS)
             .unwrap()
             .map(|entry| entry.unwrap().path())
@@ -189,8 +194,10 @@ impl Step {
         for (path, value) in &self.expected {
             let value = replace(&value.to_string(), &words);
             let value: Value = serde_json::from_str(&value).expect("JSON");
-            if select(&json, path).as_ref() != Some(&value) {
-                return Err(format!("expected {path} {value} in {json}"));
+            let found = select(&json, path);
+            if found.as_ref() != Some(&value) {
+                let found = found.map_or("nothing".to_owned(), |it| it.to_string());
+                return Err(format!("expected {path} {value}, found {found} in {json}"));
             }
         }
         Ok(())
@@ -319,7 +326,7 @@ fn a_wrong_value_and_a_mistyped_line_are_reported() {
     let play = Play::new(script, "local", Db::local());
     let failure = play.run(0).and_then(|()| play.run(1)).unwrap_err();
     assert!(
-        failure.starts_with("wrong.txt:2 on local: expected /count 1"),
+        failure.starts_with("wrong.txt:2 on local: expected /count 1, found 0"),
         "{failure}"
     );
     let mistyped = Script::parse("typo", "---\n$ count SPACE\ncount 1").err();
