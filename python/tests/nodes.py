@@ -81,8 +81,6 @@ class Node:
 
 
 def wait_until_formed(nodes):
-    """A node can vote before gossip finds it alive, and new partitions avoid it until then."""
-
     def sees_all(node):
         options = ["--output=json", f"--endpoint={node.address}", "--deadline=60s"]
         listed = json.loads(engram("cluster", "nodes", *options))["nodes"]

@@ -202,7 +202,7 @@ async fn greeter(
     membership: Membership,
     seams: Seams,
     addresses: AddressBook,
-    map: watch::Receiver<Arc<ClusterMap>>,
+    mut map: watch::Receiver<Arc<ClusterMap>>,
     greet: mpsc::Sender<Event>,
     stop: CancellationToken,
 ) {
@@ -251,9 +251,14 @@ async fn greeter(
                 }
             }
         }
+        drop(current);
+        // New partitions avoid a node until it is found alive, so one that joins is greeted at once.
+        let is_new = |node: &NodeId| *node != membership.local && !lookups.contains_key(node);
+        let joined = async { map.wait_for(|it| it.nodes.keys().any(is_new)).await.is_ok() };
         tokio::select! {
             biased;
             () = stop.cancelled() => return,
+            true = joined => {}
             () = seams.clock.sleep(GREETING_PERIOD) => {}
         }
     }

@@ -73,6 +73,62 @@ async fn three_nodes_meet_over_udp() {
     stop.cancel();
 }
 
+/// No sleep ends.
+struct StoppedClock;
+
+#[async_trait::async_trait]
+impl crate::seams::Clock for StoppedClock {
+    fn wall_millis(&self) -> u64 {
+        0
+    }
+
+    fn monotonic(&self) -> Duration {
+        Duration::ZERO
+    }
+
+    async fn sleep(&self, _: Duration) {
+        std::future::pending().await
+    }
+}
+
+#[tokio::test]
+async fn a_node_that_joins_is_found_alive_without_a_timer() {
+    let system = os::seams(RocksOptions::default());
+    let seams = Seams {
+        clock: Arc::new(StoppedClock),
+        ..system.clone()
+    };
+    let (publish, map) = watch::channel(Arc::new(ClusterMap::default()));
+    let (stop, mut nodes) = (CancellationToken::new(), Vec::new());
+    for n in 1..=3 {
+        let socket = seams.net.datagrams("127.0.0.1:0").await.expect("a port");
+        let address = socket.local_addr().expect("an address");
+        let options = MembershipOptions {
+            local: NodeId(n),
+            address,
+            incarnation: 1,
+            key: ClusterKey::derive(CLUSTER, None),
+            timing: SwimTiming::default(),
+        };
+        // A node starts to gossip before it has the map.
+        let (own, empty) = watch::channel(Arc::new(ClusterMap::default()));
+        let seen = if n == 1 { map.clone() } else { empty };
+        nodes.push((
+            Membership::start(options, &seams, socket, seen, stop.clone()),
+            own,
+        ));
+        tokio::task::yield_now().await;
+        publish.send_modify(|map| {
+            Arc::make_mut(map)
+                .nodes
+                .insert(NodeId(n), record(n, address));
+        });
+    }
+    let met = system.timeout(Duration::from_secs(60), all_alive(&nodes[0].0, &[2, 3]));
+    met.await.expect("the first node finds the others");
+    stop.cancel();
+}
+
 #[tokio::test]
 async fn datagrams_of_another_key_are_dropped_and_counted() {
     let recorder = PrometheusBuilder::new().build_recorder();
