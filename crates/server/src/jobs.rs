@@ -3,15 +3,21 @@
 //! A job does its work in runs. It keeps no durable state here: each run finds what is due in the partitions or in
 //! the cluster map, so a run that fails or is cut short is simply followed by another.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::seams::Seams;
 use futures::future::BoxFuture;
 use metrics::{Counter, Gauge};
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 /// A wait or a run of a job, with the state `S` that the job keeps between runs.
 pub type Step<S> = for<'a> fn(&'a mut S, &'a Job) -> BoxFuture<'a, ()>;
+
+/// The keys of the runs that [`Job::run_for`] has in progress.
+pub type Running<K> = Arc<Mutex<BTreeSet<K>>>;
 
 /// A handle to a job. All handles with one name share a status. The monitoring guide lists the names.
 #[derive(Clone)]
@@ -85,6 +91,21 @@ impl Job {
                 }
             }
         });
+    }
+
+    /// Starts a run in a task of its own, unless one for the same key is still in progress.
+    pub fn run_for<K>(&self, key: K, running: &Running<K>, work: BoxFuture<'static, ()>)
+    where
+        K: Copy + Ord + Send + 'static,
+    {
+        if running.lock().insert(key) {
+            let (job, running) = (self.clone(), Arc::clone(running));
+            self.spawn(Box::pin(async move {
+                let _run = job.begin_run();
+                work.await;
+                running.lock().remove(&key);
+            }));
+        }
     }
 
     /// Starts work that schedules its runs itself, and marks each with [`Self::begin_run`].
@@ -174,6 +195,21 @@ mod tests {
         assert_eq!(starts.next().await, Some(6));
         stop.cancel();
         assert_eq!(starts.next().await, None);
+    }
+
+    #[tokio::test]
+    async fn a_key_has_one_run_at_a_time() {
+        let (job, running) = (job(), Running::<u8>::default());
+        for _ in 0..2 {
+            let (sender, runs) = unbounded();
+            for key in [1, 1, 2] {
+                let sender = sender.clone();
+                let work = async move { sender.unbounded_send(key).unwrap() };
+                job.run_for(key, &running, Box::pin(work));
+            }
+            drop(sender);
+            assert_eq!(runs.collect::<Vec<u8>>().await, [1, 2]);
+        }
     }
 
     #[tokio::test]

@@ -1,14 +1,12 @@
 //! What every node does while the map has a split: it copies the parents that it leads, and passes
 //! on the edge changes that it holds for replaced ones.
 
-use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::{ClusterMap, ControlCommand, SpaceRecord, SplitChange};
 use engram_core::types::{NodeId, PartitionId, SpaceId};
-use futures::future::BoxFuture;
-use futures::stream::FuturesUnordered;
-use futures::{FutureExt as _, StreamExt as _};
+use tokio::sync::watch;
 
 use super::copy::Copying;
 use crate::api::WAIT_DEFAULT;
@@ -35,29 +33,36 @@ fn is_splitting(space: &SpaceRecord) -> bool {
 
 impl AdminRoom {
     pub(in crate::api) fn start_splits(&self) {
-        let upkeep = self.job("splits");
-        upkeep.spawn(Box::pin(self.clone().keep_splits(upkeep.clone())));
+        self.job("splits").whenever(
+            (
+                self.clone(),
+                self.router().watch_map(),
+                jobs::Running::default(),
+            ),
+            |(it, map, _), _| Box::pin(it.until_split_check(map)),
+            |(it, _, running), upkeep| Box::pin(async move { it.start_due_jobs(running, upkeep) }),
+        );
     }
 
-    async fn keep_splits(self, upkeep: jobs::Job) {
-        let (seams, mut watch) = (self.router().seams(), self.router().watch_map());
-        let mut running = BTreeSet::new();
-        let mut jobs: FuturesUnordered<BoxFuture<'_, Job>> = FuturesUnordered::new();
-        loop {
-            watch.mark_unchanged();
-            let map = self.router().map();
-            let splitting = Vec::from_iter(map.split_spaces().filter(|it| is_splitting(it)));
-            for job in splitting.iter().flat_map(|root| self.due_jobs(&map, root)) {
-                if running.insert(job) {
-                    jobs.push(self.run_job(job, &upkeep).boxed());
-                }
-            }
-            tokio::select! {
-                biased;
-                Some(job) = jobs.next() => drop(running.remove(&job)),
-                changed = watch.changed() => if changed.is_err() { return },
-                () = seams.clock.sleep(PERIOD), if !splitting.is_empty() => {}
-            }
+    /// Waits for the period or a change of the map, and then for as long as no space splits.
+    async fn until_split_check(&self, map: &mut watch::Receiver<Arc<ClusterMap>>) {
+        tokio::select! {
+            biased;
+            Ok(()) = map.changed() => {}
+            () = self.router().seams().clock.sleep(PERIOD) => {}
+        }
+        drop(
+            map.wait_for(|map| map.split_spaces().any(is_splitting))
+                .await,
+        );
+    }
+
+    fn start_due_jobs(&self, running: &jobs::Running<Job>, upkeep: &jobs::Job) {
+        let map = self.router().map();
+        let splitting = map.split_spaces().filter(|it| is_splitting(it));
+        for job in splitting.flat_map(|root| self.due_jobs(&map, root)) {
+            let work = self.clone().run_job(job, upkeep.clone());
+            upkeep.run_for(job, running, Box::pin(work));
         }
     }
 
@@ -82,8 +87,7 @@ impl AdminRoom {
         jobs
     }
 
-    async fn run_job(&self, job: Job, upkeep: &jobs::Job) -> Job {
-        let _run = upkeep.begin_run();
+    async fn run_job(self, job: Job, upkeep: jobs::Job) {
         let result = match job {
             Job::Copy(space, parent) => Box::pin(self.copy_parent(space, parent)).await,
             Job::Drain(space, parent, node) => Box::pin(self.drain(space, parent, node)).await,
@@ -94,7 +98,6 @@ impl AdminRoom {
         }
         let pause = if result.is_ok() { JOB_PAUSE } else { PERIOD };
         self.router().seams().clock.sleep(pause).await;
-        job
     }
 
     async fn copy_parent(&self, space: SpaceId, parent: PartitionId) -> Result<(), String> {

@@ -3,8 +3,6 @@
 //! It runs on the leader of the control group and keeps no state, so any later leader goes on. Two
 //! drivers at once do no harm: the map and the partitions refuse commands of an earlier round.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::{ControlCommand, PartitionRecord, Reembedding, SpaceRecord};
@@ -15,7 +13,6 @@ use engram_core::types::{MemoryHash, SpaceId};
 use engram_proto::convert::fixed;
 use engram_proto::peer::{UnstagedContent, UnstagedQuery};
 use futures::future::join_all;
-use parking_lot::Mutex;
 
 use super::{Tally, check};
 use crate::api::base::failure::Failure;
@@ -24,7 +21,7 @@ use crate::api::base::reads::unfit;
 use crate::api::memories::content::vectors::Embedder;
 use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
-use crate::jobs::Job;
+use crate::jobs::{Job, Running};
 
 /// How often the map is searched for changes of model without a driver.
 const LOOK_PERIOD: Duration = Duration::from_millis(500);
@@ -53,22 +50,18 @@ struct Round<'a> {
 
 impl TextRoom {
     pub(in crate::api) fn start_reembeds(&self) {
-        let (job, state) = (self.job("reembeds"), (self.clone(), Arc::default()));
+        let (job, state) = (self.job("reembeds"), (self.clone(), Running::default()));
         job.every(LOOK_PERIOD, state, |(it, driven), job| {
             Box::pin(async move { it.start_drivers(driven, job) })
         });
     }
 
-    fn start_drivers(&self, driven: &Arc<Mutex<BTreeSet<SpaceId>>>, job: &Job) {
+    fn start_drivers(&self, driven: &Running<SpaceId>, job: &Job) {
         let map = self.router().map();
         let changing = map.spaces.values().filter(|it| it.reembedding().is_some());
         for id in changing.map(|space| space.config.space) {
-            if self.driven_space(id).is_some() && driven.lock().insert(id) {
-                let (services, driven, driver) = (self.clone(), Arc::clone(driven), job.clone());
-                job.spawn(Box::pin(async move {
-                    Box::pin(services.drive(id, &driver)).await;
-                    driven.lock().remove(&id);
-                }));
+            if self.driven_space(id).is_some() {
+                job.run_for(id, driven, Box::pin(self.clone().drive(id, job.clone())));
             }
         }
     }
@@ -83,13 +76,12 @@ impl TextRoom {
         (self.inner.controls.leader() == Some(local)).then(|| space.clone())
     }
 
-    async fn drive(&self, id: SpaceId, driver: &Job) {
-        let _run = driver.begin_run();
+    async fn drive(self, id: SpaceId, driver: Job) {
         while let Some(space) = self.driven_space(id)
             && let Some(job) = space.reembedding()
         {
             let round = Round {
-                services: self,
+                services: &self,
                 space: &space,
                 job,
             };
