@@ -35,7 +35,6 @@ const RECHECK_PAUSE_MIN: Duration = Duration::from_secs(1);
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_hours(24);
 
 pub(super) struct Comparer {
-    pub job: Job,
     pub services: AdminRoom,
     pub consensus: Consensus,
     pub replicas: Arc<Replicas>,
@@ -51,12 +50,27 @@ struct Schedule {
     outvoted_since: Option<Duration>,
 }
 
+#[derive(Default)]
+struct Agenda {
+    schedules: BTreeMap<GroupId, Schedule>,
+    /// The group that the next run compares, with its partitions.
+    due: Option<(GroupId, BTreeSet<PartitionId>)>,
+}
+
 impl Comparer {
-    pub async fn run(self) {
+    pub fn start(self) {
+        self.services.job("comparer").whenever(
+            (self, Agenda::default()),
+            |(it, agenda), _| Box::pin(it.until_due(agenda)),
+            |(it, agenda), job| Box::pin(it.check_due(agenda, job)),
+        );
+    }
+
+    async fn until_due(&self, agenda: &mut Agenda) {
         let (seams, findings) = (self.services.router().seams(), self.replicas.findings());
-        let mut schedules: BTreeMap<GroupId, Schedule> = BTreeMap::new();
+        let schedules = &mut agenda.schedules;
         loop {
-            let groups = self.replicas.by_group();
+            let mut groups = self.replicas.by_group();
             schedules.retain(|group, _| groups.contains_key(group));
             let damaged = findings.take_newly_damaged();
             for (group, partitions) in &groups {
@@ -68,18 +82,22 @@ impl Comparer {
             }
             self.forget_departed();
             let now = self.now();
-            let due = schedules.iter_mut().filter(|(_, it)| it.due <= now);
-            match due.min_by_key(|(_, it)| (it.troubled_since.is_none(), it.due)) {
-                Some((group, schedule)) => {
-                    let _run = self.job.begin_run();
-                    *schedule = self.check(*group, &groups[group], *schedule).await;
-                }
-                None => {
-                    let next = schedules.values().map(|it| it.due - now).min();
-                    let found = findings.damage_found.notified();
-                    _ = seams.timeout(next.unwrap_or(self.interval), found).await;
-                }
+            let due = schedules.iter().filter(|(_, it)| it.due <= now);
+            let first = due.min_by_key(|(_, it)| (it.troubled_since.is_none(), it.due));
+            if let Some((group, _)) = first {
+                agenda.due = groups.remove_entry(group);
+                return;
             }
+            let next = schedules.values().map(|it| it.due - now).min();
+            let found = findings.damage_found.notified();
+            _ = seams.timeout(next.unwrap_or(self.interval), found).await;
+        }
+    }
+
+    async fn check_due(&self, agenda: &mut Agenda, job: &Job) {
+        if let Some((group, partitions)) = agenda.due.take() {
+            let schedule = agenda.schedules.entry(group).or_default();
+            *schedule = self.check(group, &partitions, *schedule, job).await;
         }
     }
 
@@ -110,6 +128,7 @@ impl Comparer {
         group: GroupId,
         partitions: &BTreeSet<PartitionId>,
         mut schedule: Schedule,
+        job: &Job,
     ) -> Schedule {
         let evidence = self.gather(group, partitions, schedule.outvoted_since);
         let decided = evidence.await.map(|evidence| decide(&evidence));
@@ -139,7 +158,7 @@ impl Comparer {
                     }
                     Err(error) => {
                         tracing::warn!(%group, %error, "a rebuild has to wait");
-                        self.job.record_failure();
+                        job.record_failure();
                     }
                 }
             }

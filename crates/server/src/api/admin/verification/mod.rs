@@ -15,7 +15,7 @@ use engram_cluster::replica::Replicas;
 
 use super::AdminRoom;
 
-/// Starts both loops. They end when the node takes no new calls.
+/// Starts both jobs. They end when the node takes no new calls.
 pub(crate) fn start(
     services: &AdminRoom,
     consensus: Consensus,
@@ -35,12 +35,11 @@ pub(crate) fn start(
     scrubber.job.clone().spawn(Box::pin(scrubber.run()));
     if let Some(interval) = config.verification.interval {
         let comparer = comparer::Comparer {
-            job: services.job("comparer"),
             services: services.clone(),
             consensus,
             replicas,
             interval,
         };
-        comparer.job.clone().spawn(Box::pin(comparer.run()));
+        comparer.start();
     }
 }
