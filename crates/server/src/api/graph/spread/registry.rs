@@ -22,7 +22,8 @@ use super::SPREAD_MESSAGE_BYTES_MAX;
 use super::inbox::{AMOUNTS_MAX, Inbox, Slot, inbox};
 use super::messages::Messenger;
 use super::part::{Doing, Part, Told, Trouble, Views, Word};
-use super::rounds::Rounds;
+use super::rounds::{Rounds, SWEEP_PERIOD};
+use crate::jobs::Job;
 
 /// Queries in which a node takes part at once with frames, and as many in rounds.
 pub(super) const PARTICIPANTS_MAX: usize = 128;
@@ -66,6 +67,7 @@ struct State {
     /// Up to which attempt a query was over before it had begun here.
     over: HashMap<QueryId, (u32, Deadline)>,
     coordinators: HashMap<QueryId, mpsc::Sender<Heard>>,
+    is_swept: bool,
 }
 
 struct Running {
@@ -334,10 +336,8 @@ impl Registry {
             && control.is_over
         {
             state.forget_over(query, attempt);
-            let is_noted = state.note_over(query, attempt, seams);
-            drop(state);
-            if is_noted {
-                self.forget_after(OVER_WAIT);
+            if state.note_over(query, attempt, seams) {
+                self.keep_swept(&mut state);
             }
             return Ok(());
         }
@@ -369,20 +369,21 @@ impl Registry {
         let until = Deadline::after(seams, EARLY_WAIT);
         let words = vec![word];
         state.early.insert((query, attempt), Early { until, words });
-        drop(state);
-        self.forget_after(EARLY_WAIT);
+        self.keep_swept(&mut state);
         Ok(())
     }
 
     /// What is late does not wait for the next word to be forgotten.
-    fn forget_after(&self, wait: Duration) {
-        let registry = self.clone();
-        self.seams()
-            .spawn("spread words without a start", async move {
-                let seams = registry.seams();
-                seams.clock.sleep(wait).await;
-                registry.inner.state.lock().forget_late(seams);
+    fn keep_swept(&self, state: &mut State) {
+        if !std::mem::replace(&mut state.is_swept, true) {
+            let registry = self.clone();
+            Job::new("spread-sweep", self.seams()).sweep(SWEEP_PERIOD, move |_| {
+                let mut state = registry.inner.state.lock();
+                state.forget_late(registry.seams());
+                state.is_swept = !state.early.is_empty() || !state.over.is_empty();
+                state.is_swept
             });
+        }
     }
 
     /// Gives a report to the coordinator here; none listens any more when the query is over.

@@ -30,7 +30,7 @@ use crate::api::WAIT_MAX;
 use crate::jobs::Job;
 
 /// How often queries are looked for whose coordinator has fallen silent.
-const SWEEP_PERIOD: Duration = Duration::from_secs(1);
+pub(super) const SWEEP_PERIOD: Duration = Duration::from_secs(1);
 
 /// How fresh the partitions of a round have to be. Those that it does not name may be stale.
 #[derive(Default)]
