@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::routing::{Deadline, Links, Pauses};
-use engram_cluster::seams::Seams;
+use engram_cluster::seams::{BoxFuture, Seams};
 use engram_cluster::transport::PeerChannel;
 use engram_core::spread::SpreadStart;
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
@@ -14,7 +14,7 @@ use engram_proto::peer::spread_server::Spread;
 use engram_proto::peer::{
     SpreadAnswer, SpreadFrameMessage, SpreadPosition, SpreadReportMessage, SpreadStartMessage,
 };
-use prost::Message as _;
+use prost::Message;
 use tonic::{Request, Response, Status};
 
 use super::part::{Views, Word};
@@ -27,6 +27,9 @@ const OFFER_WAIT: Duration = Duration::from_millis(2_500);
 
 /// How much longer an offer may take for the message's size.
 const ATTEMPT_BYTES_PER_MILLI: u64 = 16 << 10;
+
+type Call<M> =
+    fn(SpreadClient<PeerChannel>, M) -> BoxFuture<Result<Response<SpreadAnswer>, Status>>;
 
 /// Sends messages of spreads to other nodes.
 pub struct Messenger {
@@ -45,10 +48,6 @@ impl Messenger {
             links,
             attempt_wait,
         }
-    }
-
-    fn attempt_wait(&self, bytes: usize) -> Duration {
-        self.attempt_wait + Duration::from_millis(bytes as u64 / ATTEMPT_BYTES_PER_MILLI)
     }
 
     pub(super) fn channel(&self, node: NodeId) -> Result<PeerChannel, String> {
@@ -97,17 +96,9 @@ impl Messenger {
         message: SpreadFrameMessage,
         deadline: Deadline,
     ) -> Result<(), String> {
-        let wait = self.attempt_wait(message.encoded_len());
-        let wait = wait.min(deadline.left(&self.seams) / 2);
-        self.offer(deadline, || async {
-            let mut client = self.client(node)?;
-            taken(
-                self.seams
-                    .timeout(wait, Box::pin(client.deliver(message.clone())))
-                    .await,
-            )
-        })
-        .await
+        let call: Call<SpreadFrameMessage> =
+            |mut to, it| Box::pin(async move { to.deliver(it).await });
+        self.send(node, message, call, deadline).await
     }
 
     /// Offers a report until it is taken.
@@ -120,15 +111,23 @@ impl Messenger {
         message: SpreadReportMessage,
         deadline: Deadline,
     ) -> Result<(), String> {
-        let wait = self.attempt_wait(message.encoded_len());
-        let wait = wait.min(deadline.left(&self.seams) / 2);
+        let call: Call<SpreadReportMessage> =
+            |mut to, it| Box::pin(async move { to.report(it).await });
+        self.send(node, message, call, deadline).await
+    }
+
+    async fn send<M: Message + Clone>(
+        &self,
+        node: NodeId,
+        message: M,
+        call: Call<M>,
+        deadline: Deadline,
+    ) -> Result<(), String> {
+        let extra = Duration::from_millis(message.encoded_len() as u64 / ATTEMPT_BYTES_PER_MILLI);
+        let wait = (self.attempt_wait + extra).min(deadline.left(&self.seams) / 2);
         self.offer(deadline, || async {
-            let mut client = self.client(node)?;
-            taken(
-                self.seams
-                    .timeout(wait, Box::pin(client.report(message.clone())))
-                    .await,
-            )
+            let sent = call(self.client(node)?, message.clone());
+            taken(self.seams.timeout(wait, sent).await)
         })
         .await
     }
