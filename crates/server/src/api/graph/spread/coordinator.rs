@@ -12,7 +12,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use engram_cluster::control::{Point, SpaceRecord};
+use engram_cluster::control::{PartitionRecord, Point, SpaceRecord};
 use engram_cluster::routing::{Deadline, Pauses};
 use engram_cluster::seams::BoxFuture;
 use engram_cluster::telemetry;
@@ -62,11 +62,30 @@ const ONLY_ATTEMPT: u32 = 1;
 const EVENTS_MAX: usize = 64;
 
 /// The node chosen for each partition, and what it has shown of them.
-struct Route {
-    participants: Vec<ParticipantPlan>,
+#[derive(Default)]
+pub(super) struct Route {
+    served: BTreeMap<NodeId, Vec<PartitionPlan>>,
     positions: BTreeMap<NodeId, Views>,
     /// Partitions of which no replica answered in time.
     unreachable: Vec<PartitionPlan>,
+}
+
+impl Route {
+    pub fn assign(&mut self, space: &SpaceRecord, place: PartitionRecord, node: Option<NodeId>) {
+        let plan = PartitionPlan {
+            partition: place.id,
+            slots: space.slots_sought_in(place),
+        };
+        match node {
+            Some(node) => self.served.entry(node).or_default().push(plan),
+            None => self.unreachable.push(plan),
+        }
+    }
+
+    /// Whether the partitions are in several places. All that are unreachable count as one place.
+    pub fn is_scattered(&self) -> bool {
+        self.served.len() + self.unreachable.len().min(1) > 1
+    }
 }
 
 /// How an attempt ended without an answer.
@@ -98,17 +117,14 @@ impl Asked {
         Reading::new(&self.space, &self.freshness, self.deadline)
     }
 
-    fn plan(
-        &self,
-        (coordinator, attempt): (NodeId, u32),
-        (participants, unreachable): (Vec<ParticipantPlan>, Vec<PartitionPlan>),
-    ) -> SpreadPlan {
+    fn plan(&self, coordinator: NodeId, attempt: u32, route: &Route) -> SpreadPlan {
+        let participant = |(node, partitions)| ParticipantPlan { node, partitions };
         SpreadPlan {
             query: self.id,
             attempt,
             coordinator,
-            participants,
-            unreachable,
+            participants: route.served.clone().into_iter().map(participant).collect(),
+            unreachable: route.unreachable.clone(),
             mode: self.query.mode,
             parameters: self.query.parameters.clone(),
             filter: self.query.filter.clone(),
@@ -366,11 +382,11 @@ impl GraphRoom {
         let (router, seams) = (self.router(), self.router().seams());
         // Without a cut-off, the exact answer is also the best one that `async` can give.
         if let mode @ (SpreadMode::Exact | SpreadMode::Async { cut_off: 0 }) = asked.query.mode
-            && let Some(layout) = sparse::layout(router, &asked.space)
+            && let Some(route) = sparse::route(router, &asked.space)
         {
             let plan = SpreadPlan {
                 mode: SpreadMode::Exact,
-                ..asked.plan((router.local(), ONLY_ATTEMPT), layout)
+                ..asked.plan(router.local(), ONLY_ATTEMPT, &route)
             };
             match Box::pin(self.spread_in_rounds(plan, &asked.reading())).await {
                 Ok(Some(mut finished)) => {
@@ -440,13 +456,12 @@ impl GraphRoom {
             .route(&reading, allows_loss)
             .await
             .map_err(Lost::Final)?;
-        let layout = (route.participants.clone(), route.unreachable.clone());
-        let plan = asked.plan((self.router().local(), attempt.number), layout);
+        let plan = asked.plan(self.router().local(), attempt.number, &route);
         let mut lead = Lead::new(plan, self.state.spreads.clone())
             .map_err(|error| Lost::Final(Failure::Internal(error.to_string())))?;
         // Who works alone is not lost, only slow: another attempt would take as long.
         let local = self.router().local();
-        let is_alone = matches!(&*route.participants, [one] if one.node == local);
+        let is_alone = route.served.len() == 1 && route.served.contains_key(&local);
         let left = asked.deadline.left(seams);
         let share = match attempt.is_last || is_alone {
             true => LAST_SHARE,
@@ -564,41 +579,28 @@ impl GraphRoom {
             let read = read.await.map(|read| (read.node, read.position));
             (place, read)
         });
-        let mut plans: BTreeMap<NodeId, Vec<PartitionPlan>> = BTreeMap::new();
-        let mut positions: BTreeMap<NodeId, Views> = BTreeMap::new();
-        let (mut unreachable, mut failed) = (Vec::new(), None);
+        let (mut route, mut failed) = (Route::default(), None);
         for (place, read) in join_all(asked).await {
-            let plan = PartitionPlan {
-                partition: place.id,
-                slots: reading.space.slots_sought_in(*place),
-            };
             match read {
                 Ok((node, position)) => {
-                    plans.entry(node).or_default().push(plan);
-                    let views = positions.entry(node).or_default();
+                    route.assign(reading.space, *place, Some(node));
+                    let views = route.positions.entry(node).or_default();
                     views.positions.insert(place.id, position);
                     views.as_of_millis = as_of.map(|point| point.cursor.millis);
                 }
                 Err(failure) => {
                     tracing::debug!(partition = %place.id, ?failure, "no replica for a spread");
-                    unreachable.push(plan);
+                    route.assign(reading.space, *place, None);
                     failed.get_or_insert(failure);
                 }
             }
         }
         if let Some(failure) = failed
-            && (!allows_loss || plans.is_empty() || self.was_split(reading.space))
+            && (!allows_loss || route.served.is_empty() || self.was_split(reading.space))
         {
             return Err(failure);
         }
-        let participants = plans.into_iter();
-        let participants =
-            participants.map(|(node, partitions)| ParticipantPlan { node, partitions });
-        Ok(Route {
-            participants: participants.collect(),
-            positions,
-            unreachable,
-        })
+        Ok(route)
     }
 
     /// Those that do not take part, and why; and this node's own work, if nobody else takes part: it

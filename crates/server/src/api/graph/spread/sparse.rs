@@ -3,15 +3,14 @@
 //! # Cancel safety
 //! However it ends, the nodes that still hold the query are told to forget it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{ReadAt, Router};
 use engram_cluster::transport::PeerChannel;
 use engram_core::spread::{
-    Finished, Next, ParticipantPlan, PartitionPlan, QueryId, Round, RoundCoordinator, RoundReply,
-    SpreadPlan,
+    Finished, Next, QueryId, Round, RoundCoordinator, RoundReply, SpreadPlan,
 };
 use engram_core::types::{NodeId, Release};
 use engram_proto::peer::spread_rounds_client::SpreadRoundsClient;
@@ -22,6 +21,7 @@ use futures::future::try_join_all;
 use tonic::Status;
 
 use super::SPREAD_MESSAGE_BYTES_MAX;
+use super::coordinator::Route;
 use super::messages::positions_to_wire;
 use super::registry::Traffic;
 use super::rounds::Wanted;
@@ -63,28 +63,16 @@ impl Drop for Holders<'_> {
 /// The node that would be asked for each partition, and the partitions that have none.
 ///
 /// `None` where rounds save nothing or cannot run: one node has all partitions, the past is read, or some nodes are too old.
-pub(super) fn layout(
-    router: &Router,
-    space: &SpaceRecord,
-) -> Option<(Vec<ParticipantPlan>, Vec<PartitionPlan>)> {
+pub(super) fn route(router: &Router, space: &SpaceRecord) -> Option<Route> {
     if space.partitions.len() == 1 || space.as_of.is_some() || router.map().release < Release::THIRD
     {
         return None;
     }
-    let (mut served, mut unreachable) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+    let mut route = Route::default();
     for place in &space.partitions {
-        let plan = PartitionPlan {
-            partition: place.id,
-            slots: place.slots,
-        };
-        match router.nearest(*place) {
-            Some(node) => served.entry(node).or_default().push(plan),
-            None => unreachable.push(plan),
-        }
+        route.assign(space, *place, router.nearest(*place));
     }
-    let has_several = served.len() + unreachable.len().min(1) > 1;
-    let participant = |(node, partitions)| ParticipantPlan { node, partitions };
-    has_several.then(|| (served.into_iter().map(participant).collect(), unreachable))
+    route.is_scattered().then_some(route)
 }
 
 impl GraphRoom {
