@@ -3,7 +3,6 @@
 use engram_cluster::routing::Deadline;
 use engram_proto::peer::ConflictsQuery;
 use engram_proto::v1;
-use futures::future::try_join_all;
 
 use super::GraphRoom;
 use crate::api::base::failure::Failure;
@@ -29,12 +28,10 @@ impl GraphRoom {
         input::at_most("the limit", "conflicts", limit as usize, CONFLICTS_MAX)?;
         let space = self.space(&request.space, deadline).await?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let places = space.partitions.iter();
-        let asked = places.map(|place| self.ask(&reading, *place, ConflictsQuery { limit }));
         let mut response = v1::ListConflictsResponse::default();
-        for part in try_join_all(asked).await? {
-            response.total += part.answer.total;
-            response.conflicts.extend(part.answer.conflicts);
+        for part in self.ask_all(&reading, ConflictsQuery { limit }).await? {
+            response.total += part.total;
+            response.conflicts.extend(part.conflicts);
         }
         Ok(response)
     }

@@ -4,13 +4,13 @@ use engram_cluster::routing::{Deadline, Refusal, api_edge};
 use engram_core::limits::NEIGHBORS_MAX;
 use engram_core::partition::{self, Partition};
 use engram_core::planted;
-use engram_proto::convert::DecodeError;
+use engram_core::walk::WalkDirection;
 use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
-use engram_proto::v1::{self, neighbors_request::Direction};
+use engram_proto::v1;
 use prost::Message as _;
 
-use super::GraphRoom;
-use crate::api::base::failure::{Failure, InputError};
+use super::{GraphRoom, walk};
+use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::partition_read::{PartitionRead, check_size, relations};
 use crate::api::base::reads::Reading;
@@ -26,23 +26,13 @@ impl GraphRoom {
         deadline: Deadline,
     ) -> Result<v1::NeighborsResponse, Failure> {
         input::memory_id("the memory's id", &request.id)?;
-        request
-            .relations
-            .iter()
-            .try_for_each(|name| input::relation(name).map(drop))?;
+        relations(&request.relations)?;
         let limit = match request.limit as usize {
             0 => NEIGHBORS_DEFAULT,
             limit => limit,
         };
         input::at_most("the limit", "edges", limit, NEIGHBORS_MAX)?;
-        let direction = match Direction::try_from(request.direction) {
-            Ok(Direction::Unspecified) => Direction::Out,
-            Ok(direction) => direction,
-            Err(_) => {
-                let error = DecodeError::NotUnderstood("the direction");
-                return Err(InputError::Decode(error).into());
-            }
-        };
+        let direction = walk::direction(request.direction)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
         let reading = Reading::new(&space, &freshness, deadline);
@@ -64,7 +54,7 @@ impl GraphRoom {
         &self,
         reading: &Reading<'_>,
         query: NeighborsQuery,
-        direction: Direction,
+        direction: WalkDirection,
         limit: usize,
     ) -> Result<v1::NeighborsResponse, Failure> {
         let mut fetch = v1::Edge::to_fetch(limit);
@@ -121,7 +111,7 @@ impl GraphRoom {
         loop {
             let mut positions = Positions::default();
             let fetched = self
-                .fetch_neighbors(reading, &query, Direction::Both, &mut positions)
+                .fetch_neighbors(reading, &query, WalkDirection::Both, &mut positions)
                 .await;
             match fetched {
                 Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
@@ -135,15 +125,15 @@ impl GraphRoom {
         &self,
         reading: &Reading<'_>,
         query: &NeighborsQuery,
-        direction: Direction,
+        direction: WalkDirection,
         positions: &mut Positions,
     ) -> Result<(Vec<v1::Edge>, Option<f64>), Failure> {
         let mut asked = Vec::new();
-        if direction != Direction::In {
+        if direction != WalkDirection::In {
             let slot = input::memory_id("the memory's id", &query.id)?.hash_slot();
             asked.push((reading.space.partition_of(slot), query.clone()));
         }
-        if direction != Direction::Out {
+        if direction != WalkDirection::Out {
             // Incoming edges are indexed where they begin, which can be any partition.
             let incoming = NeighborsQuery {
                 incoming: true,

@@ -109,7 +109,7 @@ impl GraphRoom {
             request.relations.len(),
             SPREAD_RELATIONS_MAX,
         )?;
-        (request.relations.iter()).try_for_each(|name| input::relation(name).map(drop))?;
+        let followed = relations(&request.relations)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
         let reading = Reading::new(&space, &freshness, deadline);
@@ -117,9 +117,8 @@ impl GraphRoom {
         let key = match (space.scope(), self.pack()) {
             (Some(_), _) => None,
             (None, Some(pack)) => {
-                let relations = relations(&request.relations)?;
                 return Ok(self
-                    .in_time(deadline, Box::pin(pack.reaches(&ids, &relations)))
+                    .in_time(deadline, Box::pin(pack.reaches(&ids, &followed)))
                     .await??);
             }
             (None, None) => self.current_key(&reading, &request.relations).await?,

@@ -23,6 +23,7 @@ use engram_proto::v1::nearest_seeds::Query as Near;
 use futures::future::join_all;
 
 use super::parameters::{LIMIT_MAX, Query};
+use crate::api::base::extensions::within;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::nearest::{compared_with, merged, nothing_to_be_near_to};
@@ -69,15 +70,7 @@ impl Weights {
     fn of(nearest: &v1::NearestSeeds) -> Result<Self, InputError> {
         let weight = |what, given: Option<f64>| {
             let given = given.unwrap_or(WEIGHT_DEFAULT);
-            if (0.0..=1.0).contains(&given) {
-                return Ok(given);
-            }
-            Err(InputError::OutOfRange {
-                what,
-                actual: given,
-                min: 0.0,
-                max: 1.0,
-            })
+            within(what, given, (0.0, 1.0)).map(|()| given)
         };
         let weights = Self {
             similarity: weight("the similarity weight", nearest.similarity_weight)?,

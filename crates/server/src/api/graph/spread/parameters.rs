@@ -1,6 +1,6 @@
 //! From a client's spread request to what engram-core runs.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use engram_core::limits::{ACTIVATED_MAX, ACTIVATION_MAX, RECALL_LIMIT_MAX, SEEDS_MAX};
 use engram_core::spread::{
@@ -13,8 +13,10 @@ use engram_proto::v1;
 
 use super::super::walk;
 use super::reinforce::Reinforcement;
+use crate::api::base::extensions::within;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
+use crate::api::base::partition_read::relations;
 
 pub const HOPS_DEFAULT: u32 = 3;
 const LIMIT_DEFAULT: u32 = 100;
@@ -135,8 +137,7 @@ fn parameters(request: &v1::SpreadRequest) -> Result<SpreadParameters, InputErro
         Ok(v1::Normalization::None) => Normalization::None,
         Err(_) => return Err(DecodeError::NotUnderstood("the normalization").into()),
     };
-    let relations = request.relations.iter().map(|name| input::relation(name));
-    let relations: BTreeSet<_> = relations.collect::<Result<_, _>>()?;
+    let relations = relations(&request.relations)?;
     let factor = |(name, factor): (&String, &f64)| {
         Ok::<_, InputError>((
             input::relation(name)?,
@@ -186,16 +187,8 @@ fn parameters(request: &v1::SpreadRequest) -> Result<SpreadParameters, InputErro
 
 /// Fixed-point activation, rounded down.
 fn amount(what: &'static str, value: f64) -> Result<u64, InputError> {
-    if (0.0..=ACTIVATION_MAX).contains(&value) {
-        Ok((value * ONE as f64).floor() as u64)
-    } else {
-        Err(InputError::OutOfRange {
-            what,
-            actual: value,
-            min: 0.0,
-            max: ACTIVATION_MAX,
-        })
-    }
+    within(what, value, (0.0, ACTIVATION_MAX))?;
+    Ok((value * ONE as f64).floor() as u64)
 }
 
 #[cfg(test)]
