@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use engram_cluster::control::members::voters_due;
 use engram_cluster::control::{
-    ClusterMap, ControlCommand, ControlOutcome, ControlRefusal, GroupRecord, MoveCause, NewMove,
-    NodeState, PartitionRecord,
+    ClusterMap, ControlCommand, ControlOutcome, ControlRefusal, GroupRecord, MoveCause, NodeState,
+    PartitionRecord,
 };
 use engram_cluster::placement::health::snapshot;
 use engram_cluster::placement::manager::start;
@@ -132,14 +132,7 @@ impl AdminRoom {
         let shown = api_move(&map, &sizes, &planned);
         let mut id = 0;
         if !request.dry_run {
-            let now_millis = self.router().seams().clock.wall_millis();
-            let command = ControlCommand::StartMove(NewMove {
-                group: planned.group,
-                expected: planned.from,
-                goal: planned.goal,
-                cause: planned.cause,
-                now_millis,
-            });
+            let command = start(planned, self.router().seams().clock.wall_millis());
             if let ControlOutcome::MoveStarted { id: started } =
                 self.control(command, deadline).await?
             {

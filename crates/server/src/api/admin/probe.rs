@@ -4,16 +4,15 @@
 //! data), then the partition is read linearizably.
 
 use engram_cluster::control::{ControlCommand, ControlOutcome, PartitionRecord};
-use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt};
 use engram_core::command::PartitionCommand;
 use engram_core::types::MarkId;
-use engram_proto::peer::StatusQuery;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
 use super::AdminRoom;
 use crate::api::base::failure::Failure;
+use crate::api::base::survey::status_query;
 
 /// Partitions that are probed at once.
 const PROBES_IN_FLIGHT_MAX: usize = 16;
@@ -28,13 +27,8 @@ impl AdminRoom {
             self.space(&request.space, deadline).await?;
         }
         let map = self.router().map();
-        let wait = deadline.left(self.router().seams());
-        let reply = self
-            .inner
-            .controls
-            .execute(ControlCommand::AllocateMark, wait)
-            .await?;
-        let ControlOutcome::MarkAllocated { mark } = reply.outcome? else {
+        let outcome = self.control(ControlCommand::AllocateMark, deadline).await?;
+        let ControlOutcome::MarkAllocated { mark } = outcome else {
             let reason = "a mark was asked for, something else came";
             return Err(Failure::Internal(reason.into()));
         };
@@ -82,7 +76,7 @@ impl AdminRoom {
         }
         let written = clock.monotonic();
         probe.write_micros = written.saturating_sub(begun).as_micros() as u64;
-        let query = StatusQuery::default().into_read_query();
+        let query = status_query();
         let read = self
             .router()
             .read(place, &query, &ReadAt::Linearizable, deadline)

@@ -29,13 +29,8 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::VerifyResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
-        let wait = deadline.left(self.router().seams());
-        let reply = self
-            .inner
-            .controls
-            .execute(ControlCommand::AllocateMark, wait)
-            .await?;
-        let ControlOutcome::MarkAllocated { mark } = reply.outcome? else {
+        let outcome = self.control(ControlCommand::AllocateMark, deadline).await?;
+        let ControlOutcome::MarkAllocated { mark } = outcome else {
             return Err(Failure::Internal(
                 "unexpected response to a verification request".into(),
             ));
