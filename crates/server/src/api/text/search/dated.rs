@@ -4,7 +4,7 @@
 //! So such a hit is also compared with the question without its dates. The ranking stays as it is.
 
 use engram_core::search::conversation::REPORTED_WITHIN_MILLIS;
-use engram_core::time::{NamedPeriod, Now};
+use engram_core::time::{NamedPeriod, Now, Period};
 use engram_proto::convert::question_to_peer;
 use engram_proto::v1;
 
@@ -66,15 +66,17 @@ impl TextRoom {
 
 /// It was said in the period, or states a validity that overlaps it.
 fn is_of(named: NamedPeriod, memory: &v1::Memory) -> bool {
+    let is_within = |millis| named.distance(millis, REPORTED_WITHIN_MILLIS) == 0;
+    was_valid_in(named.period, memory)
+        .unwrap_or_else(|| memory.stated_millis().is_some_and(is_within))
+}
+
+/// `None` if the memory states no validity.
+pub(super) fn was_valid_in(period: Period, memory: &v1::Memory) -> Option<bool> {
     let validity = memory.validity();
-    match (validity.from, validity.to) {
-        (None, None) => (memory.stated_millis())
-            .is_some_and(|it| named.distance(it, REPORTED_WITHIN_MILLIS) == 0),
-        (from, to) => {
-            from.is_none_or(|it| it < named.period.end)
-                && to.is_none_or(|it| it > named.period.start)
-        }
-    }
+    validity.from.or(validity.to)?;
+    let has_begun = validity.from.is_none_or(|it| it < period.end);
+    Some(has_begun && validity.to.is_none_or(|it| it > period.start))
 }
 
 /// Empty if nothing else is left.

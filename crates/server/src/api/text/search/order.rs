@@ -11,6 +11,7 @@ use engram_core::types::{MemoryHash, Metric};
 use engram_proto::peer::ScoredMemory;
 use engram_proto::v1;
 
+use super::dated::was_valid_in;
 use super::{Ranked, Rounds};
 use crate::api::base::failure::Failure;
 use crate::api::text::TextRoom;
@@ -137,12 +138,7 @@ fn asks_for_the_present(question: &str) -> bool {
 /// A hit that was not valid in the period yields its place to the best one below it that states a validity in the period.
 /// So what holds now stays near the place that its text has earned.
 fn put_versions_of_the_period_first(hits: &mut [v1::RetrievalHit], period: Period) {
-    let held_then = |hit: &v1::RetrievalHit| {
-        let validity = hit.memory.as_ref()?.validity();
-        validity.from.or(validity.to)?;
-        let has_begun = validity.from.is_none_or(|it| it < period.end);
-        Some(has_begun && validity.to.is_none_or(|it| it > period.start))
-    };
+    let held_then = |hit: &v1::RetrievalHit| was_valid_in(period, hit.memory.as_ref()?);
     let mut held = Vec::from_iter(hits.iter().map(held_then));
     let scores = Vec::from_iter(hits.iter().map(|it| it.score));
     let mut at = 0;
