@@ -10,13 +10,14 @@ use tonic::transport::Channel;
 use crate::MESSAGE_BYTES_MAX;
 use crate::call::{Call, Patience, Route, send_read, send_write};
 use crate::error::{Error, Outcome};
+use crate::import::records::Batcher;
 use crate::memories::SpaceClient;
 use crate::session::Session;
 use crate::text::ADD_REQUEST_DEADLINE;
 
 /// Messages of one request, and their bytes: what a slow model embeds well within the deadline.
 const BATCH_MESSAGES: usize = 128;
-const BATCH_BYTES: usize = 512 << 10;
+const BATCH_BYTES: u64 = 512 << 10;
 
 fn conversations(channel: Channel) -> ConversationsClient<Channel> {
     ConversationsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
@@ -51,16 +52,12 @@ impl SpaceClient {
             ..Default::default()
         };
         let positions = Session::default();
-        let mut left = std::mem::take(&mut request.messages).into_iter().peekable();
-        while left.peek().is_some() {
-            let (mut batch, mut bytes) = (request.clone(), 0);
-            while batch.messages.len() < BATCH_MESSAGES
-                && bytes < BATCH_BYTES
-                && let Some(message) = left.next()
-            {
-                bytes += message.encoded_len();
-                batch.messages.push(message);
-            }
+        let mut left = std::mem::take(&mut request.messages).into_iter();
+        let mut batcher = Batcher::new(BATCH_MESSAGES, BATCH_BYTES);
+        while let Some(messages) = batcher.fill(&mut left, |it: &v1::Value| it.encoded_len() as u64)
+        {
+            let mut batch = request.clone();
+            batch.messages = messages;
             batch.continuation = continuation_of(&batch, &total.continuation);
             let answer = Box::pin(patient.add_batch(batch))
                 .await

@@ -69,7 +69,7 @@ pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};
 #[doc(hidden)]
-pub use import::records::{Records, batches};
+pub use import::records::{Batcher, Records, batches};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
 #[doc(hidden)]

@@ -1,5 +1,7 @@
 //! How the tools write records in batches. Files, diffs, backups, packs and the code index are
 //! sources of [`Records`], and an [`Importer`] sends each batch with the call that can carry it.
+//! Documents and messages are cut by the same [`Batcher`], but have calls of their own: the node
+//! makes records of them, and answers for each one.
 
 use std::pin::pin;
 
@@ -22,7 +24,57 @@ pub enum Records {
     Updates(Vec<v1::UpdateRequest>),
 }
 
-/// Cuts `items` into batches. A batch ends with the item that brings its weight to `target`.
+/// Collects items into batches. A batch ends at `items_max` items, or with the item that brings its
+/// weight to `target`. No batch is empty.
+#[doc(hidden)]
+pub struct Batcher<T> {
+    items: Vec<T>,
+    weight: u64,
+    items_max: usize,
+    target: u64,
+}
+
+impl<T> Batcher<T> {
+    pub fn new(items_max: usize, target: u64) -> Self {
+        Self {
+            items: Vec::new(),
+            weight: 0,
+            items_max,
+            target,
+        }
+    }
+
+    /// Returns the batch that `item` completes.
+    #[must_use]
+    pub fn push(&mut self, item: T, weight: u64) -> Option<Vec<T>> {
+        self.items.push(item);
+        self.weight += weight;
+        let is_full = self.items.len() >= self.items_max || self.weight >= self.target;
+        if is_full { self.take() } else { None }
+    }
+
+    /// Ends the current batch.
+    #[must_use]
+    pub fn take(&mut self) -> Option<Vec<T>> {
+        self.weight = 0;
+        (!self.items.is_empty()).then(|| std::mem::take(&mut self.items))
+    }
+
+    /// Takes the next batch from `items`.
+    pub(crate) fn fill(
+        &mut self,
+        items: &mut impl Iterator<Item = T>,
+        weight: impl Fn(&T) -> u64,
+    ) -> Option<Vec<T>> {
+        let full = items.find_map(|item| {
+            let weight = weight(&item);
+            self.push(item, weight)
+        });
+        full.or_else(|| self.take())
+    }
+}
+
+/// Cuts `items` into batches by their weight alone.
 #[doc(hidden)]
 pub fn batches<T>(
     items: impl IntoIterator<Item = T>,
@@ -30,17 +82,8 @@ pub fn batches<T>(
     weight: impl Fn(&T) -> u64,
 ) -> impl Iterator<Item = Vec<T>> {
     let mut items = items.into_iter().fuse();
-    std::iter::from_fn(move || {
-        let (mut batch, mut sum) = (Vec::new(), 0);
-        for item in items.by_ref() {
-            sum += weight(&item);
-            batch.push(item);
-            if sum >= target {
-                break;
-            }
-        }
-        (!batch.is_empty()).then_some(batch)
-    })
+    let mut batcher = Batcher::new(usize::MAX, target);
+    std::iter::from_fn(move || batcher.fill(&mut items, &weight))
 }
 
 impl Importer {

@@ -1,6 +1,6 @@
 //! Sends documents in batches, and then the removals.
 
-use engram_client::{Error, ErrorKind, SpaceClient, types as v1};
+use engram_client::{Batcher, Error, ErrorKind, SpaceClient, types as v1};
 use indicatif::ProgressBar;
 
 use super::summary::Summary;
@@ -9,17 +9,15 @@ use crate::terminal::failure::Failure;
 /// Documents that `add` sends or removes in one batch.
 const BATCH_DOCUMENTS_MAX: usize = 256;
 /// Bytes at which a batch of `add` is full: some seconds of work for the built-in model.
-const BATCH_BYTES_MAX: usize = 512 << 10;
+const BATCH_BYTES_MAX: u64 = 512 << 10;
 
 pub(super) struct Sender<'a> {
     space: &'a SpaceClient,
     without_links: bool,
     bar: ProgressBar,
     pub summary: &'a mut Summary,
-    documents: Vec<v1::Document>,
-    /// The file and line of each of `documents`.
-    places: Vec<String>,
-    bytes: usize,
+    /// Each document with its file and line.
+    batcher: Batcher<(v1::Document, String)>,
 }
 
 impl<'a> Sender<'a> {
@@ -34,25 +32,23 @@ impl<'a> Sender<'a> {
             without_links,
             bar,
             summary,
-            documents: Vec::new(),
-            places: Vec::new(),
-            bytes: 0,
+            batcher: Batcher::new(BATCH_DOCUMENTS_MAX, BATCH_BYTES_MAX),
         }
     }
 
     pub async fn push(&mut self, document: v1::Document, place: String) -> Result<(), Failure> {
-        self.bytes += size(&document);
-        self.documents.push(document);
-        self.places.push(place);
-        if self.documents.len() >= BATCH_DOCUMENTS_MAX || self.bytes >= BATCH_BYTES_MAX {
-            self.flush().await?;
+        let bytes = size(&document) as u64;
+        if let Some(batch) = self.batcher.push((document, place), bytes) {
+            self.store(batch).await?;
         }
         Ok(())
     }
 
     /// Sends what is left, and removes `gone` once all of that is stored.
     pub async fn finish(mut self, gone: &[String]) -> Result<(), Failure> {
-        self.flush().await?;
+        if let Some(batch) = self.batcher.take() {
+            self.store(batch).await?;
+        }
         for ids in gone.chunks(BATCH_DOCUMENTS_MAX) {
             let request = v1::AddRequest {
                 remove: ids.to_vec(),
@@ -66,15 +62,8 @@ impl<'a> Sender<'a> {
         Ok(())
     }
 
-    async fn flush(&mut self) -> Result<(), Failure> {
-        let (documents, places) = (
-            std::mem::take(&mut self.documents),
-            std::mem::take(&mut self.places),
-        );
-        self.bytes = 0;
-        if documents.is_empty() {
-            return Ok(());
-        }
+    async fn store(&mut self, batch: Vec<(v1::Document, String)>) -> Result<(), Failure> {
+        let (documents, places): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         match self.send(documents.clone()).await {
             Err(error) if error.kind == ErrorKind::Invalid => {}
             sent => return sent.map_err(Failure::of_steps),

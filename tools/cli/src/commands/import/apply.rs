@@ -1,6 +1,6 @@
 //! `engram import` of a diff. The whole file is checked before its first operation is sent.
 
-use engram_client::{Error, Outcome, Records, SpaceClient, types as v1};
+use engram_client::{Batcher, Error, Outcome, Records, SpaceClient, types as v1};
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
@@ -18,7 +18,7 @@ use crate::terminal::progress::{Progress, thousands};
 
 /// A batch is sent once it has this many operations, or their lines have this many bytes.
 const BATCH_OPERATIONS: usize = 256;
-const BATCH_BYTES: usize = 1 << 20;
+const BATCH_BYTES: u64 = 1 << 20;
 /// Deletions that are sent at once.
 const DELETIONS_IN_FLIGHT: usize = 32;
 
@@ -130,9 +130,8 @@ async fn apply(
     let mut batch = Batch {
         space,
         file: operations.file.clone(),
-        operations: Vec::new(),
-        lines: Vec::new(),
-        bytes: 0,
+        kind: None,
+        batcher: Batcher::new(BATCH_OPERATIONS, BATCH_BYTES),
         has_sent: false,
     };
     while let Some((operation, line, bytes)) = operations.next()? {
@@ -146,7 +145,7 @@ async fn apply(
         }
         bar.inc(1);
     }
-    batch.send().await?;
+    batch.flush().await?;
     bar.finish_and_clear();
     Ok(())
 }
@@ -166,34 +165,32 @@ fn observations(mut write: v1::EdgeWrite) -> impl Iterator<Item = v1::EdgeWrite>
 struct Batch {
     space: SpaceClient,
     file: String,
-    operations: Vec<Operation>,
-    lines: Vec<u64>,
-    bytes: usize,
+    kind: Option<Kind>,
+    /// Each operation with its line.
+    batcher: Batcher<(Operation, u64)>,
     has_sent: bool,
 }
 
 impl Batch {
     async fn push(&mut self, operation: Operation, line: u64, bytes: usize) -> Result<(), Failure> {
-        let kind: Option<Kind> = self.operations.first().map(Operation::kind);
-        let is_full = self.lines.len() >= BATCH_OPERATIONS || self.bytes + bytes > BATCH_BYTES;
-        if is_full || kind != Some(operation.kind()) {
-            self.send().await?;
+        if self.kind.replace(operation.kind()) != Some(operation.kind()) {
+            self.flush().await?;
         }
-        self.operations.push(operation);
-        self.lines.push(line);
-        self.bytes += bytes;
-        Ok(())
+        match self.batcher.push((operation, line), bytes as u64) {
+            Some(batch) => self.send(batch).await,
+            None => Ok(()),
+        }
     }
 
-    async fn send(&mut self) -> Result<(), Failure> {
-        let (operations, lines) = (
-            std::mem::take(&mut self.operations),
-            std::mem::take(&mut self.lines),
-        );
-        self.bytes = 0;
-        if operations.is_empty() {
-            return Ok(());
+    async fn flush(&mut self) -> Result<(), Failure> {
+        match self.batcher.take() {
+            Some(batch) => self.send(batch).await,
+            None => Ok(()),
         }
+    }
+
+    async fn send(&mut self, batch: Vec<(Operation, u64)>) -> Result<(), Failure> {
+        let (operations, lines): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         let mut failure = match Box::pin(write(&self.space, operations)).await {
             Ok(None) => {
                 self.has_sent = true;
