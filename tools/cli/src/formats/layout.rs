@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::Path;
 
+use engram_backup::{DecayEntry, SpaceEntry};
 use engram_client::types as v1;
 use serde::{Deserialize, Serialize};
 use v1::decay::{Exponential, Law, PowerLaw};
@@ -48,7 +49,7 @@ pub struct Settings {
     ef_construction: u32,
     quantization: String,
     embedding_model: String,
-    decay: Option<Decay>,
+    decay: Option<DecayEntry>,
     refuse_local_fallback: bool,
     /// This and `keywords` are written only for a space that has them, so that earlier programs
     /// read the other exports.
@@ -60,12 +61,10 @@ pub struct Settings {
     refractory_millis: Option<u64>,
 }
 
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-enum Decay {
-    Exponential { half_life_millis: u64 },
-    PowerLaw { scale_millis: u64, exponent: f64 },
-}
+/// A setting, and its value that this release does not know.
+#[derive(Debug, thiserror::Error)]
+#[error("unknown {0} {1:?}")]
+pub struct UnknownSetting(pub &'static str, pub String);
 
 impl Manifest {
     /// `None` for an export of release 0.1.
@@ -126,18 +125,7 @@ impl Settings {
             ef_construction,
             quantization: quantization_name(space.quantization()).to_owned(),
             embedding_model,
-            decay: decay.and_then(|decay| decay.law).map(|law| match law {
-                Law::Exponential(Exponential { half_life_millis }) => {
-                    Decay::Exponential { half_life_millis }
-                }
-                Law::PowerLaw(PowerLaw {
-                    scale_millis,
-                    exponent,
-                }) => Decay::PowerLaw {
-                    scale_millis,
-                    exponent,
-                },
-            }),
+            decay: decay.and_then(|decay| decay.law).map(decay_entry),
             refuse_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
             embedder,
             keywords,
@@ -145,20 +133,38 @@ impl Settings {
         }
     }
 
+    pub fn of_backup(space: &SpaceEntry) -> Self {
+        Self {
+            dimension: space.dimension,
+            metric: space.metric.clone(),
+            partitions: space.partitions.len() as u32,
+            replicas: space.replicas,
+            m: space.m,
+            ef_construction: space.ef_construction,
+            quantization: space.quantization.clone(),
+            embedding_model: space.embedding_model.clone(),
+            decay: space.decay.clone(),
+            refuse_local_fallback: space.refuses_local_fallback,
+            embedder: space.embedder.clone(),
+            keywords: space.keywords,
+            refractory_millis: space.refractory_millis,
+        }
+    }
+
     /// The request that creates a space with these settings.
-    pub fn request(&self, name: &str) -> Result<v1::CreateSpaceRequest, String> {
+    pub fn request(&self, name: &str) -> Result<v1::CreateSpaceRequest, UnknownSetting> {
         let mut metrics = [v1::Metric::Cosine, v1::Metric::Dot, v1::Metric::L2].into_iter();
         let metric = metrics.find(|it| metric_name(*it) == self.metric);
-        let metric = metric.ok_or_else(|| format!("unknown metric {:?}", self.metric))?;
+        let metric = metric.ok_or_else(|| UnknownSetting("metric", self.metric.clone()))?;
         let quantization = (0..)
             .map_while(|number| v1::Quantization::try_from(number).ok())
             .find(|it| quantization_name(*it) == self.quantization)
-            .ok_or_else(|| format!("unknown quantization {:?}", self.quantization))?;
-        let law = self.decay.map(|decay| match decay {
-            Decay::Exponential { half_life_millis } => {
+            .ok_or_else(|| UnknownSetting("quantization", self.quantization.clone()))?;
+        let law = self.decay.as_ref().map(|decay| match *decay {
+            DecayEntry::Exponential { half_life_millis } => {
                 Law::Exponential(Exponential { half_life_millis })
             }
-            Decay::PowerLaw {
+            DecayEntry::PowerLaw {
                 scale_millis,
                 exponent,
             } => Law::PowerLaw(PowerLaw {
@@ -187,5 +193,18 @@ impl Settings {
                 false => v1::LocalFallback::Allowed.into(),
             },
         })
+    }
+}
+
+/// A law of decay as exports and backups store it.
+pub fn decay_entry(law: Law) -> DecayEntry {
+    match law {
+        Law::Exponential(law) => DecayEntry::Exponential {
+            half_life_millis: law.half_life_millis,
+        },
+        Law::PowerLaw(law) => DecayEntry::PowerLaw {
+            scale_millis: law.scale_millis,
+            exponent: law.exponent,
+        },
     }
 }

@@ -6,7 +6,6 @@ use clap::{ArgMatches, Args};
 use engram_client::{BatchReport, Client, Records, SpaceClient, types as v1};
 use futures::stream::{self, LocalBoxStream, StreamExt as _};
 use serde_json::{Value, json};
-use v1::decay::Law;
 
 use super::history::{Plan, Rebuild};
 use super::inventory::Inventory;
@@ -17,12 +16,11 @@ use super::{
 use crate::bulk::duplicates;
 use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse};
+use crate::formats::layout::{Settings, UnknownSetting};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, rate, thousands};
-use engram_backup::{
-    Backup, DecayEntry, Identities, Manifest, Repository, SpaceEntry, Stored, SystemEntry,
-};
+use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, Stored, SystemEntry};
 use engram_seams::Seams;
 use engram_types::state::StateKind;
 
@@ -311,58 +309,22 @@ fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a Spac
 
 /// The space as it is to be created.
 fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceRequest, Failure> {
-    let unknown = |what: &str, name: &str| {
+    let unknown = |UnknownSetting(what, name)| {
         let message = format!(
             "space {}: this version does not support the {what} {name:?}",
             space.name
         );
         Failure::new(Exit::Refused, message, "upgrade engram")
     };
-    let metric = match space.metric.as_str() {
-        "cosine" => v1::Metric::Cosine,
-        "dot" => v1::Metric::Dot,
-        "l2" => v1::Metric::L2,
-        other => return Err(unknown("metric", other)),
-    };
-    let quantization = match space.quantization.as_str() {
-        "none" => v1::Quantization::Unspecified,
-        "int8" => v1::Quantization::Int8,
-        "int8-on-disk" => v1::Quantization::Int8OnDisk,
-        other => return Err(unknown("quantization", other)),
-    };
-    let law = space.decay.as_ref().map(|decay| match *decay {
-        DecayEntry::Exponential { half_life_millis } => {
-            Law::Exponential(v1::decay::Exponential { half_life_millis })
-        }
-        DecayEntry::PowerLaw {
-            scale_millis,
-            exponent,
-        } => Law::PowerLaw(v1::decay::PowerLaw {
-            scale_millis,
-            exponent,
-        }),
-    });
+    // The backup of one branch or tag has the name of that revision.
+    let name = (args.new_name.clone()).unwrap_or_else(|| space.name.replace(['@', ':', '+'], "-"));
+    let saved = Settings::of_backup(space).request(&name).map_err(unknown)?;
     Ok(v1::CreateSpaceRequest {
-        // The backup of one branch or tag has the name of that revision.
-        name: (args.new_name.clone()).unwrap_or_else(|| space.name.replace(['@', ':', '+'], "-")),
-        dimension: space.dimension,
-        metric: metric.into(),
-        partitions: args.partitions.unwrap_or(space.partitions.len() as u32),
-        replicas: args.replicas.unwrap_or(space.replicas),
-        m: space.m,
-        ef_construction: space.ef_construction,
-        embedding_model: space.embedding_model.clone(),
-        embedder: space.embedder.clone(),
-        keywords: space.keywords,
+        partitions: args.partitions.unwrap_or(saved.partitions),
+        replicas: args.replicas.unwrap_or(saved.replicas),
         history_millis: space.history_millis,
-        refractory_millis: space.refractory_millis.unwrap_or(0),
-        decay: law.map(|law| v1::Decay { law: Some(law) }),
         if_not_exists: args.resume,
-        quantization: quantization.into(),
-        local_fallback: match space.refuses_local_fallback {
-            true => v1::LocalFallback::Refused.into(),
-            false => v1::LocalFallback::Allowed.into(),
-        },
+        ..saved
     })
 }
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 
 use engram_backup::{
-    BranchEntry, DecayEntry, Known, MergeBaseEntry, MergesEntry, Omission, PartitionEntry,
-    PointEntry, Pull, PullError, SpaceEntry, StateName,
+    BranchEntry, Known, MergeBaseEntry, MergesEntry, Omission, PartitionEntry, PointEntry, Pull,
+    PullError, SpaceEntry, StateName,
 };
 use engram_client::{Client, types as v1};
 use engram_types::history::Cursor;
 use engram_types::model::PartitionId;
 use engram_types::state::StateKind;
-use v1::decay::Law;
 
 use super::capture::Pulled;
 use super::system::unless_refused;
+use crate::formats::layout::decay_entry;
 use crate::terminal::output::{metric_name, quantization_name};
 
 /// What a space gets that is created without a retention: 24 hours.
@@ -304,7 +304,7 @@ fn partition_ids(space: &v1::DescribeSpaceResponse) -> Vec<u64> {
 }
 
 fn space_entry(name: &str, space: v1::Space, release: &str) -> SpaceEntry {
-    let law = space.decay.as_ref().and_then(|decay| decay.law.as_ref());
+    let law = space.decay.as_ref().and_then(|decay| decay.law);
     let is_default = match release {
         "" | "0.1" => space.history_millis == 0,
         _ => space.history_millis == RETENTION_DEFAULT_MILLIS,
@@ -313,15 +313,7 @@ fn space_entry(name: &str, space: v1::Space, release: &str) -> SpaceEntry {
         metric: metric_name(space.metric()).to_owned(),
         quantization: quantization_name(space.quantization()).to_owned(),
         refuses_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
-        decay: law.map(|law| match law {
-            Law::Exponential(law) => DecayEntry::Exponential {
-                half_life_millis: law.half_life_millis,
-            },
-            Law::PowerLaw(law) => DecayEntry::PowerLaw {
-                scale_millis: law.scale_millis,
-                exponent: law.exponent,
-            },
-        }),
+        decay: law.map(decay_entry),
         name: name.to_owned(),
         dimension: space.dimension,
         replicas: space.replicas,

@@ -288,7 +288,8 @@ fn files_of_export(
         let message = format!("{}: {reason}", path(layout::MANIFEST).display());
         Failure::usage(message, "the release of engram that wrote the export")
     };
-    let mut request = manifest.settings.request(&args.space).map_err(unusable)?;
+    let request = manifest.settings.request(&args.space);
+    let mut request = request.map_err(|unknown| unusable(unknown.to_string()))?;
     if args.shape.replicas != 0 {
         request.replicas = args.shape.replicas;
     }
