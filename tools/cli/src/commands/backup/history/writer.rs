@@ -22,7 +22,6 @@ const REMOVALS_IN_FLIGHT: usize = 64;
 const EXPIRY_MARGIN_MILLIS: u64 = 10 * 60 * 1_000;
 /// How often expired memories are written before a point is pinned without some of them.
 const EXPIRED_ATTEMPTS: usize = 5;
-const IDS_PER_GET: usize = 256;
 
 pub struct Writer<'a> {
     pub backup: &'a Backup<'a>,
@@ -227,13 +226,6 @@ async fn drop_schema(line: &SpaceClient, scope: Option<&str>) -> Result<(), engr
 /// How many of the memories a point does not show.
 async fn missing(point: &SpaceClient, ids: &BTreeSet<MemoryId>) -> Result<u64, Failure> {
     let ids = Vec::from_iter(ids.iter().map(|id| id.as_str().to_owned()));
-    let mut found = 0;
-    for ids in ids.chunks(IDS_PER_GET) {
-        let request = v1::GetRequest {
-            ids: ids.to_vec(),
-            ..Default::default()
-        };
-        found += point.get_with(request).await?.memories.len();
-    }
-    Ok(ids.len().saturating_sub(found) as u64)
+    let missing = point.missing(&ids, v1::Consistency::Linearizable).await?;
+    Ok(missing.len() as u64)
 }
