@@ -9,6 +9,7 @@ use clap::{Args, ValueEnum};
 use engram_client::types as v1;
 use serde_json::{Value, json};
 
+use super::walk::arrows;
 use crate::context::{ClientArgs, parse_half_life};
 use crate::options::compound::{Numbered, Resolver, is_outage, number, split_number};
 use crate::options::point::AsOfArgs;
@@ -515,17 +516,7 @@ fn steps(memory: &v1::Activated) -> impl Iterator<Item = (&v1::PathStep, bool)> 
 }
 
 fn path_text<'a>(steps: impl Iterator<Item = (&'a v1::PathStep, bool)>) -> String {
-    let mut text = String::new();
-    for (step, is_reversed) in steps {
-        if step.relation.is_empty() {
-            text.push_str(&step.id);
-        } else if is_reversed {
-            let _ = write!(text, " <-{}- {}", relation_text(&step.relation), step.id);
-        } else {
-            let _ = write!(text, " -{}-> {}", relation_text(&step.relation), step.id);
-        }
-    }
-    escape(&text).into_owned()
+    arrows(steps.map(|(step, is_reversed)| (&*step.relation, &*step.id, is_reversed)))
 }
 
 /// The strongest paths as a graph: memories by activation, edges by what they carried.

@@ -133,10 +133,15 @@ pub(crate) fn step_json(step: &v1::WalkStep) -> Value {
 
 /// A path on one line.
 pub(crate) fn steps_text(steps: &[v1::WalkStep]) -> String {
+    arrows(steps.iter().map(|it| (&*it.relation, &*it.id, it.reversed)))
+}
+
+/// Each step is a relation, the id that it leads to, and whether it ran against its association.
+pub(super) fn arrows<'a>(steps: impl Iterator<Item = (&'a str, &'a str, bool)>) -> String {
     let mut text = String::new();
-    for step in steps {
-        let (relation, id) = (relation_text(&step.relation), escape(&step.id));
-        let _ = match (relation.is_empty(), step.reversed) {
+    for (relation, id, is_reversed) in steps {
+        let (relation, id) = (relation_text(relation), escape(id));
+        let _ = match (relation.is_empty(), is_reversed) {
             (true, _) => write!(text, "{id}"),
             (false, false) => write!(text, " -{relation}-> {id}"),
             (false, true) => write!(text, " <-{relation}- {id}"),
