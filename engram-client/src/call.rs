@@ -104,6 +104,14 @@ impl<'a> Call<'a> {
         }
     }
 
+    /// A write that is not repeated after an unknown outcome, so its attempt gets all the time.
+    pub(crate) fn once(what: &'static str, route: Route<'a>) -> Self {
+        Self {
+            safety: Safety::Once,
+            ..Self::waiting(what, route)
+        }
+    }
+
     /// A read for which the node waits until others have come so far.
     pub(crate) fn waiting(what: &'static str, route: Route<'a>) -> Self {
         Self {

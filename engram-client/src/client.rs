@@ -16,7 +16,7 @@ use crate::memories::SpaceClient;
 use crate::pipeline::Pipelines;
 use crate::pool::Pool;
 use crate::requests::{RequestIds, Ticket};
-use crate::retry::{Budget, Safety};
+use crate::retry::Budget;
 use crate::routing::Routes;
 use crate::session::Session;
 
@@ -128,29 +128,17 @@ impl Client {
     /// # Errors
     /// See [`Error`]; among them `AlreadyExists` when the name is taken.
     pub async fn create_space(&self, request: v1::CreateSpaceRequest) -> Result<v1::Space, Error> {
-        let safety = if request.if_not_exists {
-            Safety::Repeatable
-        } else {
-            Safety::Once
+        let mut call = match request.if_not_exists {
+            true => Call::write("create space", Route::Any),
+            false => Call::once("create space", Route::Any),
         };
-        let (deadline, patience) = if request.embedder.is_empty() {
-            // Ending an attempt early helps only if another may follow.
-            let patience = match request.if_not_exists {
-                true => Patience::Short,
-                false => Patience::All,
-            };
-            (self.settings.deadline, patience)
-        } else {
+        let mut deadline = self.settings.deadline;
+        if !request.embedder.is_empty() {
             // A cluster that does not answer is still reported within the usual deadline.
             self.list_spaces().await?;
-            (self.settings.deadline.max(MODEL_DEADLINE), Patience::All)
-        };
-        let call = Call {
-            what: "create space",
-            route: Route::Any,
-            safety,
-            patience,
-        };
+            deadline = deadline.max(MODEL_DEADLINE);
+            call.patience = Patience::All;
+        }
         let client = self.with_deadline(deadline);
         send!(client, request, call, spaces.create_space).await
     }
@@ -183,12 +171,7 @@ impl Client {
         let request = v1::DropSpaceRequest {
             name: self.scoped(name.to_owned()),
         };
-        let call = Call {
-            what: "drop space",
-            route: Route::Any,
-            safety: Safety::Once,
-            patience: Patience::All,
-        };
+        let call = Call::once("drop space", Route::Any);
         send!(self, request, call, spaces.drop_space).await?;
         self.inner.routes.forget(name);
         Ok(())

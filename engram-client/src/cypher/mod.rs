@@ -13,10 +13,9 @@ use tonic::transport::Channel;
 pub use self::transaction::Transaction;
 pub use self::values::{Tagged, plain_json};
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route, send, send_read};
+use crate::call::{Call, Route, send, send_read};
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::memories::SpaceClient;
-use crate::retry::Safety;
 
 /// A statement that can write has one of these words.
 const WRITING_WORDS: [&str; 8] = [
@@ -144,12 +143,7 @@ impl SpaceClient {
     ) -> Result<v1::QueryResponse, Error> {
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
-        let call = Call {
-            what: "query",
-            route: Route::Bulk(&self.name),
-            safety: Safety::Once,
-            patience: Patience::All,
-        };
+        let call = Call::once("query", Route::Bulk(&self.name));
         let sent = send!(self.client, request, call, cypher.query);
         let answer = sent.await.map_err(final_if_unknown)?;
         self.client.absorb(answer.token.as_ref());

@@ -12,10 +12,9 @@ use tonic::transport::Channel;
 pub use self::diff::DiffStream;
 pub use self::watch::WatchStream;
 use crate::MESSAGE_BYTES_MAX;
-use crate::call::{Call, Patience, Route, send};
+use crate::call::{Call, Route, send};
 use crate::error::Error;
 use crate::memories::SpaceClient;
-use crate::retry::Safety;
 use crate::scopes::in_scope;
 
 fn history(channel: Channel) -> HistoryClient<Channel> {
@@ -29,12 +28,7 @@ pub(crate) fn without_point(revision: &str) -> &str {
 
 /// A call whose repetition would be refused, or would act on a newer object of the same name.
 fn once(what: &'static str) -> Call<'static> {
-    Call {
-        what,
-        route: Route::Any,
-        safety: Safety::Once,
-        patience: Patience::All,
-    }
+    Call::once(what, Route::Any)
 }
 
 impl SpaceClient {
