@@ -18,6 +18,7 @@ use crate::formats::layout::{
     Settings,
 };
 use crate::formats::npy::NpyWriter;
+use crate::formats::record::WithTimes;
 use crate::formats::records::Kind;
 use crate::formats::{ExportFormat, Staged};
 use crate::options::point::{AsOfArgs, without_point};
@@ -129,16 +130,6 @@ fn summary(command: &str, written: &Written, time: std::time::Duration) -> Strin
         time.as_secs_f64(),
         rate(memories + written.edges, time),
     )
-}
-
-/// A line with the timestamps that `--keep-times` reads.
-#[derive(Serialize)]
-struct WithTimes<'a, T> {
-    #[serde(flatten)]
-    line: &'a T,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    created_millis: Option<i64>,
-    updated_millis: i64,
 }
 
 #[derive(Serialize)]

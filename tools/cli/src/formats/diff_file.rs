@@ -15,7 +15,7 @@ use serde_json::value::RawValue;
 use tempfile::SpooledTempFile;
 
 use super::jsonl::{Embeddings, MemoryLine};
-use super::record::{EdgeRecord, MemoryRecord, read};
+use super::record::{EdgeRecord, MemoryRecord, WithTimes, read};
 
 /// Operations of one kind move to a temporary file beyond this size.
 const SPOOL_BYTES: usize = 4 << 20;
@@ -57,14 +57,6 @@ struct Line<T> {
     fields: T,
 }
 
-/// With a timestamp, as in an export, a property that is null is read as a value.
-#[derive(Serialize)]
-struct Timed {
-    #[serde(flatten)]
-    memory: MemoryLine,
-    updated_millis: i64,
-}
-
 /// Sorts differences by their kind of operation.
 pub(crate) struct Writer {
     header: String,
@@ -81,9 +73,11 @@ impl Writer {
 
     pub fn add(&mut self, difference: v1::Difference) -> io::Result<()> {
         if let Some(memory) = difference.target_memory {
-            let timed = Timed {
+            // With a timestamp, as in an export, a property that is null is read as a value.
+            let timed = WithTimes {
+                created_millis: None,
                 updated_millis: memory.updated_millis,
-                memory: MemoryLine::of(memory),
+                line: &MemoryLine::of(memory),
             };
             self.write(Kind::UpsertNode, timed)?;
         } else if let Some(memory) = difference.base_memory {

@@ -106,6 +106,16 @@ impl Times {
     };
 }
 
+/// A line with the timestamps that `--keep-times` reads.
+#[derive(Serialize)]
+pub(crate) struct WithTimes<'a, T> {
+    #[serde(flatten)]
+    pub line: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub created_millis: Option<i64>,
+    pub updated_millis: i64,
+}
+
 fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     deserializer: D,
 ) -> Result<T, D::Error> {
