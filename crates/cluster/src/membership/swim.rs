@@ -3,8 +3,7 @@
 //! Driven by [`super::driver`], and by tests with a hand clock. What must hold: no clock, no
 //! socket and no randomness but the seeded generator in here.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::num::NonZeroUsize;
 use std::time::Duration;
@@ -91,35 +90,9 @@ pub struct Swim {
     rumours: rumours::Shared,
     local: NodeId,
     addresses: AddressBook,
-    timers: BinaryHeap<Reverse<Scheduled>>,
+    /// By their time, then by the order in which they were set.
+    timers: BTreeMap<(Duration, u64), Timer<Member>>,
     scheduled: u64,
-}
-
-/// A timer; ordered by its time, then by the order in which timers were set.
-struct Scheduled {
-    at: Duration,
-    number: u64,
-    timer: Timer<Member>,
-}
-
-impl PartialEq for Scheduled {
-    fn eq(&self, other: &Self) -> bool {
-        (self.at, self.number) == (other.at, other.number)
-    }
-}
-
-impl Eq for Scheduled {}
-
-impl PartialOrd for Scheduled {
-    fn partial_cmp(&self, other: &Self) -> Option<std::cmp::Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for Scheduled {
-    fn cmp(&self, other: &Self) -> std::cmp::Ordering {
-        (self.at, self.number).cmp(&(other.at, other.number))
-    }
 }
 
 /// Collects what one step of foca wants.
@@ -180,7 +153,7 @@ impl Swim {
             rumours,
             local: node,
             addresses: AddressBook::default(),
-            timers: BinaryHeap::new(),
+            timers: BTreeMap::new(),
             scheduled: 0,
         }
     }
@@ -193,7 +166,7 @@ impl Swim {
     /// When [`Event::Tick`] is due next.
     #[must_use]
     pub fn next_timer(&self) -> Option<Duration> {
-        self.timers.peek().map(|Reverse(scheduled)| scheduled.at)
+        self.timers.keys().next().map(|(at, _)| *at)
     }
 
     pub fn step(&mut self, now: Duration, event: Event) -> Effects {
@@ -225,12 +198,7 @@ impl Swim {
         }
         for (after, timer) in collected.timers.drain(..) {
             self.scheduled += 1;
-            let scheduled = Scheduled {
-                at: now + after,
-                number: self.scheduled,
-                timer,
-            };
-            self.timers.push(Reverse(scheduled));
+            self.timers.insert((now + after, self.scheduled), timer);
         }
         for (to, payload) in collected.datagrams {
             let target = self.addresses.target(to.node, to.address);
@@ -267,12 +235,11 @@ impl Swim {
     }
 
     fn run_timers(&mut self, now: Duration, collected: &mut Collected) {
-        while let Some(Reverse(next)) = self.timers.peek()
-            && next.at <= now
+        while let Some(next) = self.timers.first_entry()
+            && next.key().0 <= now
         {
-            if let Some(Reverse(due)) = self.timers.pop() {
-                log_failure("timer", self.foca.handle_timer(due.timer, &mut *collected));
-            }
+            let timer = next.remove();
+            log_failure("timer", self.foca.handle_timer(timer, &mut *collected));
         }
     }
 
