@@ -7,10 +7,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use engram_core::storage::StorageError;
+use engram_core::storage::{Family, Storage, StorageError};
+use engram_core::types::GroupId;
 use openraft::vote::RaftLeaderId as _;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize, Serializer};
 
+use super::keys;
 use super::runtime::{
     Command, CommittedLeaderId, LeaderId, LogId, Membership, Payload, PeerNode, SnapshotMeta,
     StoredMembership, Vote,
@@ -148,6 +151,29 @@ pub struct GroupPosition {
     pub installing: bool,
 }
 
+impl GroupPosition {
+    pub fn load(group: GroupId, storage: &dyn Storage) -> Result<Option<Self>, StorageError> {
+        let stored = storage.get(Family::Metadata, &keys::position(group))?;
+        stored.map(|bytes| decode_position(&bytes)).transpose()
+    }
+
+    /// What a snapshot contains: a position that is never in the middle of an installation.
+    pub fn of_snapshot(meta: &SnapshotMeta) -> Self {
+        Self {
+            applied: meta.last_log_id,
+            membership: meta.last_membership.clone(),
+            installing: false,
+        }
+    }
+
+    pub fn snapshot_meta(&self) -> SnapshotMeta {
+        SnapshotMeta {
+            last_log_id: self.applied,
+            last_membership: self.membership.clone(),
+        }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct PositionRecord {
     applied: Option<LogIdRecord>,
@@ -167,7 +193,7 @@ pub fn encode_position(position: &GroupPosition) -> Vec<u8> {
 
 /// # Errors
 /// [`StorageError::Corrupt`] when the bytes are no position.
-pub fn decode_position(bytes: &[u8]) -> Result<GroupPosition, StorageError> {
+fn decode_position(bytes: &[u8]) -> Result<GroupPosition, StorageError> {
     let record: PositionRecord = unversioned("group position", bytes)?;
     let membership = record
         .membership
@@ -180,23 +206,14 @@ pub fn decode_position(bytes: &[u8]) -> Result<GroupPosition, StorageError> {
     })
 }
 
-/// What a snapshot contains: a position that is never in the middle of an installation.
 pub fn encode_meta(meta: &SnapshotMeta) -> Vec<u8> {
-    encode_position(&GroupPosition {
-        applied: meta.last_log_id,
-        membership: meta.last_membership.clone(),
-        installing: false,
-    })
+    encode_position(&GroupPosition::of_snapshot(meta))
 }
 
 /// # Errors
 /// [`StorageError::Corrupt`] when the bytes are no snapshot meta.
 pub fn decode_meta(bytes: &[u8]) -> Result<SnapshotMeta, StorageError> {
-    let position = decode_position(bytes)?;
-    Ok(SnapshotMeta {
-        last_log_id: position.applied,
-        last_membership: position.membership,
-    })
+    Ok(decode_position(bytes)?.snapshot_meta())
 }
 
 /// A record: the version byte, then postcard.
@@ -206,12 +223,22 @@ pub fn versioned<T: Serialize>(value: &T) -> Vec<u8> {
 
 /// # Errors
 /// [`StorageError::Corrupt`] when the version or the content is unknown.
-pub fn unversioned<'a, T: Deserialize<'a>>(what: &str, bytes: &'a [u8]) -> Result<T, StorageError> {
+fn unversioned<'a, T: Deserialize<'a>>(what: &str, bytes: &'a [u8]) -> Result<T, StorageError> {
     match bytes.split_first() {
         Some((&VERSION, rest)) => from_postcard(rest).map_err(|reason| corrupt(what, reason)),
         Some((version, _)) => Err(corrupt(what, format!("unknown version {version}"))),
         None => Err(corrupt(what, "empty record")),
     }
+}
+
+/// Reads a [`versioned`] record of the log family.
+pub fn load<T: DeserializeOwned>(
+    storage: &dyn Storage,
+    what: &str,
+    key: &[u8],
+) -> Result<Option<T>, StorageError> {
+    let stored = storage.get(Family::Log, key)?;
+    stored.map(|bytes| unversioned(what, &bytes)).transpose()
 }
 
 pub fn corrupt(what: impl Into<String>, reason: impl Into<String>) -> StorageError {

@@ -5,7 +5,7 @@ use engram_core::storage::{Family, Order, StorageError};
 use engram_core::types::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
 
-use super::codec::{VoteRecord, unversioned};
+use super::codec::{VoteRecord, load};
 use super::group::Group;
 use super::keys;
 use super::log::Header;
@@ -112,12 +112,8 @@ impl Consensus {
     /// # Errors
     /// When the store cannot be read.
     pub fn stored_term(&self, group: GroupId) -> Result<Option<u64>, StorageError> {
-        let stored = self
-            .inner()
-            .storage()
-            .get(Family::Log, &keys::vote(group))?;
-        let vote = stored.map(|bytes| unversioned::<VoteRecord>("vote", &bytes));
-        Ok(vote.transpose()?.map(|vote| vote.term))
+        let vote = load::<VoteRecord>(self.inner().storage(), "vote", &keys::vote(group))?;
+        Ok(vote.map(|vote| vote.term))
     }
 
     /// Gives leadership of `group`, if it is here, to the voter that is furthest; returns when it

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use engram_core::storage::{Family, Order, StorageError, StoredRange};
 use engram_core::types::GroupId;
 
-use super::codec::decode_position;
+use super::codec::GroupPosition;
 use super::compaction::LogMoment;
 use super::keys;
 use super::node::Consensus;
@@ -16,10 +16,7 @@ impl Consensus {
     pub(crate) async fn stored_moment(&self, group: GroupId) -> Option<LogMoment> {
         let moment = self.log_moment(group)?;
         let storage = Arc::clone(&self.inner().storage);
-        let read = move || {
-            let bytes = storage.get(Family::Metadata, &keys::position(group))?;
-            bytes.map(|bytes| decode_position(&bytes)).transpose()
-        };
+        let read = move || GroupPosition::load(group, &*storage);
         let position = self.inner().seams.blocking(read).await;
         let unread =
             |error: &StorageError| tracing::warn!(%group, %error, "cannot read a position");

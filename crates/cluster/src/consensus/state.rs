@@ -19,7 +19,7 @@ use openraft::{LogIdOptionExt as _, OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::codec::{GroupPosition, corrupt, decode_position, encode_position};
+use super::codec::{GroupPosition, corrupt, encode_position};
 use super::damage::Damages;
 use super::log::LogStore;
 use super::runtime::{
@@ -128,11 +128,7 @@ impl StateMachine {
         log: LogStore,
         damages: Damages,
     ) -> Result<(Self, oneshot::Receiver<()>), MachineError> {
-        let stored = storage.get(Family::Metadata, &keys::position(group))?;
-        let mut position = match stored {
-            Some(bytes) => decode_position(&bytes)?,
-            None => GroupPosition::default(),
-        };
+        let mut position = GroupPosition::load(group, &*storage)?.unwrap_or_default();
         let mut current = snapshots.newest(group).map_err(file_error)?;
         if let Some((meta, file)) = &current
             && !log.ends().is_reached_by(meta.last_log_id, position.applied)
@@ -157,7 +153,7 @@ impl StateMachine {
             && !log.ends().is_reached_by(None, position.applied)
         {
             snapshots.remove_others(group, None).map_err(file_error)?;
-            current = Some((meta_of(&position), None));
+            current = Some((position.snapshot_meta(), None));
         }
         match &current {
             Some((_, file)) => snapshots.note_snapshot(group, file.is_some(), is_large),
@@ -206,7 +202,7 @@ impl StateMachine {
         self.unsaved = 0;
         Builder {
             shared: Arc::clone(&self.shared),
-            meta: meta_of(&self.position),
+            meta: self.position.snapshot_meta(),
             source: Mutex::new(source),
         }
     }
@@ -396,11 +392,7 @@ impl Shared {
             *current = Some((meta.clone(), Some(file.clone())));
             file
         };
-        let position = GroupPosition {
-            applied: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-            installing: false,
-        };
+        let position = GroupPosition::of_snapshot(meta);
         let begun = match planted!("installed-too-early") {
             true => position.clone(),
             false => GroupPosition {
@@ -465,13 +457,6 @@ impl Shared {
             meta,
             snapshot: file,
         })
-    }
-}
-
-fn meta_of(position: &GroupPosition) -> SnapshotMeta {
-    SnapshotMeta {
-        last_log_id: position.applied,
-        last_membership: position.membership.clone(),
     }
 }
 
@@ -578,11 +563,7 @@ impl RaftStateMachine<Types> for StateMachine {
         let installed = self.shared.seams.blocking(work).await;
         self.reported(installed).await?;
         self.unsaved = 0;
-        self.position = GroupPosition {
-            applied: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-            installing: false,
-        };
+        self.position = GroupPosition::of_snapshot(meta);
         Ok(())
     }
 

@@ -11,8 +11,7 @@ use super::record::{self, CHAIN_START, Header};
 use super::store::PurgeMark;
 use super::{Mark, fences, marks};
 use crate::consensus::codec::{
-    GroupPosition, LogIdRecord, VoteRecord, decode_position, encode_position, unversioned,
-    versioned,
+    GroupPosition, LogIdRecord, VoteRecord, encode_position, load, versioned,
 };
 use crate::consensus::runtime::{Membership, Payload, PeerNode, StoredMembership};
 use crate::consensus::{FrameReader, deletion, keys};
@@ -116,13 +115,11 @@ pub fn trim(
 ) -> Result<TrimmedLog, StorageError> {
     let mut log = TrimmedLog::default();
     let mut chain = CHAIN_START;
-    if let Some(bytes) = storage.get(Family::Log, &keys::purged(group))? {
-        let purge: PurgeMark = unversioned("purge mark", &bytes)?;
+    if let Some(purge) = load::<PurgeMark>(storage, "purge mark", &keys::purged(group))? {
         let (term, index) = (purge.last.term, purge.last.index);
         (log.purged, chain) = (Some(Mark { term, index }), purge.chain);
     }
-    if let Some(bytes) = storage.get(Family::Metadata, &keys::position(group))? {
-        let position = decode_position(&bytes)?;
+    if let Some(position) = GroupPosition::load(group, storage)? {
         log.applied = position.applied.map(Mark::from);
         let voters = position.membership.membership().voter_ids();
         log.voters = voters.map(NodeId).collect();
@@ -180,9 +177,8 @@ pub fn raise_vote(
     storage: &dyn Storage,
     batch: &mut Batch,
 ) -> Result<(), StorageError> {
-    let stored = storage.get(Family::Log, &keys::vote(group))?;
-    let stored = stored.map(|bytes| unversioned::<VoteRecord>("vote", &bytes));
-    if stored.transpose()?.map_or(0, |vote| vote.term) < term {
+    let stored = load::<VoteRecord>(storage, "vote", &keys::vote(group))?;
+    if stored.map_or(0, |vote| vote.term) < term {
         let vote = VoteRecord {
             term,
             node: local.0,

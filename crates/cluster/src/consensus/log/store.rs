@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::record::{self, CHAIN_START, Header};
 use super::writer::LogWriter;
-use crate::consensus::codec::{LogIdRecord, VoteRecord, corrupt, unversioned, versioned};
+use crate::consensus::codec::{LogIdRecord, VoteRecord, corrupt, load, versioned};
 use crate::consensus::damage::Damages;
 use crate::consensus::keys;
 use crate::consensus::runtime::{Entry, LogId, Payload, Types, Vote};
@@ -153,22 +153,9 @@ impl LogStore {
 
 impl State {
     fn load(group: GroupId, storage: &dyn Storage) -> Result<Self, StorageError> {
-        let get = |key: Vec<u8>| storage.get(Family::Log, &key);
-        let vote = get(keys::vote(group))?;
-        let vote: Option<VoteRecord> = vote
-            .as_deref()
-            .map(|bytes| unversioned("vote", bytes))
-            .transpose()?;
-        let committed = get(keys::committed(group))?;
-        let committed: Option<LogIdRecord> = committed
-            .as_deref()
-            .map(|bytes| unversioned("committed hint", bytes))
-            .transpose()?;
-        let mark = get(keys::purged(group))?;
-        let mark: Option<PurgeMark> = mark
-            .as_deref()
-            .map(|bytes| unversioned("purge mark", bytes))
-            .transpose()?;
+        let vote = load::<VoteRecord>(storage, "vote", &keys::vote(group))?;
+        let committed = load::<LogIdRecord>(storage, "committed hint", &keys::committed(group))?;
+        let mark = load::<PurgeMark>(storage, "purge mark", &keys::purged(group))?;
 
         let purged: Option<LogId> = mark.as_ref().map(|mark| mark.last.into());
         let first_chain = mark.map_or(CHAIN_START, |mark| mark.chain);
