@@ -28,11 +28,11 @@ use crate::seams::{FileWriter, Seams};
 use crate::staging::Pinned;
 use crate::transport::{RaftHandler, SnapshotReceiver};
 
-fn failure(kind: Kind, reason: impl std::fmt::Display) -> Body {
-    Body::Failure(RaftFailure {
+fn failure(kind: Kind, reason: impl std::fmt::Display) -> RaftFailure {
+    RaftFailure {
         kind: kind.into(),
         reason: reason.to_string(),
-    })
+    }
 }
 
 /// How long a leader may take to prove that it leads.
@@ -40,20 +40,14 @@ const PROOF_WAIT: Duration = Duration::from_millis(500);
 
 const NO_ROOM: &str = "its disk is full";
 
-/// Why a request has no answer of its own kind.
-enum Refusal {
-    Malformed(wire::Malformed),
-    Stopped(String),
-}
-
-impl From<wire::Malformed> for Refusal {
+impl From<wire::Malformed> for RaftFailure {
     fn from(malformed: wire::Malformed) -> Self {
-        Self::Malformed(malformed)
+        failure(Kind::Malformed, malformed)
     }
 }
 
-fn stopped<E: std::fmt::Display>(error: E) -> Refusal {
-    Refusal::Stopped(error.to_string())
+fn stopped<E: std::fmt::Display>(error: E) -> RaftFailure {
+    failure(Kind::Stopped, error)
 }
 
 /// Refuses a leader that was deposed when this log was longer.
@@ -66,7 +60,12 @@ fn check_term(group: &Group, term: u64) -> Result<(), String> {
 }
 
 impl Inner {
-    async fn answer(&self, from: NodeId, group: &Group, request: Body) -> Result<Body, Refusal> {
+    async fn answer(
+        &self,
+        from: NodeId,
+        group: &Group,
+        request: Body,
+    ) -> Result<Body, RaftFailure> {
         let raft = &group.raft;
         let recovery = group.recovery.as_ref();
         Ok(match request {
@@ -166,7 +165,9 @@ impl Inner {
             | Body::RestAnswer(_)
             | Body::Beat(_)
             | Body::BeatAnswer(_)
-            | Body::Failure(_) => failure(Kind::Malformed, "this is no request to a group"),
+            | Body::Failure(_) => {
+                return Err(failure(Kind::Malformed, "this is no request to a group"));
+            }
         })
     }
 }
@@ -200,7 +201,7 @@ impl Inner {
         from: NodeId,
         group: GroupId,
         request: &mut AppendEntriesRequest<Types>,
-    ) -> Result<Admitted, Refusal> {
+    ) -> Result<Admitted, RaftFailure> {
         let mut admitted = Admitted::default();
         let Some(staging) = self
             .machines
@@ -252,16 +253,11 @@ fn refused_vote(group: &Group) -> VoteResponse<Types> {
 impl RaftHandler for Inner {
     async fn handle(&self, from: NodeId, group: GroupId, request: Body) -> Body {
         let Some(group) = self.group(group) else {
-            return failure(
-                Kind::NoReplica,
-                format_args!("no replica of group {group} here"),
-            );
+            let reason = format!("no replica of group {group} here");
+            return Body::Failure(failure(Kind::NoReplica, reason));
         };
-        match self.answer(from, &group, request).await {
-            Ok(answer) => answer,
-            Err(Refusal::Malformed(error)) => failure(Kind::Malformed, error),
-            Err(Refusal::Stopped(reason)) => failure(Kind::Stopped, reason),
-        }
+        let answer = self.answer(from, &group, request).await;
+        answer.unwrap_or_else(Body::Failure)
     }
 
     async fn begin_snapshot(

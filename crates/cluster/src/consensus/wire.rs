@@ -14,9 +14,10 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use openraft::vote::RaftLeaderId as _;
 
-use super::codec::{LogIdRecord, VoteRecord, decode_payload, encode_payload};
-use super::runtime::{Entry, LogId, Types, Vote};
+use super::codec::{LogIdRecord, decode_payload, encode_payload};
+use super::runtime::{Entry, LeaderId, LogId, Types, Vote};
 
 /// A message that cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -28,15 +29,10 @@ fn missing(what: &str) -> Malformed {
 }
 
 pub fn vote(vote: Vote) -> RaftVote {
-    let VoteRecord {
-        term,
-        node,
-        committed,
-    } = vote.into();
     RaftVote {
-        term,
-        node,
-        committed,
+        term: vote.leader_id.term,
+        node: vote.leader_id.voted_for,
+        committed: vote.committed,
     }
 }
 
@@ -45,17 +41,10 @@ pub fn read_vote(vote: Option<RaftVote>) -> Result<Vote, Malformed> {
 }
 
 pub fn vote_of(vote: RaftVote) -> Vote {
-    let RaftVote {
-        term,
-        node,
-        committed,
-    } = vote;
-    VoteRecord {
-        term,
-        node,
-        committed,
+    Vote {
+        leader_id: LeaderId::new(vote.term, vote.node),
+        committed: vote.committed,
     }
-    .into()
 }
 
 pub fn log_id(id: LogId) -> RaftLogId {
