@@ -170,20 +170,24 @@ impl Group {
     }
 
     pub async fn wait_for_leader(&self, wait: Duration) -> Option<NodeId> {
+        let known = self.leader_other_than(None);
+        self.seams.timeout(wait, known).await.ok()?
+    }
+
+    /// Waits until the known leader is not `former`, and returns it.
+    pub(super) async fn leader_other_than(&self, former: Option<u64>) -> Option<NodeId> {
         // The same source as of `leadership`: whoever asks one after the other must not spin.
         let mut metrics = self.raft.metrics();
-        let known = async {
-            loop {
-                if let Some(leader) = metrics.borrow_watched().current_leader {
-                    return NodeId(leader);
-                }
-                if metrics.changed().await.is_err() {
-                    // The replica has stopped and will never know. The caller's pause still counts.
-                    std::future::pending::<()>().await;
-                }
+        loop {
+            let leader = metrics.borrow_watched().current_leader;
+            if leader != former {
+                return leader.map(NodeId);
             }
-        };
-        self.seams.timeout(wait, known).await.ok()
+            if metrics.changed().await.is_err() {
+                // The replica has stopped and will never know. The caller's timeout or barrier ends the wait.
+                std::future::pending::<()>().await;
+            }
+        }
     }
 
     pub async fn add_member(

@@ -226,14 +226,14 @@ impl Group {
         wait: Duration,
     ) -> Result<Linearizer<Types>, BarrierError> {
         self.check_runs()?;
-        let group = self.id;
+        let (group, local) = (self.id, *self.raft.node_id());
         tokio::select! {
             biased;
             confirmed = self.raft.get_read_linearizer(ReadPolicy::ReadIndex) => {
                 confirmed.map_err(|error| self.barrier_error(error, wait))
             }
             // Whoever waits for a majority's word that it leads is not told when it no longer does.
-            hint = self.leads_no_more() => Err(BarrierError::NotLeader { group, hint }),
+            hint = self.leader_other_than(Some(local)) => Err(BarrierError::NotLeader { group, hint }),
         }
     }
 
@@ -254,21 +254,6 @@ impl Group {
                 BarrierError::NoQuorum { group, waited }
             }
             RaftError::Fatal(fatal) => self.gone(&fatal),
-        }
-    }
-
-    /// Ends when this node does not lead, with who does.
-    async fn leads_no_more(&self) -> Option<NodeId> {
-        let mut metrics = self.raft.metrics();
-        loop {
-            let leader = metrics.borrow_watched().current_leader;
-            if leader != Some(*self.raft.node_id()) {
-                return leader.map(NodeId);
-            }
-            if metrics.changed().await.is_err() {
-                // It has stopped: the barrier itself says so.
-                std::future::pending::<()>().await;
-            }
         }
     }
 }
