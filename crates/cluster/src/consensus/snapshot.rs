@@ -76,10 +76,10 @@ pub struct SnapshotStore {
 #[derive(Default)]
 struct Sending {
     sent: BTreeMap<(GroupId, NodeId), Arc<AtomicU64>>,
-    /// Files that are being sent, how often, and whether they are to go when that has ended.
-    files: BTreeMap<PathBuf, InUse>,
-    /// Transfers under way, by group.
-    transfers: BTreeMap<GroupId, usize>,
+    /// The group and the file of each transfer under way, by its number.
+    transfers: BTreeMap<u64, (GroupId, PathBuf)>,
+    /// Files that are to go when they are no longer being sent.
+    doomed: BTreeSet<PathBuf>,
     /// Snapshots that were written since the group was last without a transfer.
     built_meanwhile: BTreeMap<GroupId, u64>,
     /// Groups of which one is being written.
@@ -92,6 +92,16 @@ struct Sending {
     keeping: Keeping,
 }
 
+impl Sending {
+    fn sends_group(&self, group: GroupId) -> bool {
+        self.transfers.values().any(|(of, _)| *of == group)
+    }
+
+    fn sends_file(&self, path: &Path) -> bool {
+        self.transfers.values().any(|(_, file)| file == path)
+    }
+}
+
 /// Transfers since the process started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct TransferCounts {
@@ -100,15 +110,10 @@ pub struct TransferCounts {
     pub resumed_bytes: u64,
 }
 
-#[derive(Clone, Copy, Default)]
-struct InUse {
-    transfers: usize,
-    doomed: bool,
-}
-
 /// A transfer under way: while it lives the file stays, and the group's log is not cut behind it.
 pub struct Transfer {
     store: SnapshotStore,
+    number: u64,
     group: GroupId,
     pub file: SnapshotFile,
     /// Up to which byte the file is on its way.
@@ -136,23 +141,11 @@ impl Drop for Transfer {
             sending
                 .sent
                 .retain(|_, sent| !Arc::ptr_eq(sent, &self.sent));
-            if let Some(count) = sending.transfers.get_mut(&self.group) {
-                *count -= 1;
-                if *count == 0 {
-                    sending.transfers.remove(&self.group);
-                    sending.built_meanwhile.remove(&self.group);
-                }
+            sending.transfers.remove(&self.number);
+            if !sending.sends_group(self.group) {
+                sending.built_meanwhile.remove(&self.group);
             }
-            let path = &self.file.path;
-            let in_use = sending.files.get_mut(path).map(|in_use| {
-                in_use.transfers -= 1;
-                *in_use
-            });
-            let over = in_use.filter(|in_use| in_use.transfers == 0);
-            if over.is_some() {
-                sending.files.remove(path);
-            }
-            over.is_some_and(|in_use| in_use.doomed)
+            !sending.sends_file(&self.file.path) && sending.doomed.remove(&self.file.path)
         };
         self.store.ended.notify_waiters();
         if doomed {
@@ -209,7 +202,7 @@ impl SnapshotStore {
     }
 
     pub fn is_sending(&self, group: GroupId) -> bool {
-        self.sending.lock().transfers.contains_key(&group)
+        self.sending.lock().sends_group(group)
     }
 
     /// Snapshots that were written since the group was last without a transfer.
@@ -308,12 +301,12 @@ impl SnapshotStore {
         let mut sending = self.sending.lock();
         let sent = Arc::default();
         sending.sent.insert((group, target), Arc::clone(&sent));
-        *sending.transfers.entry(group).or_default() += 1;
         sending.counts.begun += 1;
-        let in_use = sending.files.entry(file.path.clone()).or_default();
-        in_use.transfers += 1;
+        let number = sending.counts.begun;
+        sending.transfers.insert(number, (group, file.path.clone()));
         Transfer {
             store: self.clone(),
+            number,
             group,
             file: file.clone(),
             sent,
@@ -383,7 +376,7 @@ impl SnapshotStore {
         if built.is_ok() {
             sending.damaged.remove(&group);
             sending.wanted.remove(&group);
-            if sending.transfers.contains_key(&group) {
+            if sending.sends_group(group) {
                 *sending.built_meanwhile.entry(group).or_default() += 1;
             }
         }
@@ -476,8 +469,11 @@ impl SnapshotStore {
     /// Whether a file is being sent; it goes when that has ended.
     fn is_in_use(&self, path: &Path) -> bool {
         let mut sending = self.sending.lock();
-        let in_use = sending.files.get_mut(path);
-        in_use.map(|in_use| in_use.doomed = true).is_some()
+        let is_in_use = sending.sends_file(path);
+        if is_in_use {
+            sending.doomed.insert(path.to_owned());
+        }
+        is_in_use
     }
 
     /// Blocks. Reads the whole file and compares its hash.
