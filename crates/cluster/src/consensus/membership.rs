@@ -10,7 +10,7 @@ use std::time::Duration;
 use engram_core::planted;
 use engram_core::types::{GroupId, NodeId};
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
+use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, Instant as _, RaftMetrics, ServerState};
 
 use super::group::Group;
@@ -167,16 +167,14 @@ pub(crate) fn empty_replicas_vote() -> bool {
 }
 
 fn change_error(group: GroupId, error: RaftError<Types, ClientWriteError<Types>>) -> ChangeError {
-    let not_now = |reason: String| ChangeError::NotNow { group, reason };
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(_)) => {
             ChangeError::NotLeader { group }
         }
-        RaftError::APIError(ClientWriteError::ChangeMembershipError(
-            error @ (ChangeMembershipError::InProgress(_)
-            | ChangeMembershipError::UncommittedLeaderLog(_)),
-        )) => not_now(error.to_string()),
-        error => not_now(error.to_string()),
+        error => ChangeError::NotNow {
+            group,
+            reason: error.to_string(),
+        },
     }
 }
 

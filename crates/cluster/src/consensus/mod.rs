@@ -61,6 +61,7 @@ pub use node::Consensus;
 use node::Inner;
 pub use rest::{Pulse, Pulses};
 pub use snapshot::TransferCounts;
+pub(crate) use snapshot::snapshot_error;
 #[doc(hidden)] // Public for the fuzz targets.
 pub use snapshot::{FrameReader, FrameWriter};
 pub use tokio_rt::seed_this_thread;

@@ -509,7 +509,7 @@ impl SnapshotStore {
     }
 }
 
-fn snapshot_error(error: impl std::fmt::Display) -> MachineError {
+pub fn snapshot_error(error: impl std::fmt::Display) -> MachineError {
     MachineError::Snapshot(error.to_string())
 }
 

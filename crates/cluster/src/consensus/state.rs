@@ -25,7 +25,7 @@ use super::log::LogStore;
 use super::runtime::{
     Entry, GroupSnapshot, LogId, Payload, Reply, SnapshotMeta, StoredMembership, Types,
 };
-use super::snapshot::{SnapshotFile, SnapshotStore};
+use super::snapshot::{SnapshotFile, SnapshotStore, snapshot_error};
 use super::{ByteCounter, Consensus, Machine, MachineError, SnapshotSource, keys};
 use crate::seams::{Lane, Seams};
 
@@ -129,7 +129,7 @@ impl StateMachine {
         damages: Damages,
     ) -> Result<(Self, oneshot::Receiver<()>), MachineError> {
         let mut position = GroupPosition::load(group, &*storage)?.unwrap_or_default();
-        let mut current = snapshots.newest(group).map_err(file_error)?;
+        let mut current = snapshots.newest(group).map_err(snapshot_error)?;
         if let Some((meta, file)) = &current
             && !log.ends().is_reached_by(meta.last_log_id, position.applied)
         {
@@ -152,7 +152,9 @@ impl StateMachine {
             && group != GroupId::CONTROL
             && !log.ends().is_reached_by(None, position.applied)
         {
-            snapshots.remove_others(group, None).map_err(file_error)?;
+            snapshots
+                .remove_others(group, None)
+                .map_err(snapshot_error)?;
             current = Some((position.snapshot_meta(), None));
         }
         match &current {
@@ -192,7 +194,7 @@ impl StateMachine {
         {
             self.log.try_store().await;
         }
-        changed.map_err(machine_error)
+        changed.map_err(io::Error::other)
     }
 
     async fn builder(&mut self, content: Content) -> Builder {
@@ -377,7 +379,7 @@ impl Shared {
 
     /// Blocks. Replaces the state by that of a snapshot that was verified.
     fn install(&self, meta: &SnapshotMeta, file: SnapshotFile) -> Result<(), MachineError> {
-        let stored = self.snapshots.verify(&file).map_err(file_error)?;
+        let stored = self.snapshots.verify(&file).map_err(snapshot_error)?;
         if stored != *meta {
             let reason = format!(
                 "it is at {:?}, not {:?}",
@@ -388,7 +390,7 @@ impl Shared {
         let file = {
             // Under the lock, so that a build that ends meanwhile cannot remove the adopted file.
             let mut current = self.current.lock();
-            let file = self.snapshots.adopt(file).map_err(file_error)?;
+            let file = self.snapshots.adopt(file).map_err(snapshot_error)?;
             *current = Some((meta.clone(), Some(file.clone())));
             file
         };
@@ -402,13 +404,13 @@ impl Shared {
         };
         self.storage
             .write(self.batch_at(&begun), Durability::Buffered)?;
-        let mut reader = self.snapshots.open(&file).map_err(file_error)?;
+        let mut reader = self.snapshots.open(&file).map_err(snapshot_error)?;
         self.machine
             .install(&mut reader, self.batch_at(&position))?;
         (self.snapshots).note_snapshot(self.group, true, self.is_large());
         self.snapshots
             .remove_others(self.group, Some(&file))
-            .map_err(file_error)
+            .map_err(snapshot_error)
     }
 
     /// Blocks. Makes a snapshot the current one, unless a newer one came meanwhile. Without a source it has no file.
@@ -441,7 +443,7 @@ impl Shared {
         {
             if let Some(file) = file {
                 let removed = self.snapshots.disk().remove_file(&file.path);
-                removed.map_err(file_error)?;
+                removed.map_err(snapshot_error)?;
             }
             return Ok(GroupSnapshot {
                 meta: newer.clone(),
@@ -452,7 +454,7 @@ impl Shared {
         (self.snapshots).note_snapshot(self.group, file.is_some(), is_large);
         self.snapshots
             .remove_others(self.group, file.as_ref())
-            .map_err(file_error)?;
+            .map_err(snapshot_error)?;
         Ok(GroupSnapshot {
             meta,
             snapshot: file,
@@ -472,15 +474,6 @@ fn bytes_of(entry: &Entry) -> u64 {
         Payload::Normal(command) => command.0.len() as u64,
         Payload::Blank | Payload::Membership(_) => 0,
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn file_error(error: io::Error) -> MachineError {
-    MachineError::Snapshot(error.to_string())
-}
-
-fn machine_error(error: MachineError) -> io::Error {
-    io::Error::other(error)
 }
 
 impl RaftStateMachine<Types> for StateMachine {
@@ -586,7 +579,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<GroupSnapshot> {
         let source = self.source.get_mut().take();
-        let source = source.transpose().map_err(machine_error)?;
+        let source = source.transpose().map_err(io::Error::other)?;
         // openraft cuts the log when this one is there, not before.
         let last = self.shared.current_file();
         self.shared
@@ -602,7 +595,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             shared.build(meta, source)
         };
         let built = self.shared.seams.blocking(build).await;
-        built.map_err(machine_error)
+        built.map_err(io::Error::other)
     }
 }
 

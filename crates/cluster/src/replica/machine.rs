@@ -26,7 +26,7 @@ use parking_lot::Mutex;
 use super::crew::Idle;
 use super::group::GroupPartitions;
 use super::{Purpose, Shared, Summary};
-use crate::consensus::{Machine, MachineError, SnapshotSource};
+use crate::consensus::{Machine, MachineError, SnapshotSource, snapshot_error};
 
 const SNAPSHOT_VERSION: u8 = 1;
 /// Greatest list of partitions in a snapshot, in bytes.
@@ -81,8 +81,7 @@ impl DataMachine {
                 Err(error @ (OpenError::Incomplete { .. } | OpenError::Missing { .. })) => {
                     tracing::warn!(%group, partition = %id, %error, "a partition is incomplete");
                 }
-                Err(OpenError::Storage(error)) => return Err(error.into()),
-                Err(error @ OpenError::Index { .. }) => return Err(corrupt(*id, error).into()),
+                Err(error) => return Err(open_error(*id, error)),
             }
         }
         drop(opening);
@@ -500,20 +499,15 @@ fn install_error(error: InstallError) -> MachineError {
         InstallError::Storage(error) | InstallError::Open(OpenError::Storage(error)) => {
             MachineError::Storage(error)
         }
-        error => MachineError::Snapshot(error.to_string()),
+        error => snapshot_error(error),
     }
 }
 
 fn write_error(error: SnapshotWriteError) -> MachineError {
     match error {
         SnapshotWriteError::Storage(error) => MachineError::Storage(error),
-        error => MachineError::Snapshot(error.to_string()),
+        error => snapshot_error(error),
     }
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "the form that map_err takes")]
-fn snapshot_error(error: impl ToString) -> MachineError {
-    MachineError::Snapshot(error.to_string())
 }
 
 impl Machine for DataMachine {
