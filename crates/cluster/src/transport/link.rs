@@ -312,39 +312,35 @@ impl Task {
             describe(&status)
         })?;
         let answers = answers.into_inner();
-        let (ended, mut end) = oneshot::channel();
+        let (ended, end) = oneshot::channel();
         let clock = Arc::clone(&self.seams.clock);
         let reading = read_answers(answers, Arc::clone(&self.waiting), clock, ended);
         self.seams.spawn("raft-link-answers", reading);
 
-        let mut first = Some(first);
-        loop {
-            let message = match first.take() {
-                Some(message) => message,
-                None => tokio::select! {
-                    biased;
-                    reason = &mut end => return Err(end_reason(reason)),
-                    since = silent_after(&mut self.silence, opening_at) => {
-                        self.peers.dial_again(self.node, since);
-                        return Err("the peer stopped answering".to_owned());
-                    }
-                    message = next_message(&mut self.small, &mut self.great) => match message {
-                        Some(message) => message,
-                        None => return Ok(()),
-                    },
-                },
-            };
-            let frame = self.frame(message);
-            tokio::select! {
-                biased;
-                reason = &mut end => return Err(end_reason(reason)),
-                since = silent_after(&mut self.silence, opening_at) => {
-                    self.peers.dial_again(self.node, since);
-                    return Err("the peer stopped answering".to_owned());
-                }
-                sent = frames.send(frame) => sent.map_err(|_| "the stream was closed")?,
+        let mut silence = self.silence.clone();
+        tokio::select! {
+            biased;
+            reason = end => Err(reason.unwrap_or_else(|_| "the stream's reader has ended".to_owned())),
+            since = silent_after(&mut silence, opening_at) => {
+                self.peers.dial_again(self.node, since);
+                Err("the peer stopped answering".to_owned())
             }
+            sent = self.send_frames(first, &frames) => sent,
         }
+    }
+
+    async fn send_frames(
+        &mut self,
+        first: RaftMessage,
+        frames: &mpsc::Sender<RaftFrame>,
+    ) -> Result<(), String> {
+        let mut next = Some(first);
+        while let Some(message) = next {
+            let sent = frames.send(self.frame(message)).await;
+            sent.map_err(|_| "the stream was closed")?;
+            next = next_message(&mut self.small, &mut self.great).await;
+        }
+        Ok(())
     }
 
     /// One frame of `first` and what else is ready. Calls that were given up are left out.
@@ -424,10 +420,6 @@ async fn read_answers(
     };
     waiting.fail_all(&reason);
     drop(ended.send(reason));
-}
-
-fn end_reason(reason: Result<String, oneshot::error::RecvError>) -> String {
-    reason.unwrap_or_else(|_| "the stream's reader has ended".to_owned())
 }
 
 fn describe(status: &tonic::Status) -> String {

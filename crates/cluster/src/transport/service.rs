@@ -225,21 +225,13 @@ async fn write_answers(
     mut answers: mpsc::Receiver<RaftMessage>,
     frames: mpsc::Sender<Result<RaftFrame, Status>>,
 ) {
-    while let Some(first) = answers.recv().await {
-        let mut messages = vec![first];
-        while messages.len() < FRAME_MESSAGES_MAX
-            && let Ok(next) = answers.try_recv()
-        {
-            messages.push(next);
-        }
-        if frames
-            .send(Ok(RaftFrame {
-                hello: None,
-                messages,
-            }))
-            .await
-            .is_err()
-        {
+    let mut messages = Vec::new();
+    while answers.recv_many(&mut messages, FRAME_MESSAGES_MAX).await > 0 {
+        let frame = RaftFrame {
+            hello: None,
+            messages: std::mem::take(&mut messages),
+        };
+        if frames.send(Ok(frame)).await.is_err() {
             return;
         }
     }
