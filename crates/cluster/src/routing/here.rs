@@ -718,8 +718,7 @@ pub(super) fn covers(held: &EdgeContext, wanted: &EdgeContext) -> bool {
 }
 
 fn applied_of(reply: &[u8]) -> Result<Applied, Refusal> {
-    let applied = decode_applied(reply)
-        .map_err(|error| Refusal::Unknown(format!("invalid response: {error}")))?;
+    let applied = decode_applied(reply).map_err(Refusal::invalid_response)?;
     match applied.outcomes.first() {
         Some((_, OpOutcome::ModelChanging)) => Err(Refusal::Invalid(MODEL_CHANGING.into())),
         Some((_, OpOutcome::Split(SplitOutcome::NotServing))) => {

@@ -223,21 +223,19 @@ impl Router {
             {
                 Some(read_response::Answer::Served(served)) => served,
                 Some(read_response::Answer::NotServed(refusal)) => return Err(refusal.into()),
-                None => return Err(unknown_answer()),
+                None => return Err(Refusal::unknown_response()),
             }
         };
         let Served { position, answer } = served;
-        let position = position.ok_or_else(unknown_answer)?;
+        let position = position.ok_or_else(Refusal::unknown_response)?;
         Ok(Read {
             node: target,
-            position: position.try_into().map_err(|_| unknown_answer())?,
-            answer: answer.ok_or_else(unknown_answer)?,
+            position: position
+                .try_into()
+                .map_err(|_| Refusal::unknown_response())?,
+            answer: answer.ok_or_else(Refusal::unknown_response)?,
         })
     }
-}
-
-fn unknown_answer() -> Refusal {
-    Refusal::Unknown("its response has an unknown type".into())
 }
 
 fn read_request(

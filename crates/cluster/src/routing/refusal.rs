@@ -35,6 +35,16 @@ pub enum Refusal {
     Storage(String),
 }
 
+impl Refusal {
+    pub(super) fn unknown_response() -> Self {
+        Self::Unknown("its response has an unknown type".into())
+    }
+
+    pub(super) fn invalid_response(error: impl std::fmt::Display) -> Self {
+        Self::Unknown(format!("invalid response: {error}"))
+    }
+}
+
 impl From<ProposeError> for Refusal {
     fn from(error: ProposeError) -> Self {
         let text = error.to_string();

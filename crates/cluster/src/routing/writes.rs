@@ -62,13 +62,6 @@ pub enum LocalWriteError {
     Invalid(String),
 }
 
-/// What one attempt at one node came to.
-enum Attempt {
-    Applied(Applied),
-    Refused(Refusal),
-    Link(LinkError),
-}
-
 impl Router {
     /// Applies a write, once, however often it is attempted.
     ///
@@ -128,18 +121,18 @@ impl Router {
                 .attempt(target, place.id, command, self.attempt_wait(deadline))
                 .await
             {
-                Attempt::Applied(applied) => {
+                Ok(Ok(applied)) => {
                     self.note_leader(place.group, Some(target));
                     return Ok(applied);
                 }
-                Attempt::Refused(Refusal::Invalid(reason)) => {
+                Ok(Err(Refusal::Invalid(reason))) => {
                     if open {
                         // An earlier attempt may have been applied all the same.
                         return Err(self.give_up(place, true, started, &last, reason, false));
                     }
                     return Err(WriteError::Invalid(reason));
                 }
-                Attempt::Refused(refusal) => {
+                Ok(Err(refusal)) => {
                     cause = format!("node {target}: {refusal}");
                     match &refusal {
                         Refusal::NotLeader { hint } => pause = pursuit.redirected(target, *hint),
@@ -152,7 +145,7 @@ impl Router {
                     }
                     last = refusal;
                 }
-                Attempt::Link(error) => {
+                Err(error) => {
                     open = open
                         || matches!(error, LinkError::Lost { .. })
                             && !planted!("lost-answer-not-applied");
@@ -209,18 +202,17 @@ impl Router {
         }
     }
 
+    /// One node's answer, if it gives one.
     async fn attempt(
         &self,
         target: NodeId,
         partition: PartitionId,
         command: &PartitionCommand,
         wait: Duration,
-    ) -> Attempt {
+    ) -> Result<Result<Applied, Refusal>, LinkError> {
+        use propose_response::Answer;
         if target == self.local() {
-            return match self.here().propose(partition, command.clone(), wait).await {
-                Ok(applied) => Attempt::Applied(applied),
-                Err(refusal) => Attempt::Refused(refusal),
-            };
+            return Ok(self.here().propose(partition, command.clone(), wait).await);
         }
         let request = ProposeRequest {
             partition: partition.0,
@@ -229,27 +221,12 @@ impl Router {
             // Whoever sends it knows the receiver's time.
             expires: None,
         };
-        match self
-            .inner
-            .remote
-            .propose(target, request, wait)
-            .await
-            .map(|answer| answer.answer)
-        {
-            Ok(Some(propose_response::Answer::Applied(applied))) => match applied.try_into() {
-                Ok(applied) => Attempt::Applied(applied),
-                Err(error) => {
-                    Attempt::Refused(Refusal::Unknown(format!("invalid response: {error}")))
-                }
-            },
-            Ok(Some(propose_response::Answer::NotServed(refusal))) => {
-                Attempt::Refused(refusal.into())
-            }
-            Ok(None) => {
-                Attempt::Refused(Refusal::Unknown("its response has an unknown type".into()))
-            }
-            Err(error) => Attempt::Link(error),
-        }
+        let response = self.inner.remote.propose(target, request, wait).await?;
+        Ok(match response.answer {
+            Some(Answer::Applied(applied)) => applied.try_into().map_err(Refusal::invalid_response),
+            Some(Answer::NotServed(refusal)) => Err(refusal.into()),
+            None => Err(Refusal::unknown_response()),
+        })
     }
 
     /// Has one replica of the partition accept edge changes: this node's if it has one, else any
@@ -320,11 +297,11 @@ impl Router {
             _ => Refusal::Stopped(error.to_string()),
         })?;
         match answer.answer {
-            Some(Answer::Position(position)) => position
-                .try_into()
-                .map_err(|error| Refusal::Unknown(format!("invalid response: {error}"))),
+            Some(Answer::Position(position)) => {
+                position.try_into().map_err(Refusal::invalid_response)
+            }
             Some(Answer::NotServed(refusal)) => Err(refusal.into()),
-            None => Err(Refusal::Unknown("its response has an unknown type".into())),
+            None => Err(Refusal::unknown_response()),
         }
     }
 }
