@@ -288,17 +288,12 @@ impl Protocol {
 
     /// Changes of a partition are new here: the others should have them.
     fn news(&mut self, now: Duration, places: &Places, partition: PartitionId) {
-        let Some(place) = places.get(&partition) else {
+        if !places.contains_key(&partition) {
             return;
-        };
-        for node in place.others.iter() {
-            if let Some(peer) = self.peers.get_mut(node) {
-                peer.urge(now, partition);
-            }
         }
+        self.tell_the_others(now, places, partition, self.local);
         if let Some(duty) = self.duties.get_mut(&partition) {
             duty.unannounced = true;
-            duty.propose_at = duty.propose_at.min(now);
         } else {
             self.followed_at = None;
         }

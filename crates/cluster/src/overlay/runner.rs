@@ -30,20 +30,14 @@ const PROPOSE_WAIT: Duration = Duration::from_millis(2_000);
 /// How often the state of overlays is measured.
 const MEASURE_PERIOD: Duration = Duration::from_millis(2_000);
 
-/// The protocol, shared by the task that runs it and the service that answers others.
+/// The answering side. It shares the protocol with the task that runs the asking side.
 #[derive(Clone)]
-struct Shared {
+pub struct OverlayService {
     router: Router,
     cluster: [u8; 16],
     protocol: Arc<Mutex<Protocol>>,
     /// Answering brought something to do.
     wake: Arc<Notify>,
-}
-
-/// The answering side.
-#[derive(Clone)]
-pub struct OverlayService {
-    shared: Shared,
 }
 
 impl OverlayService {
@@ -52,31 +46,27 @@ impl OverlayService {
         let version = router.seams().clock.wall_millis() << 16;
         let protocol = Protocol::new(router.local(), cluster, version, fold_after);
         Self {
-            shared: Shared {
-                router,
-                cluster,
-                protocol: Arc::new(Mutex::new(protocol)),
-                wake: Arc::new(Notify::new()),
-            },
+            router,
+            cluster,
+            protocol: Arc::new(Mutex::new(protocol)),
+            wake: Arc::new(Notify::new()),
         }
     }
-}
 
-impl OverlayService {
     #[must_use]
     pub fn router(&self) -> &Router {
-        &self.shared.router
+        &self.router
     }
 
     #[must_use]
     pub fn cluster(&self) -> [u8; 16] {
-        self.shared.cluster
+        self.cluster
     }
 }
 
 /// Runs the asking side until the process ends.
 pub fn start(service: &OverlayService, links: Arc<dyn Links>, membership: Membership) {
-    let shared = service.shared.clone();
+    let shared = service.clone();
     let seams = shared.router.seams().clone();
     let Some(rumours) = membership.rumours() else {
         tracing::error!("the rumours have another reader: overlays are exchanged without them");
@@ -100,7 +90,7 @@ pub fn start(service: &OverlayService, links: Arc<dyn Links>, membership: Member
 type Answer = Result<OverlayExchange, String>;
 
 struct Runner {
-    shared: Shared,
+    shared: OverlayService,
     links: Arc<dyn Links>,
     membership: Membership,
     calls: FuturesUnordered<BoxFuture<'static, (NodeId, Answer)>>,
@@ -114,7 +104,7 @@ struct Runner {
     told: BTreeMap<PartitionId, (Sequence, u64)>,
 }
 
-impl Shared {
+impl OverlayService {
     /// The replicas of this node as they are now: all that are open, or those that are `named`.
     fn places(&self, named: Option<BTreeSet<PartitionId>>) -> Places {
         let (router, map) = (&self.router, self.router.map());
@@ -355,7 +345,7 @@ impl Overlay for OverlayService {
         &self,
         request: Request<OverlayExchange>,
     ) -> Result<Response<OverlayExchange>, Status> {
-        let (shared, mut request) = (self.shared.clone(), request.into_inner());
+        let (shared, mut request) = (self.clone(), request.into_inner());
         let seams = shared.router.seams().clone();
         let now = seams.clock.monotonic();
         let serve = move || {
