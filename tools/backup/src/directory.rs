@@ -2,7 +2,6 @@
 //! step by step without following links, so neither what a manifest says nor what somebody put into
 //! the directory leads out of it. The directory itself is the operator's choice, links included.
 
-use std::ffi::OsStr;
 use std::fs::{File, TryLockError};
 use std::io::ErrorKind::{
     AlreadyExists, NotADirectory, NotFound, PermissionDenied, ReadOnlyFilesystem,
@@ -30,8 +29,13 @@ static WRITES: AtomicU64 = AtomicU64::new(0);
 
 /// A directory with backups.
 pub struct Directory {
+    root: Opened,
+}
+
+/// An open directory, with its path for messages.
+struct Opened {
+    folder: Folder,
     path: PathBuf,
-    root: Folder,
 }
 
 impl Directory {
@@ -40,24 +44,16 @@ impl Directory {
     /// # Errors
     /// When there is none, or it is of another format.
     pub fn open(path: &Path) -> Result<Self, RepositoryError> {
-        let root = Folder::open(path);
-        let repository = Self {
-            path: path.to_owned(),
-            root: root.map_err(|error| io_error(path, error))?,
-        };
-        let at = repository.path.join(MARKER);
-        let text = match repository.read(&repository.root, MARKER, &at, MARKER_BYTES_MAX) {
-            Ok(text) => text,
-            Err(RepositoryError::Io { source, .. }) if source.kind() == NotFound => {
-                let path = path.to_owned();
-                return Err(RepositoryError::NotARepository { path });
+        let root = Opened::at(path)?;
+        match root.read(MARKER, MARKER_BYTES_MAX) {
+            Ok(text) if text == MARKER_TEXT.as_bytes() => Ok(Self { root }),
+            Ok(_) => Err(RepositoryError::Newer {
+                path: path.join(MARKER),
+            }),
+            Err(error) if is_missing(&error) => {
+                Err(RepositoryError::NotARepository { path: root.path })
             }
-            Err(error) => return Err(error),
-        };
-        if text == MARKER_TEXT.as_bytes() {
-            Ok(repository)
-        } else {
-            Err(RepositoryError::Newer { path: at })
+            Err(error) => Err(error),
         }
     }
 
@@ -69,7 +65,7 @@ impl Directory {
         let io = |source| io_error(path, source);
         match Self::open(path) {
             Err(RepositoryError::NotARepository { .. }) => {}
-            Err(RepositoryError::Io { source, .. }) if source.kind() == NotFound => {
+            Err(error) if is_missing(&error) => {
                 // Whoever reads it reads all memories.
                 create_private(path).map_err(io)?;
             }
@@ -80,32 +76,22 @@ impl Directory {
             let path = path.to_owned();
             return Err(RepositoryError::NotARepository { path });
         }
-        let root = Folder::open(path);
-        let root = root.map_err(|error| io_error(path, error))?;
-        let new = Self {
-            path: path.to_owned(),
-            root,
-        };
-        new.make_directory(&new.root, CHUNKS, &path.join(CHUNKS))?;
-        new.make_directory(&new.root, BACKUPS, &path.join(BACKUPS))?;
-        new.write(
-            &new.root,
-            MARKER,
-            &path.join(MARKER),
-            MARKER_TEXT.as_bytes(),
-        )?;
-        Ok(new)
+        let root = Opened::at(path)?;
+        root.make_directory(CHUNKS)?;
+        root.make_directory(BACKUPS)?;
+        root.write(MARKER, MARKER_TEXT.as_bytes())?;
+        Ok(Self { root })
     }
 
     fn lock(
         &self,
         try_lock: fn(&File) -> Result<(), TryLockError>,
     ) -> Result<Lock, RepositoryError> {
-        let path = self.path.join(LOCK);
-        let file = match self.root.lock_file(LOCK) {
+        let path = self.root.path.join(LOCK);
+        let file = match self.root.folder.lock_file(LOCK) {
             // A medium that cannot be written has no writers to wait for.
             Err(error) if matches!(error.kind(), ReadOnlyFilesystem | PermissionDenied) => {
-                self.root.file(MARKER)
+                self.root.folder.file(MARKER)
             }
             opened => opened,
         };
@@ -115,54 +101,63 @@ impl Directory {
                 _held: Box::new(file),
             }),
             Err(TryLockError::WouldBlock) => Err(RepositoryError::Locked {
-                path: self.path.clone(),
+                path: self.root.path.clone(),
             }),
             Err(TryLockError::Error(error)) => Err(io_error(&path, error)),
         }
     }
 
-    fn make_directory(
-        &self,
-        parent: &Folder,
-        name: &str,
-        path: &Path,
-    ) -> Result<(), RepositoryError> {
-        match parent.create_folder(name) {
-            Ok(()) => sync(parent, path),
+    /// The directory of a chunk, and the chunk's name in it.
+    fn chunk_place(&self, hash: ChunkHash) -> Result<(Opened, String), RepositoryError> {
+        let name = hash.to_string();
+        let directory = self.root.directory(CHUNKS)?.directory(&name[..2])?;
+        Ok((directory, name))
+    }
+}
+
+impl Opened {
+    fn at(path: &Path) -> Result<Self, RepositoryError> {
+        Ok(Self {
+            folder: Folder::open(path).map_err(|error| io_error(path, error))?,
+            path: path.to_owned(),
+        })
+    }
+
+    fn error(&self, name: &str, source: io::Error) -> RepositoryError {
+        io_error(&self.path.join(name), source)
+    }
+
+    /// Makes a change of the entry `name` durable.
+    fn sync(&self, name: &str) -> Result<(), RepositoryError> {
+        self.folder.sync().map_err(|error| self.error(name, error))
+    }
+
+    fn make_directory(&self, name: &str) -> Result<(), RepositoryError> {
+        match self.folder.create_folder(name) {
+            Ok(()) => self.sync(name),
             Err(error) if error.kind() == AlreadyExists => Ok(()),
-            Err(error) => Err(io_error(path, error)),
+            Err(error) => Err(self.error(name, error)),
         }
     }
 
     /// A directory of the repository, which must be one, and no link.
-    fn directory(
-        &self,
-        parent: &Folder,
-        name: &str,
-        path: &Path,
-    ) -> Result<Folder, RepositoryError> {
-        parent.folder(name).map_err(|error| {
-            match is_link(&error) || error.kind() == NotADirectory {
-                true => RepositoryError::Unsafe {
-                    path: path.to_owned(),
-                    what: "a link or not a directory",
-                },
-                false => io_error(path, error),
+    fn directory(&self, name: &str) -> Result<Self, RepositoryError> {
+        let path = self.path.join(name);
+        match self.folder.folder(name) {
+            Ok(folder) => Ok(Self { folder, path }),
+            Err(error) if is_link(&error) || error.kind() == NotADirectory => {
+                let what = "a link or not a directory";
+                Err(RepositoryError::Unsafe { path, what })
             }
-        })
+            Err(source) => Err(RepositoryError::Io { path, source }),
+        }
     }
 
     /// Reads a plain file with one name.
-    fn read(
-        &self,
-        parent: &Folder,
-        name: &str,
-        path: &Path,
-        bytes_max: u64,
-    ) -> Result<Vec<u8>, RepositoryError> {
-        let (file, bytes) = self.plain_file(parent, name, path)?;
+    fn read(&self, name: &str, bytes_max: u64) -> Result<Vec<u8>, RepositoryError> {
+        let (file, bytes) = self.plain_file(name)?;
         let too_large = |bytes| RepositoryError::TooLarge {
-            path: path.to_owned(),
+            path: self.path.join(name),
             bytes,
             max: bytes_max,
         };
@@ -171,7 +166,7 @@ impl Directory {
         }
         let mut content = Vec::with_capacity(bytes as usize);
         let read = file.take(bytes_max + 1).read_to_end(&mut content);
-        read.map_err(|source| io_error(path, source))?;
+        read.map_err(|source| self.error(name, source))?;
         // It may have grown since.
         if content.len() as u64 > bytes_max {
             return Err(too_large(content.len() as u64));
@@ -180,80 +175,49 @@ impl Directory {
     }
 
     /// Opens a file and says how large it is.
-    fn plain_file(
-        &self,
-        parent: &Folder,
-        name: &str,
-        path: &Path,
-    ) -> Result<(File, u64), RepositoryError> {
+    fn plain_file(&self, name: &str) -> Result<(File, u64), RepositoryError> {
         let unsafe_file = |what| RepositoryError::Unsafe {
-            path: path.to_owned(),
+            path: self.path.join(name),
             what,
         };
-        let file = parent.file(name).map_err(|error| match is_link(&error) {
-            true => unsafe_file("a symbolic link"),
-            false => io_error(path, error),
-        })?;
-        let metadata = file.metadata().map_err(|source| io_error(path, source))?;
+        let at = |error| self.error(name, error);
+        let file = match self.folder.file(name) {
+            Err(error) if is_link(&error) => return Err(unsafe_file("a symbolic link")),
+            opened => opened.map_err(at)?,
+        };
+        let metadata = file.metadata().map_err(at)?;
         if !metadata.is_file() {
             return Err(unsafe_file("not a regular file"));
         }
-        if hard_links(&file).map_err(|source| io_error(path, source))? > 1 {
+        if hard_links(&file).map_err(at)? > 1 {
             return Err(unsafe_file("a file with hard links"));
         }
         Ok((file, metadata.len()))
     }
 
     /// Writes a file whole and durably under its name, or not at all.
-    fn write(
-        &self,
-        parent: &Folder,
-        name: &str,
-        path: &Path,
-        bytes: &[u8],
-    ) -> Result<(), RepositoryError> {
-        let at = |error| io_error(path, error);
+    fn write(&self, name: &str, bytes: &[u8]) -> Result<(), RepositoryError> {
+        let at = |error| self.error(name, error);
         // Partitions are pulled at once, and two may have the same chunk.
         let number = WRITES.fetch_add(1, Ordering::Relaxed);
         let unfinished = format!("{UNFINISHED}-{}-{number}-{name}", std::process::id());
         // Left by a process of that id that was killed.
-        remove_if_present(parent, &unfinished).map_err(at)?;
-        let mut file = parent.create_file(&unfinished).map_err(at)?;
+        remove_if_present(&self.folder, &unfinished).map_err(at)?;
+        let mut file = self.folder.create_file(&unfinished).map_err(at)?;
         let written = file.write_all(bytes).and_then(|()| file.sync_all());
         if let Err(source) = written {
             // The write is what failed.
-            let _ = parent.remove_file(&unfinished);
-            let path = path.to_owned();
-            return Err(RepositoryError::Io { path, source });
+            let _ = self.folder.remove_file(&unfinished);
+            return Err(at(source));
         }
-        parent.rename(&unfinished, name).map_err(at)?;
-        sync(parent, path)
+        self.folder.rename(&unfinished, name).map_err(at)?;
+        self.sync(name)
     }
 
-    fn names(&self, directory: &Folder, path: &Path) -> Result<Vec<String>, RepositoryError> {
-        let mut names = directory.names().map_err(|error| io_error(path, error))?;
+    fn names(&self) -> Result<Vec<String>, RepositoryError> {
+        let mut names = self.folder.names().map_err(|it| io_error(&self.path, it))?;
         names.sort_unstable();
         Ok(names)
-    }
-
-    /// The directory of a chunk, the chunk's name in it, and its path for messages.
-    fn chunk_place(&self, hash: ChunkHash) -> Result<(Folder, String, PathBuf), RepositoryError> {
-        let name = hash.to_string();
-        let prefix = name[..2].to_owned();
-        let path = self.path.join(CHUNKS);
-        let chunks = self.directory(&self.root, CHUNKS, &path)?;
-        let path = path.join(&prefix);
-        let directory = self.directory(&chunks, &prefix, &path)?;
-        let path = path.join(&name);
-        Ok((directory, name, path))
-    }
-
-    fn backups_directory(&self) -> Result<Folder, RepositoryError> {
-        self.directory(&self.root, BACKUPS, &self.path.join(BACKUPS))
-    }
-
-    fn manifest_path(&self, id: &BackupId) -> PathBuf {
-        self.path.join(BACKUPS).join(OsStr::new(id.as_str()))
     }
 }
 
@@ -275,28 +239,22 @@ fn is_missing(error: &RepositoryError) -> bool {
     matches!(error, RepositoryError::Io { source, .. } if source.kind() == NotFound)
 }
 
-fn sync(directory: &Folder, path: &Path) -> Result<(), RepositoryError> {
-    directory.sync().map_err(|error| io_error(path, error))
-}
-
 impl Chunks for Directory {
     fn put_chunk(&self, hash: ChunkHash, bytes: &[u8]) -> Result<bool, RepositoryError> {
         if self.has_chunk(hash, bytes.len() as u64)? {
             return Ok(false);
         }
         let name = hash.to_string();
-        let path = self.path.join(CHUNKS);
-        let chunks = self.directory(&self.root, CHUNKS, &path)?;
-        self.make_directory(&chunks, &name[..2], &path.join(&name[..2]))?;
-        let (directory, name, path) = self.chunk_place(hash)?;
-        self.write(&directory, &name, &path, bytes)?;
+        let chunks = self.root.directory(CHUNKS)?;
+        chunks.make_directory(&name[..2])?;
+        chunks.directory(&name[..2])?.write(&name, bytes)?;
         Ok(true)
     }
 
     fn has_chunk(&self, hash: ChunkHash, bytes: u64) -> Result<bool, RepositoryError> {
         let found = self
             .chunk_place(hash)
-            .and_then(|(directory, name, path)| self.plain_file(&directory, &name, &path));
+            .and_then(|(directory, name)| directory.plain_file(&name));
         match found {
             // One of another size is damaged, and written again.
             Ok((_, size)) => Ok(size == bytes),
@@ -306,9 +264,9 @@ impl Chunks for Directory {
     }
 
     fn chunk(&self, hash: ChunkHash) -> Result<Vec<u8>, RepositoryError> {
-        let read = self.chunk_place(hash).and_then(|(directory, name, path)| {
-            self.read(&directory, &name, &path, CHUNK_FILE_BYTES_MAX)
-        });
+        let read = self
+            .chunk_place(hash)
+            .and_then(|(directory, name)| directory.read(&name, CHUNK_FILE_BYTES_MAX));
         match read {
             Ok(bytes) if ChunkHash::of(&bytes) == hash => Ok(bytes),
             Ok(_) => Err(RepositoryError::DamagedChunk { hash }),
@@ -333,24 +291,17 @@ impl Repository for Directory {
     }
 
     fn remove_chunk(&self, hash: ChunkHash) -> Result<(), RepositoryError> {
-        let (directory, name, path) = self.chunk_place(hash)?;
-        remove_if_present(&directory, &name).map_err(|error| io_error(&path, error))
+        let (directory, name) = self.chunk_place(hash)?;
+        remove_if_present(&directory.folder, &name).map_err(|error| directory.error(&name, error))
     }
 
     fn chunks(&self) -> Result<Vec<ChunkHash>, RepositoryError> {
-        let path = self.path.join(CHUNKS);
-        let chunks = self.directory(&self.root, CHUNKS, &path)?;
+        let chunks = self.root.directory(CHUNKS)?;
         let mut found = Vec::new();
         let is_prefix =
             |name: &String| name.len() == 2 && name.bytes().all(|byte| byte.is_ascii_hexdigit());
-        for prefix in self
-            .names(&chunks, &path)?
-            .iter()
-            .filter(|name| is_prefix(name))
-        {
-            let path = path.join(prefix);
-            let directory = self.directory(&chunks, prefix, &path)?;
-            let names = self.names(&directory, &path)?;
+        for prefix in chunks.names()?.into_iter().filter(is_prefix) {
+            let names = chunks.directory(&prefix)?.names()?;
             found.extend(names.iter().filter_map(|name| ChunkHash::parse(name)));
         }
         Ok(found)
@@ -365,36 +316,35 @@ impl Repository for Directory {
     }
 
     fn put_manifest_bytes(&self, id: &BackupId, bytes: &[u8]) -> Result<(), RepositoryError> {
-        let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
-        match self.plain_file(&directory, id.as_str(), &path) {
-            Err(error) if is_missing(&error) => self.write(&directory, id.as_str(), &path, bytes),
+        let directory = self.root.directory(BACKUPS)?;
+        match directory.plain_file(id.as_str()) {
+            Err(error) if is_missing(&error) => directory.write(id.as_str(), bytes),
             Err(error) => Err(error),
             Ok(_) => Err(RepositoryError::BackupExists { id: id.clone() }),
         }
     }
 
     fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
-        let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
-        match self.read(&directory, id.as_str(), &path, MANIFEST_BYTES_MAX) {
+        let directory = self.root.directory(BACKUPS)?;
+        match directory.read(id.as_str(), MANIFEST_BYTES_MAX) {
             Err(error) if is_missing(&error) => Err(RepositoryError::NoBackup { id: id.clone() }),
             read => read,
         }
     }
 
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError> {
-        let (directory, path) = (self.backups_directory()?, self.manifest_path(id));
-        match directory.remove_file(id.as_str()) {
-            Ok(()) => sync(&directory, &path),
+        let directory = self.root.directory(BACKUPS)?;
+        match directory.folder.remove_file(id.as_str()) {
+            Ok(()) => directory.sync(id.as_str()),
             Err(error) if error.kind() == NotFound => {
                 Err(RepositoryError::NoBackup { id: id.clone() })
             }
-            Err(error) => Err(io_error(&path, error)),
+            Err(error) => Err(directory.error(id.as_str(), error)),
         }
     }
 
     fn backups(&self) -> Result<Vec<BackupId>, RepositoryError> {
-        let directory = self.backups_directory()?;
-        let names = self.names(&directory, &self.path.join(BACKUPS))?;
+        let names = self.root.directory(BACKUPS)?.names()?;
         Ok(names
             .iter()
             .filter_map(|name| BackupId::new(name))
@@ -416,7 +366,12 @@ mod tests {
 
     fn chunk_path(repository: &Directory, hash: ChunkHash) -> PathBuf {
         let name = hash.to_string();
-        repository.path.join(CHUNKS).join(&name[..2]).join(&name)
+        repository
+            .root
+            .path
+            .join(CHUNKS)
+            .join(&name[..2])
+            .join(&name)
     }
 
     #[test]
@@ -510,7 +465,7 @@ mod tests {
         std::fs::rename(path.parent().expect("a parent"), &elsewhere).expect("moved");
         symlink(&elsewhere, path.parent().expect("a parent")).expect("a link");
         refused("a linked directory");
-        let backups = repository.path.join(BACKUPS);
+        let backups = repository.root.path.join(BACKUPS);
         std::fs::remove_dir(&backups).expect("empty");
         symlink(outer.path(), &backups).expect("a link");
         assert!(matches!(
