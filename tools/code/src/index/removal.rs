@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use super::renames::{Identity, Renames};
 use super::stored::is_live;
 use super::write::{Writer, concurrently};
-use super::{IndexError, authored};
+use super::{IndexError, authored, each_listed};
 use crate::schema::{self, label, property};
 
 /// A memory whose file or symbol does not exist.
@@ -84,22 +84,10 @@ impl Writer {
 
     async fn kept(&self) -> Result<Vec<Memory>, IndexError> {
         let filter = format!("label = \"{}\"", label::REMOVED);
-        let (mut request, mut kept) = (
-            v1::ListRequest {
-                filter,
-                limit: 1_000,
-                ..Default::default()
-            },
-            Vec::new(),
-        );
-        loop {
-            let page = self.space.list(request.clone()).await?;
-            kept.extend(page.memories.into_iter().filter(|memory| !is_live(memory)));
-            if page.next_page_token.is_empty() {
-                return Ok(kept);
-            }
-            request.page_token = page.next_page_token;
-        }
+        let mut kept = Vec::new();
+        each_listed(&self.space, filter, 1_000, |memory| kept.push(memory)).await?;
+        kept.retain(|memory| !is_live(memory));
+        Ok(kept)
     }
 
     async fn read_leaving(

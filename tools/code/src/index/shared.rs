@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use engram_client::types::{ListRequest, Memory};
+use engram_client::types::Memory;
 use engram_client::{BatchReport, Records};
 use engram_types::derivation::{CODE_FACTS_OF, CODE_FACTS_PREFIX};
 use flate2::Compression;
@@ -22,7 +22,7 @@ use super::cache::{seal, unseal};
 use super::source::SourceFile;
 use super::tree::Tree;
 use super::write::{Writer, concurrently};
-use super::{IndexError, Indexer, in_parallel, jobs_of};
+use super::{IndexError, Indexer, each_listed, in_parallel, jobs_of};
 use crate::languages::Language;
 use crate::resolve::Project;
 use crate::schema::{self, label, property};
@@ -132,22 +132,14 @@ fn summary(parts: &[Part]) -> (String, usize) {
 impl Indexer {
     /// Gives the tree the files of the other repositories. Returns what the space has of this one.
     pub(super) async fn read_shared(&mut self, writer: &Writer) -> Result<Shared, IndexError> {
-        let mut request = ListRequest {
-            filter: format!("label = \"{}\"", label::FACTS),
-            limit: PARTS_PER_PAGE,
-            ..Default::default()
-        };
+        let filter = format!("label = \"{}\"", label::FACTS);
         let mut files = BTreeMap::<String, Vec<Part>>::new();
-        loop {
-            let page = writer.space.list(request.clone()).await?;
-            for part in page.memories.iter().filter_map(Part::of) {
+        let add = |memory: Memory| {
+            if let Some(part) = Part::of(&memory) {
                 files.entry(part.path.clone()).or_default().push(part);
             }
-            if page.next_page_token.is_empty() {
-                break;
-            }
-            request.page_token = page.next_page_token;
-        }
+        };
+        each_listed(&writer.space, filter, PARTS_PER_PAGE, add).await?;
         let is_foreign =
             |(path, _): &(String, _)| self.tree.mount.is_foreign(path, &writer.state.before);
         let (foreign, own): (Vec<_>, Vec<_>) = files.into_iter().partition(is_foreign);

@@ -7,11 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 
-use engram_client::types::{ListRequest, Memory, UpdateRequest};
+use engram_client::types::{Memory, UpdateRequest};
 use engram_client::{Error, Records, SpaceClient};
 use prost::Message as _;
 
 use super::format::{Document, Fact, Facts, Line, Weight};
+use crate::index::each_listed;
 use crate::index::write::store;
 use crate::schema::{hash_text, property};
 
@@ -39,25 +40,15 @@ pub(super) struct Base {
 
 impl Base {
     pub async fn read(space: &SpaceClient, root: &Path, prefix: &str) -> Result<Self, Error> {
-        let mut request = ListRequest {
-            filter: format!("exists(property.{:?})", property::FILED),
-            limit: MEMORIES_PER_CALL as u32,
-            ..Default::default()
-        };
         let root = root.canonicalize().unwrap_or_else(|_| root.to_owned());
         let mut base = Self {
             local: format!("{LOCAL_ENTRY}{} ", hash_text(&root.to_string_lossy())),
             prefix: prefix.to_owned(),
             ..Self::default()
         };
-        loop {
-            let page = Box::pin(space.list(request.clone())).await?;
-            page.memories.iter().for_each(|memory| base.add(memory));
-            if page.next_page_token.is_empty() {
-                return Ok(base);
-            }
-            request.page_token = page.next_page_token;
-        }
+        let filter = format!("exists(property.{:?})", property::FILED);
+        each_listed(space, filter, MEMORIES_PER_CALL as u32, |it| base.add(&it)).await?;
+        Ok(base)
     }
 
     fn add(&mut self, memory: &Memory) {

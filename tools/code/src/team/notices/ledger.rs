@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use engram_client::types::ListRequest;
+use engram_client::types::Memory;
 use serde::{Deserialize, Serialize};
 
 use super::message::Notice;
+use crate::index::each_listed;
 use crate::query::Home;
 use crate::schema::hash_text;
 use crate::team::check::{BUILT_IN_KINDS, PAIR_CONFLICTS_MAX};
@@ -92,27 +93,19 @@ impl Entry {
 
 impl Ledger {
     pub async fn read(home: &Home) -> Result<Self, TeamError> {
-        let mut request = ListRequest {
-            filter: format!("label = \"{LABEL}\""),
-            limit: ENTRIES_PER_PAGE,
-            ..Default::default()
-        };
         let (repository, mut entries) = (home.prefix(), Vec::new());
-        loop {
-            let page = Box::pin(home.client.space(&home.space).list(request.clone())).await?;
-            for memory in page.memories {
-                let entry = serde_json::from_value(memory.json_properties().into()).ok();
-                let entry = entry.filter(|it: &Entry| it.repository == repository);
-                entries.extend(entry.map(|it| (it, memory.version)));
-            }
-            request.page_token = page.next_page_token;
-            if request.page_token.is_empty() {
-                return Ok(Self {
-                    repository,
-                    entries,
-                });
-            }
-        }
+        let add = |memory: Memory| {
+            let entry = serde_json::from_value(memory.json_properties().into()).ok();
+            let entry = entry.filter(|it: &Entry| it.repository == repository);
+            entries.extend(entry.map(|it| (it, memory.version)));
+        };
+        let space = home.client.space(&home.space);
+        let filter = format!("label = \"{LABEL}\"");
+        each_listed(&space, filter, ENTRIES_PER_PAGE, add).await?;
+        Ok(Self {
+            repository,
+            entries,
+        })
     }
 
     /// `kinds` are those that the check has looked for. Of what it could not see, nothing is resolved.
