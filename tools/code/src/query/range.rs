@@ -116,25 +116,10 @@ impl Range {
 
     pub fn symbols(&self) -> Vec<SymbolChange> {
         let symbols = || self.tree.changes.iter().filter(|it| it.item.is_symbol());
-        let text = |it: &Change| {
-            (
-                it.item.details.qualified.clone(),
-                it.item.details.body_hash.clone(),
-            )
-        };
-        let mut removed: HashMap<_, Vec<&str>> = HashMap::new();
-        for change in symbols().filter(|it| it.change == ChangeKind::Removed) {
-            removed
-                .entry(text(change))
-                .or_default()
-                .push(&change.item.id);
-        }
-        let added = symbols().filter(|it| it.change == ChangeKind::Added);
-        let moves = added.filter_map(|it| Some((&*it.item.id, removed.get_mut(&text(it))?.pop()?)));
-        let moves = HashMap::<&str, &str>::from_iter(moves);
-        let origins = BTreeSet::from_iter(moves.values().copied());
+        let moves = Change::moves(symbols());
+        let origins = BTreeSet::from_iter(moves.values());
         let change = |it: &Change| {
-            let origin = moves.get(&*it.item.id).map(|id| (*id).to_owned());
+            let origin = moves.get(&it.item.id).cloned();
             (
                 it.clone(),
                 self.old_signatures.get(&it.item.id).cloned(),
@@ -142,7 +127,7 @@ impl Range {
             )
         };
         symbols()
-            .filter(|it| !origins.contains(&*it.item.id))
+            .filter(|it| !origins.contains(&it.item.id))
             .map(change)
             .collect()
     }

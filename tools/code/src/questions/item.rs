@@ -1,6 +1,6 @@
 //! What the answers share.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use engram_proto::v1::Memory;
 use schemars::JsonSchema;
@@ -223,5 +223,22 @@ impl Change {
             (Some(old), Some(new)) => (old.change_to(&new)?, new),
         };
         Some(Self { item, change })
+    }
+
+    /// Pairs added and removed definitions with equal name and text. Returns the old ids by the new.
+    pub(crate) fn moves<'a>(changes: impl Iterator<Item = &'a Self>) -> HashMap<String, String> {
+        let (mut added, mut removed) = (Vec::new(), HashMap::<_, Vec<String>>::new());
+        for Self { item, change } in changes {
+            let text = (&item.details.qualified, &item.details.body_hash);
+            match change {
+                ChangeKind::Added => added.push((item.id.clone(), text)),
+                ChangeKind::Removed => removed.entry(text).or_default().push(item.id.clone()),
+                ChangeKind::Body | ChangeKind::Signature => {}
+            }
+        }
+        added
+            .into_iter()
+            .filter_map(|(new, text)| Some((new, removed.get_mut(&text)?.pop()?)))
+            .collect()
     }
 }

@@ -1,6 +1,6 @@
 //! What one branch changed since the common base.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashSet};
 
 use engram_client::Client;
 use engram_client::types::{DiffRequest, Difference};
@@ -37,7 +37,12 @@ impl Changes {
                 )));
             }
         }
-        changes.moved = take_moves(&mut changes.changed);
+        let moves = Change::moves(changes.changed.values());
+        for (new, old) in moves {
+            changes.changed.remove(&old);
+            changes.changed.remove(&new);
+            changes.moved.insert(new);
+        }
         Ok(changes)
     }
 
@@ -84,38 +89,4 @@ impl Changes {
         let is_edited = relation != relation::IMPORTS && self.changed.contains_key(from);
         (is_new || is_edited) && !self.moved.contains(from) && !self.is_shared(other, from)
     }
-}
-
-/// Removes each pair of a removed and an added definition with equal name and text, and returns
-/// the ids of the added ones.
-fn take_moves(changed: &mut BTreeMap<String, Change>) -> HashSet<String> {
-    let key = |item: &Item| {
-        (
-            item.details.qualified.clone(),
-            item.details.body_hash.clone(),
-        )
-    };
-    let mut removed: HashMap<_, Vec<String>> = HashMap::new();
-    for change in changed
-        .values()
-        .filter(|it| it.change == ChangeKind::Removed)
-    {
-        removed
-            .entry(key(&change.item))
-            .or_default()
-            .push(change.item.id.clone());
-    }
-    let added = changed.values().filter(|it| it.change == ChangeKind::Added);
-    let pair = |new: &Change| {
-        Some((
-            removed.get_mut(&key(&new.item))?.pop()?,
-            new.item.id.clone(),
-        ))
-    };
-    let pairs = Vec::from_iter(added.filter_map(pair));
-    for (old, new) in &pairs {
-        changed.remove(old);
-        changed.remove(new);
-    }
-    pairs.into_iter().map(|(_, new)| new).collect()
 }
