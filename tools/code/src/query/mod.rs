@@ -42,8 +42,8 @@ pub use context::{Context, Passage};
 pub use cycles::{Cycle, CycleOptions, CycleStep, Cycles};
 pub use duplicates::{Duplicate, DuplicateGroup, DuplicateOptions, Duplicates, Likeness};
 pub use find::{Found, Hit};
-pub(crate) use range::Range;
 pub use unused::{Unused, UnusedOptions, UnusedSymbol};
+pub(crate) use worktree::TreeChanges;
 
 use crate::git::Repository;
 use crate::questions::Questions;

@@ -2,7 +2,7 @@
 //!
 //! Both versions of each file are read from git and parsed, so the changes do not depend on the index.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::limits::{DEPENDENTS_MAX, DIFF_FILES_MAX};
 use super::worktree::{TreeChanges, Version, parse};
@@ -16,13 +16,6 @@ use crate::schema::{self, relation};
 /// Tests are often further from a change than its other dependents of interest.
 const DEPTH: u32 = 10;
 
-#[derive(Debug, Default)]
-pub(crate) struct Range {
-    tree: TreeChanges,
-    /// The earlier state of the definitions whose signatures changed.
-    old_signatures: HashMap<String, String>,
-}
-
 /// A changed symbol, with its earlier signature if that differs, or its earlier id if it only moved.
 pub(crate) type SymbolChange = (Change, Option<String>, Option<String>);
 
@@ -35,16 +28,19 @@ pub(crate) struct Effects {
     pub documents: BTreeMap<String, String>,
 }
 
-impl Range {
+impl TreeChanges {
     /// Blocks. `prefix` is what the paths of the repository's directory begin with in the index.
-    pub fn read(
+    pub fn of_range(
         repository: &Repository,
         prefix: &str,
         base: &str,
         head: &str,
     ) -> Result<Self, Error> {
-        let mut range = Self::default();
-        (range.tree.merge_base, range.tree.head) = (base.to_owned(), head.to_owned());
+        let mut range = Self {
+            merge_base: base.to_owned(),
+            head: head.to_owned(),
+            ..Self::default()
+        };
         let mut is_ignored = rules_for_tracked(repository.directory());
         let mut is_ignored = |path: &str| is_ignored(&path[prefix.len()..]);
         range.add(repository, prefix, [base, head], &mut is_ignored)?;
@@ -65,13 +61,18 @@ impl Range {
                 && !it.is_link
                 && !is_ignored(&format!("{prefix}{}", it.path))
         });
-        if self.tree.hashes.len() + files.len() > DIFF_FILES_MAX {
+        if self.hashes.len() + files.len() > DIFF_FILES_MAX {
             return Err(Error::Invalid(format!(
                 "more than {DIFF_FILES_MAX} source files changed; compare with a nearer revision"
             )));
         }
         repository.read_changes(&files, FILE_BYTES_MAX, |file, versions| {
-            self.compare(format!("{prefix}{}", file.path), versions);
+            let path = format!("{prefix}{}", file.path);
+            let version = |bytes: Option<&[u8]>| {
+                bytes.map_or_else(|| Some(Version::default()), |it| parse(&path, it))
+            };
+            let [old, new] = versions.map_or([None, None], |it| it.map(version));
+            self.compare(path, old, new);
         })?;
         for FileChange { path, old, new, .. } in submodules {
             let prefix = format!("{prefix}{path}/");
@@ -80,42 +81,19 @@ impl Range {
                 (Some(inner), Some(old), Some(new)) if inner.has(&old)? && inner.has(&new)? => {
                     self.add(&inner, &prefix, [&old, &new], is_ignored)?;
                 }
-                _ => self.tree.unreadable.push(prefix),
+                _ => self.unreadable.push(prefix),
             }
         }
         Ok(())
     }
 
-    fn compare(&mut self, path: String, versions: Option<[Option<&[u8]>; 2]>) {
-        let version = |bytes: Option<&[u8]>| {
-            bytes.map_or_else(|| Some(Version::default()), |it| parse(&path, it))
-        };
-        let [old, new] = versions.map_or([None, None], |it| it.map(version));
-        let hash = new.as_ref().and_then(|it| it.hash.clone());
-        self.tree.hashes.push((path.clone(), hash));
-        let Some((old, new)) = old.zip(new) else {
-            return self.tree.unreadable.push(path);
-        };
-        for (id, item) in &old.definitions {
-            if new
-                .definitions
-                .get(id)
-                .is_some_and(|it| it.signature != item.signature)
-            {
-                self.old_signatures
-                    .insert(id.clone(), item.signature.clone());
-            }
-        }
-        self.tree.compare(old, new);
-    }
-
     /// The paths of the changed source files and documents.
     pub fn paths(&self) -> BTreeSet<String> {
-        self.tree.hashes.iter().map(|it| it.0.clone()).collect()
+        self.hashes.iter().map(|it| it.0.clone()).collect()
     }
 
     pub fn symbols(&self) -> Vec<SymbolChange> {
-        let symbols = || self.tree.changes.iter().filter(|it| it.item.is_symbol());
+        let symbols = || self.changes.iter().filter(|it| it.item.is_symbol());
         let moves = Change::moves(symbols());
         let origins = BTreeSet::from_iter(moves.values());
         let change = |it: &Change| {
@@ -135,12 +113,12 @@ impl Range {
 
 impl CodeGraph {
     /// This graph should be that of the range's head. `before` still has what the range removed.
-    pub(crate) async fn effects(&self, range: Range, before: &Self) -> Result<Effects, Error> {
-        let code = range
-            .tree
-            .changes
-            .iter()
-            .filter(|it| it.item.kind != "document");
+    pub(crate) async fn effects(
+        &self,
+        range: TreeChanges,
+        before: &Self,
+    ) -> Result<Effects, Error> {
+        let code = range.changes.iter().filter(|it| it.item.kind != "document");
         let (removed, present): (Vec<_>, Vec<_>) =
             code.partition(|it| it.change == ChangeKind::Removed);
         let mut tests = Vec::from_iter(
@@ -163,7 +141,7 @@ impl CodeGraph {
             ..ImpactOptions::default()
         };
         let index = self.index().await?;
-        let mut impact = Box::pin(self.impact_of_changes(index, range.tree, &options)).await?;
+        let mut impact = Box::pin(self.impact_of_changes(index, range, &options)).await?;
         // What only imports an affected file is the least likely to notice.
         let is_remote = |it: &super::Dependent| {
             it.distance > 1 && it.path_to_change[0].relation == relation::IMPORTS

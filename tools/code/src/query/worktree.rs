@@ -2,7 +2,7 @@
 //!
 //! Both versions of each changed file are parsed, so the result does not depend on the index.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
@@ -16,10 +16,12 @@ use crate::questions::item::Details;
 use crate::schema;
 
 #[derive(Debug, Default)]
-pub(super) struct TreeChanges {
+pub(crate) struct TreeChanges {
     pub merge_base: String,
     pub head: String,
     pub changes: Vec<Change>,
+    /// The earlier state of the definitions whose signatures changed.
+    pub old_signatures: HashMap<String, String>,
     /// The path of each changed file, and the hash of its text unless it was deleted or cannot be indexed.
     pub hashes: Vec<(String, Option<String>)>,
     /// A path that ends in `/` stands for all files below it.
@@ -29,8 +31,8 @@ pub(super) struct TreeChanges {
 /// One version of a file. It is empty if the file does not exist.
 #[derive(Default)]
 pub(super) struct Version {
-    pub hash: Option<String>,
-    pub definitions: BTreeMap<String, Item>,
+    hash: Option<String>,
+    definitions: BTreeMap<String, Item>,
 }
 
 /// `indexed` are the paths of some indexed files, without the `prefix` that they have in the space.
@@ -76,27 +78,34 @@ pub(super) fn changes(
     for (path, (old, new)) in changed.files {
         let (file, path) = (root.join(&path), format!("{prefix}{path}"));
         let (old, new) = (version(&file, &path, &old), version(&file, &path, &new));
-        let hash = new.as_ref().and_then(|it| it.hash.clone());
-        tree.hashes.push((path.clone(), hash));
-        match old.zip(new) {
-            Some((old, new)) => tree.compare(old, new),
-            None => tree.unreadable.push(path),
-        }
+        tree.compare(path, old, new);
     }
     Ok(tree)
 }
 
 impl TreeChanges {
-    pub fn compare(&mut self, mut old: Version, mut new: Version) {
+    /// Adds the changes of one file. A version that the indexer would skip is `None`.
+    pub(super) fn compare(&mut self, path: String, old: Option<Version>, new: Option<Version>) {
+        let hash = new.as_ref().and_then(|it| it.hash.clone());
+        self.hashes.push((path.clone(), hash));
+        let Some((mut old, mut new)) = old.zip(new) else {
+            return self.unreadable.push(path);
+        };
         let ids = BTreeSet::from_iter(
             old.definitions
                 .keys()
                 .chain(new.definitions.keys())
                 .cloned(),
         );
-        let change =
-            |id: String| Change::between(old.definitions.remove(&id), new.definitions.remove(&id));
-        self.changes.extend(ids.into_iter().filter_map(change));
+        for id in ids {
+            let (old, new) = (old.definitions.remove(&id), new.definitions.remove(&id));
+            if let (Some(old), Some(new)) = (&old, &new)
+                && old.signature != new.signature
+            {
+                self.old_signatures.insert(id, old.signature.clone());
+            }
+            self.changes.extend(Change::between(old, new));
+        }
     }
 }
 

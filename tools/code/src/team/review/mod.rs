@@ -11,7 +11,7 @@ use serde::Serialize;
 pub use self::owners::Owners;
 use super::{BranchConflict, Checkout, HOOKS_FILE, Team, TeamError, Unchecked};
 use crate::query::{
-    self, Caveat, Change, CodeGraph, Dependent, GitBranch, Index, Item, Range, Unresolved,
+    self, Caveat, Change, CodeGraph, Dependent, GitBranch, Index, Item, TreeChanges, Unresolved,
 };
 
 /// The answer of [`Team::review`].
@@ -77,7 +77,7 @@ struct Commits {
     merge_base: String,
     /// The branch that the head was named by.
     branch: Option<String>,
-    range: Range,
+    range: TreeChanges,
     owners: (Vec<Owners>, Option<String>),
 }
 
@@ -108,7 +108,7 @@ impl Commits {
         let files = Vec::from_iter(files.into_iter().map(|it| it.path));
         Ok(Self {
             branch: repository.branch_of(names[1])?,
-            range: Range::read(repository, prefix, &merge_base, &head)?,
+            range: TreeChanges::of_range(repository, prefix, &merge_base, &head)?,
             // As on the forges, a pull request cannot choose its own reviewers.
             owners: owners::owners_of(&top, &base, &files)?,
             base,
