@@ -56,7 +56,7 @@ pub(crate) use self::outline::{BANDS, Shape};
 pub use self::report::{IndexError, Progress, Report, Skipped, Stage};
 pub(crate) use self::scan::rules_for_tracked;
 use self::scan::{Scanner, Scope};
-pub(crate) use self::source::{FILE_BYTES_MAX, SourceFile};
+pub(crate) use self::source::{FILE_BYTES_MAX, SourceFile, read_file};
 use self::stored::Stored;
 pub(crate) use self::stored::each_listed;
 use self::target::Target;

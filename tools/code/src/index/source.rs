@@ -66,7 +66,7 @@ fn too_large() -> String {
     format!("it is larger than {} MiB", FILE_BYTES_MAX >> 20)
 }
 
-pub(super) fn read_file(path: &Path) -> Result<String, String> {
+pub(crate) fn read_file(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::with_capacity(USUAL_FILE_BYTES);
     std::fs::File::open(path)
         .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))

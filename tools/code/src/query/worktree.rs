@@ -3,14 +3,13 @@
 //! Both versions of each changed file are parsed, so the result does not depend on the index.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
 use super::changed_files::{ChangedFiles, Place};
 use super::{Change, Error, Item};
 use crate::encoding::decode;
 use crate::git::Repository;
-use crate::index::{FILE_BYTES_MAX, SourceFile};
+use crate::index::{FILE_BYTES_MAX, SourceFile, read_file};
 use crate::languages::{Language, Symbol};
 use crate::questions::item::Details;
 use crate::schema;
@@ -155,27 +154,22 @@ fn committed(repository: &Repository, blob: &str, path: &str) -> Option<Version>
 }
 
 fn on_disk(file: &Path, path: &str) -> Option<Version> {
-    let metadata = match file.symlink_metadata() {
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Some(Version::default());
+    match file.symlink_metadata() {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Some(Version::default()),
+        Ok(it) if it.is_file() && it.len() <= FILE_BYTES_MAX => {
+            parse_text(path, &read_file(file).ok()?)
         }
-        metadata => metadata
-            .ok()
-            .filter(|it| it.is_file() && it.len() <= FILE_BYTES_MAX)?,
-    };
-    let mut bytes = Vec::with_capacity(metadata.len() as usize);
-    std::fs::File::open(file)
-        .ok()?
-        .take(FILE_BYTES_MAX)
-        .read_to_end(&mut bytes)
-        .ok()?;
-    parse(path, &bytes)
+        _ => None,
+    }
 }
 
 /// `None` if the indexer skips the file.
 pub(super) fn parse(path: &str, bytes: &[u8]) -> Option<Version> {
-    let text = decode(bytes).ok()?;
-    let parsed = SourceFile::parse(path, &text, schema::hash_text(&text)).ok()?;
+    parse_text(path, &decode(bytes).ok()?)
+}
+
+fn parse_text(path: &str, text: &str) -> Option<Version> {
+    let parsed = SourceFile::parse(path, text, schema::hash_text(text)).ok()?;
     let mut body_hashes = parsed.texts.into_iter().map(|text| text.body_hash);
     let is_document = Language::of_path(path) == Some(Language::Markdown);
     let mut file = Item {

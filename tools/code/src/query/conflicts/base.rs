@@ -7,6 +7,7 @@ use engram_client::types::{Branch, ListVersionsRequest};
 
 use super::branches::{Home, is_at};
 use crate::git::Repository;
+use crate::query::checkout::blocking;
 use crate::query::limits::INDEX_VERSIONS_MAX;
 use crate::query::{Error, Family, Index};
 use crate::schema::IndexState;
@@ -37,10 +38,6 @@ impl Family {
 }
 
 /// The merge base of the indexed commits, if there is a repository that has both.
-#[allow(
-    clippy::disallowed_methods,
-    reason = "git blocks, and no simulation runs it"
-)]
 pub(super) async fn merge_base(directory: Option<PathBuf>, a: &Index, b: &Index) -> Option<String> {
     let (directory, a, b) = (directory?, a.commit.clone()?, b.commit.clone()?);
     let ask_git = move || {
@@ -50,7 +47,7 @@ pub(super) async fn merge_base(directory: Option<PathBuf>, a: &Index, b: &Index)
             .ok()?;
         Some(String::from_utf8_lossy(line.trim_ascii_end()).into_owned())
     };
-    tokio::task::spawn_blocking(ask_git).await.ok()?
+    blocking(ask_git).await.ok()?
 }
 
 impl Home {
