@@ -119,3 +119,29 @@ fn takes_context(node: Node) -> bool {
             | Kind::ReferenceExpression
     )
 }
+
+pub(super) fn unquoted(node: Node<'_>) -> &str {
+    node.text().trim_matches(['"', '\'', '`'])
+}
+
+/// The operator of a binary expression.
+pub(super) fn operator(node: Node<'_>) -> &str {
+    let operands = node.get(Field::Left).zip(node.get(Field::Right));
+    operands.map_or("", |(left, right)| {
+        node.source(left.end()..right.start()).trim()
+    })
+}
+
+pub(super) fn leaves_block(statement: Node) -> bool {
+    match statement.kind() {
+        Kind::Block | Kind::StatementBlock => statement.children().last().is_some_and(leaves_block),
+        kind => matches!(
+            kind,
+            Kind::ReturnStatement
+                | Kind::RaiseStatement
+                | Kind::ThrowStatement
+                | Kind::ContinueStatement
+                | Kind::BreakStatement
+        ),
+    }
+}

@@ -53,6 +53,12 @@ impl<'t> Builder<'t> {
         value
     }
 
+    /// Looks up a name, and records that it is mentioned.
+    pub fn name(&mut self, node: Node) -> ExprId {
+        let value = self.lookup(Name::of(node.text()), node.start());
+        self.mention(value, node)
+    }
+
     /// `object.name`, which is read.
     pub fn member(&mut self, object: ExprId, name: Node) -> ExprId {
         let member = self.add(Expr::Member(object, Name::of(name.text())));

@@ -240,7 +240,7 @@ impl<'t> Go<'_, 't> {
                 self.named_type(node.first()?)
             }
             Kind::TypeIdentifier | Kind::Identifier if !matches!(node.text(), "any" | "error") => {
-                Some((self.name(node), node))
+                Some((self.b.name(node), node))
             }
             Kind::QualifiedType => Some((self.visit(node), node.get(Field::Name)?)),
             _ => None,

@@ -37,7 +37,7 @@ impl<'t> Walker<'t> for Go<'_, 't> {
 
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         Some(match node.kind() {
-            Kind::Identifier | Kind::TypeIdentifier => self.name(node),
+            Kind::Identifier | Kind::TypeIdentifier => self.b.name(node),
             Kind::InterpretedStringLiteral => FOREIGN,
             Kind::UnaryExpression if node.text().starts_with("<-") => {
                 let channel = self.value(node.first());
@@ -131,11 +131,6 @@ impl<'t> Go<'_, 't> {
         Some(())
     }
 
-    fn name(&mut self, node: Node) -> ExprId {
-        let value = self.b.lookup(Name::of(node.text()), node.start());
-        self.b.mention(value, node)
-    }
-
     /// Unless the literal is that of a collection, a key that is one name is taken for a field.
     fn elements(&mut self, literal: Node<'t>, is_collection: bool) {
         for element in literal.children() {
@@ -155,7 +150,7 @@ impl<'t> Go<'_, 't> {
     fn select(&mut self, operand: Node<'t>, member: Node) -> ExprId {
         let name = Name::of(member.text());
         let base = if operand.is_leaf() {
-            self.name(operand)
+            self.b.name(operand)
         } else {
             self.visit(operand)
         };

@@ -6,6 +6,7 @@ use serde_json::{Map, Value as Json, json};
 use super::{Config, aliases};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
+use crate::languages::walker::unquoted;
 
 const TEXT_BYTES_MAX: usize = 128 << 10;
 /// Variables can name each other in a cycle, or double a value at each step.
@@ -174,10 +175,6 @@ fn is_own_place(node: Node) -> bool {
         node.text(),
         "__dirname" | "__filename" | "import.meta.url" | "import.meta.dirname"
     )
-}
-
-fn unquoted(node: Node<'_>) -> &str {
-    node.text().trim_matches(['"', '\'', '`'])
 }
 
 fn literal(node: Node) -> String {

@@ -185,7 +185,7 @@ impl<'t> Python<'_, 't> {
     }
 
     fn dotted(&mut self, path: Node) -> Option<ExprId> {
-        let first = self.name(path.first()?);
+        let first = self.b.name(path.first()?);
         let rest = path.children().skip(1);
         Some(rest.fold(first, |base, name| self.b.member(base, name)))
     }

@@ -7,7 +7,7 @@ use crate::languages::ir::{Expr, ExprId, Name};
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::scopes::Flow;
 use crate::languages::syntax::Node;
-use crate::languages::walker::Walker as _;
+use crate::languages::walker::{Walker as _, leaves_block, operator};
 
 /// Where in the current function the walk is.
 #[derive(Clone, Copy, Default)]
@@ -15,18 +15,6 @@ pub(super) struct Position {
     block_end: u32,
     /// Of the outermost loop.
     loop_start: Option<u32>,
-}
-
-fn leaves_block(block: Node) -> bool {
-    matches!(
-        block.children().last().map(Node::kind),
-        Some(
-            Kind::ReturnStatement
-                | Kind::RaiseStatement
-                | Kind::ContinueStatement
-                | Kind::BreakStatement
-        )
-    )
 }
 
 impl<'t> Python<'_, 't> {
@@ -144,6 +132,5 @@ impl<'t> Python<'_, 't> {
 }
 
 pub(super) fn is_conjunction(node: Node) -> bool {
-    let operands = node.get(Field::Left).zip(node.get(Field::Right));
-    operands.is_some_and(|(left, right)| node.source(left.end()..right.start()).trim() == "and")
+    operator(node) == "and"
 }

@@ -87,7 +87,7 @@ impl<'t> Walker<'t> for Python<'_, 't> {
 
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::Identifier => return Some(self.name(node)),
+            Kind::Identifier => return Some(self.b.name(node)),
             Kind::None => return Some(NOTHING),
             Kind::Call => return self.call(node),
             Kind::Assignment => return self.assignment(node),
@@ -216,11 +216,6 @@ impl<'t> Python<'_, 't> {
         Some(())
     }
 
-    fn name(&mut self, node: Node) -> ExprId {
-        let value = self.b.lookup(Name::of(node.text()), node.start());
-        self.b.mention(value, node)
-    }
-
     fn call(&mut self, node: Node<'t>) -> Option<ExprId> {
         let function = node.get(Field::Function)?;
         let callee = self.visit(function);
@@ -260,7 +255,7 @@ impl<'t> Python<'_, 't> {
     /// `super()` or `super(class, …)`.
     fn inherited(&mut self, class: Option<Node>) -> Option<ExprId> {
         let class = match class {
-            Some(class) if class.kind() == Kind::Identifier => self.name(class),
+            Some(class) if class.kind() == Kind::Identifier => self.b.name(class),
             Some(_) => return None,
             None => self.b.add(Expr::Def(self.method?.class)),
         };

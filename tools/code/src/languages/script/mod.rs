@@ -8,14 +8,13 @@ mod types;
 mod variables;
 
 use self::functions::Body;
-use self::narrowing::operator;
 use super::builder::{Builder, EMPTY, FOREIGN, NOTHING, UNKNOWN};
 use super::ir::{Expr, ExprId, Name, Owner, SymbolId};
 use super::kinds::{Field, Kind};
 use super::prose;
 use super::scopes::ScopeKind;
 use super::syntax::Node;
-use super::walker::Walker;
+use super::walker::{Walker, operator, unquoted};
 
 const THIS: Name = Name::of("this");
 const SUPER: Name = Name::of("super");
@@ -57,10 +56,6 @@ fn is_function(node: Node) -> bool {
     )
 }
 
-fn unquoted(node: Node<'_>) -> &str {
-    node.text().trim_matches(['"', '\'', '`'])
-}
-
 fn last_name(node: Node) -> Option<Node> {
     match node.kind() {
         Kind::Identifier | Kind::Super => Some(node),
@@ -96,10 +91,9 @@ impl<'t> Walker<'t> for Script<'_, 't> {
 
     fn expression(&mut self, node: Node<'t>) -> Option<ExprId> {
         let expr = match node.kind() {
-            Kind::This | Kind::Super => return Some(self.name(node)),
+            Kind::This | Kind::Super => return self.path(node),
             Kind::Identifier | Kind::ShorthandPropertyIdentifier => {
-                let value = self.name(node);
-                return Some(self.b.mention(value, node));
+                return Some(self.b.name(node));
             }
             Kind::TypeAnnotation | Kind::TypeArguments => {
                 self.mention_types(node);
@@ -175,10 +169,6 @@ impl<'t> Walker<'t> for Script<'_, 't> {
 }
 
 impl<'t> Script<'_, 't> {
-    fn name(&mut self, node: Node) -> ExprId {
-        self.b.lookup(Name::of(node.text()), node.start())
-    }
-
     /// `whole` is `node`, or the `export` around it.
     fn statement(&mut self, node: Node<'t>, whole: Node<'t>) -> Option<()> {
         match node.kind() {

@@ -6,27 +6,7 @@ use super::Script;
 use crate::languages::ir::Expr;
 use crate::languages::kinds::{Field, Kind};
 use crate::languages::syntax::Node;
-
-/// The operator of a binary expression.
-pub(super) fn operator(node: Node<'_>) -> &str {
-    let operands = node.get(Field::Left).zip(node.get(Field::Right));
-    operands.map_or("", |(left, right)| {
-        node.source(left.end()..right.start()).trim()
-    })
-}
-
-fn leaves_block(statement: Node) -> bool {
-    match statement.kind() {
-        Kind::StatementBlock => statement.children().last().is_some_and(leaves_block),
-        kind => matches!(
-            kind,
-            Kind::ReturnStatement
-                | Kind::ThrowStatement
-                | Kind::ContinueStatement
-                | Kind::BreakStatement
-        ),
-    }
-}
+use crate::languages::walker::{leaves_block, operator};
 
 impl<'t> Script<'_, 't> {
     /// Applies the condition of an `if` or a `?:` to its branches.

@@ -55,7 +55,7 @@ impl<'t> Script<'_, 't> {
     /// The value of a chain of names, which is not recorded as a use.
     pub(super) fn path(&mut self, node: Node<'t>) -> Option<ExprId> {
         if node.is_leaf() {
-            return Some(self.name(node));
+            return Some(self.b.lookup(Name::of(node.text()), node.start()));
         }
         let name = Name::of(node.get(Field::Property)?.text());
         let object = self.path(node.get(Field::Object)?)?;

@@ -106,8 +106,7 @@ impl<'t> Script<'_, 't> {
             Kind::Identifier | Kind::ShorthandPropertyIdentifierPattern => match scope {
                 Some(scope) => self.b.bind_in(scope, Name::of(node.text()), value, 0),
                 None => {
-                    let variable = self.name(node);
-                    self.b.mention(variable, node);
+                    self.b.name(node);
                     self.b.reassign(Name::of(node.text()), value);
                 }
             },
