@@ -2,7 +2,7 @@
 
 use super::{Checker, StaticType, hint};
 use crate::functions::{self, Function};
-use crate::syntax::ast::{Expr, ExprKind, FunctionCall, Span};
+use crate::syntax::ast::{FunctionCall, Span};
 use crate::{Error, Result};
 
 /// Whether an aggregate may stand at the current place.
@@ -12,18 +12,6 @@ pub(super) enum Aggregates {
     Forbidden,
     /// In the arguments of another.
     Inside,
-}
-
-/// Whether an expression contains an aggregate. Those of a subquery belong to the subquery.
-pub(super) fn aggregates(expr: &Expr) -> bool {
-    let mut found = match &expr.kind {
-        ExprKind::Subquery(..) => return false,
-        ExprKind::CountStar => true,
-        ExprKind::Function(call) => functions::find(&call.name).is_some_and(Function::is_aggregate),
-        _ => false,
-    };
-    expr.for_each_child(&mut |child| found = found || aggregates(child));
-    found
 }
 
 impl<'a> Checker<'a> {

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::function::{Aggregates, aggregates};
+use super::function::Aggregates;
 use super::query::Role;
 use super::scope::{Grouping, Scope, Variables};
 use super::{Checker, StaticType};
 use crate::Result;
+use crate::syntax::analysis::{any_part, has_aggregate, is_subquery};
 use crate::syntax::ast::{Expr, ExprKind, Literal, Projection, ProjectionItem, Span};
 use crate::value::Types;
 
@@ -71,8 +72,10 @@ impl<'a> Checker<'a> {
             beside_aggregate: true,
             ..Grouping::default()
         };
-        let (aggregated, keys): (Vec<_>, Vec<_>) =
-            body.items.iter().partition(|item| aggregates(&item.expr));
+        let (aggregated, keys): (Vec<_>, Vec<_>) = body
+            .items
+            .iter()
+            .partition(|item| has_aggregate(&item.expr));
         for item in &keys {
             let of_type = self.expr(&item.expr)?;
             columns.insert(&item.name.text, of_type);
@@ -138,7 +141,7 @@ impl<'a> Checker<'a> {
         let incoming = self.scopes.len() - 1;
         let prepare = |checker: &mut Self, expr: &Expr| {
             if let Some(grouping) = &mut checker.scopes[incoming].grouping {
-                grouping.beside_aggregate = has_keys && aggregates(expr);
+                grouping.beside_aggregate = has_keys && has_aggregate(expr);
             }
         };
         self.within(Scope::with(columns.clone()), |checker| {
@@ -173,7 +176,7 @@ impl<'a> Checker<'a> {
             );
             checker.error(expr.span, "NonConstantExpression", message)
         };
-        if has_pattern(expr) {
+        if any_part(expr, &is_subquery) {
             return Err(not_constant(self));
         }
         let of_type: StaticType = match self
@@ -197,16 +200,4 @@ fn is_property_of_variable(expr: &Expr) -> bool {
         return false;
     };
     matches!(target.kind, ExprKind::Variable(_)) || is_property_of_variable(target)
-}
-
-fn has_pattern(expr: &Expr) -> bool {
-    let mut found = matches!(
-        expr.kind,
-        ExprKind::Pattern(_)
-            | ExprKind::ShortestPath(_)
-            | ExprKind::PatternComprehension(_)
-            | ExprKind::Subquery(..)
-    );
-    expr.for_each_child(&mut |child| found = found || has_pattern(child));
-    found
 }

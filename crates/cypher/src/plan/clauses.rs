@@ -2,9 +2,10 @@
 
 use super::expression::{Expr, Slot};
 use super::operator::{Call, Op, Plan};
-use super::{Columns, Planner, analysis, unsupported};
+use super::{Columns, Planner, unsupported};
 use crate::error::Result;
 use crate::procedures::{Procedure, Signature, listing_columns};
+use crate::syntax::analysis;
 use crate::syntax::ast::{self, Clause, ClauseKind, Selector};
 use crate::value::Value;
 

@@ -3,7 +3,6 @@
 //! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
 //! store's estimates. The planner relies on `check` for scopes and types.
 
-mod analysis;
 mod clauses;
 mod compile;
 mod counting;

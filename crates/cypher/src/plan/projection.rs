@@ -4,10 +4,11 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::expression::{Expr, Slot};
 use super::operator::{Aggregate, AggregateCall, Op, Sort, Window};
-use super::{Columns, Planner, Substitution, Term, analysis, comma_separated, unsupported};
+use super::{Columns, Planner, Substitution, Term, comma_separated, unsupported};
 use crate::error::Result;
 use crate::functions::{self, Kind};
 
+use crate::syntax::analysis;
 use crate::syntax::ast::{self, ExprKind};
 use crate::value::Value;
 
@@ -143,9 +144,8 @@ impl<'q> Planner<'q> {
         let mut items: Vec<_> = self.star_items(projection)?.into_iter().map(Some).collect();
         let first_written = items.len();
         for item in &projection.items {
-            let mut own = Vec::new();
-            analysis::collect_aggregates(&item.expr, &mut own);
-            items.push(own.is_empty().then(|| self.item(item)).transpose()?);
+            let is_key = !analysis::has_aggregate(&item.expr);
+            items.push(is_key.then(|| self.item(item)).transpose()?);
         }
         let mut keys = Vec::new();
         for item in items.iter_mut().flatten() {

@@ -5,8 +5,9 @@ use rustc_hash::FxHashSet;
 use super::expression::{Expr, Name, Slot};
 use super::operator::{Change, Creation, Merge, Op, PathParts, Properties, Update};
 use super::pattern::Pattern;
-use super::{Planner, analysis, unsupported};
+use super::{Planner, unsupported};
 use crate::error::Result;
+use crate::syntax::analysis;
 use crate::syntax::ast::{self, Clause, ClauseKind, ExprKind, Link, Literal, RemoveItem, SetItem};
 use crate::value::Value;
 

@@ -1,5 +1,6 @@
 //! The text of a statement, and its syntax tree.
 
+pub(crate) mod analysis;
 pub mod ast;
 mod lexer;
 mod literal;

@@ -5,8 +5,9 @@ use crate::error::Result;
 use crate::functions::{GraphFunction, Kind};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::Relation;
-use crate::plan::{Planner, Term, analysis, unsupported};
+use crate::plan::{Planner, Term, unsupported};
 use crate::store::Token;
+use crate::syntax::analysis;
 use crate::syntax::ast::{
     self, ComparisonOp, ExprKind, LogicalOp, PredicateOp, Quantifier, UnaryOp,
 };

@@ -19,6 +19,7 @@ use super::operator::{PathParts, StepFilter};
 use super::{Planner, unsupported};
 use crate::error::{Error, ErrorKind, Result};
 use crate::store::{Direction, Token};
+use crate::syntax::analysis;
 use crate::syntax::ast::{self, Bounds, Clause, ClauseKind, Link, Selector};
 
 /// Nodes and relationships in one `MATCH` or `MERGE`. Planning takes time quadratic in their number.
@@ -155,7 +156,7 @@ struct Declared {
 
 impl<'q> Planner<'q> {
     pub(super) fn matches(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<()> {
-        let is_random = run.iter().any(super::analysis::clause_is_random);
+        let is_random = run.iter().any(analysis::clause_is_random);
         let mut pattern = Pattern::new(self, ignores_duplicates && !is_random);
         for clause in run {
             if let ClauseKind::Match(it) = &clause.kind {

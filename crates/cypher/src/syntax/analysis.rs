@@ -1,4 +1,4 @@
-//! Questions about the syntax tree that decide between plans.
+//! Questions about the syntax tree that the checker and the planner ask.
 
 use crate::functions::{self, Function};
 use crate::syntax::ast::{Clause, ClauseKind, Expr, ExprKind, Projection};
@@ -11,29 +11,29 @@ fn function(expr: &Expr) -> Option<&'static Function> {
 }
 
 /// Whether `holds` is true of the expression or of any part of it.
-pub(super) fn any_part(expr: &Expr, holds: &dyn Fn(&Expr) -> bool) -> bool {
+pub(crate) fn any_part(expr: &Expr, holds: &dyn Fn(&Expr) -> bool) -> bool {
     let mut found = holds(expr);
     expr.for_each_child(&mut |child| found = found || any_part(child, holds));
     found
 }
 
-pub(super) fn is_random(expr: &Expr) -> bool {
+pub(crate) fn is_random(expr: &Expr) -> bool {
     any_part(expr, &|it| function(it).is_some_and(Function::is_random))
 }
 
 /// Whether `holds` is true of any part of any expression in the clause.
-pub(super) fn any_in_clause(clause: &Clause, holds: &dyn Fn(&Expr) -> bool) -> bool {
+pub(crate) fn any_in_clause(clause: &Clause, holds: &dyn Fn(&Expr) -> bool) -> bool {
     let mut found = false;
     clause.for_each_expr(&mut |expr| found = found || any_part(expr, holds));
     found
 }
 
-pub(super) fn clause_is_random(clause: &Clause) -> bool {
+pub(crate) fn clause_is_random(clause: &Clause) -> bool {
     any_in_clause(clause, &|it| function(it).is_some_and(Function::is_random))
 }
 
 /// Whether the expression itself, not a part of it, matches a pattern.
-pub(super) fn is_subquery(expr: &Expr) -> bool {
+pub(crate) fn is_subquery(expr: &Expr) -> bool {
     matches!(
         expr.kind,
         ExprKind::Pattern(_)
@@ -44,7 +44,7 @@ pub(super) fn is_subquery(expr: &Expr) -> bool {
 }
 
 /// Appends the calls of aggregating functions in an expression, but not those of its subqueries.
-pub(super) fn collect_aggregates<'q>(expr: &'q Expr, found: &mut Vec<&'q Expr>) {
+fn collect_aggregates<'q>(expr: &'q Expr, found: &mut Vec<&'q Expr>) {
     if expr.kind == ExprKind::CountStar || function(expr).is_some_and(Function::is_aggregate) {
         found.push(expr);
     } else if !matches!(expr.kind, ExprKind::Subquery(..)) {
@@ -52,7 +52,13 @@ pub(super) fn collect_aggregates<'q>(expr: &'q Expr, found: &mut Vec<&'q Expr>) 
     }
 }
 
-pub(super) fn aggregates(projection: &Projection) -> Vec<&Expr> {
+pub(crate) fn has_aggregate(expr: &Expr) -> bool {
+    let mut found = Vec::new();
+    collect_aggregates(expr, &mut found);
+    !found.is_empty()
+}
+
+pub(crate) fn aggregates(projection: &Projection) -> Vec<&Expr> {
     let mut found = Vec::new();
     let items = projection.items.iter().map(|it| &it.expr);
     for expr in items.chain(projection.order.iter().map(|it| &it.expr)) {
@@ -63,7 +69,7 @@ pub(super) fn aggregates(projection: &Projection) -> Vec<&Expr> {
 
 /// For each clause, whether the result stays the same if the clause yields one of several equal rows. `at_end` says so
 /// for the last one.
-pub(super) fn ignored_duplicates(clauses: &[Clause], at_end: bool) -> Vec<bool> {
+pub(crate) fn ignored_duplicates(clauses: &[Clause], at_end: bool) -> Vec<bool> {
     let mut ignored = vec![at_end; clauses.len()];
     for at in (1..clauses.len()).rev() {
         ignored[at - 1] = match &clauses[at].kind {
