@@ -1,9 +1,8 @@
 //! Calls of procedures, against their signatures.
 
 use super::{Checker, StaticType, hint};
-use crate::procedures::{FieldType, Signature, built_ins};
+use crate::procedures::{Signature, built_ins};
 use crate::syntax::ast::{Expr, Name, ProcedureCall, Yield};
-use crate::value::Types;
 use crate::{ErrorKind, Result};
 
 impl<'a> Checker<'a> {
@@ -86,7 +85,7 @@ impl<'a> Checker<'a> {
         for (argument, input) in arguments.iter().zip(inputs) {
             self.operand(
                 argument,
-                types_of(input.kind),
+                input.kind.types(),
                 &format!("the argument `{}`", input.name),
             )?;
         }
@@ -98,7 +97,7 @@ impl<'a> Checker<'a> {
         if yields.star {
             let columns = outputs
                 .iter()
-                .map(|output| (output.name.as_str(), StaticType::of(types_of(output.kind))));
+                .map(|output| (output.name.as_str(), StaticType::of(output.kind.types())));
             self.scope().variables.extend(columns);
         }
         for item in &yields.items {
@@ -114,23 +113,8 @@ impl<'a> Checker<'a> {
                 );
                 return Err(self.error(item.column.span, "UndefinedVariable", message));
             };
-            self.declare(&item.variable, StaticType::of(types_of(output.kind)))?;
+            self.declare(&item.variable, StaticType::of(output.kind.types()))?;
         }
         self.predicate(yields.predicate.as_ref())
-    }
-}
-
-fn types_of(kind: FieldType) -> Types {
-    match kind {
-        FieldType::Any => Types::ANY,
-        FieldType::Boolean => Types::BOOLEAN,
-        FieldType::Integer => Types::INTEGER,
-        FieldType::Float | FieldType::Number => Types::NUMBER,
-        FieldType::String => Types::STRING,
-        FieldType::List => Types::LIST,
-        FieldType::Map => Types::MAP,
-        FieldType::Node => Types::NODE,
-        FieldType::Relationship => Types::RELATIONSHIP,
-        FieldType::Path => Types::PATH,
     }
 }

@@ -6,7 +6,7 @@ use crate::plan::expression::Slot;
 use crate::plan::operator::Call;
 use crate::procedures::{self, Context, Field, FieldType, Procedure, Rows, Signature};
 use crate::syntax::ast::Listing;
-use crate::value::Value;
+use crate::value::{Types, Value};
 
 impl<'a> Executor<'a> {
     pub(super) fn call(&mut self, call: &Call, sink: Sink<'_, 'a>) -> Result<Flow> {
@@ -79,17 +79,7 @@ fn unavailable(name: &str) -> Error {
 fn convert(value: Value, input: &Field, signature: &Signature) -> Result<Value> {
     match (input.kind, &value) {
         (FieldType::Float, Value::Int(number)) => Ok(Value::Float(*number as f64)),
-        (_, Value::Null)
-        | (FieldType::Any, _)
-        | (FieldType::Boolean, Value::Bool(_))
-        | (FieldType::Integer | FieldType::Number, Value::Int(_))
-        | (FieldType::Float | FieldType::Number, Value::Float(_))
-        | (FieldType::String, Value::String(_))
-        | (FieldType::List, Value::List(_))
-        | (FieldType::Map, Value::Map(_))
-        | (FieldType::Node, Value::Node(_))
-        | (FieldType::Relationship, Value::Relationship(_))
-        | (FieldType::Path, Value::Path(_)) => Ok(value),
+        (kind, _) if value.is_null() || kind.types().contains(Types::of(&value)) => Ok(value),
         (kind, _) => {
             let message = format!(
                 "the argument `{}` of {} must be {}, but is {}",

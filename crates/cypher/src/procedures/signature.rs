@@ -1,6 +1,6 @@
 //! What a procedure takes and yields.
 
-use crate::value::Value;
+use crate::value::{Types, Value};
 
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -86,6 +86,22 @@ impl Field {
 }
 
 impl FieldType {
+    /// The types that an argument may have before it is converted.
+    pub(crate) fn types(self) -> Types {
+        match self {
+            Self::Any => Types::ANY,
+            Self::Boolean => Types::BOOLEAN,
+            Self::Integer => Types::INTEGER,
+            Self::Float | Self::Number => Types::NUMBER,
+            Self::String => Types::STRING,
+            Self::List => Types::LIST,
+            Self::Map => Types::MAP,
+            Self::Node => Types::NODE,
+            Self::Relationship => Types::RELATIONSHIP,
+            Self::Path => Types::PATH,
+        }
+    }
+
     /// The name of the type in Cypher.
     pub fn name(self) -> &'static str {
         match self {
