@@ -139,25 +139,12 @@ impl Cursor {
     }
 
     fn write_stats(&self, out: &mut Vec<u8>) {
-        let it = &self.counters;
-        let counts = [
-            ("nodes-created", it.nodes_created),
-            ("nodes-deleted", it.nodes_deleted),
-            ("relationships-created", it.relationships_created),
-            ("relationships-deleted", it.relationships_deleted),
-            ("properties-set", it.properties_set),
-            ("labels-added", it.labels_added),
-            ("labels-removed", it.labels_removed),
-            ("indexes-added", it.indexes_added),
-            ("indexes-removed", it.indexes_removed),
-            ("constraints-added", it.constraints_added),
-            ("constraints-removed", it.constraints_removed),
-            ("system-updates", self.system_updates),
-        ];
-        let counts = counts.iter().filter(|(_, count)| *count > 0);
+        let system = ("system_updates", self.system_updates);
+        let counts = self.counters.named().chain([system]);
+        let counts = counts.filter(|(_, count)| *count > 0);
         out.map(counts.clone().count());
         for (name, count) in counts {
-            out.string(name).int(count.cast_signed());
+            out.string(&name.replace('_', "-")).int(count.cast_signed());
         }
     }
 }

@@ -78,6 +78,27 @@ pub struct Counters {
     pub constraints_removed: u64,
 }
 
+impl Counters {
+    /// Each counter with its name in replies.
+    #[doc(hidden)]
+    pub fn named(self) -> impl Iterator<Item = (&'static str, u64)> + Clone {
+        [
+            ("nodes_created", self.nodes_created),
+            ("nodes_deleted", self.nodes_deleted),
+            ("relationships_created", self.relationships_created),
+            ("relationships_deleted", self.relationships_deleted),
+            ("properties_set", self.properties_set),
+            ("labels_added", self.labels_added),
+            ("labels_removed", self.labels_removed),
+            ("indexes_added", self.indexes_added),
+            ("indexes_removed", self.indexes_removed),
+            ("constraints_added", self.constraints_added),
+            ("constraints_removed", self.constraints_removed),
+        ]
+        .into_iter()
+    }
+}
+
 /// The operators of a plan, in the order in which rows pass through them.
 pub type Plan = Vec<PlanNode>;
 

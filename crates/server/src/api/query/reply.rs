@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use engram_cluster::routing::MESSAGE_BYTES_MAX;
 use engram_core::value::tags;
-use engram_cypher::outcome::{Counters, Node, Plan, Relationship};
+use engram_cypher::outcome::{Node, Plan, Relationship};
 use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
 use prost::Message as _;
@@ -63,24 +63,6 @@ impl Reply for QueryReply {
     }
 }
 
-fn changes(it: &Counters) -> BTreeMap<String, u64> {
-    let counts = [
-        ("nodes_created", it.nodes_created),
-        ("nodes_deleted", it.nodes_deleted),
-        ("relationships_created", it.relationships_created),
-        ("relationships_deleted", it.relationships_deleted),
-        ("properties_set", it.properties_set),
-        ("labels_added", it.labels_added),
-        ("labels_removed", it.labels_removed),
-        ("indexes_added", it.indexes_added),
-        ("indexes_removed", it.indexes_removed),
-        ("constraints_added", it.constraints_added),
-        ("constraints_removed", it.constraints_removed),
-    ];
-    let counts = counts.into_iter().filter(|(_, count)| *count > 0);
-    counts.map(|(name, it)| (name.to_owned(), it)).collect()
-}
-
 fn of(kind: Kind) -> v1::Value {
     v1::Value { kind: Some(kind) }
 }
@@ -121,10 +103,11 @@ impl Builder {
             .iter()
             .try_for_each(|it| self.charge_text(it))?;
         self.charge(outcome.rows.len() * VALUE_BYTES)?;
+        let changes = outcome.counters.named().filter(|(_, count)| *count > 0);
         let mut response = v1::QueryResponse {
             columns: outcome.columns,
             rows: Vec::with_capacity(outcome.rows.len()),
-            changes: changes(&outcome.counters),
+            changes: changes.map(|(name, it)| (name.to_owned(), it)).collect(),
             ..Default::default()
         };
         if let Some(plan) = &outcome.plan {
