@@ -89,7 +89,7 @@ impl Drop for Grant {
     }
 }
 
-/// What a door holds of the pool, for a message or a result.
+/// What a transaction holds of the pool, or a door for a message or a result.
 pub(crate) struct Memory {
     services: QueryRoom,
     grant: Grant,
@@ -104,12 +104,16 @@ impl Memory {
     }
 
     /// Grows to cover so many bytes, if need be at the cost of the caches.
-    pub fn cover(&self, bytes: usize) -> Result<(), Error> {
-        let covered = self.grant.cover(bytes).or_else(|_| {
+    pub(super) fn grow(&self, bytes: usize) -> Result<(), QueryFailure> {
+        self.grant.cover(bytes).or_else(|_| {
             self.services.queries.warm.clear();
             self.grant.cover(bytes)
-        });
-        covered.map_err(|full| {
+        })
+    }
+
+    /// The same with an error for a door.
+    pub fn cover(&self, bytes: usize) -> Result<(), Error> {
+        self.grow(bytes).map_err(|full| {
             let message = format!("{full}; try again when fewer statements run");
             Error::new(ErrorKind::Limit, "MemoryLimit", message)
         })

@@ -10,7 +10,7 @@ use engram_proto::v1;
 use super::changes::{Draft, draft};
 use super::installed::installed;
 use super::link::Link;
-use super::memory::Grant;
+use super::memory::Memory;
 use super::procedures::Retrieval;
 use super::snapshot::Snapshot;
 use super::store::EngineStore;
@@ -24,7 +24,7 @@ pub struct Running {
     store: EngineStore,
     transaction: Transaction,
     /// For the executor's buffers and the transaction's writes.
-    memory: Grant,
+    memory: Memory,
     may_write: bool,
 }
 
@@ -46,7 +46,7 @@ impl Running {
         Ok(Box::new(Self {
             store: EngineStore::new(link.clone(), snapshot, may_write),
             transaction: Transaction::new(),
-            memory: Grant::new(&link.services.queries.memory),
+            memory: Memory::new(&link.services),
             may_write,
         }))
     }
@@ -128,13 +128,7 @@ impl Running {
         };
         let now_nanos = i128::from(link.seams().clock.wall_millis()) * 1_000_000;
         let interrupt = || link.check_interrupt();
-        let memory = |bytes| {
-            let covered = self.memory.cover(bytes).or_else(|_| {
-                link.services.queries.warm.clear();
-                self.memory.cover(bytes)
-            });
-            covered.map_err(|it| link.fail(it))
-        };
+        let memory = |bytes| self.memory.grow(bytes).map_err(|it| link.fail(it));
         let pauses = RefCell::new(Pauses::default());
         let commit_batch = |changes| {
             // A batch that was too large runs again in halves, and their commits must validate their reads.
