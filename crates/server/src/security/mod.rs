@@ -203,11 +203,7 @@ fn cluster_key(
             "it has {} bytes; at least {CLUSTER_KEY_BYTES_MIN} are required",
             secret.len()
         );
-        return Err(SecurityError::Unusable {
-            what: WHAT,
-            path,
-            reason,
-        });
+        return Err(unusable(WHAT, &path, reason));
     }
     Ok(Some(ClusterSecret(secret)))
 }
@@ -218,4 +214,12 @@ fn read(what: &'static str, path: &Path, disk: &dyn Disk) -> Result<Vec<u8>, Sec
         path: path.into(),
         source,
     })
+}
+
+fn unusable(what: &'static str, path: &Path, reason: impl Into<String>) -> SecurityError {
+    SecurityError::Unusable {
+        what,
+        path: path.into(),
+        reason: reason.into(),
+    }
 }

@@ -10,9 +10,9 @@ use arc_swap::ArcSwap;
 use engram_cluster::seams::Seams;
 use tokio_util::sync::CancellationToken;
 
-use super::SecurityError;
 use super::expiry::{WARNING_MILLIS, timestamp};
-use super::tls::{Loaded, TlsFiles, unusable};
+use super::tls::{CERTIFICATE, CLIENT_CA, Loaded, TlsFiles};
+use super::{SecurityError, unusable};
 use crate::jobs::Job;
 
 /// How often the files are read.
@@ -59,7 +59,7 @@ impl LiveTls {
         let checked = loaded.period.check(self.seams.clock.wall_millis());
         checked.map_err(|reason| {
             unusable(
-                "node certificate",
+                CERTIFICATE,
                 &self.files.certificate,
                 format!("{reason}; {RENEW}"),
             )
@@ -107,19 +107,11 @@ impl LiveTls {
         self.check_validity(&loaded)?;
         if current.client_ca_expiry.is_some() && loaded.client_ca_expiry.is_none() {
             let reason = "it is missing; to stop requiring client certificates, restart the node";
-            return Err(unusable(
-                "client CA certificate",
-                &self.files.client_ca,
-                reason,
-            ));
+            return Err(unusable(CLIENT_CA, &self.files.client_ca, reason));
         }
         if current.is_signed_by_ca && !loaded.is_signed_by_ca {
             let reason = format!("it is not signed by a CA in {}", self.files.ca.display());
-            return Err(unusable(
-                "node certificate",
-                &self.files.certificate,
-                reason,
-            ));
+            return Err(unusable(CERTIFICATE, &self.files.certificate, reason));
         }
         tracing::info!(
             expires = timestamp(loaded.period.not_after),

@@ -20,7 +20,7 @@ use tonic::transport::{Certificate, ClientTlsConfig, Identity, ServerTlsConfig};
 
 use super::expiry::Period;
 use super::peers::is_node;
-use super::{SecurityError, files, read};
+use super::{SecurityError, files, read, unusable};
 
 /// The name in every node's certificate, and in no client's.
 pub const PEER_NAME: &str = "node.engram.internal";
@@ -31,9 +31,9 @@ const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 /// The files, as error messages name them.
 const CA: &str = "CA certificate";
-const CERTIFICATE: &str = "node certificate";
+pub(super) const CERTIFICATE: &str = "node certificate";
 const KEY: &str = "node key";
-const CLIENT_CA: &str = "client CA certificate";
+pub(super) const CLIENT_CA: &str = "client CA certificate";
 
 /// Where a node's TLS material lies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -239,18 +239,6 @@ fn certificates(
         return Err(unusable(what, path, "it contains no PEM certificate"));
     }
     Ok(chain)
-}
-
-pub(super) fn unusable(
-    what: &'static str,
-    path: &Path,
-    reason: impl Into<String>,
-) -> SecurityError {
-    SecurityError::Unusable {
-        what,
-        path: path.into(),
-        reason: reason.into(),
-    }
 }
 
 /// Checked TLS material.

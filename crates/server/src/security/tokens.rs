@@ -15,7 +15,7 @@ use std::path::Path;
 pub use engram_cluster::control::Role;
 use subtle::ConstantTimeEq as _;
 
-use super::{SecurityError, read};
+use super::{SecurityError, read, unusable};
 use engram_cluster::seams::{Disk, Entropy};
 
 /// Tokens in one file: each request is compared with all of them.
@@ -82,12 +82,8 @@ impl Tokens {
     /// When the file cannot be read, or a line is not a token.
     pub fn load(path: &Path, disk: &dyn Disk) -> Result<Self, SecurityError> {
         const WHAT: &str = "token file";
-        let text =
-            String::from_utf8(read(WHAT, path, disk)?).map_err(|_| SecurityError::Unusable {
-                what: WHAT,
-                path: path.into(),
-                reason: "not UTF-8".into(),
-            })?;
+        let text = String::from_utf8(read(WHAT, path, disk)?)
+            .map_err(|_| unusable(WHAT, path, "not UTF-8"))?;
         Self::parse(&text).map_err(|(line, reason)| SecurityError::Token {
             path: path.into(),
             line,
