@@ -366,8 +366,7 @@ impl AdminRoom {
         command: ControlCommand,
         deadline: Deadline,
     ) -> Result<ControlOutcome, Failure> {
-        let wait = deadline.left(self.router().seams());
-        Ok(self.inner.controls.execute(command, wait).await?.outcome?)
+        Ok(self.control_reply(command, deadline).await?.outcome?)
     }
 
     fn healths(&self, map: &ClusterMap) -> Healths {

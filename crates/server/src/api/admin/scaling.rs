@@ -39,12 +39,8 @@ impl AdminRoom {
             read_replicas: request.read_replicas,
             split_bytes: request.split_bytes,
         });
-        let wait = deadline.left(self.router().seams());
         let command = ControlCommand::ChangeTenancy(change);
-        let reply = self.inner.controls.execute(command, wait).await?;
-        reply.outcome?;
-        self.wait_for_map(deadline, |map| map.index >= reply.index)
-            .await;
+        self.change_map(command, deadline).await?;
         Ok(self.layout_of(&self.space_with_id(space)?, deadline).await)
     }
 

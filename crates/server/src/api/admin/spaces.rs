@@ -197,8 +197,7 @@ impl AdminRoom {
             (None, None) => ControlCommand::CreateSpace(wanted.clone()),
         };
         loop {
-            let wait = deadline.left(self.router().seams());
-            let reply = self.inner.controls.execute(command.clone(), wait).await?;
+            let reply = self.control_reply(command.clone(), deadline).await?;
             match reply.outcome {
                 // The seed is this call's own: with another one, the space was there before.
                 Ok(ControlOutcome::SpaceCreated { space, existed }) => {
@@ -336,9 +335,8 @@ impl AdminRoom {
         request: v1::DropSpaceRequest,
         deadline: Deadline,
     ) -> Result<v1::DropSpaceResponse, Failure> {
-        let wait = deadline.left(self.router().seams());
         let command = ControlCommand::DropSpace { name: request.name };
-        let reply = self.inner.controls.execute(command, wait).await?;
+        let reply = self.control_reply(command, deadline).await?;
         let ControlOutcome::SpaceDropped { space } = reply.outcome? else {
             return Err(Failure::Internal(
                 "unexpected response to dropping a space".into(),

@@ -6,7 +6,38 @@ use std::time::Duration;
 use async_trait::async_trait;
 use engram_cluster::control::plane::{ControlError, ControlPlane};
 use engram_cluster::control::{ControlCommand, ControlReply};
+use engram_cluster::routing::Deadline;
 use engram_core::types::NodeId;
+use futures::future::BoxFuture;
+
+use super::Base;
+use super::failure::Failure;
+
+impl Base {
+    /// Executes a command of the control plane. A refusal is part of the reply.
+    pub(in crate::api) fn control_reply(
+        &self,
+        command: ControlCommand,
+        deadline: Deadline,
+    ) -> BoxFuture<'_, Result<ControlReply, ControlFailure>> {
+        let wait = deadline.left(self.router().seams());
+        self.inner.controls.execute(command, wait)
+    }
+
+    /// Executes a command, and waits until this node's map shows it or the deadline passes. Returns its index.
+    /// It also waits after a refusal, so that the caller finds the cause in the map.
+    pub(in crate::api) async fn change_map(
+        &self,
+        command: ControlCommand,
+        deadline: Deadline,
+    ) -> Result<u64, Failure> {
+        let reply = self.control_reply(command, deadline).await?;
+        self.wait_for_map(deadline, |map| map.index >= reply.index)
+            .await;
+        reply.outcome?;
+        Ok(reply.index)
+    }
+}
 
 /// Executes commands of the control plane, wherever its leader is.
 #[async_trait]

@@ -17,10 +17,8 @@ impl Base {
         deadline: Deadline,
     ) -> Result<SpaceRecord, Failure> {
         let command = ControlCommand::ChangeExtensions(space, change);
-        let wait = deadline.left(self.router().seams());
-        let reply = self.inner.controls.execute(command, wait).await?;
-        reply.outcome?;
-        match (self.wait_for_map(deadline, |map| map.index >= reply.index)).await {
+        let index = self.change_map(command, deadline).await?;
+        match self.router().map().index >= index {
             true => self.space_with_id(space),
             false => Err(Failure::Incomplete {
                 what: "the setting is stored",

@@ -30,16 +30,10 @@ impl Base {
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<SpaceRecord, Failure> {
-        let wait = deadline.left(self.router().seams());
-        let reply = self
-            .inner
-            .controls
-            .execute(ControlCommand::AllocateMark, wait)
+        let index = self
+            .change_map(ControlCommand::AllocateMark, deadline)
             .await?;
-        if !self
-            .wait_for_map(deadline, |map| map.index >= reply.index)
-            .await
-        {
+        if self.router().map().index < index {
             return Err(Failure::Control(crate::api::ControlFailure {
                 unknown: false,
                 leader: self.inner.controls.leader(),

@@ -82,11 +82,6 @@ impl HistoryRoom {
         deadline: Deadline,
     ) -> Result<u64, Failure> {
         let command = ControlCommand::ChangeHistory(space.config.space, change);
-        let wait = deadline.left(self.router().seams());
-        let reply = self.inner.controls.execute(command, wait).await?;
-        self.wait_for_map(deadline, |map| map.index >= reply.index)
-            .await;
-        reply.outcome?;
-        Ok(reply.index)
+        self.change_map(command, deadline).await
     }
 }

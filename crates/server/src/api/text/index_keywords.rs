@@ -42,12 +42,8 @@ impl TextRoom {
         if space.analyser() != Some(self.router().map().newest_analyser()) {
             self.require_finished_upgrade("a keyword index")?;
             let space = space.config.space;
-            let wait = deadline.left(self.router().seams());
             let command = ControlCommand::IndexKeywords { space };
-            let reply = self.inner.controls.execute(command, wait).await?;
-            reply.outcome?;
-            self.wait_for_map(deadline, |map| map.index >= reply.index)
-                .await;
+            self.change_map(command, deadline).await?;
         }
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let mut positions = Positions::default();

@@ -318,11 +318,7 @@ impl Round<'_> {
             next,
             failure,
         };
-        let (services, deadline) = (self.services, self.deadline(STEP_WAIT)?);
-        let reply = services.inner.controls.execute(command, STEP_WAIT).await?;
-        services
-            .wait_for_map(deadline, |map| map.index >= reply.index)
-            .await;
-        Ok(reply.outcome.map(drop)?)
+        let deadline = self.deadline(STEP_WAIT)?;
+        self.services.change_map(command, deadline).await.map(drop)
     }
 }

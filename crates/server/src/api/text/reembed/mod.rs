@@ -74,8 +74,7 @@ impl TextRoom {
             (false, true) => return self.reembed_progress(&request.space, deadline).await,
         };
         self.require_finished_upgrade("a change of model")?;
-        let wait = deadline.left(self.router().seams());
-        let reply = self.inner.controls.execute(command, wait).await?;
+        let reply = self.control_reply(command, deadline).await?;
         reply.outcome?;
         self.reach_revision(reply.index, deadline).await?;
         self.reembed_progress(&request.space, deadline).await
