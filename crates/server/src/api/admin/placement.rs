@@ -27,7 +27,7 @@ use super::AdminRoom;
 use crate::api::base::access::Principal;
 use crate::api::base::controls::ControlFailure;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::input::in_range;
+use crate::api::base::input::{self, in_range};
 use crate::api::base::spaces::api_space_of;
 
 /// How long the leader of a group may take to say how far a move is.
@@ -171,10 +171,7 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::AlterSpaceResponse, Failure> {
         let space = self.space(&request.name, deadline).await?;
-        let replicas = match request.replicas {
-            0 => space.replicas,
-            replicas => replicas,
-        };
+        let replicas = input::or_default(request.replicas, space.replicas);
         in_range("replicas", replicas, 1, REPLICAS_MAX)?;
         let map = self.router().map();
         let mut wanted = ClusterMap::clone(&map);

@@ -23,7 +23,7 @@ use super::AdminRoom;
 use crate::api::ControlFailure;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::input::in_range;
+use crate::api::base::input::{self, in_range};
 use crate::api::base::spaces::{api_space, api_space_of, retention_in};
 use crate::api::base::survey::status_query;
 
@@ -407,12 +407,8 @@ fn config_of(request: &v1::CreateSpaceRequest, seed: u64) -> Result<SpaceConfig,
     // 0: the space holds no embeddings.
     in_range("the dimension", request.dimension, 0, DIMENSION_MAX)?;
     let mut index = IndexParameters::new(seed);
-    if request.m != 0 {
-        index.m = request.m;
-    }
-    if request.ef_construction != 0 {
-        index.ef_construction = request.ef_construction;
-    }
+    index.m = input::or_default(request.m, index.m);
+    index.ef_construction = input::or_default(request.ef_construction, index.ef_construction);
     index.quantization = quantization_from_api(request.quantization)?;
     let config = SpaceConfig {
         space: SpaceId(0),

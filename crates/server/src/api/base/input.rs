@@ -107,6 +107,12 @@ pub fn at_most(
     }
 }
 
+/// A number of a request in which 0 asks for the default.
+#[must_use]
+pub fn or_default(given: u32, default: u32) -> u32 {
+    if given == 0 { default } else { given }
+}
+
 /// 0 expects that there is none.
 #[must_use]
 pub fn expected(version: Option<u64>) -> Expected {

@@ -21,10 +21,7 @@ impl GraphRoom {
         request: v1::ListConflictsRequest,
         deadline: Deadline,
     ) -> Result<v1::ListConflictsResponse, Failure> {
-        let limit = match request.limit {
-            0 => CONFLICTS_DEFAULT,
-            limit => limit,
-        };
+        let limit = input::or_default(request.limit, CONFLICTS_DEFAULT);
         input::at_most("the limit", "conflicts", limit as usize, CONFLICTS_MAX)?;
         let space = self.space(&request.space, deadline).await?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);

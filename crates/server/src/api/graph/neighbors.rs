@@ -17,7 +17,7 @@ use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 
 /// Edges of one answer about neighbours that names no limit.
-const NEIGHBORS_DEFAULT: usize = 100;
+const NEIGHBORS_DEFAULT: u32 = 100;
 
 impl GraphRoom {
     pub(crate) async fn neighbors(
@@ -27,10 +27,7 @@ impl GraphRoom {
     ) -> Result<v1::NeighborsResponse, Failure> {
         input::memory_id("the memory's id", &request.id)?;
         relations(&request.relations)?;
-        let limit = match request.limit as usize {
-            0 => NEIGHBORS_DEFAULT,
-            limit => limit,
-        };
+        let limit = input::or_default(request.limit, NEIGHBORS_DEFAULT) as usize;
         input::at_most("the limit", "edges", limit, NEIGHBORS_MAX)?;
         let direction = walk::direction(request.direction)?;
         let freshness = Freshness::of(request.consistency, request.token)?;

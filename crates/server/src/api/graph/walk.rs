@@ -30,7 +30,7 @@ use crate::api::base::token::{Freshness, Positions};
 
 /// Memories of one answer, and what it gives without a limit.
 const MEMBERS_MAX: usize = 10_000;
-const MEMBERS_DEFAULT: usize = 1_000;
+const MEMBERS_DEFAULT: u32 = 1_000;
 /// Hops of a path, and what is taken without a number.
 const PATH_HOPS_MAX: u32 = 64;
 const PATH_HOPS_DEFAULT: u32 = 8;
@@ -58,15 +58,9 @@ impl GraphRoom {
             return Err(InputError::Missing("the list of start ids").into());
         }
         input::at_most("the ids", "ids", request.ids.len(), SEEDS_MAX)?;
-        let limit = match request.limit as usize {
-            0 => MEMBERS_DEFAULT,
-            limit => limit,
-        };
+        let limit = input::or_default(request.limit, MEMBERS_DEFAULT) as usize;
         input::at_most("the limit", "memories", limit, MEMBERS_MAX)?;
-        let hops_max = match request.hops {
-            0 => u32::MAX,
-            hops => hops,
-        };
+        let hops_max = input::or_default(request.hops, u32::MAX);
         let parameters = parameters(direction(request.direction)?, hops_max);
         let rules = self.rules(request.relations, request.filter, request.now_millis)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
@@ -110,10 +104,7 @@ impl GraphRoom {
                 return Err(InputError::Decode(error).into());
             }
         };
-        let hops_max = match request.hops_max {
-            0 => PATH_HOPS_DEFAULT,
-            hops => hops,
-        };
+        let hops_max = input::or_default(request.hops_max, PATH_HOPS_DEFAULT);
         input::at_most(
             "the path",
             "hops",

@@ -14,7 +14,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::{input, scopes};
 
 /// Tokens of a context that names no budget.
-const CONTEXT_TOKENS_DEFAULT: usize = 2_000;
+const CONTEXT_TOKENS_DEFAULT: u32 = 2_000;
 /// Largest budget of a context, in tokens.
 const CONTEXT_TOKENS_MAX: usize = 1_000_000;
 /// A context searches for one hit per so many tokens of its budget, and ten more.
@@ -75,10 +75,7 @@ impl TextRoom {
         request: v1::RetrievalContextRequest,
         deadline: Deadline,
     ) -> Result<v1::RetrievalContextResponse, Failure> {
-        let budget = match request.tokens {
-            0 => CONTEXT_TOKENS_DEFAULT,
-            tokens => tokens as usize,
-        };
+        let budget = input::or_default(request.tokens, CONTEXT_TOKENS_DEFAULT) as usize;
         input::at_most("tokens", "tokens", budget, CONTEXT_TOKENS_MAX)?;
         let (_, scope) = scopes::parse(&request.space)?;
         let search = v1::RetrievalRequest {

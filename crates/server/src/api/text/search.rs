@@ -41,7 +41,7 @@ use crate::api::memories::content::vectors::Embedder;
 use crate::embedding::Purpose;
 
 /// Hits of a search that names no limit.
-const SEARCH_LIMIT_DEFAULT: usize = 10;
+const SEARCH_LIMIT_DEFAULT: u32 = 10;
 
 /// What the first round finds out.
 struct Survey {
@@ -412,17 +412,10 @@ fn checked(request: &v1::RetrievalRequest) -> Result<(Mode, usize), InputError> 
     if request.query.trim().is_empty() && (request.vector.is_empty() || !mode.has_vector_leg()) {
         return Err(InputError::Missing("the query"));
     }
-    input::at_most(
-        "the limit",
-        "hits",
-        request.limit as usize,
-        SEARCH_LIMIT_MAX,
-    )?;
+    let limit = input::or_default(request.limit, SEARCH_LIMIT_DEFAULT) as usize;
+    input::at_most("the limit", "hits", limit, SEARCH_LIMIT_MAX)?;
     input::filter(&request.filter)?;
-    Ok(match request.limit {
-        0 => (mode, SEARCH_LIMIT_DEFAULT),
-        limit => (mode, limit as usize),
-    })
+    Ok((mode, limit))
 }
 
 fn leg(hits: Vec<peer::Candidate>, score: impl Fn(f64) -> f64) -> Result<Vec<Scored>, Failure> {

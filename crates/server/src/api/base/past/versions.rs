@@ -12,7 +12,7 @@ use crate::api::base::reads::linearizable;
 use crate::api::base::{Base, input};
 
 /// Changes in a page of versions that names no limit.
-const VERSIONS_DEFAULT: usize = 100;
+const VERSIONS_DEFAULT: u32 = 100;
 
 impl Base {
     pub(crate) async fn list_versions(
@@ -29,10 +29,7 @@ impl Base {
         let question = HistoryQuestion::Versions {
             memory: id.hash(),
             until: (request.until > 0).then_some(Sequence(request.until)),
-            limit: match request.limit {
-                0 => VERSIONS_DEFAULT,
-                limit => limit as usize,
-            },
+            limit: input::or_default(request.limit, VERSIONS_DEFAULT) as usize,
         };
         let (reading, place) = (
             linearizable(&space, deadline),

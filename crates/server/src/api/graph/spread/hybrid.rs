@@ -152,10 +152,7 @@ impl GraphRoom {
         reading: &Reading<'_>,
     ) -> Result<Hybrid, Failure> {
         let weights = Weights::of(&nearest)?;
-        let count = match nearest.count {
-            0 => COUNT_DEFAULT,
-            count => count,
-        };
+        let count = input::or_default(nearest.count, COUNT_DEFAULT);
         let seeds_max = SEEDS_MAX.min(RECALL_LIMIT_MAX);
         input::at_most(
             "the number of nearest seeds",

@@ -146,11 +146,7 @@ fn parameters(request: &v1::SpreadRequest) -> Result<SpreadParameters, InputErro
     };
     let half = Unit::from_bits(ONE / 2).unwrap_or(Unit::ONE);
     let parameters = SpreadParameters {
-        hops: if request.hops == 0 {
-            HOPS_DEFAULT
-        } else {
-            request.hops
-        },
+        hops: input::or_default(request.hops, HOPS_DEFAULT),
         decay: input::unit_or("the decay", request.decay, half)?,
         edge_decay: request
             .edge_decay
@@ -169,11 +165,7 @@ fn parameters(request: &v1::SpreadRequest) -> Result<SpreadParameters, InputErro
         fan_limit: (request.fan_limit != 0).then_some(request.fan_limit),
         explain: request.explain,
         activated_max: ACTIVATED_MAX,
-        limit: if request.limit == 0 {
-            LIMIT_DEFAULT
-        } else {
-            request.limit
-        } as usize,
+        limit: input::or_default(request.limit, LIMIT_DEFAULT) as usize,
     };
     let limit_max = if request.with_content {
         RECALL_LIMIT_MAX

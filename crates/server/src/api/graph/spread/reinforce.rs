@@ -46,10 +46,7 @@ impl Reinforcement {
                 max: 1.0,
             });
         }
-        let edges_max = match message.limit {
-            0 => EDGES_DEFAULT,
-            limit => limit,
-        } as usize;
+        let edges_max = input::or_default(message.limit, EDGES_DEFAULT) as usize;
         input::at_most("the reinforcement", "associations", edges_max, EDGES_MAX)?;
         Ok(Self {
             confidence,

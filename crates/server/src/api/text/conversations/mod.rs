@@ -176,10 +176,7 @@ impl TextRoom {
             Reading::new(&space, &freshness, deadline),
             Positions::default(),
         );
-        let limit = match request.limit {
-            0 => MESSAGES_LISTED_DEFAULT,
-            limit => limit,
-        };
+        let limit = input::or_default(request.limit, MESSAGES_LISTED_DEFAULT);
         let mut found = Vec::new();
         if let Some(last) = request.before.unwrap_or(u32::MAX).checked_sub(1) {
             let query = LastMessages::of(&reading, &request.session, last, limit);
