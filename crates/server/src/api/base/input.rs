@@ -17,6 +17,7 @@ use engram_core::types::{
 use engram_proto::convert::{decode_chunk, properties_from_api};
 use engram_proto::v1;
 
+use super::extensions::within;
 use super::failure::InputError;
 use super::schemas::check_unreserved;
 
@@ -343,16 +344,7 @@ pub(in crate::api) fn in_range(
     min: u32,
     max: u32,
 ) -> Result<(), InputError> {
-    if (min..=max).contains(&actual) {
-        return Ok(());
-    }
-    let [actual, min, max] = [actual, min, max].map(f64::from);
-    Err(InputError::OutOfRange {
-        what,
-        actual,
-        min,
-        max,
-    })
+    within(what, actual.into(), (min.into(), max.into()))
 }
 
 /// A space that has changed its model cannot tell which of them made a caller's unnamed vector.
