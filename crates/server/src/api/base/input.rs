@@ -124,13 +124,12 @@ pub fn expected(version: Option<u64>) -> Expected {
     }
 }
 
-/// Checks that a filter can be read where it will be evaluated.
-pub fn filter(text: &str) -> Result<(), InputError> {
+/// Checks that a filter can be read where it will be evaluated, and returns it. An empty text is no filter.
+pub fn filter(text: &str) -> Result<Option<Filter>, InputError> {
     if text.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
-    Filter::parse(text)?;
-    Ok(())
+    Ok(Some(Filter::parse(text)?))
 }
 
 /// Gives a memory without an id the one that [`remember`] would, in the call's scope.

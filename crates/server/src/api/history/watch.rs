@@ -6,14 +6,14 @@
 use std::sync::Arc;
 
 use engram_cluster::routing::Deadline;
-use engram_core::filter::Filter;
 use engram_core::transaction::is_schema_id;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 
 use super::HistoryRoom;
 use crate::api::Answers;
-use crate::api::base::failure::{Failure, HistoryFailure, InputError};
+use crate::api::base::failure::{Failure, HistoryFailure};
+use crate::api::base::input;
 
 /// Watches that one node serves at once.
 pub const WATCHES_MAX: usize = 4_096;
@@ -24,11 +24,7 @@ impl HistoryRoom {
         request: v1::WatchRequest,
         deadline: Deadline,
     ) -> Result<Answers<v1::WatchResponse>, Failure> {
-        if !request.filter.is_empty()
-            && Filter::parse(&request.filter)
-                .map_err(InputError::from)?
-                .tests_edges()
-        {
+        if input::filter(&request.filter)?.is_some_and(|it| it.tests_edges()) {
             return Err(HistoryFailure::InvalidRule(
                 "the filter of a watch cannot test edges".into(),
             )

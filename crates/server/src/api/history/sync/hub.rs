@@ -8,13 +8,12 @@ use engram_core::device_sync::{
     CheckIn, Device, DeviceId, Fetch, HubRead, Model, Page, Place, Places, Pull, Push, Pushed,
     PushedMemory, SyncCommand, SyncOutcome, SyncQuestion, SyncRefusal, Verdict,
 };
-use engram_core::filter::Filter;
 use engram_core::limits::{DEVICE_NAME_BYTES_MAX, SYNC_PAGE_BYTES};
 use engram_proto::v1;
 use futures::future::try_join_all;
 
 use super::{Shares, asked, check_items, invalid, respond, same_model};
-use crate::api::base::failure::{Failure, InputError, SyncFailure};
+use crate::api::base::failure::{Failure, SyncFailure};
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable, unfit};
 use crate::api::history::HistoryRoom;
@@ -26,11 +25,7 @@ const OWN_PUSHES_MAX: usize = 64;
 const UNCHECKED_DEVICES_MAX: usize = 32;
 
 fn check_filter(filter: &str) -> Result<(), Failure> {
-    match !filter.is_empty()
-        && Filter::parse(filter)
-            .map_err(InputError::from)?
-            .tests_edges()
-    {
+    match input::filter(filter)?.is_some_and(|it| it.tests_edges()) {
         true => Err(invalid("the filter of a device cannot test edges")),
         false => Ok(()),
     }
