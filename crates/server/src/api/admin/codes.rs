@@ -61,9 +61,7 @@ impl AdminRoom {
         if config.dimension == 0 {
             return Err(InputError::NoDimension.into());
         }
-        if self.router().map().release < Release::THIRD {
-            return Err(InputError::UpgradePending("a switch of codes").into());
-        }
+        self.require_release(Release::THIRD, "a switch of codes")?;
         let change = ExtensionChange::SetCodes(codes);
         self.change_extensions(config.space, change, deadline)
             .await?;

@@ -30,9 +30,7 @@ impl AdminRoom {
                 format!("the size of a split must be 0, or at least {SPLIT_BYTES_MIN} bytes");
             return Err(InputError::Invalid(reason).into());
         }
-        if self.router().map().release < Release::THIRD {
-            return Err(InputError::UpgradePending("a read replica or an automatic split").into());
-        }
+        self.require_release(Release::THIRD, "a read replica or an automatic split")?;
         let space = self.space(&request.space, deadline).await?.config.space;
         let change = TenancyChange::Scaling(ScalingChange::Set {
             space,

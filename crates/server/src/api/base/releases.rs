@@ -12,7 +12,16 @@ impl Base {
         &self,
         what: &'static str,
     ) -> Result<(), InputError> {
-        match self.router().map().release >= Release::SECOND {
+        self.require_release(Release::SECOND, what)
+    }
+
+    /// For what stores something that a node older than `release` does not read.
+    pub(in crate::api) fn require_release(
+        &self,
+        release: Release,
+        what: &'static str,
+    ) -> Result<(), InputError> {
+        match self.router().map().release >= release {
             true => Ok(()),
             false => Err(InputError::UpgradePending(what)),
         }

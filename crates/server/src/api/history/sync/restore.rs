@@ -9,18 +9,11 @@ use engram_core::device_sync::{
 use engram_core::types::{HashSlot, Hlc, Release};
 
 use super::{Shares, check_items, invalid};
-use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, linearizable};
 use crate::api::history::HistoryRoom;
 
 impl HistoryRoom {
-    fn require_restores(&self, what: &'static str) -> Result<(), InputError> {
-        match self.router().map().release >= Release::THIRD {
-            true => Ok(()),
-            false => Err(InputError::UpgradePending(what)),
-        }
-    }
-
     /// The first partition comes last, so that a restored hub knows its devices only once it has all
     /// other records. A partition that was split meanwhile is read again from its children.
     pub(super) async fn sync_records(
@@ -54,7 +47,7 @@ impl HistoryRoom {
         records: SyncRecords,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        self.require_restores("restoring devices")?;
+        self.require_release(Release::THIRD, "restoring devices")?;
         check_items(records.memories.len() + records.edges.len() + records.devices.len())?;
         records.check()?;
         let empty = SyncRecords {
@@ -89,7 +82,10 @@ impl HistoryRoom {
         mut rejoin: Rejoin,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        self.require_restores("sending again from this device what the restored hub has lost")?;
+        self.require_release(
+            Release::THIRD,
+            "sending again from this device what the restored hub has lost",
+        )?;
         check_items(rejoin.memories.len())?;
         rejoin.check()?;
         let memories = std::mem::take(&mut rejoin.memories);
