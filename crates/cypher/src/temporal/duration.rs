@@ -3,15 +3,14 @@
 use std::cmp::Ordering;
 use std::fmt;
 
+use engram_types::time::calendar::{Amounts, Group, NANOS_PER_MONTH, Unit};
+
 use super::{
     NANOS_PER_DAY, NANOS_PER_HOUR, NANOS_PER_MILLI, NANOS_PER_MINUTE, NANOS_PER_SECOND, invalid,
-    overflow,
+    overflow, refused,
 };
 use crate::value::{Map, excerpt};
 use crate::{Result, Value};
-
-/// The average month of the Gregorian calendar, by which a fraction of a month becomes days.
-const NANOS_PER_MONTH: i64 = 2_629_746 * NANOS_PER_SECOND;
 
 /// An amount of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -23,93 +22,50 @@ pub struct Duration {
     nanos: i32,
 }
 
-#[derive(Clone, Copy)]
-enum Group {
-    Months,
-    Days,
-    Seconds,
-}
-
-/// A unit in which a duration can be given.
-#[derive(Clone, Copy)]
-pub(super) struct Unit(Group, i64);
-
-impl Unit {
-    pub const YEAR: Self = Self(Group::Months, 12 * NANOS_PER_MONTH);
-    pub const MONTH: Self = Self(Group::Months, NANOS_PER_MONTH);
-    pub const WEEK: Self = Self(Group::Days, 7 * NANOS_PER_DAY);
-    pub const DAY: Self = Self(Group::Days, NANOS_PER_DAY);
-    pub const HOUR: Self = Self(Group::Seconds, NANOS_PER_HOUR);
-    pub const MINUTE: Self = Self(Group::Seconds, NANOS_PER_MINUTE);
-    pub const SECOND: Self = Self(Group::Seconds, NANOS_PER_SECOND);
-    const NANOSECOND: Self = Self(Group::Seconds, 1);
-
-    fn named(name: &str) -> Result<Self> {
-        Ok(match name.to_ascii_lowercase().as_str() {
-            "years" => Self::YEAR,
-            "quarters" => Self(Group::Months, 3 * NANOS_PER_MONTH),
-            "months" => Self::MONTH,
-            "weeks" => Self::WEEK,
-            "days" => Self::DAY,
-            "hours" => Self::HOUR,
-            "minutes" => Self::MINUTE,
-            "seconds" => Self::SECOND,
-            "milliseconds" => Self(Group::Seconds, NANOS_PER_MILLI),
-            "microseconds" => Self(Group::Seconds, 1_000),
-            "nanoseconds" => Self::NANOSECOND,
-            _ => {
-                return Err(invalid(format!(
-                    "a duration has no field {}; use years, quarters, months, weeks, days, hours, minutes, seconds, \
-                     milliseconds, microseconds or nanoseconds",
-                    excerpt(name)
-                )));
-            }
-        })
-    }
-}
-
-/// A duration under construction: each group in nanoseconds, so that fractions add up exactly.
-#[derive(Default)]
-pub(super) struct Amounts([i128; 3]);
-
-impl Amounts {
-    /// Adds `numerator / denominator` units.
-    pub fn add_ratio(&mut self, unit: Unit, numerator: i128, denominator: i128) -> Result<()> {
-        let nanos = numerator
-            .checked_mul(unit.1.into())
-            .and_then(|nanos| nanos.checked_div(denominator));
-        let sum = &mut self.0[unit.0 as usize];
-        *sum = nanos
-            .and_then(|nanos| sum.checked_add(nanos))
-            .ok_or_else(overflow)?;
-        Ok(())
-    }
-
-    fn add_float(&mut self, unit: Unit, amount: f64) -> Result<()> {
-        if !amount.is_finite() || amount.abs() >= i128::MAX as f64 {
-            return Err(overflow());
+fn unit_named(name: &str) -> Result<Unit> {
+    Ok(match name.to_ascii_lowercase().as_str() {
+        "years" => Unit::YEAR,
+        "quarters" => Unit(Group::Months, 3 * NANOS_PER_MONTH),
+        "months" => Unit::MONTH,
+        "weeks" => Unit::WEEK,
+        "days" => Unit::DAY,
+        "hours" => Unit::HOUR,
+        "minutes" => Unit::MINUTE,
+        "seconds" => Unit::SECOND,
+        "milliseconds" => Unit(Group::Seconds, NANOS_PER_MILLI),
+        "microseconds" => Unit(Group::Seconds, 1_000),
+        "nanoseconds" => Unit::NANOSECOND,
+        _ => {
+            return Err(invalid(format!(
+                "a duration has no field {}; use years, quarters, months, weeks, days, hours, minutes, seconds, \
+                 milliseconds, microseconds or nanoseconds",
+                excerpt(name)
+            )));
         }
-        self.add_ratio(unit, amount as i128, 1)?;
-        // Rounding hides the error of a binary fraction. Exactly half a nanosecond is dropped.
-        let nanos = amount.fract() * unit.1 as f64;
-        self.add_ratio(
-            Unit(unit.0, 1),
-            (nanos.abs() - 0.5).ceil().copysign(nanos) as i128,
-            1,
-        )
-    }
+    })
+}
 
-    /// Carries the fraction of each group into the next smaller one.
-    pub fn finish(self) -> Result<Duration> {
-        let [months, days, nanos] = self.0;
-        let (month, day) = (i128::from(NANOS_PER_MONTH), i128::from(NANOS_PER_DAY));
-        let days = days.checked_add(months % month).ok_or_else(overflow)?;
-        let nanos = nanos.checked_add(days % day).ok_or_else(overflow)?;
-        Duration::from_wide(months / month, days / day, nanos)
+fn add_float(amounts: &mut Amounts, unit: Unit, amount: f64) -> Result<()> {
+    if !amount.is_finite() || amount.abs() >= i128::MAX as f64 {
+        return Err(overflow());
     }
+    (amounts.add_ratio(unit, amount as i128, 1)).map_err(refused)?;
+    // Rounding hides the error of a binary fraction. Exactly half a nanosecond is dropped.
+    let nanos = amount.fract() * unit.1 as f64;
+    let nanos = (nanos.abs() - 0.5).ceil().copysign(nanos) as i128;
+    (amounts.add_ratio(Unit(unit.0, 1), nanos, 1)).map_err(refused)
 }
 
 impl Duration {
+    /// Carries the fraction of each group into the next smaller one.
+    pub(super) fn from_amounts(amounts: &Amounts) -> Result<Self> {
+        let [months, days, nanos] = amounts.0;
+        let (month, day) = (i128::from(NANOS_PER_MONTH), i128::from(NANOS_PER_DAY));
+        let days = days.checked_add(months % month).ok_or_else(overflow)?;
+        let nanos = nanos.checked_add(days % day).ok_or_else(overflow)?;
+        Self::from_wide(months / month, days / day, nanos)
+    }
+
     pub fn new(months: i64, days: i64, seconds: i64, nanos: i64) -> Result<Self> {
         let nanos = i128::from(seconds) * i128::from(NANOS_PER_SECOND) + i128::from(nanos);
         Self::from_wide(months.into(), days.into(), nanos)
@@ -128,10 +84,12 @@ impl Duration {
     pub(crate) fn from_map(map: &Map) -> Result<Self> {
         let mut amounts = Amounts::default();
         for (name, amount) in map {
-            let unit = Unit::named(name)?;
+            let unit = unit_named(name)?;
             match amount {
-                Value::Int(amount) => amounts.add_ratio(unit, (*amount).into(), 1)?,
-                Value::Float(amount) => amounts.add_float(unit, *amount)?,
+                Value::Int(amount) => amounts
+                    .add_ratio(unit, (*amount).into(), 1)
+                    .map_err(refused)?,
+                Value::Float(amount) => add_float(&mut amounts, unit, *amount)?,
                 other => {
                     return Err(invalid(format!(
                         "{name} must be a number, but is {}",
@@ -140,7 +98,7 @@ impl Duration {
                 }
             }
         }
-        amounts.finish()
+        Self::from_amounts(&amounts)
     }
 
     pub fn months(&self) -> i64 {
@@ -185,34 +143,28 @@ impl Duration {
     pub(crate) fn times_ratio(&self, numerator: i64, denominator: i64) -> Result<Self> {
         let mut amounts = Amounts::default();
         for (unit, amount) in self.groups() {
-            amounts.add_ratio(
-                unit,
-                amount.checked_mul(numerator.into()).ok_or_else(overflow)?,
-                denominator.into(),
-            )?;
+            let amount = amount.checked_mul(numerator.into()).ok_or_else(overflow)?;
+            (amounts.add_ratio(unit, amount, denominator.into())).map_err(refused)?;
         }
-        amounts.finish()
+        Self::from_amounts(&amounts)
     }
 
     /// Applies `scale` to each group.
     pub(crate) fn scaled(&self, scale: impl Fn(f64) -> f64) -> Result<Self> {
         let mut amounts = Amounts::default();
-        amounts.add_float(Unit::MONTH, scale(self.months as f64))?;
-        amounts.add_float(Unit::DAY, scale(self.days as f64))?;
-        amounts.add_float(Unit::SECOND, scale(self.seconds as f64))?;
-        amounts.add_float(Unit::NANOSECOND, scale(self.nanos.into()))?;
-        amounts.finish()
+        add_float(&mut amounts, Unit::MONTH, scale(self.months as f64))?;
+        add_float(&mut amounts, Unit::DAY, scale(self.days as f64))?;
+        add_float(&mut amounts, Unit::SECOND, scale(self.seconds as f64))?;
+        add_float(&mut amounts, Unit::NANOSECOND, scale(self.nanos.into()))?;
+        Self::from_amounts(&amounts)
     }
 
     /// The order of `ORDER BY`: by average length, then by months and days.
     pub(crate) fn order(&self, other: &Self) -> Ordering {
         let key = |duration: &Self| {
-            let length: i128 = duration
-                .groups()
-                .iter()
-                .map(|(unit, amount)| amount * i128::from(unit.1))
-                .sum();
-            (length, duration.months, duration.days)
+            let groups = duration.groups();
+            let amounts = Amounts(groups.map(|(unit, amount)| amount * i128::from(unit.1)));
+            (amounts.length(), duration.months, duration.days)
         };
         key(self).cmp(&key(other))
     }

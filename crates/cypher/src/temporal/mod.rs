@@ -1,7 +1,7 @@
 //! The six temporal types: construction, text, components, truncation and arithmetic.
 //!
-//! The calendar is the proleptic Gregorian one, computed here because Cypher's years reach ±999,999,999. `jiff`
-//! supplies the time zones from its bundled database, so every node of a cluster gives the same answer.
+//! The calendar and the grammar are those of `engram_types::time`, which filters use too. `jiff` supplies the time
+//! zones from its bundled database, so every node of a cluster gives the same answer.
 
 mod arithmetic;
 mod components;
@@ -21,6 +21,10 @@ pub(crate) use components::component;
 pub(crate) use construct::{Kind, construct, current};
 pub use date::Date;
 pub use duration::Duration;
+pub(crate) use engram_types::time::calendar::NANOS_PER_SECOND;
+use engram_types::time::calendar::{
+    self, NANOS_PER_DAY, NANOS_PER_HOUR, NANOS_PER_MINUTE, Refusal,
+};
 pub use time::{DateTime, LocalDateTime, LocalTime, Time};
 pub(crate) use truncate::truncate;
 pub use zone::Zone;
@@ -30,20 +34,25 @@ use crate::{Error, ErrorKind, Result};
 
 const SECONDS_PER_DAY: i64 = 86_400;
 pub(crate) const NANOS_PER_MILLI: i64 = 1_000_000;
-pub(crate) const NANOS_PER_SECOND: i64 = 1_000_000_000;
-const NANOS_PER_MINUTE: i64 = 60 * NANOS_PER_SECOND;
-const NANOS_PER_HOUR: i64 = 60 * NANOS_PER_MINUTE;
-const NANOS_PER_DAY: i64 = 24 * NANOS_PER_HOUR;
 
 fn in_range(name: &str, value: i64, min: i64, max: i64) -> Result<i64> {
-    if (min..=max).contains(&value) {
-        return Ok(value);
-    }
-    let message = format!("{name} must be from {min} to {max}, but is {value}");
-    Err(Error::new(ErrorKind::Argument, "NumberOutOfRange", message))
+    calendar::in_range(name, value, min, max).map_err(refused)
 }
 
 fn overflow() -> Error {
-    let message = "the result is outside the range of its temporal type; use a smaller duration";
-    Error::new(ErrorKind::Arithmetic, "TemporalOverflow", message)
+    refused(Refusal::Overflow)
+}
+
+fn refused(refusal: Refusal) -> Error {
+    match refusal {
+        Refusal::Malformed => invalid("the text is not in ISO 8601"),
+        Refusal::OutOfRange(message) => {
+            Error::new(ErrorKind::Argument, "NumberOutOfRange", message)
+        }
+        Refusal::Overflow => Error::new(
+            ErrorKind::Arithmetic,
+            "TemporalOverflow",
+            "the result is outside the range of its temporal type; use a smaller duration",
+        ),
+    }
 }

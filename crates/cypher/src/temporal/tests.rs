@@ -42,7 +42,7 @@ fn assert_survives_text(value: &Value) {
 fn the_calendar_agrees_with_jiff_for_a_whole_cycle() {
     let mut expected = jiff::civil::date(-200, 1, 1);
     let mut date = Date::from_calendar(-200, 1, 1).unwrap();
-    for _ in 0..date::DAYS_PER_400_YEARS {
+    for _ in 0..calendar::DAYS_PER_400_YEARS {
         let week = expected.iso_week_date();
         let (year, month, day) = date.calendar();
         assert_eq!(

@@ -4,10 +4,12 @@ use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
+use engram_types::time::calendar::nanos_of_day;
+
 use super::zone::{Offset, check_offset};
 use super::{
     Date, NANOS_PER_DAY, NANOS_PER_HOUR, NANOS_PER_MINUTE, NANOS_PER_SECOND, SECONDS_PER_DAY, Zone,
-    in_range, overflow,
+    in_range, overflow, refused,
 };
 use crate::Result;
 
@@ -21,10 +23,7 @@ impl LocalTime {
     pub(super) const MIDNIGHT: Self = Self { nanos: 0 };
 
     pub fn new(hour: i64, minute: i64, second: i64, nanosecond: i64) -> Result<Self> {
-        let nanos = in_range("hour", hour, 0, 23)? * NANOS_PER_HOUR
-            + in_range("minute", minute, 0, 59)? * NANOS_PER_MINUTE
-            + in_range("second", second, 0, 59)? * NANOS_PER_SECOND
-            + in_range("nanosecond", nanosecond, 0, NANOS_PER_SECOND - 1)?;
+        let nanos = nanos_of_day(hour, minute, second, nanosecond).map_err(refused)?;
         Ok(Self { nanos })
     }
 

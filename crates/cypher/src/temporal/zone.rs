@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use engram_types::time::calendar::DAYS_PER_400_YEARS;
 use jiff::Timestamp;
 use jiff::tz::{AmbiguousOffset, TimeZone, TimeZoneDatabase};
 
-use super::date::DAYS_PER_400_YEARS;
 use super::{SECONDS_PER_DAY, in_range, invalid};
 use crate::Result;
 use crate::value::excerpt;

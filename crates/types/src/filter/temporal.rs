@@ -8,21 +8,16 @@ use std::ops::Range;
 
 use jiff::SignedDuration;
 use jiff::civil::{self, DateTime};
-use jiff::fmt::temporal::Pieces;
 
 use super::{Comparison, Literal};
 use crate::model::Values;
+use crate::time::calendar::{Checked, NANOS_PER_DAY, NANOS_PER_HOUR, NANOS_PER_SECOND, Refusal};
+use crate::time::iso::Cursor;
 use crate::value::tags;
 
 const EPOCH: DateTime = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
-const SECOND_NANOS: i128 = 1_000_000_000;
-const HOUR_NANOS: i128 = 3_600 * SECOND_NANOS;
-const DAY_NANOS: i128 = 24 * HOUR_NANOS;
-/// The Gregorian calendar repeats after 400 years.
-const CYCLE_NANOS: i128 = 146_097 * DAY_NANOS;
-const AVERAGE_MONTH_NANOS: i128 = CYCLE_NANOS / (400 * 12);
 /// No offset from UTC is as large.
-const OFFSET_BOUND_NANOS: i128 = 26 * HOUR_NANOS;
+const OFFSET_BOUND_NANOS: i128 = 26 * NANOS_PER_HOUR as i128;
 /// Sorts after every character of a temporal text.
 const LAST: &str = "~";
 
@@ -55,14 +50,12 @@ impl Temporal {
     /// Reads ISO 8601. A date is its beginning, and a time without an offset is in UTC.
     fn parse(text: &str) -> Option<Self> {
         let (kind, nanos) = match text.as_bytes() {
-            [b'P', ..] | [b'-', b'P', ..] => (Kind::Duration, duration_nanos(text)?),
-            [_, _, b':', ..] => (Kind::TimeOfDay, epoch_nanos(&format!("1970-01-01T{text}"))?),
-            [b'+' | b'-', ..] => (Kind::Instant, signed_year_nanos(text)?),
-            [year @ .., b'-', _, _] if year.len() == 4 => {
-                (Kind::Instant, epoch_nanos(&format!("{text}-01"))?)
+            [b'P', ..] | [b'-', b'P', ..] => {
+                let (sign, amounts) = read(text, Cursor::duration)?;
+                (Kind::Duration, amounts.length().checked_mul(sign.into())?)
             }
-            [b'0'..=b'9', _, _, _] => (Kind::Instant, epoch_nanos(&format!("{text}-01-01"))?),
-            [b'0'..=b'9', ..] => (Kind::Instant, epoch_nanos(text)?),
+            [_, _, b':', ..] => (Kind::TimeOfDay, read(text, utc_nanos)?),
+            [b'+' | b'-' | b'0'..=b'9', ..] => (Kind::Instant, epoch_nanos(text)?),
             _ => return None,
         };
         Some(Self { kind, nanos })
@@ -98,66 +91,38 @@ impl Temporal {
     }
 }
 
-fn epoch_nanos(text: &str) -> Option<i128> {
-    let pieces = Pieces::parse(text).ok()?;
-    let offset_seconds = match pieces.to_numeric_offset() {
-        Some(offset) => offset.seconds(),
-        None if pieces.time_zone_annotation().is_some() => return None,
-        None => 0,
+/// Reads all of `text`.
+fn read<'a, T>(text: &'a str, part: impl FnOnce(&mut Cursor<'a>) -> Checked<T>) -> Option<T> {
+    let mut cursor = Cursor {
+        rest: text,
+        is_lenient: true,
     };
-    let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-    Some(local.duration_since(EPOCH).as_nanos() - i128::from(offset_seconds) * SECOND_NANOS)
+    let value = part(&mut cursor).ok()?;
+    cursor.rest.is_empty().then_some(value)
 }
 
-/// Cypher's years have up to nine digits, and those of `jiff` four.
-fn signed_year_nanos(text: &str) -> Option<i128> {
-    let (year, rest) = text.split_at(1 + text[1..].find('-')?);
-    let years_since_2000 = i128::from(year.parse::<i32>().ok()?) - 2000;
-    let like = format!("{}{rest}", 2000 + years_since_2000.rem_euclid(400));
-    Some(epoch_nanos(&like)? + years_since_2000.div_euclid(400) * CYCLE_NANOS)
-}
-
-/// Each amount may have a sign of its own, which `jiff` does not read.
-fn duration_nanos(text: &str) -> Option<i128> {
-    const DATE_UNITS: [(char, i128); 4] = [
-        ('Y', 12 * AVERAGE_MONTH_NANOS),
-        ('M', AVERAGE_MONTH_NANOS),
-        ('W', 7 * DAY_NANOS),
-        ('D', DAY_NANOS),
-    ];
-    const TIME_UNITS: [(char, i128); 3] = [
-        ('H', HOUR_NANOS),
-        ('M', 60 * SECOND_NANOS),
-        ('S', SECOND_NANOS),
-    ];
-    let (sign, unsigned) = text.strip_prefix('-').map_or((1, text), |it| (-1, it));
-    let amounts = unsigned.strip_prefix('P')?;
-    let (date, time) = amounts.split_once('T').unwrap_or((amounts, ""));
-    let mut nanos: Option<i128> = None;
-    for (mut rest, units) in [(date, &DATE_UNITS[..]), (time, &TIME_UNITS[..])] {
-        for (designator, unit) in units {
-            if let Some((amount, after)) = rest.split_once(*designator) {
-                nanos = Some(nanos.unwrap_or(0) + amount_nanos(amount, *unit)?);
-                rest = after;
-            }
-        }
-        if !rest.is_empty() {
-            return None;
-        }
-    }
-    nanos.map(|it| sign * it)
-}
-
-/// A decimal number of units, with up to nine digits in its fraction.
-fn amount_nanos(amount: &str, unit: i128) -> Option<i128> {
-    let (whole, fraction) = amount.split_once('.').unwrap_or((amount, "0"));
-    if fraction.len() > 9 || fraction.starts_with('+') {
+/// Refuses weeks, quarters, ordinal days and short fields, which sort outside [`Temporal::spellings`].
+fn epoch_nanos(text: &str) -> Option<i128> {
+    let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, "00:00"));
+    let is_in_order = match date.as_bytes() {
+        [_, .., b'-', b'0'..=b'9', _, b'-', _, _] => true,
+        [b'0'..=b'9', _, _, _] | [b'0'..=b'9', _, _, _, b'-', b'0'..=b'9', _] => date == text,
+        compact => compact.len() == 8 && compact.iter().all(u8::is_ascii_digit),
+    };
+    if !is_in_order {
         return None;
     }
-    let sign = if whole.starts_with('-') { -1 } else { 1 };
-    let part =
-        i128::from(fraction.parse::<u32>().ok()?) * unit / 10_i128.pow(fraction.len() as u32);
-    Some(i128::from(whole.parse::<i64>().ok()?) * unit + sign * part)
+    let days = read(date, Cursor::date)?;
+    Some(i128::from(days) * i128::from(NANOS_PER_DAY) + read(time, utc_nanos)?)
+}
+
+/// Reads a time of day and its zone. Filters have no database of zones, so a name needs an offset.
+fn utc_nanos(cursor: &mut Cursor) -> Checked<i128> {
+    let (local, offset) = (cursor.local_time()?, cursor.offset()?);
+    while cursor.zone_name()?.is_some() {
+        offset.ok_or(Refusal::Malformed)?;
+    }
+    Ok((local - offset.unwrap_or(0) * NANOS_PER_SECOND).into())
 }
 
 /// A range of the texts that an index holds at one path.
@@ -297,6 +262,12 @@ mod tests {
     }
 
     #[test]
+    fn a_space_and_a_leap_second_are_read() {
+        let expected = Temporal::parse("2016-12-31T23:59:59Z").unwrap();
+        assert_eq!(Temporal::parse("2016-12-31 23:59:60"), Some(expected));
+    }
+
+    #[test]
     fn other_texts_and_objects_are_not_temporal() {
         for text in [
             "",
@@ -311,6 +282,12 @@ mod tests {
             "12é",
             "é:00",
             "2030-02-30",
+            "2030-W01-1",
+            "2030-Q1",
+            "2030-Q1-01",
+            "2030-005",
+            "2030-1-5",
+            "-5",
             "25:00",
             "2030-01-01T00:00[Europe/Oslo]",
         ] {

@@ -2,6 +2,8 @@
 //!
 //! A time is in milliseconds since the Unix epoch. Nothing here reads a clock or a database of time zones.
 
+pub mod calendar;
+pub mod iso;
 mod phrases;
 #[cfg(test)]
 mod tests;
