@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use super::map::ClusterMap;
 use super::versions::Versions;
 use super::{stored, wire};
-use crate::consensus::{Machine, MachineError, SnapshotSource};
+use crate::consensus::{Machine, MachineError, SnapshotSource, snapshot_error};
 
 /// Key of the cluster map in the metadata family.
 #[doc(hidden)]
@@ -167,7 +167,7 @@ fn check_release(map: &ClusterMap, reads: Release) -> Result<(), MachineError> {
 }
 
 pub(super) fn decode(bytes: &[u8]) -> Result<ClusterMap, MachineError> {
-    ClusterMap::decode(bytes).map_err(|error| MachineError::Snapshot(error.to_string()))
+    ClusterMap::decode(bytes).map_err(snapshot_error)
 }
 
 impl Machine for ControlMachine {
@@ -201,9 +201,7 @@ impl Machine for ControlMachine {
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
         let mut bytes = Vec::new();
         let mut limited = source.take(MAP_BYTES_MAX);
-        limited
-            .read_to_end(&mut bytes)
-            .map_err(|error| MachineError::Snapshot(error.to_string()))?;
+        limited.read_to_end(&mut bytes).map_err(snapshot_error)?;
         let map = decode(&bytes)?.indexed();
         let mut state = self.state.lock();
         let is_news = self.store(&mut state, (&map, &[]), batch)?;
@@ -218,8 +216,7 @@ struct MapCopy(Arc<ClusterMap>);
 
 impl SnapshotSource for MapCopy {
     fn write_to(&mut self, sink: &mut dyn Write) -> Result<(), MachineError> {
-        sink.write_all(&self.0.encode())
-            .map_err(|error| MachineError::Snapshot(error.to_string()))
+        sink.write_all(&self.0.encode()).map_err(snapshot_error)
     }
 }
 
