@@ -78,7 +78,10 @@ impl UniqueKey {
         }
     }
 
-    fn of_entry(entry: &Value) -> Option<Self> {
+    /// The reverse of [`Self::to_entry`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_entry(entry: &Value) -> Option<Self> {
         let items = entry.as_list()?.iter();
         let mut texts = items.map(|item| item.as_text().map(str::to_owned));
         let constraint = Self {

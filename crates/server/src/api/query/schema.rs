@@ -36,14 +36,12 @@ fn named<T: Copy>(table: &[(T, &str)], name: Option<&Value>) -> Option<T> {
 
 /// An entry of another form is no definition.
 pub fn decode(mut properties: Values) -> Schema {
-    let mut list = |key: &str, read: fn(&Value) -> Option<Definition>| {
-        let entries = properties.remove(key).map(from_stored);
-        let entries = entries.iter().filter_map(Value::as_list).flatten();
-        Vec::from_iter(entries.filter_map(read))
-    };
-    let mut definitions = list(DEFINITIONS_PROPERTY, definition);
+    let entries = properties.remove(DEFINITIONS_PROPERTY).map(from_stored);
+    let entries = entries.iter().filter_map(Value::as_list).flatten();
+    let mut definitions = Vec::from_iter(entries.filter_map(definition));
     // A merge or a sync can take the two lists from different sides. This is the one that the partitions enforce.
-    let mut enforced = list(UNIQUE_PROPERTY, constraint);
+    let unique = properties.get(UNIQUE_PROPERTY).and_then(Stored::as_list);
+    let mut enforced = Vec::from_iter(unique.into_iter().flatten().filter_map(constraint));
     let is_same = |a: &Definition, b: &Definition| {
         (&a.name, a.kind, a.entity, &a.labels, &a.properties)
             == (&b.name, b.kind, b.entity, &b.labels, &b.properties)
@@ -54,16 +52,16 @@ pub fn decode(mut properties: Values) -> Schema {
     Schema::new(definitions)
 }
 
-/// The reverse of [`UniqueKey::to_entry`].
-fn constraint(entry: &Value) -> Option<Definition> {
-    let items: &[Value] = entry.as_list()?;
-    let ([name, entity, label], keys) = items.split_first_chunk()?;
-    let text = |it: &Value| it.as_str().map(Arc::from);
-    let keys: Vec<_> = keys.iter().map(text).collect::<Option<_>>()?;
-    let (name, labels) = (text(name)?, vec![text(label)?]);
-    let entity = named(&ENTITIES, Some(entity))?;
+fn constraint(entry: &Stored) -> Option<Definition> {
+    let key = UniqueKey::of_entry(entry)?;
+    let entity = match key.is_on_edges {
+        true => EntityKind::Relationship,
+        false => EntityKind::Node,
+    };
+    let (name, labels) = (key.name.into(), vec![key.label.into()]);
+    let keys = key.keys.into_iter().map(Arc::from).collect();
     let kind = DefinitionKind::UniqueConstraint;
-    (!keys.is_empty()).then(|| Definition::new(name, kind, entity, labels, keys))
+    Some(Definition::new(name, kind, entity, labels, keys))
 }
 
 fn definition(entry: &Value) -> Option<Definition> {
