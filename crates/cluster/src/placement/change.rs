@@ -68,7 +68,7 @@ pub fn next_step(view: &View<'_>, goal: &[NodeId], keep: &BTreeSet<NodeId>) -> C
     if let Some(node) = goal.iter().find(missing) {
         return ChangeStep::AddLearner(*node);
     }
-    let behind = |node: &&NodeId| **node != view.local && !has_caught_up(view, **node);
+    let behind = |node: &&NodeId| **node != view.local && !has_caught_up(members, **node);
     let learners = wanted.difference(&members.voters);
     let late: BTreeSet<NodeId> = learners.filter(behind).copied().collect();
     if !late.is_empty() {
@@ -85,8 +85,8 @@ pub fn next_step(view: &View<'_>, goal: &[NodeId], keep: &BTreeSet<NodeId>) -> C
     leave_as_leader(view, goal, wanted)
 }
 
-fn has_caught_up(view: &View<'_>, node: NodeId) -> bool {
-    let behind = view.members.behind.get(&node);
+pub(super) fn has_caught_up(members: &Members, node: NodeId) -> bool {
+    let behind = members.behind.get(&node);
     behind.is_some_and(|entries| *entries <= TAIL_ENTRIES_MAX)
 }
 
@@ -94,7 +94,7 @@ fn has_caught_up(view: &View<'_>, node: NodeId) -> bool {
 /// vote first.
 fn leave_as_leader(view: &View<'_>, goal: &[NodeId], wanted: BTreeSet<NodeId>) -> ChangeStep {
     let voting = |node: &&NodeId| view.members.voters.contains(node);
-    let ready = |node: &&NodeId| view.alive.contains(node) && has_caught_up(view, **node);
+    let ready = |node: &&NodeId| view.alive.contains(node) && has_caught_up(view.members, **node);
     let candidates = || goal.iter().filter(voting).filter(ready);
     let heir = candidates()
         .find(|node| view.may_lead.contains(node))

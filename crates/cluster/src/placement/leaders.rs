@@ -13,7 +13,7 @@ use engram_core::storage::Fullness;
 use engram_core::types::{GroupId, NodeId};
 use tokio_util::sync::CancellationToken;
 
-use super::change::TAIL_ENTRIES_MAX;
+use super::change::has_caught_up;
 use crate::consensus::{Consensus, Members};
 use crate::control::{ClusterMap, ControlPlane, NodeState};
 use crate::membership::{Liveness, Membership};
@@ -44,8 +44,7 @@ pub fn heir(
     };
     let active = |node: &NodeId| map.nodes.get(node).is_some_and(|it| may_lead(it.state));
     let ready = |node: &NodeId| {
-        let behind = members.behind.get(node).copied();
-        let level = behind.is_some_and(|entries| entries <= TAIL_ENTRIES_MAX);
+        let level = has_caught_up(members, *node);
         *node != local && members.voters.contains(node) && level && active(node)
     };
     let record = map.groups.get(&group);
@@ -69,7 +68,7 @@ pub fn heir(
 fn relief(map: &ClusterMap, members: &Members, alive: &BTreeSet<NodeId>) -> Option<NodeId> {
     let can_lead = |node: &NodeId| {
         let is_active = map.nodes.get(node).is_some_and(|it| it.state.is_active());
-        is_active && (members.behind.get(node)).is_some_and(|it| *it <= TAIL_ENTRIES_MAX)
+        is_active && has_caught_up(members, *node)
     };
     members.voters.intersection(alive).copied().find(can_lead)
 }

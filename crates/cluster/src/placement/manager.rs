@@ -111,10 +111,7 @@ fn is_hopeless(
     group: &GroupRecord,
     change: &MoveRecord,
 ) -> bool {
-    let lost = |node: &NodeId| {
-        let state = map.nodes.get(node).map(|record| record.state);
-        state == Some(NodeState::Leaving) || health_of(healths, *node) == Health::Gone
-    };
+    let lost = |node: &NodeId| super::readers::is_lost(map, healths, *node);
     let mut added = change
         .goal
         .iter()

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::types::{GroupId, NodeId};
 
-use super::change::TAIL_ENTRIES_MAX;
+use super::change::has_caught_up;
 use super::mover::MOVES_PER_NODE_MAX;
 use super::planner::{Health, Healths, health_of};
 use crate::consensus::Members;
@@ -41,7 +41,7 @@ pub(super) fn due(map: &ClusterMap, healths: &Healths) -> Vec<ScalingChange> {
     wanted.into_iter().filter_map(change).collect()
 }
 
-fn is_lost(map: &ClusterMap, healths: &Healths, node: NodeId) -> bool {
+pub(super) fn is_lost(map: &ClusterMap, healths: &Healths, node: NodeId) -> bool {
     let state = map.nodes.get(&node).map(|it| it.state);
     state == Some(NodeState::Leaving) || health_of(healths, node) == Health::Gone
 }
@@ -91,7 +91,7 @@ pub(super) fn next_step(
         if !members.learners.contains(&node) && !members.voters.contains(&node) {
             return Some(ReaderStep::Add(node));
         }
-        let is_level = *members.behind.get(&node)? <= TAIL_ENTRIES_MAX;
+        let is_level = has_caught_up(members, node);
         (is_level && state == ReaderState::Joining).then_some(ReaderStep::Serve(node))
     })
 }
