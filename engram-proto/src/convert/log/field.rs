@@ -107,11 +107,14 @@ macro_rules! message {
 }
 
 /// An enum and the oneof with the same variants. Those in the first braces hold one field on both sides. The fields of
-/// the others travel in a message.
+/// the others travel in a message. Variants whose two shapes differ follow `except`, as match arms.
 macro_rules! oneof {
     ($own:ident as $wire:ident { $($plain:ident($only:ident),)* } and {
         $($variant:ident $(($($item:ident),*))? $({ $($field:ident),* })? in $message:ident,)*
-    }) => {
+    } $(except {
+        encode { $($value:pat => $encoded:expr,)* }
+        decode { $($given:pat => $decoded:expr,)* }
+    })?) => {
         impl Field<$wire> for $own {
             fn encode(value: &Self) -> $wire {
                 match value {
@@ -120,6 +123,7 @@ macro_rules! oneof {
                         $($($item: Field::encode($item)),*)?
                         $($($field: Field::encode($field)),*)?
                     }),)*
+                    $($($value => $encoded,)*)?
                 }
             }
 
@@ -130,6 +134,7 @@ macro_rules! oneof {
                         $(($(Field::decode(stringify!($item), $item)?),*))?
                         $({ $($field: Field::decode(stringify!($field), $field)?),* })?,
                     )*
+                    $($($given => $decoded,)*)?
                 })
             }
         }

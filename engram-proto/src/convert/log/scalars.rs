@@ -3,7 +3,8 @@
 use bytes::Bytes;
 use engram_types::command::LoadId;
 use engram_types::model::{
-    Embedding, HashSlot, Hlc, MemoryHash, MemoryId, Relation, Sequence, SpaceId, Unit, Value,
+    Embedding, HashSlot, Hlc, MarkId, MemoryHash, MemoryId, Relation, Sequence, SpaceId, Unit,
+    Value,
 };
 use engram_types::storage::TableName;
 
@@ -14,7 +15,7 @@ use crate::convert::{DecodeError, fixed};
 fields! {
     bool, u32, u64, f64 as Self: |it| *it, |_, it| Ok(it);
     String as Self: |it| it.clone(), |_, it| Ok(it);
-    Hlc, Sequence, SpaceId as u64: |it| it.0, |_, it| Ok(Self(it));
+    Hlc, MarkId, Sequence, SpaceId as u64: |it| it.0, |_, it| Ok(Self(it));
     Unit as u64: |it| it.bits(), |what, it| unit(what, it);
     MemoryId as String: |it| it.as_str().to_owned(), |what, it| memory_id(what, it);
     Relation as String: |it| it.as_str().to_owned(), |_, it| relation(it);
