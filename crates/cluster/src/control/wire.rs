@@ -7,18 +7,23 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
-use engram_proto::control as wire;
+use engram_proto::control::{self as wire, control_command::Command};
 use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::log::ReembedPhase;
+use engram_proto::{fields, oneof};
 use prost::Message as _;
 
 use super::command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
+use super::extensions::ExtensionChange;
+use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
 };
+use super::splits::SplitChange;
+use super::tenancy::TenancyChange;
 
 /// Why bytes are no command or reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -41,136 +46,100 @@ fn malformed(error: impl std::fmt::Display) -> WireError {
     WireError::Malformed(error.to_string())
 }
 
-pub fn encode_command(command: &ControlCommand) -> Bytes {
-    use wire::control_command::Command;
-    let command = match command {
-        ControlCommand::InitCluster { cluster, founder } => {
-            Command::InitCluster(wire::InitCluster {
-                cluster: Bytes::copy_from_slice(&cluster.0),
-                founder: Some(founder.into()),
-            })
-        }
-        ControlCommand::RegisterNode(node) => Command::RegisterNode(node.into()),
-        ControlCommand::CreateSpace(space) => Command::CreateSpace(space.into()),
-        ControlCommand::CreateTextSpace(space, text) => {
-            Command::CreateTextSpace(wire::CreateTextSpace {
-                space: Some(space.into()),
-                embedder: text.embedder.clone().unwrap_or_default(),
-            })
-        }
-        ControlCommand::CreateSpaceWithHistory(space, text, retention_millis) => {
-            Command::CreateSpaceWithHistory(wire::CreateSpaceWithHistory {
-                space: Some(space.into()),
-                embedder: text
-                    .as_ref()
-                    .map(|text| text.embedder.clone().unwrap_or_default()),
-                retention_millis: *retention_millis,
-            })
-        }
-        ControlCommand::ChangeHistory(space, change) => {
-            Command::ChangeHistory(wire::ChangeHistory {
-                space: space.0,
-                change: encode_record(change),
-            })
-        }
-        ControlCommand::Split(space, change) => Command::Split(wire::Split {
+/// The name by which the macros know the error.
+type DecodeError = WireError;
+
+/// A type that a command holds as `W`.
+trait Field<W>: Sized {
+    fn encode(value: &Self) -> W;
+
+    fn decode(what: &'static str, wire: W) -> Result<Self, WireError>;
+}
+
+oneof! { ControlCommand as Command {
+    RegisterNode(node),
+    CreateSpace(space),
+    StartMove(new),
+} and {
+    InitCluster { cluster, founder } in InitCluster,
+    CreateTextSpace(space, embedder) in CreateTextSpace,
+    CreateSpaceWithHistory(space, embedder, retention_millis) in CreateSpaceWithHistory,
+    CreateRefractorySpace(space, embedder, retention_millis, refractory_millis) in CreateRefractorySpace,
+    ChangeHistory(space, change) in ChangeHistory,
+    Split(space, change) in Split,
+    ChangeExtensions(space, change) in ChangeExtensions,
+    ChangeTenancy(change) in ChangeTenancy,
+    IndexKeywords { space } in IndexKeywords,
+    CancelReembed { space } in CancelReembed,
+    DropSpace { name } in DropSpace,
+    FinishDrop { partition, frees_groups } in FinishDrop,
+    AllocateMark in AllocateMark,
+    SetNodeState { node, state } in SetNodeState,
+    RemoveNode { node } in RemoveNode,
+    CancelMove { group, id as r#move } in CancelMove,
+    FinishMove { group, id as r#move } in FinishMove,
+    PreferPrimary { group, node } in PreferPrimary,
+    AlterSpace { name, replicas } in AlterSpace,
+    SetVoters { expected, voters } in SetVoters,
+    FinishUpgrade { to } in FinishUpgrade,
+} except {
+    encode {
+        Self::StartReembed { space, target } => Command::StartReembed(wire::StartReembed {
             space: space.0,
-            change: encode_record(change),
+            embedder: target.embedder.clone(),
+            model: target.model.clone(),
+            dimension: target.dimension,
+            drops_vectors: target.drops_vectors,
+            total: target.total,
         }),
-        ControlCommand::CreateRefractorySpace(space, text, retention_millis, refractory_millis) => {
-            Command::CreateRefractorySpace(wire::CreateRefractorySpace {
-                space: Some(space.into()),
-                embedder: (text.as_ref()).map(|text| text.embedder.clone().unwrap_or_default()),
-                retention_millis: *retention_millis,
-                refractory_millis: *refractory_millis,
-            })
-        }
-        ControlCommand::ChangeExtensions(space, change) => {
-            Command::ChangeExtensions(wire::ChangeExtensions {
-                space: space.0,
-                change: encode_record(change),
-            })
-        }
-        ControlCommand::ChangeTenancy(change) => Command::ChangeTenancy(wire::ChangeTenancy {
-            change: encode_record(change),
-        }),
-        ControlCommand::IndexKeywords { space } => {
-            Command::IndexKeywords(wire::IndexKeywords { space: space.0 })
-        }
-        ControlCommand::StartReembed { space, target } => {
-            Command::StartReembed(wire::StartReembed {
-                space: space.0,
-                embedder: target.embedder.clone(),
-                model: target.model.clone(),
-                dimension: target.dimension,
-                drops_vectors: target.drops_vectors,
-                total: target.total,
-            })
-        }
-        ControlCommand::AdvanceReembed {
-            space,
-            round,
-            next,
-            failure,
-        } => Command::AdvanceReembed(wire::AdvanceReembed {
+        Self::AdvanceReembed { space, round, next, failure } => Command::AdvanceReembed(wire::AdvanceReembed {
             space: space.0,
             round: *round,
             next: next.map(|phase| ReembedPhase::from(phase).into()),
             failure: failure.clone(),
         }),
-        ControlCommand::CancelReembed { space } => {
-            Command::CancelReembed(wire::CancelReembed { space: space.0 })
-        }
-        ControlCommand::DropSpace { name } => {
-            Command::DropSpace(wire::DropSpace { name: name.clone() })
-        }
-        ControlCommand::FinishDrop {
-            partition,
-            frees_groups,
-        } => Command::FinishDrop(wire::FinishDrop {
-            partition: partition.0,
-            frees_groups: *frees_groups,
-        }),
-        ControlCommand::AllocateMark => Command::AllocateMark(wire::AllocateMark {}),
-        ControlCommand::SetNodeState { node, state } => Command::SetNodeState(wire::SetNodeState {
-            node: node.0,
-            state: wire::NodeState::from(*state).into(),
-        }),
-        ControlCommand::RemoveNode { node } => {
-            Command::RemoveNode(wire::RemoveNode { node: node.0 })
-        }
-        ControlCommand::StartMove(new) => Command::StartMove(new.into()),
-        ControlCommand::CancelMove { group, id } => Command::CancelMove(wire::CancelMove {
-            group: group.0,
-            r#move: id.0,
-        }),
-        ControlCommand::FinishMove { group, id } => Command::FinishMove(wire::FinishMove {
-            group: group.0,
-            r#move: id.0,
-        }),
-        ControlCommand::PreferPrimary { group, node } => {
-            Command::PreferPrimary(wire::PreferPrimary {
-                group: group.0,
-                node: node.0,
-            })
-        }
-        ControlCommand::AlterSpace { name, replicas } => Command::AlterSpace(wire::AlterSpace {
-            name: name.clone(),
-            replicas: *replicas,
-        }),
-        ControlCommand::SetVoters { expected, voters } => {
-            let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(|node| node.0).collect();
-            Command::SetVoters(wire::SetVoters {
-                expected: ids(expected),
-                voters: ids(voters),
-            })
-        }
-        ControlCommand::FinishUpgrade { to } => {
-            Command::FinishUpgrade(wire::FinishUpgrade { to: to.number() })
-        }
-    };
+    }
+    decode {
+        Command::StartReembed(start) => start.into(),
+        Command::AdvanceReembed(advance) => advance.try_into()?,
+    }
+} }
+
+fields! {
+    bool, u32, u64, Option<u64> as Self: |it| *it, |_, it| Ok(it);
+    String as Self: |it| it.clone(), |_, it| Ok(it);
+    GroupId, MoveId, NodeId, PartitionId, SpaceId as u64: |it| it.0, |_, it| Ok(Self(it));
+    Release as u32: |it| it.number(), |_, it| Ok(Self::from_number(it));
+    ClusterId as Bytes: |it| Bytes::copy_from_slice(&it.0), |_, it| sixteen("cluster id", &it).map(Self);
+    BTreeSet<NodeId> as Vec<u64>:
+        |it| it.iter().map(|node| node.0).collect(),
+        |_, it| Ok(it.into_iter().map(NodeId).collect());
+    NodeState as i32:
+        |it| wire::NodeState::from(*it).into(),
+        |_, it| wire::NodeState::try_from(it).unwrap_or_default().try_into();
+    ExtensionChange, HistoryChange, SplitChange, TenancyChange as Bytes:
+        |it| encode_record(it),
+        |_, it| decode_record(&it).map_err(malformed);
+    TextSettings as String:
+        |it| it.embedder.clone().unwrap_or_default(),
+        |_, it| Ok(Self::new(Some(it).filter(|name| !name.is_empty())));
+    Option<TextSettings> as Option<String>:
+        |it| it.as_ref().map(Field::encode),
+        |what, it| it.map(|name| Field::decode(what, name)).transpose();
+    NewMove as wire::StartMove: |it| it.into(), |_, it| it.try_into();
+    NewSpace as wire::CreateSpace: |it| it.into(), |_, it| it.try_into();
+    NewSpace as Option<wire::CreateSpace>:
+        |it| Some(it.into()),
+        |_, it| it.ok_or(WireError::Missing("the space"))?.try_into();
+    NodeDescription as wire::RegisterNode: |it| it.into(), |_, it| it.try_into();
+    NodeDescription as Option<wire::RegisterNode>:
+        |it| Some(it.into()),
+        |_, it| it.ok_or(WireError::Missing("the founder"))?.try_into();
+}
+
+pub fn encode_command(command: &ControlCommand) -> Bytes {
     wire::ControlCommand {
-        command: Some(command),
+        command: Some(Field::encode(command)),
     }
     .encode_to_vec()
     .into()
@@ -179,107 +148,13 @@ pub fn encode_command(command: &ControlCommand) -> Bytes {
 /// # Errors
 /// When the bytes are damaged or say something that this version does not know.
 pub fn decode_command(bytes: &[u8]) -> Result<ControlCommand, WireError> {
-    use wire::control_command::Command;
-    let text = |name: String| TextSettings::new(Some(name).filter(|it| !it.is_empty()));
-    let new_space = |space: Option<wire::CreateSpace>| {
-        NewSpace::try_from(space.ok_or(WireError::Missing("the space"))?)
-    };
     let decoded = wire::ControlCommand::decode(bytes)?;
     if decoded.command.is_some() && decoded.encoded_len() != bytes.len() {
         // Fields of a later version: applying the rest would let this replica drift away.
         return Err(WireError::UnknownFields);
     }
-    Ok(
-        match decoded.command.ok_or(WireError::Missing("the command"))? {
-            Command::InitCluster(init) => ControlCommand::InitCluster {
-                cluster: ClusterId(sixteen("cluster id", &init.cluster)?),
-                founder: init
-                    .founder
-                    .ok_or(WireError::Missing("the founder"))?
-                    .try_into()?,
-            },
-            Command::RegisterNode(node) => ControlCommand::RegisterNode(node.try_into()?),
-            Command::CreateSpace(space) => ControlCommand::CreateSpace(space.try_into()?),
-            Command::CreateTextSpace(create) => {
-                ControlCommand::CreateTextSpace(new_space(create.space)?, text(create.embedder))
-            }
-            Command::CreateSpaceWithHistory(create) => ControlCommand::CreateSpaceWithHistory(
-                new_space(create.space)?,
-                create.embedder.map(text),
-                create.retention_millis,
-            ),
-            Command::ChangeHistory(wire::ChangeHistory { space, change }) => {
-                let change = decode_record(&change).map_err(malformed)?;
-                ControlCommand::ChangeHistory(SpaceId(space), change)
-            }
-            Command::Split(wire::Split { space, change }) => {
-                ControlCommand::Split(SpaceId(space), decode_record(&change).map_err(malformed)?)
-            }
-            Command::CreateRefractorySpace(create) => ControlCommand::CreateRefractorySpace(
-                new_space(create.space)?,
-                create.embedder.map(text),
-                create.retention_millis,
-                create.refractory_millis,
-            ),
-            Command::ChangeExtensions(wire::ChangeExtensions { space, change }) => {
-                let change = decode_record(&change).map_err(malformed)?;
-                ControlCommand::ChangeExtensions(SpaceId(space), change)
-            }
-            Command::ChangeTenancy(wire::ChangeTenancy { change }) => {
-                ControlCommand::ChangeTenancy(decode_record(&change).map_err(malformed)?)
-            }
-            Command::IndexKeywords(index) => ControlCommand::IndexKeywords {
-                space: SpaceId(index.space),
-            },
-            Command::StartReembed(start) => start.into(),
-            Command::AdvanceReembed(advance) => advance.try_into()?,
-            Command::CancelReembed(cancel) => ControlCommand::CancelReembed {
-                space: SpaceId(cancel.space),
-            },
-            Command::DropSpace(drop) => ControlCommand::DropSpace { name: drop.name },
-            Command::FinishDrop(finish) => ControlCommand::FinishDrop {
-                partition: PartitionId(finish.partition),
-                frees_groups: finish.frees_groups,
-            },
-            Command::AllocateMark(wire::AllocateMark {}) => ControlCommand::AllocateMark,
-            Command::SetNodeState(set) => ControlCommand::SetNodeState {
-                node: NodeId(set.node),
-                state: wire::NodeState::try_from(set.state)
-                    .unwrap_or_default()
-                    .try_into()?,
-            },
-            Command::RemoveNode(remove) => ControlCommand::RemoveNode {
-                node: NodeId(remove.node),
-            },
-            Command::StartMove(new) => ControlCommand::StartMove(new.try_into()?),
-            Command::CancelMove(cancel) => ControlCommand::CancelMove {
-                group: GroupId(cancel.group),
-                id: MoveId(cancel.r#move),
-            },
-            Command::FinishMove(finish) => ControlCommand::FinishMove {
-                group: GroupId(finish.group),
-                id: MoveId(finish.r#move),
-            },
-            Command::PreferPrimary(prefer) => ControlCommand::PreferPrimary {
-                group: GroupId(prefer.group),
-                node: NodeId(prefer.node),
-            },
-            Command::AlterSpace(alter) => ControlCommand::AlterSpace {
-                name: alter.name,
-                replicas: alter.replicas,
-            },
-            Command::SetVoters(set) => {
-                let nodes = |ids: Vec<u64>| ids.into_iter().map(NodeId).collect();
-                ControlCommand::SetVoters {
-                    expected: nodes(set.expected),
-                    voters: nodes(set.voters),
-                }
-            }
-            Command::FinishUpgrade(finish) => ControlCommand::FinishUpgrade {
-                to: Release::from_number(finish.to),
-            },
-        },
-    )
+    let command = decoded.command.ok_or(WireError::Missing("the command"))?;
+    Field::decode("the command", command)
 }
 
 pub fn encode_reply(reply: &ControlReply) -> Bytes {

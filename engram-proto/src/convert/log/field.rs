@@ -1,6 +1,7 @@
 //! Converts in both directions from one list of fields, so that encoding and decoding cannot drift apart.
 //!
-//! The macros expect [`Field`], [`DecodeError`] and the module `wire` to be in scope.
+//! The macros expect [`Field`], [`DecodeError`] and the module `wire` to be in scope. The control plane uses two of
+//! them for its log, with a trait and an error of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -57,6 +58,8 @@ impl<T: Field<W>, W> Field<BTreeMap<String, W>> for BTreeMap<String, T> {
 }
 
 /// Types that take one expression to encode, and one to decode.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! fields {
     ($($($own:ty),+ as $wire:ty: |$value:ident| $encode:expr, |$what:pat_param, $given:ident| $decode:expr;)*) => {$($(
         impl Field<$wire> for $own {
@@ -107,10 +110,13 @@ macro_rules! message {
 }
 
 /// An enum and the oneof with the same variants. Those in the first braces hold one field on both sides. The fields of
-/// the others travel in a message. Variants whose two shapes differ follow `except`, as match arms.
+/// the others travel in a message, where `field as name` gives another name. Variants whose two shapes differ
+/// follow `except`, as match arms.
+#[doc(hidden)]
+#[macro_export]
 macro_rules! oneof {
     ($own:ident as $wire:ident { $($plain:ident($only:ident),)* } and {
-        $($variant:ident $(($($item:ident),*))? $({ $($field:ident),* })? in $message:ident,)*
+        $($variant:ident $(($($item:ident),*))? $({ $($field:ident $(as $name:ident)?),* })? in $message:ident,)*
     } $(except {
         encode { $($value:pat => $encoded:expr,)* }
         decode { $($given:pat => $decoded:expr,)* }
@@ -119,10 +125,13 @@ macro_rules! oneof {
             fn encode(value: &Self) -> $wire {
                 match value {
                     $(Self::$plain($only) => $wire::$plain(Field::encode($only)),)*
-                    $(Self::$variant $(($($item),*))? $({ $($field),* })? => $wire::$variant(wire::$message {
-                        $($($item: Field::encode($item)),*)?
-                        $($($field: Field::encode($field)),*)?
-                    }),)*
+                    $(Self::$variant $(($($item),*))? $({ $($field),* })? => {
+                        $($(let $field = Field::encode($field);)*)?
+                        $wire::$variant(wire::$message {
+                            $($($item: Field::encode($item)),*)?
+                            $($($($name:)? $field),*)?
+                        })
+                    })*
                     $($($value => $encoded,)*)?
                 }
             }
@@ -130,7 +139,7 @@ macro_rules! oneof {
             fn decode(_: &'static str, oneof: $wire) -> Result<Self, DecodeError> {
                 Ok(match oneof {
                     $($wire::$plain($only) => Self::$plain(Field::decode(stringify!($only), $only)?),)*
-                    $($wire::$variant(wire::$message { $($($item),*)? $($($field),*)? }) => Self::$variant
+                    $($wire::$variant(wire::$message { $($($item),*)? $($($($name:)? $field),*)? }) => Self::$variant
                         $(($(Field::decode(stringify!($item), $item)?),*))?
                         $({ $($field: Field::decode(stringify!($field), $field)?),* })?,
                     )*
