@@ -10,14 +10,12 @@
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use engram_proto::v1::ErrorDetail;
-use engram_proto::v1::error_detail::Outcome;
 use futures::future::{Either, Ready, ready};
-use prost::Message as _;
 use tonic::body::Body;
 use tonic::{Code, Status};
 use tower::{Layer, Service};
 
+use super::status;
 use crate::api::operations;
 use crate::security::{Role, Security, Tokens};
 
@@ -203,14 +201,8 @@ impl From<Refusal> for Status {
                 "use a token with a higher role",
             ),
         };
-        let detail = ErrorDetail {
-            code: name.to_owned(),
-            outcome: Outcome::NotApplied.into(),
-            retryable: false,
-            leader_hint: String::new(),
-            hint: hint.to_owned(),
-        };
-        Self::with_details(code, refusal.to_string(), detail.encode_to_vec().into())
+        let verdict = status::refused(code, name, hint);
+        status::encode(&verdict, refusal.to_string(), None)
     }
 }
 
@@ -265,6 +257,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use http::{HeaderMap, HeaderValue};
+    use prost::Message as _;
     use prost_types::FileDescriptorSet;
 
     use super::*;

@@ -24,7 +24,7 @@ use super::packed::PackFailure;
 use crate::embedding::EmbedErrorKind;
 
 /// What a client is told besides the text.
-struct Verdict {
+pub(super) struct Verdict {
     grpc: Code,
     /// Stable.
     code: &'static str,
@@ -76,7 +76,7 @@ pub(in crate::api) fn interrupted(failure: &Failure) -> Status {
     encode(&verdict, failure.to_string(), None)
 }
 
-fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status {
+pub(super) fn encode(verdict: &Verdict, message: String, leader: Option<String>) -> Status {
     let detail = ErrorDetail {
         code: verdict.code.to_owned(),
         outcome: verdict.outcome.into(),
@@ -95,7 +95,7 @@ pub fn code(failure: &Failure) -> &'static str {
 }
 
 /// A failure that changed nothing, and for which nobody else is to be asked.
-fn refused(grpc: Code, code: &'static str, hint: &'static str) -> Verdict {
+pub(super) fn refused(grpc: Code, code: &'static str, hint: &'static str) -> Verdict {
     Verdict {
         grpc,
         code,
