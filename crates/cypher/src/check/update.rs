@@ -3,9 +3,10 @@
 use super::pattern::{NODE, RELATIONSHIP};
 use super::scope::Scope;
 use super::{Checker, StaticType};
+use crate::store::Direction;
 use crate::syntax::ast::{
-    Clause, ClauseKind, Direction, Expr, ExprKind, Foreach, Label, LabelExpr, Link, Merge,
-    NodePattern, PathPattern, RelationshipPattern, RemoveItem, Selector, SetItem, Span,
+    Clause, ClauseKind, Expr, ExprKind, Foreach, Label, LabelExpr, Link, Merge, NodePattern,
+    PathPattern, RelationshipPattern, RemoveItem, Selector, SetItem, Span,
 };
 use crate::value::Types;
 use crate::{Error, Result};
@@ -195,7 +196,7 @@ impl<'a> Checker<'a> {
             let message = "a new relationship needs exactly one type, as in -[:KNOWS]->";
             return Err(self.error(*span, "NoSingleRelationshipType", message));
         }
-        if creator == Creator::Create && relationship.direction == Direction::Either {
+        if creator == Creator::Create && relationship.direction == Direction::Both {
             let message = "a new relationship needs one direction; write -[..]-> or <-[..]-";
             return Err(self.error(*span, "RequiresDirectedRelationship", message));
         }

@@ -8,7 +8,7 @@ use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::plan::Program;
 use crate::procedures::required_databases;
-use crate::schema::{Definition, DefinitionKind, EntityKind};
+use crate::schema::{Definition, DefinitionKind};
 use crate::store::Store;
 use crate::syntax::ast::{self, CommandKind, ObjectName};
 use crate::transaction::Graph;
@@ -26,7 +26,7 @@ pub(crate) fn run_command<'a>(
     let settings = &settings.row(0)[0];
     match command {
         CommandKind::CreateIndex { kind, definition } => {
-            executor.define((*kind).into(), definition, settings)
+            executor.define(*kind, definition, settings)
         }
         CommandKind::CreateConstraint(it) => {
             executor.define(DefinitionKind::UniqueConstraint, it, settings)
@@ -77,14 +77,10 @@ impl Executor<'_> {
     ) -> Result<()> {
         let schema = self.graph.schema()?;
         let names = |names: &[String]| names.iter().map(|it| it.as_str().into()).collect();
-        let entity = match source.entity {
-            ast::EntityKind::Node => EntityKind::Node,
-            ast::EntityKind::Relationship => EntityKind::Relationship,
-        };
         let mut new = Definition::new(
             "".into(),
             kind,
-            entity,
+            source.entity,
             names(&source.labels),
             names(&source.properties),
         );

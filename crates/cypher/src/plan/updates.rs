@@ -7,6 +7,7 @@ use super::operator::{Change, Creation, Merge, Op, PathParts, Properties, Update
 use super::pattern::Pattern;
 use super::{Planner, unsupported};
 use crate::error::Result;
+use crate::store::Direction;
 use crate::syntax::analysis;
 use crate::syntax::ast::{self, Clause, ClauseKind, ExprKind, Link, Literal, RemoveItem, SetItem};
 use crate::value::Value;
@@ -98,8 +99,8 @@ impl<'q> Planner<'q> {
         };
         let kind = self.created_names(relationship.types.as_ref())?.pop();
         let (start, end) = match relationship.direction {
-            ast::Direction::Incoming => (right, left),
-            ast::Direction::Outgoing | ast::Direction::Either => (left, right),
+            Direction::Incoming => (right, left),
+            Direction::Outgoing | Direction::Both => (left, right),
         };
         Ok(Creation::Relationship {
             slot,

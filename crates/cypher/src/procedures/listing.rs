@@ -8,7 +8,7 @@ use crate::functions::{self, Function};
 use crate::options::Databases;
 use crate::schema::{Definition, DefinitionKind, EntityKind};
 use crate::store::Store;
-use crate::syntax::ast::{IndexKind, Listing};
+use crate::syntax::ast::Listing;
 use crate::value::{Map, Value};
 
 /// Without `all_columns`, only those that appear without a `YIELD`.
@@ -41,9 +41,8 @@ pub(crate) fn listing_rows(
 ) -> Result<Vec<Map>> {
     let mut rows: Vec<Map> = match listing {
         Listing::Indexes(kind) => {
-            let is_listed = |it: &Definition| {
-                kind.is_none_or(|kind| index_type(it.kind) == index_type(kind.into()))
-            };
+            let is_listed =
+                |it: &Definition| kind.is_none_or(|kind| index_type(it.kind) == index_type(kind));
             definitions(graph, is_listed, index_columns)?
         }
         Listing::Constraints => definitions(graph, Definition::is_constraint, constraint_columns)?,
@@ -81,19 +80,6 @@ pub(crate) fn required_databases(databases: Option<&dyn Databases>) -> Result<&d
         let message = "databases cannot be listed, created or dropped from here";
         Error::new(ErrorKind::Semantic, "Unsupported", message)
     })
-}
-
-impl From<IndexKind> for DefinitionKind {
-    fn from(kind: IndexKind) -> Self {
-        match kind {
-            IndexKind::Range => Self::RangeIndex,
-            IndexKind::Text => Self::TextIndex,
-            IndexKind::Point => Self::PointIndex,
-            IndexKind::Vector => Self::VectorIndex,
-            IndexKind::Fulltext => Self::FullTextIndex,
-            IndexKind::Lookup => Self::LookupIndex,
-        }
-    }
 }
 
 /// A constraint is also listed as the range index that serves it.

@@ -305,11 +305,7 @@ impl<'q> Planner<'q> {
         selection: Option<Selection>,
     ) -> Result<()> {
         edge.span = relationship.span;
-        edge.direction = match relationship.direction {
-            ast::Direction::Outgoing => Direction::Outgoing,
-            ast::Direction::Incoming => Direction::Incoming,
-            ast::Direction::Either => Direction::Both,
-        };
+        edge.direction = relationship.direction;
         if relationship.length.is_none() && selection.is_none() {
             let conditions = self.relationship_conditions(edge, relationship, edge.slot)?;
             pattern.conditions.extend(conditions);

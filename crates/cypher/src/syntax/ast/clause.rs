@@ -1,6 +1,7 @@
 //! The clauses of a query.
 
 use super::{Expr, Label, Name, PathPattern, Query, Span};
+use crate::schema::DefinitionKind;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Clause {
@@ -183,7 +184,7 @@ pub struct Show {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Listing {
     /// Of one kind, or all.
-    Indexes(Option<super::IndexKind>),
+    Indexes(Option<DefinitionKind>),
     Constraints,
     Procedures,
     Functions,

@@ -1,6 +1,7 @@
 //! Statements that change the schema or the set of databases.
 
 use super::{Expr, Span};
+use crate::schema::{DefinitionKind, EntityKind};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Command {
@@ -11,7 +12,7 @@ pub struct Command {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum CommandKind {
     CreateIndex {
-        kind: IndexKind,
+        kind: DefinitionKind,
         definition: Definition,
     },
     DropIndex {
@@ -35,17 +36,6 @@ pub enum CommandKind {
     },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum IndexKind {
-    Range,
-    Text,
-    Point,
-    Vector,
-    Fulltext,
-    /// Only in `SHOW LOOKUP INDEXES`.
-    Lookup,
-}
-
 /// What an index or a constraint covers.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Definition {
@@ -57,12 +47,6 @@ pub struct Definition {
     pub properties: Vec<String>,
     /// A map or a parameter.
     pub options: Option<Expr>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum EntityKind {
-    Node,
-    Relationship,
 }
 
 /// The name of an index, a constraint or a database.

@@ -1,6 +1,7 @@
 //! Patterns of nodes and relationships, and label expressions.
 
 use super::{Expr, Name, Span};
+use crate::store::Direction;
 
 /// `p = (a)-->(b)`
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -68,6 +69,7 @@ pub struct NodePattern {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct RelationshipPattern {
     pub variable: Option<Name>,
+    /// From left to right. `--` and `<-->` are [`Direction::Both`].
     pub direction: Direction,
     pub types: Option<LabelExpr>,
     /// `*1..3` or `{1,3}`. With it, the variable is a list, except in `predicate`.
@@ -77,16 +79,6 @@ pub struct RelationshipPattern {
     /// Holds for each relationship.
     pub predicate: Option<Expr>,
     pub span: Span,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum Direction {
-    /// `-->`
-    Outgoing,
-    /// `<--`
-    Incoming,
-    /// `--` or `<-->`
-    Either,
 }
 
 /// Both inclusive. `min` may exceed `max`, and then nothing matches.

@@ -3,20 +3,21 @@
 use super::Parser;
 use super::projection::renaming;
 use crate::Result;
+use crate::schema::{DefinitionKind, EntityKind};
 use crate::syntax::ast::{
-    Clause, ClauseKind, Command, CommandKind, Definition, EntityKind, IndexKind, Listing,
-    ObjectName, Projection, Query, Show, SingleQuery,
+    Clause, ClauseKind, Command, CommandKind, Definition, Listing, ObjectName, Projection, Query,
+    Show, SingleQuery,
 };
 use crate::syntax::error_at;
 use crate::syntax::lexer::TokenKind;
 
-const INDEX_KINDS: [(&str, IndexKind); 6] = [
-    ("RANGE", IndexKind::Range),
-    ("TEXT", IndexKind::Text),
-    ("POINT", IndexKind::Point),
-    ("VECTOR", IndexKind::Vector),
-    ("FULLTEXT", IndexKind::Fulltext),
-    ("LOOKUP", IndexKind::Lookup),
+const INDEX_KINDS: [(&str, DefinitionKind); 6] = [
+    ("RANGE", DefinitionKind::RangeIndex),
+    ("TEXT", DefinitionKind::TextIndex),
+    ("POINT", DefinitionKind::PointIndex),
+    ("VECTOR", DefinitionKind::VectorIndex),
+    ("FULLTEXT", DefinitionKind::FullTextIndex),
+    ("LOOKUP", DefinitionKind::LookupIndex),
 ];
 
 const LISTINGS: [(&str, Listing); 8] = [
@@ -86,7 +87,7 @@ impl Parser<'_> {
         if self.at("LOOKUP") {
             return Err(self.error("labels and types need no lookup index; remove this statement"));
         }
-        let kind = self.index_kind().unwrap_or(IndexKind::Range);
+        let kind = self.index_kind().unwrap_or(DefinitionKind::RangeIndex);
         self.expect("INDEX")?;
         let definition = self.index_definition(kind)?;
         Ok(CommandKind::CreateIndex { kind, definition })
@@ -102,7 +103,7 @@ impl Parser<'_> {
         }
     }
 
-    pub(super) fn index_kind(&mut self) -> Option<IndexKind> {
+    pub(super) fn index_kind(&mut self) -> Option<DefinitionKind> {
         self.choose(&INDEX_KINDS)
     }
 
@@ -113,8 +114,8 @@ impl Parser<'_> {
         Ok(ObjectName::Literal(self.qualified_name("a name")?.text))
     }
 
-    fn index_definition(&mut self, kind: IndexKind) -> Result<Definition> {
-        let is_fulltext = kind == IndexKind::Fulltext;
+    fn index_definition(&mut self, kind: DefinitionKind) -> Result<Definition> {
+        let is_fulltext = kind == DefinitionKind::FullTextIndex;
         let (mut definition, variable) = self.definition_head(is_fulltext)?;
         self.expect("ON")?;
         let start = self.span();
@@ -124,7 +125,7 @@ impl Parser<'_> {
         } else {
             self.property_list(&variable)?
         };
-        if definition.properties.len() > 1 && !is_fulltext && kind != IndexKind::Range {
+        if definition.properties.len() > 1 && !is_fulltext && kind != DefinitionKind::RangeIndex {
             return Err(self.error_at(start, "this kind of index covers exactly one property"));
         }
         self.options(definition)

@@ -1,9 +1,10 @@
 //! Patterns of nodes, relationships and paths.
 
 use super::Parser;
+use crate::store::Direction;
 use crate::syntax::ast::{
-    Bounds, Chain, Direction, Expr, Group, Link, Literal, Name, NodePattern, PathPattern,
-    RelationshipPattern, Selector, Step,
+    Bounds, Chain, Expr, Group, Link, Literal, Name, NodePattern, PathPattern, RelationshipPattern,
+    Selector, Step,
 };
 use crate::syntax::error_at;
 use crate::syntax::lexer::TokenKind;
@@ -216,7 +217,7 @@ impl Parser<'_> {
         self.expect("-")?;
         let mut relationship = Box::new(RelationshipPattern {
             variable: None,
-            direction: Direction::Either,
+            direction: Direction::Both,
             types: None,
             length: None,
             properties: None,
@@ -230,7 +231,7 @@ impl Parser<'_> {
         relationship.direction = match (points_left, self.eat(">")) {
             (false, true) => Direction::Outgoing,
             (true, false) => Direction::Incoming,
-            _ => Direction::Either,
+            _ => Direction::Both,
         };
         if relationship.length.is_none() {
             relationship.length = self.quantifier()?;
