@@ -8,11 +8,9 @@ use super::table::BYTES_PER_WORK;
 use crate::error::Result;
 use crate::functions::{self, Function, Kind};
 use crate::plan::expression::{Case, Expr, Slot};
-use crate::syntax::ast::{
-    ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, Type, TypeKind, UnaryOp,
-};
+use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, Type, UnaryOp};
 use crate::transaction::Entity;
-use crate::value::{Value, operators};
+use crate::value::{Types, Value, operators};
 
 impl Expr {
     /// The memory that evaluating the expression took for its value. A value that it only picks out took none.
@@ -289,27 +287,8 @@ fn compare(left: &Value, op: ComparisonOp, right: &Value) -> Option<bool> {
 }
 
 fn has_type(value: &Value, types: &[Type]) -> bool {
-    types.iter().any(|it| match (&it.kind, value) {
-        (_, Value::Null) => it.nullable,
-        (TypeKind::List(inner), Value::List(items)) => items.iter().all(|it| has_type(it, inner)),
-        pair => matches!(
-            pair,
-            (TypeKind::Any, _)
-                | (TypeKind::Boolean, Value::Bool(_))
-                | (TypeKind::Integer, Value::Int(_))
-                | (TypeKind::Float, Value::Float(_))
-                | (TypeKind::String, Value::String(_))
-                | (TypeKind::Date, Value::Date(_))
-                | (TypeKind::LocalTime, Value::LocalTime(_))
-                | (TypeKind::ZonedTime, Value::Time(_))
-                | (TypeKind::LocalDateTime, Value::LocalDateTime(_))
-                | (TypeKind::ZonedDateTime, Value::DateTime(_))
-                | (TypeKind::Duration, Value::Duration(_))
-                | (TypeKind::Point, Value::Point(_))
-                | (TypeKind::Node, Value::Node(_))
-                | (TypeKind::Relationship, Value::Relationship(_))
-                | (TypeKind::Path, Value::Path(_))
-                | (TypeKind::Map, Value::Map(_))
-        ),
+    types.iter().any(|it| match (&it.elements, value) {
+        (Some(inner), Value::List(items)) => items.iter().all(|it| has_type(it, inner)),
+        _ => it.types.contains(Types::of(value)),
     })
 }

@@ -24,6 +24,20 @@ fn check(cases: &[(&str, &str)]) {
 }
 
 #[test]
+fn null_belongs_to_a_type_unless_it_is_excluded() {
+    check(&[
+        (
+            "RETURN null IS :: NULL, null IS :: ANY, null IS :: LIST<INT>, [null] IS :: LIST<INT>",
+            "true, true, true, true",
+        ),
+        (
+            "RETURN null IS :: NOTHING, null IS :: ANY NOT NULL, [null] IS :: LIST<INT NOT NULL>",
+            "false, false, false",
+        ),
+    ]);
+}
+
+#[test]
 fn call_subqueries() {
     check(&[
         (

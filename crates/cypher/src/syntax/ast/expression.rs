@@ -4,6 +4,7 @@ use std::hash::{Hash, Hasher};
 use std::mem::discriminant;
 
 use super::{LabelExpr, Name, PathPattern, Query, Span};
+use crate::value::Types;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Expr {
@@ -160,32 +161,9 @@ pub enum PredicateOp {
 /// A type in `IS ::`. Null belongs to it unless it says `NOT NULL`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Type {
-    pub kind: TypeKind,
-    pub nullable: bool,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum TypeKind {
-    Any,
-    /// No value but null: `NULL` if nullable, else `NOTHING`.
-    Nothing,
-    Boolean,
-    Integer,
-    Float,
-    String,
-    Date,
-    LocalTime,
-    ZonedTime,
-    LocalDateTime,
-    ZonedDateTime,
-    Duration,
-    Point,
-    Node,
-    Relationship,
-    Path,
-    Map,
-    /// Each element has any of the types.
-    List(Vec<Type>),
+    pub types: Types,
+    /// In `LIST<..>`, each element has any of these types.
+    pub elements: Option<Vec<Type>>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

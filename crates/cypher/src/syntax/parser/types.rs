@@ -2,47 +2,48 @@
 
 use super::Parser;
 use crate::Result;
-use crate::syntax::ast::{Type, TypeKind};
+use crate::syntax::ast::Type;
+use crate::value::Types;
 
 /// A phrase comes before those that it starts with.
-const NAMES: [(&str, TypeKind); 37] = [
-    ("BOOLEAN", TypeKind::Boolean),
-    ("BOOL", TypeKind::Boolean),
-    ("STRING", TypeKind::String),
-    ("VARCHAR", TypeKind::String),
-    ("INTEGER", TypeKind::Integer),
-    ("INT", TypeKind::Integer),
-    ("SIGNED INTEGER", TypeKind::Integer),
-    ("FLOAT", TypeKind::Float),
-    ("DATE", TypeKind::Date),
-    ("LOCAL TIME", TypeKind::LocalTime),
-    ("TIME WITHOUT TIME ZONE", TypeKind::LocalTime),
-    ("TIME WITHOUT TIMEZONE", TypeKind::LocalTime),
-    ("ZONED TIME", TypeKind::ZonedTime),
-    ("TIME WITH TIME ZONE", TypeKind::ZonedTime),
-    ("TIME WITH TIMEZONE", TypeKind::ZonedTime),
-    ("LOCAL DATETIME", TypeKind::LocalDateTime),
-    ("TIMESTAMP WITHOUT TIME ZONE", TypeKind::LocalDateTime),
-    ("TIMESTAMP WITHOUT TIMEZONE", TypeKind::LocalDateTime),
-    ("ZONED DATETIME", TypeKind::ZonedDateTime),
-    ("TIMESTAMP WITH TIME ZONE", TypeKind::ZonedDateTime),
-    ("TIMESTAMP WITH TIMEZONE", TypeKind::ZonedDateTime),
-    ("DURATION", TypeKind::Duration),
-    ("POINT", TypeKind::Point),
-    ("NODE", TypeKind::Node),
-    ("VERTEX", TypeKind::Node),
-    ("ANY NODE", TypeKind::Node),
-    ("RELATIONSHIP", TypeKind::Relationship),
-    ("EDGE", TypeKind::Relationship),
-    ("ANY RELATIONSHIP", TypeKind::Relationship),
-    ("PATH", TypeKind::Path),
-    ("MAP", TypeKind::Map),
-    ("ANY MAP", TypeKind::Map),
-    ("NULL", TypeKind::Nothing),
-    ("ANY VERTEX", TypeKind::Node),
-    ("ANY EDGE", TypeKind::Relationship),
-    ("ANY VALUE", TypeKind::Any),
-    ("ANY", TypeKind::Any),
+const NAMES: [(&str, Types); 37] = [
+    ("BOOLEAN", Types::BOOLEAN),
+    ("BOOL", Types::BOOLEAN),
+    ("STRING", Types::STRING),
+    ("VARCHAR", Types::STRING),
+    ("INTEGER", Types::INTEGER),
+    ("INT", Types::INTEGER),
+    ("SIGNED INTEGER", Types::INTEGER),
+    ("FLOAT", Types::FLOAT),
+    ("DATE", Types::DATE),
+    ("LOCAL TIME", Types::LOCAL_TIME),
+    ("TIME WITHOUT TIME ZONE", Types::LOCAL_TIME),
+    ("TIME WITHOUT TIMEZONE", Types::LOCAL_TIME),
+    ("ZONED TIME", Types::TIME),
+    ("TIME WITH TIME ZONE", Types::TIME),
+    ("TIME WITH TIMEZONE", Types::TIME),
+    ("LOCAL DATETIME", Types::LOCAL_DATE_TIME),
+    ("TIMESTAMP WITHOUT TIME ZONE", Types::LOCAL_DATE_TIME),
+    ("TIMESTAMP WITHOUT TIMEZONE", Types::LOCAL_DATE_TIME),
+    ("ZONED DATETIME", Types::DATE_TIME),
+    ("TIMESTAMP WITH TIME ZONE", Types::DATE_TIME),
+    ("TIMESTAMP WITH TIMEZONE", Types::DATE_TIME),
+    ("DURATION", Types::DURATION),
+    ("POINT", Types::POINT),
+    ("NODE", Types::NODE),
+    ("VERTEX", Types::NODE),
+    ("ANY NODE", Types::NODE),
+    ("RELATIONSHIP", Types::RELATIONSHIP),
+    ("EDGE", Types::RELATIONSHIP),
+    ("ANY RELATIONSHIP", Types::RELATIONSHIP),
+    ("PATH", Types::PATH),
+    ("MAP", Types::MAP),
+    ("ANY MAP", Types::MAP),
+    ("NULL", Types::NULL),
+    ("ANY VERTEX", Types::NODE),
+    ("ANY EDGE", Types::RELATIONSHIP),
+    ("ANY VALUE", Types::ANY),
+    ("ANY", Types::ANY),
 ];
 
 impl Parser<'_> {
@@ -57,18 +58,22 @@ impl Parser<'_> {
 
     fn single_type(&mut self) -> Result<Type> {
         if self.skip("NOTHING") {
-            let (kind, nullable) = (TypeKind::Nothing, false);
-            return Ok(Type { kind, nullable });
+            let (types, elements) = (Types::NONE, None);
+            return Ok(Type { types, elements });
         }
-        let kind = if self.skip("LIST") || self.skip("ARRAY") {
+        let (types, elements) = if self.skip("LIST") || self.skip("ARRAY") {
             self.expect("<")?;
             let elements = self.types()?;
             self.expect(">")?;
-            TypeKind::List(elements)
+            (Types::LIST, Some(elements))
         } else {
-            self.choose(&NAMES).ok_or_else(|| self.expected("a type"))?
+            let types = self.choose(&NAMES).ok_or_else(|| self.expected("a type"))?;
+            (types, None)
         };
-        let nullable = !self.skip("NOT NULL") && !self.skip("!");
-        Ok(Type { kind, nullable })
+        let types = match self.skip("NOT NULL") || self.skip("!") {
+            true => types.without(Types::NULL),
+            false => types.or(Types::NULL),
+        };
+        Ok(Type { types, elements })
     }
 }
