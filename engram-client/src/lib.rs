@@ -73,6 +73,8 @@ pub use import::records::{Batcher, Records, batches};
 pub use import::{BatchReport, Importer};
 pub use load::BulkLoad;
 #[doc(hidden)]
+pub use lookup::ListPages;
+#[doc(hidden)]
 pub use machine::{AnyMessage, Direct};
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;

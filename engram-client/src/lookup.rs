@@ -13,6 +13,30 @@ pub(crate) fn lookup(channel: Channel) -> LookupClient<Channel> {
     LookupClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
+/// The pages of a listing. Each is requested when it is asked for.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ListPages<'a> {
+    space: &'a SpaceClient,
+    /// `None` after the last page.
+    request: Option<v1::ListRequest>,
+}
+
+impl ListPages<'_> {
+    /// The next page, which may be empty; none at the end.
+    pub async fn next(&mut self) -> Result<Option<Vec<v1::Memory>>, Error> {
+        let Some(request) = &mut self.request else {
+            return Ok(None);
+        };
+        let page = Box::pin(self.space.list(request.clone())).await?;
+        match page.next_page_token.is_empty() {
+            true => self.request = None,
+            false => request.page_token = page.next_page_token,
+        }
+        Ok(Some(page.memories))
+    }
+}
+
 impl SpaceClient {
     /// One page of the memories that pass a filter. For the next page, pass the answer's
     /// `next_page_token` as `page_token`, until it is empty.
@@ -22,6 +46,21 @@ impl SpaceClient {
     pub async fn list(&self, mut request: v1::ListRequest) -> Result<v1::ListResponse, Error> {
         let call = Call::read("list", Route::Space(&self.name)).large();
         send_read!(self, request, call, lookup.list)
+    }
+
+    /// All memories that pass a filter.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn list_pages(&self, filter: String, page_size: u32) -> ListPages<'_> {
+        let request = v1::ListRequest {
+            filter,
+            limit: page_size,
+            ..Default::default()
+        };
+        ListPages {
+            space: self,
+            request: Some(request),
+        }
     }
 
     /// Whether any path of associations leads from one memory to another.

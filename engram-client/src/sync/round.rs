@@ -7,12 +7,11 @@ mod successors;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 
-use engram_proto::v1;
 use engram_types::device_sync::{
     DeviceRead, Fetch, HubRead, Page, Pending, Places, Pull, Push, Pushed, PushedMemory, Receive,
     Received, SyncCommand, SyncOutcome, Tick, Ticks, Verdict, VersionVector,
 };
-use engram_types::limits::{LIST_LIMIT_MAX, sync_page_items_max};
+use engram_types::limits::sync_page_items_max;
 use engram_types::model::{EdgeKey, MemoryHash};
 use futures::FutureExt as _;
 use futures::future::{OptionFuture, try_join, try_join3};
@@ -88,27 +87,6 @@ struct Answered {
     acknowledged: BTreeMap<EdgeKey, Tick>,
     /// The page had a forget, whose removals of associations wait for the answer.
     has_forget: bool,
-}
-
-/// Passes each memory that matches the filter to `visit`.
-async fn visit_matches(
-    side: &SpaceClient,
-    filter: String,
-    mut visit: impl FnMut(v1::Memory),
-) -> Result<(), Error> {
-    let mut request = v1::ListRequest {
-        filter,
-        limit: LIST_LIMIT_MAX as u32,
-        ..Default::default()
-    };
-    loop {
-        let page = side.list(request.clone()).await?;
-        page.memories.into_iter().for_each(&mut visit);
-        if page.next_page_token.is_empty() {
-            return Ok(());
-        }
-        request.page_token = page.next_page_token;
-    }
 }
 
 impl<'a> Round<'a> {

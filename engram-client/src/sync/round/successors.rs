@@ -17,10 +17,11 @@ use engram_types::device_sync::{
     Addition, EdgeOp, Fetch, MemoryState, Pending, PushedMemory, Seen,
 };
 use engram_types::edges::SOURCE;
+use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::model::{EdgeKey, HashSlot, MemoryHash, Relation, Value};
 use engram_types::text::document::PROPERTY;
 
-use super::{Round, visit_matches};
+use super::Round;
 use crate::error::{Error, ErrorKind};
 use crate::memories::SpaceClient;
 
@@ -167,7 +168,10 @@ impl Relative {
 
 async fn relatives(side: &SpaceClient, filter: String) -> Result<Vec<Relative>, Error> {
     let mut found = Vec::new();
-    visit_matches(side, filter, |memory| found.extend(Relative::of(memory))).await?;
+    let mut pages = side.list_pages(filter, LIST_LIMIT_MAX as u32);
+    while let Some(page) = pages.next().await? {
+        found.extend(page.into_iter().filter_map(Relative::of));
+    }
     Ok(found)
 }
 

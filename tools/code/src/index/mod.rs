@@ -58,7 +58,6 @@ pub(crate) use self::scan::rules_for_tracked;
 use self::scan::{Scanner, Scope};
 pub(crate) use self::source::{FILE_BYTES_MAX, SourceFile, read_file};
 use self::stored::Stored;
-pub(crate) use self::stored::each_listed;
 use self::target::Target;
 use self::tree::Tree;
 pub use self::watch::Watcher;

@@ -12,7 +12,7 @@ use futures::FutureExt as _;
 use super::renames::{Identity, Renames};
 use super::stored::is_live;
 use super::write::{Writer, concurrently};
-use super::{IndexError, authored, each_listed};
+use super::{IndexError, authored};
 use crate::schema::{self, label, property};
 
 /// A memory whose file or symbol does not exist.
@@ -85,8 +85,10 @@ impl Writer {
     async fn kept(&self) -> Result<Vec<Memory>, IndexError> {
         let filter = format!("label = \"{}\"", label::REMOVED);
         let mut kept = Vec::new();
-        each_listed(&self.space, filter, 1_000, |memory| kept.push(memory)).await?;
-        kept.retain(|memory| !is_live(memory));
+        let mut pages = self.space.list_pages(filter, 1_000);
+        while let Some(page) = pages.next().await? {
+            kept.extend(page.into_iter().filter(|memory| !is_live(memory)));
+        }
         Ok(kept)
     }
 

@@ -22,7 +22,7 @@ use super::cache::{seal, unseal};
 use super::source::SourceFile;
 use super::tree::Tree;
 use super::write::{Writer, concurrently};
-use super::{IndexError, Indexer, each_listed, in_parallel, jobs_of};
+use super::{IndexError, Indexer, in_parallel, jobs_of};
 use crate::languages::Language;
 use crate::resolve::Project;
 use crate::schema::{self, label, property};
@@ -134,12 +134,12 @@ impl Indexer {
     pub(super) async fn read_shared(&mut self, writer: &Writer) -> Result<Shared, IndexError> {
         let filter = format!("label = \"{}\"", label::FACTS);
         let mut files = BTreeMap::<String, Vec<Part>>::new();
-        let add = |memory: Memory| {
-            if let Some(part) = Part::of(&memory) {
+        let mut pages = writer.space.list_pages(filter, PARTS_PER_PAGE);
+        while let Some(page) = pages.next().await? {
+            for part in page.iter().filter_map(Part::of) {
                 files.entry(part.path.clone()).or_default().push(part);
             }
-        };
-        each_listed(&writer.space, filter, PARTS_PER_PAGE, add).await?;
+        }
         let is_foreign =
             |(path, _): &(String, _)| self.tree.mount.is_foreign(path, &writer.state.before);
         let (foreign, own): (Vec<_>, Vec<_>) = files.into_iter().partition(is_foreign);

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use engram_client::types::{ExportRequest, ListRequest, Memory};
+use engram_client::types::{ExportRequest, Memory};
 use engram_client::{Error, SpaceClient};
 use serde::{Deserialize, Serialize};
 
@@ -86,28 +86,6 @@ impl Stored {
                 .insert(id, digests);
         }
         Ok(exported)
-    }
-}
-
-/// Visits every memory that passes `filter`.
-pub(crate) async fn each_listed(
-    space: &SpaceClient,
-    filter: String,
-    page_size: u32,
-    mut visit: impl FnMut(Memory),
-) -> Result<(), Error> {
-    let mut request = ListRequest {
-        filter,
-        limit: page_size,
-        ..Default::default()
-    };
-    loop {
-        let page = Box::pin(space.list(request.clone())).await?;
-        page.memories.into_iter().for_each(&mut visit);
-        if page.next_page_token.is_empty() {
-            return Ok(());
-        }
-        request.page_token = page.next_page_token;
     }
 }
 

@@ -116,15 +116,10 @@ impl Graph {
         filter: &str,
         decode: impl Fn(&Memory) -> Option<Stored<T>>,
     ) -> Result<Vec<Stored<T>>, Error> {
-        let mut request = types::ListRequest {
-            filter: filter.to_owned(),
-            limit: MEMORIES_PER_LIST,
-            ..Default::default()
-        };
+        let mut pages = self.space.list_pages(filter.to_owned(), MEMORIES_PER_LIST);
         let (mut records, mut bytes) = (Vec::new(), 0);
-        loop {
-            let page = self.space.list(request.clone()).await?;
-            for memory in &page.memories {
+        while let Some(page) = pages.next().await? {
+            for memory in &page {
                 if let Some(record) = decode(memory) {
                     bytes += size(memory);
                     records.push(record);
@@ -135,11 +130,8 @@ impl Graph {
                     "the result exceeds {GRAPH_BYTES_MAX} bytes; use search, or open_nodes"
                 )));
             }
-            if page.next_page_token.is_empty() {
-                return Ok(records);
-            }
-            request.page_token = page.next_page_token;
         }
+        Ok(records)
     }
 
     /// The first of `count` consecutive orders. They follow the clock, so that they also sort the

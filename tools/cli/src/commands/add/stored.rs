@@ -38,18 +38,9 @@ impl Stored {
     pub async fn list(space: &SpaceClient, roots: &[Root]) -> Result<Self, Error> {
         let mut documents = BTreeMap::new();
         for root in roots {
-            let mut request = v1::ListRequest {
-                filter: filter_of(root),
-                limit: LIST_LIMIT_MAX as u32,
-                ..Default::default()
-            };
-            loop {
-                let page = space.list(request.clone()).await?;
-                documents.extend(page.memories.iter().filter_map(document_of));
-                request.page_token = page.next_page_token;
-                if request.page_token.is_empty() {
-                    break;
-                }
+            let mut pages = space.list_pages(filter_of(root), LIST_LIMIT_MAX as u32);
+            while let Some(page) = pages.next().await? {
+                documents.extend(page.iter().filter_map(document_of));
             }
         }
         Ok(Self(documents))

@@ -12,7 +12,6 @@ use engram_client::{Error, Records, SpaceClient};
 use prost::Message as _;
 
 use super::format::{Document, Fact, Facts, Line, Weight};
-use crate::index::each_listed;
 use crate::index::write::store;
 use crate::schema::{hash_text, property};
 
@@ -47,7 +46,10 @@ impl Base {
             ..Self::default()
         };
         let filter = format!("exists(property.{:?})", property::FILED);
-        each_listed(space, filter, MEMORIES_PER_CALL as u32, |it| base.add(&it)).await?;
+        let mut pages = space.list_pages(filter, MEMORIES_PER_CALL as u32);
+        while let Some(page) = pages.next().await? {
+            page.iter().for_each(|it| base.add(it));
+        }
         Ok(base)
     }
 

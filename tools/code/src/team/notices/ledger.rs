@@ -2,11 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-use engram_client::types::Memory;
 use serde::{Deserialize, Serialize};
 
 use super::message::Notice;
-use crate::index::each_listed;
 use crate::query::Home;
 use crate::schema::hash_text;
 use crate::team::check::{BUILT_IN_KINDS, PAIR_CONFLICTS_MAX};
@@ -94,14 +92,16 @@ impl Entry {
 impl Ledger {
     pub async fn read(home: &Home) -> Result<Self, TeamError> {
         let (repository, mut entries) = (home.prefix(), Vec::new());
-        let add = |memory: Memory| {
-            let entry = serde_json::from_value(memory.json_properties().into()).ok();
-            let entry = entry.filter(|it: &Entry| it.repository == repository);
-            entries.extend(entry.map(|it| (it, memory.version)));
-        };
         let space = home.client.space(&home.space);
         let filter = format!("label = \"{LABEL}\"");
-        each_listed(&space, filter, ENTRIES_PER_PAGE, add).await?;
+        let mut pages = space.list_pages(filter, ENTRIES_PER_PAGE);
+        while let Some(page) = pages.next().await? {
+            for memory in page {
+                let entry = serde_json::from_value(memory.json_properties().into()).ok();
+                let entry = entry.filter(|it: &Entry| it.repository == repository);
+                entries.extend(entry.map(|it| (it, memory.version)));
+            }
+        }
         Ok(Self {
             repository,
             entries,
