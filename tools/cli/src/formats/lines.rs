@@ -47,17 +47,36 @@ enum Layout {
     Lines,
 }
 
+/// Counts the lines of a text that arrives in parts. LF, CR and CRLF each end a line.
+pub(super) struct LineCounter {
+    pub line: u64,
+    /// The last byte added: `\r\n` is one line break even when it is added in two steps.
+    pub previous: u8,
+}
+
+impl LineCounter {
+    pub fn starting_at(line: u64) -> Self {
+        Self { line, previous: 0 }
+    }
+
+    pub fn add(&mut self, bytes: &[u8]) {
+        for at in memchr2_iter(b'\n', b'\r', bytes) {
+            let before = at.checked_sub(1).map_or(self.previous, |at| bytes[at]);
+            self.line += u64::from((before, bytes[at]) != (b'\r', b'\n'));
+        }
+        self.previous = bytes.last().copied().unwrap_or(self.previous);
+    }
+}
+
 /// The records of a source, which needs no buffer of its own.
 pub struct Lines<R> {
     source: R,
     ended: bool,
     layout: Layout,
-    /// `buffer[begin..]` is unread, and starts on line `number`.
+    /// `buffer[begin..]` is unread, and starts on the counter's line.
     buffer: Vec<u8>,
     begin: usize,
-    number: u64,
-    /// The last byte consumed: `\r\n` is one line break even when it is consumed in two steps.
-    previous: u8,
+    counter: LineCounter,
 }
 
 impl<R: Read> Lines<R> {
@@ -68,8 +87,7 @@ impl<R: Read> Lines<R> {
             layout: Layout::Open,
             buffer: Vec::new(),
             begin: 0,
-            number: 1,
-            previous: 0,
+            counter: LineCounter::starting_at(1),
         }
     }
 
@@ -81,7 +99,7 @@ impl<R: Read> Lines<R> {
         if !self.skip_separators()? {
             return Ok(None);
         }
-        let number = self.number;
+        let number = self.counter.line;
         let length = if self.layout == Layout::Array {
             value_length(self.window(), true).ok_or_else(|| {
                 invalid(format!(
@@ -114,7 +132,7 @@ impl<R: Read> Lines<R> {
                 ([], Layout::Array) => {
                     return Err(invalid(format!(
                         "line {}: the JSON array has no closing bracket; the file is truncated",
-                        self.number
+                        self.counter.line
                     )));
                 }
                 ([], _) => return Ok(false),
@@ -156,11 +174,7 @@ impl<R: Read> Lines<R> {
 
     fn consume(&mut self, length: usize) {
         let bytes = &self.buffer[self.begin..self.begin + length];
-        for at in memchr2_iter(b'\n', b'\r', bytes) {
-            let before = at.checked_sub(1).map_or(self.previous, |at| bytes[at]);
-            self.number += u64::from((before, bytes[at]) != (b'\r', b'\n'));
-        }
-        self.previous = bytes.last().copied().unwrap_or(self.previous);
+        self.counter.add(bytes);
         self.begin += length;
     }
 

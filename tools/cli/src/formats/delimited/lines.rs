@@ -7,7 +7,7 @@ use std::io::{self, Read};
 
 use super::dialect::{Dialect, Shape};
 use crate::formats::decode::{Reader, invalid};
-use crate::formats::lines::LINE_BYTES_MAX;
+use crate::formats::lines::{LINE_BYTES_MAX, LineCounter};
 
 pub(super) struct Line {
     pub number: u64,
@@ -25,25 +25,12 @@ pub(super) struct Lines {
     counter: LineCounter,
 }
 
-struct LineCounter {
-    line: u64,
-    previous: u8,
-}
-
-impl LineCounter {
-    fn add(&mut self, byte: u8) {
-        self.line += u64::from(byte == b'\r' || (byte == b'\n' && self.previous != b'\r'));
-        self.previous = byte;
-    }
-}
-
 impl Lines {
     pub fn new(text: Reader<'static>, dialect: Dialect) -> Self {
-        let counter = |line| LineCounter { line, previous: 0 };
         let tap = Tap {
             text,
             dialect,
-            title: counter(1),
+            title: LineCounter::starting_at(1),
             state: State::Title,
             cell: 0,
             passed: Vec::new(),
@@ -59,7 +46,7 @@ impl Lines {
             reader,
             record: csv::StringRecord::new(),
             dialect,
-            counter: counter(dialect.first_line),
+            counter: LineCounter::starting_at(dialect.first_line),
         }
     }
 
@@ -75,9 +62,9 @@ impl Lines {
         tap.taken += length;
         let body = text.trim_start_matches(['\r', '\n', '\u{feff}']);
         let blank = &text[..text.len() - body.len()];
-        blank.bytes().for_each(|byte| self.counter.add(byte));
+        self.counter.add(blank.as_bytes());
         let number = self.counter.line;
-        body.bytes().for_each(|byte| self.counter.add(byte));
+        self.counter.add(body.as_bytes());
         let raw = body.trim_end_matches(['\r', '\n']);
         let mut rest = raw;
         let cells = self
@@ -103,7 +90,7 @@ impl Lines {
         let blank = tap.passed[tap.taken..]
             .iter()
             .take_while(|it| b"\r\n".contains(it));
-        blank.for_each(|byte| self.counter.add(*byte));
+        blank.for_each(|byte| self.counter.add(&[*byte]));
         self.counter.line
     }
 }
@@ -179,7 +166,7 @@ impl Tap {
         if self.state == State::Title {
             let ends_title = (self.title.previous, byte) == (b'\r', b'\n');
             if self.title.line < first_line || ends_title {
-                self.title.add(byte);
+                self.title.add(&[byte]);
                 return None;
             }
             self.state = State::CellStart;

@@ -8,7 +8,7 @@ use quick_xml::escape::resolve_xml_entity;
 use quick_xml::events::{BytesStart, Event};
 
 use crate::formats::decode::{Reader, invalid};
-use crate::formats::lines::LINE_BYTES_MAX;
+use crate::formats::lines::{LINE_BYTES_MAX, LineCounter};
 
 const XML_DEPTH_MAX: usize = 64;
 
@@ -57,8 +57,7 @@ impl Events {
     pub fn new(text: Reader<'static>) -> Self {
         let mut reader = quick_xml::Reader::from_reader(Metered {
             text: BufReader::new(text),
-            line: 1,
-            previous: 0,
+            counter: LineCounter::starting_at(1),
             used: 0,
         });
         reader.config_mut().expand_empty_elements = true;
@@ -70,7 +69,8 @@ impl Events {
     }
 
     pub fn error(&self, reason: impl std::fmt::Display) -> io::Error {
-        invalid(format!("line {}: {reason}", self.reader.get_ref().line))
+        let line = self.reader.get_ref().counter.line;
+        invalid(format!("line {line}: {reason}"))
     }
 
     pub fn next_item(&mut self) -> io::Result<Option<Item>> {
@@ -123,7 +123,7 @@ impl Events {
         loop {
             self.buffer.clear();
             self.reader.get_mut().used = 0;
-            let line = self.reader.get_ref().line;
+            let line = self.reader.get_ref().counter.line;
             let item = match self
                 .reader
                 .read_event_into(&mut self.buffer)
@@ -175,8 +175,7 @@ impl Events {
 /// Counts lines, and bounds what the parser buffers for one event.
 struct Metered {
     text: BufReader<Reader<'static>>,
-    line: u64,
-    previous: u8,
+    counter: LineCounter,
     used: usize,
 }
 
@@ -199,10 +198,8 @@ impl BufRead for Metered {
     }
 
     fn consume(&mut self, amount: usize) {
-        for &byte in self.text.buffer().iter().take(amount) {
-            self.line += u64::from(byte == b'\r' || (byte == b'\n' && self.previous != b'\r'));
-            self.previous = byte;
-        }
+        let buffered = self.text.buffer();
+        self.counter.add(&buffered[..amount.min(buffered.len())]);
         self.used += amount;
         self.text.consume(amount);
     }
