@@ -68,7 +68,6 @@ const SELECTED: &[(&str, &[&str])] = &[
         "crates/cypher/src/schema/settings.rs",
         &["VECTOR_DIMENSION_MAX"],
     ),
-    ("crates/cypher/src/temporal/date.rs", &["YEAR_MAX"]),
     (
         "crates/cypher/src/value/mod.rs",
         &["VALUE_DEPTH_MAX", "VALUE_BYTES_MAX"],
