@@ -1,7 +1,7 @@
 //! Runs the server's background jobs, and reports the status of each as metrics.
 //!
-//! A job does its work in runs. It keeps no durable state here: each run finds what is due in the partitions or in
-//! the cluster map, so a run that fails or is cut short is simply followed by another.
+//! A job does its work in runs. It keeps no durable state here: each run finds what is due in the partitions, in
+//! the cluster map or in files, so a run that fails or is cut short is simply followed by another.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

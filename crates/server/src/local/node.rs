@@ -113,7 +113,8 @@ impl Node {
             Box::pin(server.stop()).await;
             return Err(OpenError::Clustered(path.to_owned()));
         }
-        // A one-shot command ends before the periodic sweep begins.
+        // A one-shot command ends before the jobs would begin.
+        Box::pin(server.services.finish_repairs()).await;
         Box::pin(server.sweep_expired()).await;
         Ok(Self {
             partitions: server.replicas().ids(),

@@ -331,6 +331,10 @@ impl Parts {
         self.start_control_group(&core).await?;
         self.wait_for_the_map(&core).await;
         self.start_background(&core, &membership, beats, &services, &background);
+        services.start_repairs(&self.config.data_dir);
+        if !self.is_local {
+            Box::pin(services.resume_repairs()).await;
+        }
         services.start();
         if !self.is_local {
             let catch_up = CatchUp {

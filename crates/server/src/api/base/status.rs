@@ -94,6 +94,23 @@ pub fn code(failure: &Failure) -> &'static str {
     judge(failure).code
 }
 
+/// Whether the failed write has certainly changed nothing.
+pub(in crate::api) fn is_not_applied(failure: &Failure) -> bool {
+    judge(failure).outcome == Outcome::NotApplied
+}
+
+/// Whether the request itself is refused, so that waiting cannot help.
+pub(in crate::api) fn is_permanent(failure: &Failure) -> bool {
+    let verdict = judge(failure);
+    // A rejection depends on what is stored, which another attempt reads again.
+    let may_pass = verdict.retryable || matches!(failure, Failure::Rejected(_));
+    !may_pass
+        && matches!(
+            verdict.grpc,
+            Code::InvalidArgument | Code::FailedPrecondition
+        )
+}
+
 /// A failure that changed nothing, and for which nobody else is to be asked.
 pub(super) fn refused(grpc: Code, code: &'static str, hint: &'static str) -> Verdict {
     Verdict {

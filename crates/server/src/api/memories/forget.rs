@@ -8,7 +8,8 @@ use engram_core::planted;
 use engram_proto::v1;
 
 use super::MemoriesRoom;
-use super::pipeline::{Chunks, Repair};
+use super::documents::Forgotten;
+use super::pipeline::{Chunks, Intent, Repair};
 use super::purge::Spared;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
@@ -82,9 +83,21 @@ impl MemoriesRoom {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
             Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
         }
-        Box::pin(self.trace_message(&reading, &request)).await;
+        let repair = Repair::of_chunks(Chunks::Forgotten(Forgotten {
+            id: request.id.clone(),
+            targets,
+            detach: detaching.is_some(),
+            purge,
+        }));
+        let may_have_marks = Box::pin(self.trace_message(&reading, &request)).await;
+        let mut intent = match may_have_marks {
+            true => self.intend(&space, &repair).await,
+            false => Intent::default(),
+        };
         let op = Op::Forget(forget.clone());
         let written = self.write_one(&space, requester, op, deadline).await;
+        self.discard_if_refused(&mut intent, written.as_ref().err())
+            .await;
         let (existed, token) = match (written, &detaching) {
             (Ok((OpOutcome::Forgotten { existed }, token)), _) => (existed, token),
             (Ok((other, _)), _) => return Err(unfit(&other)),
@@ -100,12 +113,9 @@ impl MemoriesRoom {
             (Err(failure), _) => return Err(failure),
         };
         let mut positions = Positions::from_token(Some(token))?;
-        let repair = Repair::of_chunks(Chunks::Forgotten {
-            first: forget,
-            targets,
-            detach,
-        });
-        let repaired = self.repair(&reading, repair, &mut positions).await;
+        let repaired = self
+            .fulfil(&reading, (repair, intent), &mut positions)
+            .await;
         repaired.map_err(|cause| Failure::Incomplete {
             what: "the memory was forgotten, but not all of its chunks and names",
             cause: cause.to_string(),
@@ -153,11 +163,10 @@ impl MemoriesRoom {
             return Ok(None);
         }
         let detached = self.detach(detaching, &mut positions).await?;
-        let repair = Repair::of_chunks(Chunks::Forgotten {
-            first: forget.clone(),
-            targets: Vec::new(),
-            detach: true,
-        });
+        let repair = Repair::of_chunks(Chunks::Forgotten(Forgotten {
+            purge: forget.purge,
+            ..Forgotten::detached(forget.id.to_string())
+        }));
         self.repair(&reading, repair, &mut positions).await?;
         if forget.purge {
             let id = [forget.id.to_string()];

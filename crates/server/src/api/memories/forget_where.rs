@@ -20,9 +20,9 @@ use futures::future::join_all;
 
 use super::MemoriesRoom;
 use super::content::names::without_names;
-use super::documents::{is_first_chunk, is_part_of_document};
+use super::documents::{Forgotten, has_marks, is_first_chunk, is_part_of_document};
 use super::list::PageQuery;
-use super::pipeline::{Repair, by_home};
+use super::pipeline::{Chunks, Intent, Repair, by_home};
 use super::purge::{Spared, derivation_of};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -135,6 +135,9 @@ impl MemoriesRoom {
                     .await?;
             }
             Box::pin(self.trace_messages(reading, &page.memories)).await;
+            let intent = self
+                .intend_page(reading, &page.memories, &targets, request.purge)
+                .await;
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
             if request.purge {
@@ -146,7 +149,7 @@ impl MemoriesRoom {
             }
             let mut repair = Repair::of_names(targets);
             repair.purge = request.purge;
-            self.repair(reading, repair, &mut progress.positions)
+            self.fulfil(reading, (repair, intent), &mut progress.positions)
                 .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
@@ -167,6 +170,27 @@ impl MemoriesRoom {
             }
         }
         Ok(false)
+    }
+
+    /// Stores what the filter cannot find once the page is gone: its names and, for a purge, its later chunks.
+    async fn intend_page(
+        &self,
+        reading: &Reading<'_>,
+        listed: &[v1::Memory],
+        targets: &[MemoryHash],
+        purge: bool,
+    ) -> Intent {
+        if !listed.iter().any(has_marks) {
+            return Intent::default();
+        }
+        let mut repair = Repair::of_names(targets.to_vec());
+        for memory in listed {
+            if purge && is_first_chunk(memory) && is_part_of_document(memory) {
+                let first = Forgotten::detached(memory.id.clone());
+                repair.chunks.push(Chunks::Forgotten(first));
+            }
+        }
+        self.intend(reading.space, &repair).await
     }
 
     /// Semantic memories outside a scope may stand for episodes of it that neither exist nor are in history.

@@ -130,6 +130,7 @@ impl MemoriesRoom {
             staged,
         } = checked;
         let (ops, mut positions) = (std::mem::take(&mut sorted.ops), Positions::default());
+        let intent = self.intend(&space, &staged.repair).await;
         let ack = async {
             let written = self.write_numbered(&space, ops, (requester, deadline), &mut positions);
             let mut outcomes = written.await?;
@@ -138,7 +139,7 @@ impl MemoriesRoom {
         };
         // Other partitions may have stored their part.
         let mut ack = ack.await.map_err(|failure| status::interrupted(&failure))?;
-        let token = self.finish_staged(&space, staged.repair, positions, deadline);
+        let token = self.finish_staged(&space, (staged.repair, intent), positions, deadline);
         ack.token = Some(token.await.map_err(|failure| self.status(&failure))?);
         ack.truncated = staged.truncated;
         Ok(ack)

@@ -24,7 +24,7 @@ mod remember;
 pub(super) mod turns;
 pub(super) mod update;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use tokio::sync::Semaphore;
 
@@ -46,6 +46,10 @@ struct State {
     imports: import_attempts::Attempts,
     loads: Semaphore,
     consolidations: consolidate::Consolidations,
+    intents: OnceLock<pipeline::Intents>,
+    /// Repairs that may begin before all others fail.
+    #[cfg(test)]
+    repairs_left: std::sync::atomic::AtomicI64,
 }
 
 impl MemoriesRoom {
@@ -54,6 +58,9 @@ impl MemoriesRoom {
             imports: Default::default(),
             loads: Semaphore::new(load::LOADS_MAX),
             consolidations: Default::default(),
+            intents: OnceLock::new(),
+            #[cfg(test)]
+            repairs_left: i64::MAX.into(),
         };
         Self {
             below: Arc::new(below),

@@ -79,13 +79,14 @@ impl MemoriesRoom {
         let mut staged = self.stage(&space, ops, Door::Batch, deadline).await?;
         refused.append(&mut staged.refused);
         let mut positions = Positions::default();
+        let intent = self.intend(&space, &staged.repair).await;
         let writing =
             self.write_numbered(&space, staged.ops, (requester, deadline), &mut positions);
         let outcomes = writing.await.map_err(|cause| Failure::Incomplete {
             what: "the batch may have been stored in part",
             cause: cause.to_string(),
         })?;
-        let token = self.finish_staged(&space, staged.repair, positions, deadline);
+        let token = self.finish_staged(&space, (staged.repair, intent), positions, deadline);
         let mut ack = v1::ImportAck {
             counter: requester.counter,
             token: Some(token.await?),

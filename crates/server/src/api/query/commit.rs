@@ -12,10 +12,10 @@ use super::changes::Draft;
 use super::link::Link;
 use crate::api::base::access::rules;
 use crate::api::base::failure::{Failure, QueryFailure};
-use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::writes::{only_outcome, unfit, write_of};
+use crate::api::memories::documents::Forgotten;
 use crate::api::memories::pipeline::{Chunks, Door};
 use crate::api::memories::update::over_limit;
 
@@ -62,17 +62,20 @@ impl QueryRoom {
         draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
         let mut repair = staged.repair;
         for id in &draft.orphans.documents {
-            repair.chunks.push(Chunks::Forgotten {
-                first: input::forget(id.as_str(), None, false)?,
-                targets: Vec::new(),
-                detach: true,
-            });
+            let first = Forgotten::detached(id.to_string());
+            repair.chunks.push(Chunks::Forgotten(first));
         }
         repair.unlinked.extend(&draft.orphans.names);
-        let mut positions = self.propose_commit(draft, deadline).await?;
+        let mut intent = self.intend(&space, &repair).await;
+        let committed = self.propose_commit(draft, deadline).await;
+        self.discard_if_refused(&mut intent, committed.as_ref().err())
+            .await;
+        let mut positions = committed?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let repaired = self.repair(&reading, repair, &mut positions).await;
-        repaired.map(|_| positions).map_err(|cause| {
+        let repaired = self
+            .fulfil(&reading, (repair, intent), &mut positions)
+            .await;
+        repaired.map(|()| positions).map_err(|cause| {
             let what = "the transaction was committed, but the chunks and names of its documents are not up to date";
             let cause = cause.to_string();
             QueryFailure::PartlyCommitted { what, cause }.into()

@@ -264,14 +264,16 @@ impl HistoryRoom {
         Ok(repair)
     }
 
+    /// The repair depends on how the conflicts were decided, so its intent comes after the write.
     pub(super) async fn repair_synced(
         &self,
         reading: &Reading<'_>,
         repair: Repair<'_>,
     ) -> Result<(), Failure> {
         let positions = &mut Positions::default();
-        let repaired = self.repair(reading, repair, positions).await;
-        repaired.map(drop).map_err(not_relinked)
+        let intent = self.intend(reading.space, &repair).await;
+        let repaired = self.fulfil(reading, (repair, intent), positions).await;
+        repaired.map_err(not_relinked)
     }
 
     /// Each side of a conflict has linked its own text, and the links of both have combined.

@@ -17,7 +17,6 @@ use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::token::Positions;
 use crate::api::graph::walk;
-use crate::api::memories::pipeline::Repair;
 
 const EPISODES_PER_STEP: usize = 256;
 /// Associations that one check of the forgetting policy reads. An episode that has more is kept.
@@ -189,13 +188,11 @@ impl Run {
         let ops = episodes.iter().map(forget).collect::<Result<_, _>>()?;
         self.may_have_written = true;
         let positions = &mut self.positions;
-        let outcomes = services.write_all(&step.space, ops, step.deadline, positions);
+        let outcomes = services.write_unlinking(&reading, ops, targets, positions);
         let outcomes = episodes.iter().zip(outcomes.await?);
         let removed = outcomes.filter(|(_, it)| *it == OpOutcome::Forgotten { existed: true });
         let removed = Vec::from_iter(removed.map(|((member, _), _)| member.id.to_string()));
         metrics::counter!("engram_episodes_forgotten_total").increment(removed.len() as u64);
-        let repair = Repair::of_names(targets);
-        services.repair(&reading, repair, positions).await?;
         Ok(removed)
     }
 }

@@ -144,6 +144,11 @@ pub(in crate::api) fn is_part_of_document(memory: &v1::Memory) -> bool {
     mark(memory, DOCUMENT).is_some() && mark(memory, CHUNKS) != Some(Value::Integer(1))
 }
 
+/// Whether the memory has the property `engram`, as all do that Engram links to names.
+pub(in crate::api) fn has_marks(memory: &v1::Memory) -> bool {
+    memory.values.contains_key(PROPERTY)
+}
+
 /// A field of a stored chunk's property `engram`.
 pub(in crate::api) fn mark(memory: &v1::Memory, field: &str) -> Option<Value> {
     let v1::value::Kind::Object(marks) = memory.values.get(PROPERTY)?.kind.as_ref()? else {

@@ -1,7 +1,8 @@
 //! Removes the later chunks of a document whose first chunk was forgotten.
 
-use engram_core::command::Forget;
+use engram_core::types::MemoryHash;
 use engram_proto::v1;
+use serde::{Deserialize, Serialize};
 
 use super::chunks_of;
 use crate::api::base::failure::Failure;
@@ -10,16 +11,38 @@ use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::Spared;
 
+/// A forgotten memory that may have been the first chunk of a document.
+#[derive(Serialize, Deserialize)]
+pub(in crate::api) struct Forgotten {
+    pub id: String,
+    /// What it had linked to.
+    pub targets: Vec<MemoryHash>,
+    pub detach: bool,
+    /// A resumed repair only forgets: a late purge would erase what history and branches have gained since.
+    #[serde(skip)]
+    pub purge: bool,
+}
+
+impl Forgotten {
+    pub fn detached(id: String) -> Self {
+        Self {
+            id,
+            targets: Vec::new(),
+            detach: true,
+            purge: false,
+        }
+    }
+}
+
 impl MemoriesRoom {
     /// False if the document was added again: a delayed repetition must not take it apart.
     pub(in crate::api::memories) async fn settle_forgotten(
         &self,
         reading: &Reading<'_>,
-        forget: &Forget,
-        detach: bool,
+        forget: &Forgotten,
         positions: &mut Positions,
     ) -> Result<bool, Failure> {
-        let id = [forget.id.to_string()];
+        let id = [forget.id.clone()];
         let existing = self.existing(reading, id.clone(), positions).await?;
         if !existing.is_empty() {
             return Ok(false);
@@ -32,7 +55,7 @@ impl MemoriesRoom {
             space: reading.space.scoped_name(),
             filter: chunks_of(forget.id.as_str()),
             purge: false,
-            detach,
+            detach: forget.detach,
         };
         loop {
             let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;

@@ -17,7 +17,6 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::pipeline::Repair;
 
 /// The document of which the memory is a chunk. A first chunk whose content was edited is none.
 pub(super) fn exported_document(memory: &Remember) -> Option<&str> {
@@ -96,9 +95,7 @@ impl MemoriesRoom {
             ops.push(Op::Forget(forget));
         }
         let targets = self.targets_of(reading, &hashes).await?;
-        self.write_all(reading.space, ops, reading.deadline, positions)
-            .await?;
-        self.repair(reading, Repair::of_names(targets), positions)
+        self.write_unlinking(reading, ops, targets, positions)
             .await
             .map(drop)
     }

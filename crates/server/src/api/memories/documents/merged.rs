@@ -6,11 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op};
-use engram_core::text::document::{DOCUMENT, PROPERTY};
-use engram_core::types::{MemoryHash, Value};
+use engram_core::text::document::PROPERTY;
+use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
-use super::document::{claim_link, is_first_chunk, is_part_of_document, mark, marks_of};
+use super::document::{claim_link, document_of, is_first_chunk, is_part_of_document, marks_of};
 use super::relink::{MEMORIES_PER_READ, has_found_links};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
@@ -78,15 +78,26 @@ impl MemoriesRoom {
             Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
             stale.insert(document.id.clone());
         }
-        for chunks in merged.dropped.chunks(MEMORIES_PER_READ) {
-            let ids = self.ids_of(target, chunks, positions).await?;
-            for chunk in self.stored(target, &ids, false, positions).await?.values() {
-                if let Some(Value::Text(document)) = mark(chunk, DOCUMENT) {
-                    stale.insert(document);
-                }
-            }
-        }
+        stale.extend(
+            self.documents_of_chunks(target, merged.dropped, positions)
+                .await?,
+        );
         Ok(())
+    }
+
+    pub(in crate::api::memories) async fn documents_of_chunks(
+        &self,
+        reading: &Reading<'_>,
+        chunks: &[MemoryHash],
+        positions: &mut Positions,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let mut documents = BTreeSet::new();
+        for chunks in chunks.chunks(MEMORIES_PER_READ) {
+            let ids = self.ids_of(reading, chunks, positions).await?;
+            let stored = self.stored(reading, &ids, false, positions).await?;
+            documents.extend(stored.values().filter_map(document_of));
+        }
+        Ok(documents)
     }
 
     /// An earlier attempt may have stopped between a link and its name. The sides still lead to the name.

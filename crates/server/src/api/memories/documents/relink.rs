@@ -121,12 +121,12 @@ impl MemoriesRoom {
             ops.push(replace_links(from, edges));
         }
         names.retain(|id| is_name_id(id.as_str()));
-        let targets = self.targets_of(reading, &hashes).await?;
+        // Once the links are replaced, nothing else leads to the old names.
+        let repair = Repair::of_names(self.targets_of(reading, &hashes).await?);
+        let intent = self.intend(reading.space, &repair).await;
         self.create_names(reading, names, positions).await?;
         self.write_or_fail(reading, ops, positions).await?;
-        self.repair(reading, Repair::of_names(targets), positions)
-            .await
-            .map(drop)
+        self.fulfil(reading, (repair, intent), positions).await
     }
 
     /// The links of each chunk of each document.

@@ -6,12 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{Op, Remember, Update};
+use engram_core::command::{Expected, Op, Remember, Update, Write};
 use engram_core::text::document::{DOCUMENT, PROPERTY};
-use engram_core::types::{PropertyValue, Unit, Value, Values};
+use engram_core::types::{MemoryHash, PropertyValue, Unit, Value, Values};
 use engram_core::value::join_properties;
 use engram_proto::convert::properties_from_api;
-use engram_proto::v1;
+use engram_proto::{log, v1};
+use prost::Message as _;
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::document::{Document, is_part_of_document, mark, marks_of};
 use super::imported::{exported_document, is_stored_as};
@@ -34,14 +37,36 @@ pub(in crate::api) struct Revisions {
     pub imported: BTreeMap<String, String>,
 }
 
+#[derive(Serialize, Deserialize)]
 pub(in crate::api) struct Revision {
     id: String,
     /// The first chunk has these if the caller's operation was applied, and no later one.
     marks: Value,
     /// The chunks after the first.
+    #[serde(serialize_with = "encode_ops", deserialize_with = "decode_ops")]
     pub chunks: Vec<Op>,
     /// The ids of those, and of the names that any chunk links to.
+    #[serde(skip)]
     pub derived: BTreeSet<String>,
+}
+
+/// Operations have only the encoding of the log.
+fn encode_ops<S: Serializer>(ops: &[Op], serializer: S) -> Result<S::Ok, S::Error> {
+    let write = Write {
+        client: Default::default(),
+        counter: 0,
+        retried: false,
+        stamp: Default::default(),
+        ops: (0..).zip(ops.iter().cloned()).collect(),
+    };
+    serializer.serialize_bytes(&log::Write::from(&write).encode_to_vec())
+}
+
+fn decode_ops<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Op>, D::Error> {
+    let bytes = <&[u8]>::deserialize(deserializer)?;
+    let write = log::Write::decode(bytes).map_err(D::Error::custom)?;
+    let write = Write::try_from(write).map_err(D::Error::custom)?;
+    Ok(write.ops.into_iter().map(|(_, op)| op).collect())
 }
 
 /// A memory as a write of its content leaves it.
@@ -287,6 +312,53 @@ impl MemoriesRoom {
             chunks,
             derived,
         })
+    }
+
+    /// Leaves a resumed revision only the chunks that were never written. The others may have been changed or
+    /// removed since.
+    pub(in crate::api::memories) async fn keep_unwritten(
+        &self,
+        reading: &Reading<'_>,
+        revision: &mut Revision,
+        had_purge: bool,
+    ) -> Result<(), Failure> {
+        let (space, mut chunks) = (reading.space, std::mem::take(&mut revision.chunks));
+        // A purge leaves no sign of what it has removed.
+        if had_purge || chunks.is_empty() {
+            return Ok(());
+        }
+        let mut ids = Vec::from_iter(
+            chunks
+                .iter()
+                .filter_map(Op::memory)
+                .map(|it| it.id.to_string()),
+        );
+        ids.push(revision.id.clone());
+        let hashes = Vec::from_iter(ids.iter().map(|id| MemoryHash::of(id)));
+        let targets = BTreeSet::from_iter(self.targets_of(reading, &hashes).await?);
+        let existing = self
+            .existing(reading, ids, &mut Positions::default())
+            .await?;
+        // Chunks are linked to each other only once all are written.
+        if !existing.contains(&revision.id) || hashes.iter().any(|it| targets.contains(it)) {
+            return Ok(());
+        }
+        chunks.retain(|op| {
+            op.memory()
+                .is_some_and(|it| !existing.contains(it.id.as_str()))
+        });
+        for op in &mut chunks {
+            if let Op::RememberText(chunk, _) = op {
+                chunk.expected = Expected::Absent;
+                if chunk.embedding_model != space.config.embedding_model {
+                    (chunk.embedding, chunk.embedding_model) = (None, String::new());
+                }
+            }
+        }
+        revision.chunks = Box::pin(self.prepare(space, chunks, reading.deadline))
+            .await?
+            .ops;
+        Ok(())
     }
 
     /// Writes the later chunks and the links of those documents whose first chunk was written.

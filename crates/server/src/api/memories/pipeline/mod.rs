@@ -4,21 +4,28 @@
 //!    chunks and names that they add, and gives them terms and vectors. The request itself was admitted by its access rule.
 //! 2. The log applies them (`batches`), and checks unique constraints. A transaction, a merge and a sync propose
 //!    commands of their own.
-//! 3. [`MemoriesRoom::repair`] makes the documents whole, from the call's description of what it has touched.
+//! 3. [`MemoriesRoom::repair`] makes the documents whole, from the call's description of what it has touched. That
+//!    description is stored before step 2 (`intents`), so that a job can finish what the call does not.
 
 mod batches;
+mod intents;
 mod repair;
+#[cfg(test)]
+#[cfg(feature = "rocksdb")]
+mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome};
+use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
 pub(super) use self::batches::by_home;
 #[cfg(test)]
 pub(super) use self::batches::{COMMAND_BYTES_TARGET, cut};
+pub(super) use self::intents::{Intent, Intents};
 pub(in crate::api) use self::repair::{Chunks, Repair};
 use super::MemoriesRoom;
 use super::documents::Revision;
@@ -80,6 +87,10 @@ impl MemoriesRoom {
         }
         ops.retain(|(index, _)| !revisions.refused.contains_key(index));
         let room = Box::pin(self.reserve_derived(&reading, &revisions.documents)).await?;
+        let last_purges = match revisions.documents.iter().all(|it| it.chunks.is_empty()) {
+            true => BTreeMap::new(),
+            false => Box::pin(self.last_purges(&reading)).await?,
+        };
         // The later chunks are embedded in the same call, because only a call that fails keeps the vectors that were paid for.
         let (indexes, mut ops): (Vec<u32>, Vec<Op>) = ops.into_iter().unzip();
         let mut starts = Vec::new();
@@ -91,17 +102,24 @@ impl MemoriesRoom {
         for (revision, start) in revisions.documents.iter_mut().zip(starts).rev() {
             revision.chunks = prepared.ops.split_off(start);
         }
-        let imported = Chunks::Imported(revisions.imported.into_values().collect());
+        let mut repair = Repair {
+            room,
+            last_purges,
+            ..Repair::default()
+        };
+        if !revisions.documents.is_empty() {
+            repair.chunks.push(Chunks::Revised(revisions.documents));
+        }
+        if !revisions.imported.is_empty() {
+            let documents = revisions.imported.into_values().collect();
+            repair.chunks.push(Chunks::Imported(documents));
+        }
         Ok(Staged {
             ops: indexes.into_iter().zip(prepared.ops).collect(),
             refused: revisions.refused,
             truncated: prepared.truncated,
             is_embedded: prepared.embedded > 0,
-            repair: Repair {
-                chunks: vec![Chunks::Revised(revisions.documents), imported],
-                room,
-                ..Repair::default()
-            },
+            repair,
         })
     }
 
@@ -126,17 +144,34 @@ impl MemoriesRoom {
     pub(super) async fn finish_staged(
         &self,
         space: &SpaceRecord,
-        repair: Repair<'_>,
+        repair: (Repair<'_>, Intent),
         mut positions: Positions,
         deadline: Deadline,
     ) -> Result<v1::SessionToken, Failure> {
         let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let repaired = self.repair(&reading, repair, &mut positions).await;
+        let repaired = self.fulfil(&reading, repair, &mut positions).await;
         repaired.map_err(|cause| Failure::Incomplete {
             what: "the text was changed, but not all of its chunks and links",
             cause: cause.to_string(),
         })?;
         Ok(positions.token())
+    }
+
+    /// Writes operations that remove links to `targets`, and then forgets the names that are no longer used.
+    pub(super) async fn write_unlinking(
+        &self,
+        reading: &Reading<'_>,
+        ops: Vec<Op>,
+        targets: Vec<MemoryHash>,
+        positions: &mut Positions,
+    ) -> Result<Vec<OpOutcome>, Failure> {
+        let repair = Repair::of_names(targets);
+        let intent = self.intend(reading.space, &repair).await;
+        let outcomes = self
+            .write_all(reading.space, ops, reading.deadline, positions)
+            .await?;
+        self.fulfil(reading, (repair, intent), positions).await?;
+        Ok(outcomes)
     }
 
     /// Takes the write of one memory all the way. Also says whether its content was truncated.
@@ -150,11 +185,17 @@ impl MemoriesRoom {
         let door = Door::Atomic { exempt: 0 };
         let mut staged = self.stage(space, vec![(0, op)], door, deadline).await?;
         let (_, op) = staged.ops.swap_remove(0);
-        let (outcome, mut token) = self.write_one(space, requester, op, deadline).await?;
+        let mut intent = self.intend(space, &staged.repair).await;
+        let written = self.write_one(space, requester, op, deadline).await;
+        self.discard_if_refused(&mut intent, written.as_ref().err())
+            .await;
+        let (outcome, mut token) = written?;
         if space.text.is_some() && matches!(outcome, OpOutcome::Remembered { .. }) {
             let positions = Positions::from_token(Some(token))?;
-            let finished = self.finish_staged(space, staged.repair, positions, deadline);
+            let finished = self.finish_staged(space, (staged.repair, intent), positions, deadline);
             token = finished.await?;
+        } else {
+            self.discard(&mut intent).await;
         }
         Ok((outcome, token, staged.truncated > 0))
     }

@@ -1,43 +1,47 @@
 //! The repair of documents after a write: first their chunks, then their links, then the names.
 //!
 //! Each step reads what is stored and may add work for the later ones, so a repair can be repeated.
+//! An intent stores the types of this file, so the order of their fields and variants is a format.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{Forget, OutEdge};
-use engram_core::types::{MemoryHash, MemoryId};
+use engram_core::command::OutEdge;
+use engram_core::types::{MemoryHash, MemoryId, PartitionId};
+use engram_proto::peer::StatusQuery;
 use futures::future::BoxFuture;
+use serde::{Deserialize, Serialize};
 
 use crate::api::base::access::Reservation;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::documents::{Merged, Revision};
+use crate::api::memories::documents::{Forgotten, Merged, Revision};
 
 /// What decides which chunks some documents should have.
+#[derive(Serialize, Deserialize)]
 pub(in crate::api) enum Chunks<'a> {
     /// Their new text.
     Revised(Vec<Revision>),
     /// The newest chunk at each position.
     Imported(BTreeSet<String>),
-    /// The side that has won the conflict over the first chunk.
+    /// The first chunk is gone, so all go.
+    Forgotten(Forgotten),
+    /// The side that has won the conflict over the first chunk. It needs no intent: the merge job resumes it.
+    #[serde(skip)]
     Merged(Merged<'a>),
-    /// The list in the first chunk, after a conflict in a sync.
+    /// The list in the first chunk, after a conflict in a sync. It needs no intent: the device's registration notes it.
+    #[serde(skip)]
     Listed(&'a [MemoryHash]),
-    /// The first chunk is gone, so all go. It had linked to `targets`.
-    Forgotten {
-        first: Forget,
-        targets: Vec<MemoryHash>,
-        detach: bool,
-    },
 }
 
 /// What a write may have left wrong, in the order in which it is put right.
-#[derive(Default)]
+#[derive(Default, Serialize, Deserialize)]
 pub(in crate::api) struct Repair<'a> {
     pub chunks: Vec<Chunks<'a>>,
-    /// Links that went with a purged name, each with a source that may still need it.
+    /// Links that went with a purged name, each with a source that may still need it. A resumed repair links the
+    /// present text of the sources instead.
+    #[serde(skip)]
     pub lost_links: Vec<(MemoryHash, OutEdge)>,
     /// Documents that are linked again only if they link to a name which their text lacks.
     pub maybe_stale: Vec<String>,
@@ -49,10 +53,14 @@ pub(in crate::api) struct Repair<'a> {
     pub unlinked_by_push: BTreeSet<MemoryHash>,
     /// The targets of removed links. Those that are names go, unless another memory links to them.
     pub unlinked: Vec<MemoryHash>,
-    /// Whether these names are purged.
+    /// Whether these names are purged. A resumed repair only forgets them.
+    #[serde(skip)]
     pub purge: bool,
     /// Held in the quota for the new chunks and names.
+    #[serde(skip)]
     pub room: Option<Reservation>,
+    /// [`MemoriesRoom::last_purges`] before the write, if the repair has chunks to write.
+    pub last_purges: BTreeMap<PartitionId, u64>,
 }
 
 impl<'a> Repair<'a> {
@@ -69,6 +77,16 @@ impl<'a> Repair<'a> {
             ..Self::default()
         }
     }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.chunks.is_empty()
+            && self.lost_links.is_empty()
+            && self.maybe_stale.is_empty()
+            && self.stale.is_empty()
+            && self.wanted_names.is_empty()
+            && self.unlinked_by_push.is_empty()
+            && self.unlinked.is_empty()
+    }
 }
 
 impl MemoriesRoom {
@@ -82,6 +100,15 @@ impl MemoriesRoom {
         Box::pin(async move {
             if reading.space.text.is_none() {
                 return Ok(Vec::new());
+            }
+            #[cfg(test)]
+            if self
+                .state
+                .repairs_left
+                .fetch_sub(1, std::sync::atomic::Ordering::SeqCst)
+                <= 0
+            {
+                return Err(Failure::Internal("the test interrupts the repair".into()));
             }
             let incomplete = self.repair_chunks(reading, &mut repair, positions).await?;
 
@@ -130,18 +157,57 @@ impl MemoriesRoom {
                 Chunks::Listed(hashes) => {
                     incomplete.extend(Box::pin(self.settle_listed(reading, hashes, stale)).await?);
                 }
-                Chunks::Forgotten {
-                    first,
-                    targets,
-                    detach,
-                } => {
-                    if Box::pin(self.settle_forgotten(reading, &first, detach, positions)).await? {
-                        repair.unlinked.extend(targets);
+                Chunks::Forgotten(first) => {
+                    if Box::pin(self.settle_forgotten(reading, &first, positions)).await? {
+                        repair.unlinked.extend(first.targets);
                         repair.purge |= first.purge;
                     }
                 }
             }
         }
         Ok(incomplete)
+    }
+
+    /// Takes out of a repair that was stored at `millis` what would undo the calls that have come since.
+    pub(super) async fn drop_overtaken(
+        &self,
+        reading: &Reading<'_>,
+        repair: &mut Repair<'_>,
+        millis: u64,
+    ) -> Result<(), Failure> {
+        for mut chunks in std::mem::take(&mut repair.chunks) {
+            match &mut chunks {
+                Chunks::Revised(revisions) => {
+                    let had_purge = self.last_purges(reading).await? != repair.last_purges;
+                    for revision in revisions {
+                        Box::pin(self.keep_unwritten(reading, revision, had_purge)).await?;
+                    }
+                }
+                Chunks::Forgotten(first) => {
+                    repair.unlinked.append(&mut first.targets);
+                    let read = &mut Positions::default();
+                    let left = self.all_chunks(reading, &first.id, false, read).await?;
+                    // An import may bring later chunks before their first one.
+                    let newest = left.iter().map(|it| it.updated_millis).max();
+                    if newest.is_none_or(|it| it > millis as i64) {
+                        continue;
+                    }
+                }
+                Chunks::Imported(_) | Chunks::Merged(_) | Chunks::Listed(_) => {}
+            }
+            repair.chunks.push(chunks);
+        }
+        Ok(())
+    }
+
+    /// The sequence of the last purge in each partition that has had one.
+    pub(super) async fn last_purges(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<BTreeMap<PartitionId, u64>, Failure> {
+        let answers = self.ask_all(reading, StatusQuery::default()).await?;
+        let places = reading.space.partitions.iter().zip(answers);
+        let purges = places.map(|(place, status)| (place.id, status.purge_last));
+        Ok(purges.filter(|(_, last)| *last > 0).collect())
     }
 }

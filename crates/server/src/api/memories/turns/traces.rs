@@ -19,6 +19,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
+use crate::api::memories::documents::has_marks;
 use crate::api::memories::update::over_limit;
 
 /// Traces that one message holds. It keeps the first and the last, and the positions between those are vacant.
@@ -40,24 +41,29 @@ fn needs_trace(memory: &v1::Memory, marks: &MessageMarks) -> bool {
 }
 
 impl MemoriesRoom {
-    /// As [`Self::trace_messages`], for the memory that a request forgets.
+    /// As [`Self::trace_messages`], for the memory that a request forgets. Returns whether that may be a chunk or a
+    /// message, which saves the caller a read.
     pub(in crate::api) async fn trace_message(
         &self,
         reading: &Reading<'_>,
         request: &v1::ForgetRequest,
-    ) {
+    ) -> bool {
         if reading.space.text.is_none() {
-            return;
+            return false;
         }
         let (ids, mut positions) = ([request.id.clone()], Positions::default());
         let found = self.stored(reading, &ids, false, &mut positions).await;
-        let mut found = Vec::from_iter(found.unwrap_or_default().into_values());
+        let Ok(found) = found else {
+            return true;
+        };
+        let mut found = Vec::from_iter(found.into_values());
         found.retain(|it| {
             request
                 .expected_version
                 .is_none_or(|version| version == it.version)
         });
         self.trace_messages(reading, &found).await;
+        found.iter().any(has_marks)
     }
 
     /// Forgetting must work on a full disk and while other partitions are down, so a failure is only logged.

@@ -1,0 +1,304 @@
+//! Intents: files that describe a repair, so that it is finished even if its call fails or its node stops.
+//!
+//! A call stores one before it writes, and removes it after the repair. The job `repairs` takes over each that is
+//! dropped instead, or found at the start. They are files because they hold text, which must not outlast a purge.
+
+use std::io;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use engram_cluster::seams::Disk;
+use engram_core::backoff::Backoff;
+use engram_core::scope::Scope;
+use engram_core::types::{MemoryHash, SpaceId};
+use engram_proto::convert::{decode_record, encode_record};
+use futures::StreamExt as _;
+use futures::channel::mpsc::{UnboundedSender, unbounded};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+use super::Repair;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::{Reading, linearizable};
+use crate::api::base::status;
+use crate::api::base::token::Positions;
+use crate::api::memories::MemoriesRoom;
+use crate::api::{WAIT_DEFAULT, WAIT_MAX};
+
+const JOB: &str = "repairs";
+/// Intents of a node. Further writes go without one.
+const PENDING_REPAIRS_MAX: usize = 4_096;
+/// Repairs that the job runs at once.
+const RESUMED_REPAIRS_MAX: usize = 4;
+/// Before each attempt. The first pause lets a client's own repetition go ahead.
+const PAUSES: Backoff = Backoff::doubling(Duration::from_secs(1)).up_to(Duration::from_secs(30));
+/// A write that got no answer may apply after its repair, so the job repairs once more after this time.
+const LATE_WRITE_WAIT: Duration = Duration::from_secs(10);
+
+/// The intents of a node.
+pub(in crate::api::memories) struct Intents {
+    directory: PathBuf,
+    places: Arc<Semaphore>,
+    job: UnboundedSender<Pending>,
+}
+
+struct Pending {
+    path: PathBuf,
+    _place: Option<OwnedSemaphorePermit>,
+}
+
+/// Hands its repair to the job when it is dropped. The default has none.
+#[derive(Default)]
+#[must_use]
+pub(in crate::api) struct Intent(Option<(Pending, UnboundedSender<Pending>)>);
+
+impl Drop for Intent {
+    fn drop(&mut self) {
+        if let Some((pending, job)) = self.0.take() {
+            // If the job has stopped, the next start finds the file.
+            drop(job.unbounded_send(pending));
+        }
+    }
+}
+
+impl Intents {
+    fn intent(&self, name: &str, _place: Option<OwnedSemaphorePermit>) -> Intent {
+        let path = self.directory.join(name);
+        Intent(Some((Pending { path, _place }, self.job.clone())))
+    }
+
+    fn place(&self) -> Option<OwnedSemaphorePermit> {
+        Arc::clone(&self.places).try_acquire_owned().ok()
+    }
+}
+
+/// A file holds this versioned record, and then its BLAKE3 hash.
+#[derive(Serialize, Deserialize)]
+struct Record<R> {
+    space: SpaceId,
+    scope: Option<String>,
+    millis: u64,
+    /// The sources of [`Repair::lost_links`].
+    lost_sources: Vec<MemoryHash>,
+    repair: R,
+}
+
+/// Blocks.
+fn read(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    io::Read::read_to_end(&mut disk.open_file(path)?, &mut bytes)?;
+    Ok(bytes)
+}
+
+fn decode(bytes: &[u8]) -> Option<Record<Repair<'static>>> {
+    let parts = bytes.split_last_chunk::<{ blake3::OUT_LEN }>();
+    let intact = parts.filter(|(record, hash)| blake3::hash(record).as_bytes() == *hash);
+    decode_record(intact?.0).ok()
+}
+
+impl MemoriesRoom {
+    /// Stores the repair, unless it is empty. It never fails, because forgetting must work on a full disk.
+    pub(in crate::api) async fn intend(&self, space: &SpaceRecord, repair: &Repair<'_>) -> Intent {
+        let is_due = space.text.is_some() && !repair.is_empty();
+        let Some(intents) = self.state.intents.get().filter(|_| is_due) else {
+            return Intent::default();
+        };
+        let Some(place) = intents.place() else {
+            self.report_unstored("too many repairs are pending");
+            return Intent::default();
+        };
+        let seams = self.router().seams();
+        let mut bytes = Vec::from(encode_record(&Record {
+            space: space.config.space,
+            scope: space.scope().map(|it| it.name().to_owned()),
+            millis: seams.clock.wall_millis(),
+            lost_sources: repair.lost_links.iter().map(|it| it.0).collect(),
+            repair,
+        }));
+        let name = format!("{:032x}", u128::from_be_bytes(seams.random_id()));
+        let (disk, path) = (Arc::clone(&seams.disk), intents.directory.join(&name));
+        let intent = intents.intent(&name, Some(place));
+        // The work owns the intent, so that a cancelled call hands it over only once the file exists.
+        let store = move || {
+            let hash = blake3::hash(&bytes);
+            bytes.extend_from_slice(hash.as_bytes());
+            (disk.write_file(&path, &bytes), intent)
+        };
+        let (stored, mut intent) = seams.blocking(store).await;
+        if let Err(error) = stored {
+            self.report_unstored(&error.to_string());
+            self.discard(&mut intent).await;
+        }
+        intent
+    }
+
+    fn report_unstored(&self, cause: &str) {
+        tracing::debug!(cause, "a repair is not stored, so it cannot be resumed");
+        self.job(JOB).record_failure();
+    }
+
+    /// Removes an intent whose repair is done, or is not needed.
+    pub(in crate::api) async fn discard(&self, intent: &mut Intent) {
+        let Some(path) = intent.0.as_ref().map(|(it, _)| it.path.clone()) else {
+            return;
+        };
+        if self.remove_intent(path).await.is_ok() {
+            intent.0 = None;
+        }
+    }
+
+    /// Only for a single write: of several, another may have been applied.
+    pub(in crate::api) async fn discard_if_refused(
+        &self,
+        intent: &mut Intent,
+        failure: Option<&Failure>,
+    ) {
+        if failure.is_some_and(status::is_not_applied) {
+            self.discard(intent).await;
+        }
+    }
+
+    /// Runs the repair, and removes its intent if that succeeds.
+    pub(in crate::api) async fn fulfil(
+        &self,
+        reading: &Reading<'_>,
+        (repair, mut intent): (Repair<'_>, Intent),
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        self.repair(reading, repair, positions).await?;
+        self.discard(&mut intent).await;
+        Ok(())
+    }
+
+    async fn remove_intent(&self, path: PathBuf) -> io::Result<()> {
+        let seams = self.router().seams();
+        let disk = Arc::clone(&seams.disk);
+        seams.blocking(move || disk.remove_file(&path)).await
+    }
+
+    /// Starts the job. Until then, writes store no intents.
+    pub(crate) fn start_repairs(&self, data_dir: &Path) {
+        let (job, dropped) = unbounded();
+        self.state.intents.get_or_init(|| Intents {
+            directory: data_dir.join("repairs"),
+            places: Arc::new(Semaphore::new(PENDING_REPAIRS_MAX)),
+            job,
+        });
+        let (room, turns) = (self.clone(), Arc::new(Semaphore::new(RESUMED_REPAIRS_MAX)));
+        let resume =
+            move |pending: Pending| room.clone().resume_intent(pending, Arc::clone(&turns));
+        self.job(JOB)
+            .spawn(Box::pin(dropped.for_each_concurrent(None, resume)));
+    }
+
+    /// Hands what an earlier process has left to the job. Comes before the first call.
+    pub(crate) async fn resume_repairs(&self) {
+        drop(self.stored_intents().await);
+    }
+
+    /// As [`Self::resume_repairs`], but first tries each at once. For a single node that has applied its logs, so
+    /// that no write can come late.
+    #[cfg_attr(not(feature = "rocksdb"), allow(dead_code))]
+    pub(crate) async fn finish_repairs(&self) {
+        let deadline = self.router().deadline(WAIT_DEFAULT);
+        for mut intent in self.stored_intents().await {
+            if let Some((pending, _)) = &intent.0
+                && self.attempt_repair(&pending.path, deadline).await
+            {
+                self.discard(&mut intent).await;
+            }
+        }
+    }
+
+    async fn stored_intents(&self) -> Vec<Intent> {
+        let Some(intents) = self.state.intents.get() else {
+            return Vec::new();
+        };
+        let seams = self.router().seams();
+        let (disk, directory) = (Arc::clone(&seams.disk), intents.directory.clone());
+        let names = seams.blocking(move || disk.list_files(&directory)).await;
+        let names = names.unwrap_or_else(|error| {
+            tracing::warn!(%error, "the pending repairs cannot be listed");
+            Vec::new()
+        });
+        Vec::from_iter(names.iter().map(|it| intents.intent(it, intents.place())))
+    }
+
+    async fn resume_intent(self, pending: Pending, turns: Arc<Semaphore>) {
+        let router = self.router();
+        for wait in [Duration::ZERO, LATE_WRITE_WAIT] {
+            for attempt in 0..u32::MAX {
+                router
+                    .seams()
+                    .clock
+                    .sleep(PAUSES.pause(attempt).max(wait))
+                    .await;
+                let _turn = turns.acquire().await;
+                if self
+                    .attempt_repair(&pending.path, router.deadline(WAIT_MAX))
+                    .await
+                {
+                    break;
+                }
+            }
+        }
+        if let Err(error) = self.remove_intent(pending.path).await {
+            tracing::warn!(%error, "the file of a finished repair stays until the next start");
+        }
+    }
+
+    /// False if another attempt is needed.
+    async fn attempt_repair(&self, path: &Path, deadline: Deadline) -> bool {
+        let job = self.job(JOB);
+        let _run = job.begin_run();
+        let Err(failure) = Box::pin(self.replay_intent(path.to_owned(), deadline)).await else {
+            return true;
+        };
+        job.record_failure();
+        let is_permanent = status::is_permanent(&failure);
+        match is_permanent {
+            true => {
+                tracing::warn!(%failure, "the repair of a document is refused, and is given up")
+            }
+            false => tracing::debug!(%failure, "the repair of a document has failed"),
+        }
+        is_permanent
+    }
+
+    async fn replay_intent(&self, path: PathBuf, deadline: Deadline) -> Result<(), Failure> {
+        let seams = self.router().seams();
+        let disk = Arc::clone(&seams.disk);
+        let bytes = match seams.blocking(move || read(disk.as_ref(), &path)).await {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            bytes => bytes.map_err(|error| Failure::Disk(error.to_string()))?,
+        };
+        let Some(record) = decode(&bytes) else {
+            tracing::warn!("the file of a pending repair is damaged, so the repair is given up");
+            return Ok(());
+        };
+        // After a start, the map may not have the space or its keyword index yet.
+        let is_current = Box::pin(self.router().confirm_map(deadline.left(seams))).await;
+        let space = match self.space_with_id(record.space) {
+            Ok(space) if space.text.is_some() => space,
+            _ if is_current => return Ok(()),
+            _ => {
+                return Err(Failure::UnknownSpace {
+                    name: record.space.to_string(),
+                });
+            }
+        };
+        let scope = record.scope.and_then(|name| Scope::new(&name).ok());
+        let space = space.narrowed_to(scope.as_ref());
+        let (reading, mut repair) = (linearizable(&space, deadline), record.repair);
+        let positions = &mut Positions::default();
+        let documents = self
+            .documents_of_chunks(&reading, &record.lost_sources, positions)
+            .await?;
+        repair.stale.extend(documents);
+        Box::pin(self.drop_overtaken(&reading, &mut repair, record.millis)).await?;
+        self.repair(&reading, repair, positions).await.map(drop)
+    }
+}
