@@ -90,7 +90,7 @@ impl MemoriesRoom {
             purge,
         }));
         let may_have_marks = Box::pin(self.trace_message(&reading, &request)).await;
-        let mut intent = match may_have_marks {
+        let mut intent = match may_have_marks && !purge {
             true => self.intend(&space, &repair).await,
             false => Intent::default(),
         };

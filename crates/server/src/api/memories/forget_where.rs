@@ -20,9 +20,9 @@ use futures::future::join_all;
 
 use super::MemoriesRoom;
 use super::content::names::without_names;
-use super::documents::{Forgotten, has_marks, is_first_chunk, is_part_of_document};
+use super::documents::{has_marks, is_first_chunk, is_part_of_document};
 use super::list::PageQuery;
-use super::pipeline::{Chunks, Intent, Repair, by_home};
+use super::pipeline::{Intent, Repair, by_home};
 use super::purge::{Spared, derivation_of};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -135,9 +135,12 @@ impl MemoriesRoom {
                     .await?;
             }
             Box::pin(self.trace_messages(reading, &page.memories)).await;
-            let intent = self
-                .intend_page(reading, &page.memories, &targets, request.purge)
-                .await;
+            let mut repair = Repair::of_names(targets);
+            repair.purge = request.purge;
+            let intent = match !request.purge && page.memories.iter().any(has_marks) {
+                true => self.intend(reading.space, &repair).await,
+                false => Intent::default(),
+            };
             self.forget_listed(reading, request, &page.memories, progress)
                 .await?;
             if request.purge {
@@ -147,8 +150,6 @@ impl MemoriesRoom {
                     Box::pin(self.purge_semantics_of(reading, &ids, &spared)).await?;
                 Box::pin(self.purge_other_chunks(reading, &page.memories, progress)).await?;
             }
-            let mut repair = Repair::of_names(targets);
-            repair.purge = request.purge;
             self.fulfil(reading, (repair, intent), &mut progress.positions)
                 .await?;
             query.after = page.next;
@@ -170,27 +171,6 @@ impl MemoriesRoom {
             }
         }
         Ok(false)
-    }
-
-    /// Stores what the filter cannot find once the page is gone: its names and, for a purge, its later chunks.
-    async fn intend_page(
-        &self,
-        reading: &Reading<'_>,
-        listed: &[v1::Memory],
-        targets: &[MemoryHash],
-        purge: bool,
-    ) -> Intent {
-        if !listed.iter().any(has_marks) {
-            return Intent::default();
-        }
-        let mut repair = Repair::of_names(targets.to_vec());
-        for memory in listed {
-            if purge && is_first_chunk(memory) && is_part_of_document(memory) {
-                let first = Forgotten::detached(memory.id.clone());
-                repair.chunks.push(Chunks::Forgotten(first));
-            }
-        }
-        self.intend(reading.space, &repair).await
     }
 
     /// Semantic memories outside a scope may stand for episodes of it that neither exist nor are in history.

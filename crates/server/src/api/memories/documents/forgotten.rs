@@ -18,8 +18,6 @@ pub(in crate::api) struct Forgotten {
     /// What it had linked to.
     pub targets: Vec<MemoryHash>,
     pub detach: bool,
-    /// A resumed repair only forgets: a late purge would erase what history and branches have gained since.
-    #[serde(skip)]
     pub purge: bool,
 }
 

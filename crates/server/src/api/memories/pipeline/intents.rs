@@ -2,6 +2,7 @@
 //!
 //! A call stores one before it writes, and removes it after the repair. The job `repairs` takes over each that is
 //! dropped instead, or found at the start. They are files because they hold text, which must not outlast a purge.
+//! A purge stores none: resumed late it would erase too much, and its repetition needs the chunks that are left.
 
 use std::io;
 use std::path::{Path, PathBuf};

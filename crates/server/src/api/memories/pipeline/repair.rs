@@ -53,8 +53,7 @@ pub(in crate::api) struct Repair<'a> {
     pub unlinked_by_push: BTreeSet<MemoryHash>,
     /// The targets of removed links. Those that are names go, unless another memory links to them.
     pub unlinked: Vec<MemoryHash>,
-    /// Whether these names are purged. A resumed repair only forgets them.
-    #[serde(skip)]
+    /// Whether these names are purged.
     pub purge: bool,
     /// Held in the quota for the new chunks and names.
     #[serde(skip)]

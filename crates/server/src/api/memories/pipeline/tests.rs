@@ -327,3 +327,15 @@ async fn a_forget_works_if_no_intent_can_be_stored() {
     node.assert_has(0, &[]).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failed_purge_leaves_its_chunks_to_the_repetition() {
+    let node = Node::with(&long(), 4).await;
+    node.allow_repairs(0);
+    assert!(!node.forget("d", true).await);
+    assert!(node.intents().is_empty());
+    node.allow_repairs(i64::MAX);
+    assert!(node.forget("d", true).await);
+    node.assert_has(0, &[]).await;
+    node.stop().await;
+}

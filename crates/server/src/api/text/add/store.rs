@@ -21,8 +21,7 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::unfit;
-use crate::api::memories::documents::Forgotten;
-use crate::api::memories::pipeline::{Chunks, Repair};
+use crate::api::memories::pipeline::Repair;
 use crate::api::text::TextRoom;
 
 /// The operations of steps 1 to 3.
@@ -183,18 +182,8 @@ impl TextRoom {
     ) -> Result<Vec<OpOutcome>, Failure> {
         let (space, deadline) = (reading.space, reading.deadline);
         let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
-        let mut repair = Repair::of_names(self.targets_of(reading, &replaced).await?);
-        for op in &steps.first {
-            if let Op::Forget(first) = op {
-                repair.chunks.push(Chunks::Forgotten(Forgotten {
-                    detach: false,
-                    ..Forgotten::detached(first.id.to_string())
-                }));
-            }
-        }
+        let repair = Repair::of_names(self.targets_of(reading, &replaced).await?);
         let intent = self.intend(space, &repair).await;
-        // Unless the call is interrupted, step 3 removes these chunks.
-        repair.chunks.clear();
         self.create_names(reading, steps.names, positions).await?;
         let first = self
             .write_all(space, steps.first, deadline, positions)
