@@ -48,7 +48,7 @@ struct State {
     consolidations: consolidate::Consolidations,
     intents: OnceLock<pipeline::Intents>,
     /// Repairs that may begin before all others fail.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "rocksdb"))]
     repairs_left: std::sync::atomic::AtomicI64,
 }
 
@@ -59,7 +59,7 @@ impl MemoriesRoom {
             loads: Semaphore::new(load::LOADS_MAX),
             consolidations: Default::default(),
             intents: OnceLock::new(),
-            #[cfg(test)]
+            #[cfg(all(test, feature = "rocksdb"))]
             repairs_left: i64::MAX.into(),
         };
         Self {

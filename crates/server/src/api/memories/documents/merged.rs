@@ -78,10 +78,8 @@ impl MemoriesRoom {
             Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
             stale.insert(document.id.clone());
         }
-        stale.extend(
-            self.documents_of_chunks(target, merged.dropped, positions)
-                .await?,
-        );
+        let documents = self.documents_of_chunks(target, merged.dropped, positions);
+        stale.extend(documents.await?);
         Ok(())
     }
 

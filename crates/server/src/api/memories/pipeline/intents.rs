@@ -35,7 +35,7 @@ const PENDING_REPAIRS_MAX: usize = 4_096;
 /// Repairs that the job runs at once.
 const RESUMED_REPAIRS_MAX: usize = 4;
 /// Before each attempt. The first pause lets a client's own repetition go ahead.
-const PAUSES: Backoff = Backoff::doubling(Duration::from_secs(1)).up_to(Duration::from_secs(30));
+const PAUSES: Backoff = Backoff::doubling(Duration::from_secs(1)).up_to(Duration::from_secs(10));
 /// A write that got no answer may apply after its repair, so the job repairs once more after this time.
 const LATE_WRITE_WAIT: Duration = Duration::from_secs(10);
 
@@ -48,31 +48,30 @@ pub(in crate::api::memories) struct Intents {
 
 struct Pending {
     path: PathBuf,
-    _place: Option<OwnedSemaphorePermit>,
+    place: Option<OwnedSemaphorePermit>,
+    job: UnboundedSender<Pending>,
 }
 
 /// Hands its repair to the job when it is dropped. The default has none.
 #[derive(Default)]
 #[must_use]
-pub(in crate::api) struct Intent(Option<(Pending, UnboundedSender<Pending>)>);
+pub(in crate::api) struct Intent(Option<Pending>);
 
 impl Drop for Intent {
     fn drop(&mut self) {
-        if let Some((pending, job)) = self.0.take() {
+        if let Some(pending) = self.0.take() {
             // If the job has stopped, the next start finds the file.
+            let job = pending.job.clone();
             drop(job.unbounded_send(pending));
         }
     }
 }
 
 impl Intents {
-    fn intent(&self, name: &str, _place: Option<OwnedSemaphorePermit>) -> Intent {
-        let path = self.directory.join(name);
-        Intent(Some((Pending { path, _place }, self.job.clone())))
-    }
-
-    fn place(&self) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.places).try_acquire_owned().ok()
+    fn pending(&self, name: &str) -> Pending {
+        let (path, job) = (self.directory.join(name), self.job.clone());
+        let place = Arc::clone(&self.places).try_acquire_owned().ok();
+        Pending { path, place, job }
     }
 }
 
@@ -107,10 +106,6 @@ impl MemoriesRoom {
         let Some(intents) = self.state.intents.get().filter(|_| is_due) else {
             return Intent::default();
         };
-        let Some(place) = intents.place() else {
-            self.report_unstored("too many repairs are pending");
-            return Intent::default();
-        };
         let seams = self.router().seams();
         let mut bytes = Vec::from(encode_record(&Record {
             space: space.config.space,
@@ -119,34 +114,31 @@ impl MemoriesRoom {
             lost_sources: repair.lost_links.iter().map(|it| it.0).collect(),
             repair,
         }));
-        let name = format!("{:032x}", u128::from_be_bytes(seams.random_id()));
-        let (disk, path) = (Arc::clone(&seams.disk), intents.directory.join(&name));
-        let intent = intents.intent(&name, Some(place));
-        // The work owns the intent, so that a cancelled call hands it over only once the file exists.
-        let store = move || {
+        let random = u128::from_be_bytes(seams.random_id());
+        let pending = intents.pending(&format!("{}-{random:032x}", space.config.space));
+        // The work makes the intent, so that a cancelled call hands it over only once the file exists.
+        let stored = self.on_disk(move |disk| {
+            if pending.place.is_none() {
+                return Err(io::Error::other("too many repairs are pending"));
+            }
             let hash = blake3::hash(&bytes);
             bytes.extend_from_slice(hash.as_bytes());
-            (disk.write_file(&path, &bytes), intent)
-        };
-        let (stored, mut intent) = seams.blocking(store).await;
-        if let Err(error) = stored {
-            self.report_unstored(&error.to_string());
-            self.discard(&mut intent).await;
-        }
-        intent
+            let written = disk.write_file(&pending.path, &bytes);
+            written.inspect_err(|_| drop(disk.remove_file(&pending.path)))?;
+            Ok(Intent(Some(pending)))
+        });
+        stored.await.unwrap_or_else(|error| {
+            tracing::debug!(%error, "a repair is not stored, so it cannot be resumed");
+            self.job(JOB).record_failure();
+            Intent::default()
+        })
     }
 
-    fn report_unstored(&self, cause: &str) {
-        tracing::debug!(cause, "a repair is not stored, so it cannot be resumed");
-        self.job(JOB).record_failure();
-    }
-
-    /// Removes an intent whose repair is done, or is not needed.
+    /// Removes an intent whose repair is done, or is not needed. If that fails, the job takes it.
     pub(in crate::api) async fn discard(&self, intent: &mut Intent) {
-        let Some(path) = intent.0.as_ref().map(|(it, _)| it.path.clone()) else {
-            return;
-        };
-        if self.remove_intent(path).await.is_ok() {
+        if let Some(path) = intent.0.as_ref().map(|it| it.path.clone())
+            && self.on_disk(move |it| it.remove_file(&path)).await.is_ok()
+        {
             intent.0 = None;
         }
     }
@@ -174,10 +166,13 @@ impl MemoriesRoom {
         Ok(())
     }
 
-    async fn remove_intent(&self, path: PathBuf) -> io::Result<()> {
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Disk) -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
         let seams = self.router().seams();
         let disk = Arc::clone(&seams.disk);
-        seams.blocking(move || disk.remove_file(&path)).await
+        seams.blocking(move || work(disk.as_ref())).await
     }
 
     /// Starts the job. Until then, writes store no intents.
@@ -206,7 +201,7 @@ impl MemoriesRoom {
     pub(crate) async fn finish_repairs(&self) {
         let deadline = self.router().deadline(WAIT_DEFAULT);
         for mut intent in self.stored_intents().await {
-            if let Some((pending, _)) = &intent.0
+            if let Some(pending) = &intent.0
                 && self.attempt_repair(&pending.path, deadline).await
             {
                 self.discard(&mut intent).await;
@@ -218,37 +213,28 @@ impl MemoriesRoom {
         let Some(intents) = self.state.intents.get() else {
             return Vec::new();
         };
-        let seams = self.router().seams();
-        let (disk, directory) = (Arc::clone(&seams.disk), intents.directory.clone());
-        let names = seams.blocking(move || disk.list_files(&directory)).await;
+        let directory = intents.directory.clone();
+        let names = self.on_disk(move |disk| disk.list_files(&directory)).await;
         let names = names.unwrap_or_else(|error| {
             tracing::warn!(%error, "the pending repairs cannot be listed");
             Vec::new()
         });
-        Vec::from_iter(names.iter().map(|it| intents.intent(it, intents.place())))
+        Vec::from_iter(names.iter().map(|it| Intent(Some(intents.pending(it)))))
     }
 
     async fn resume_intent(self, pending: Pending, turns: Arc<Semaphore>) {
-        let router = self.router();
+        let clock = &self.router().seams().clock;
         for wait in [Duration::ZERO, LATE_WRITE_WAIT] {
             for attempt in 0..u32::MAX {
-                router
-                    .seams()
-                    .clock
-                    .sleep(PAUSES.pause(attempt).max(wait))
-                    .await;
+                clock.sleep(PAUSES.pause(attempt).max(wait)).await;
                 let _turn = turns.acquire().await;
-                if self
-                    .attempt_repair(&pending.path, router.deadline(WAIT_MAX))
-                    .await
-                {
+                let deadline = self.router().deadline(WAIT_MAX);
+                if self.attempt_repair(&pending.path, deadline).await {
                     break;
                 }
             }
         }
-        if let Err(error) = self.remove_intent(pending.path).await {
-            tracing::warn!(%error, "the file of a finished repair stays until the next start");
-        }
+        self.discard(&mut Intent(Some(pending))).await;
     }
 
     /// False if another attempt is needed.
@@ -261,9 +247,7 @@ impl MemoriesRoom {
         job.record_failure();
         let is_permanent = status::is_permanent(&failure);
         match is_permanent {
-            true => {
-                tracing::warn!(%failure, "the repair of a document is refused, and is given up")
-            }
+            true => tracing::warn!(%failure, "the repair of a document is given up"),
             false => tracing::debug!(%failure, "the repair of a document has failed"),
         }
         is_permanent
@@ -271,8 +255,7 @@ impl MemoriesRoom {
 
     async fn replay_intent(&self, path: PathBuf, deadline: Deadline) -> Result<(), Failure> {
         let seams = self.router().seams();
-        let disk = Arc::clone(&seams.disk);
-        let bytes = match seams.blocking(move || read(disk.as_ref(), &path)).await {
+        let bytes = match self.on_disk(move |disk| read(disk, &path)).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
             bytes => bytes.map_err(|error| Failure::Disk(error.to_string()))?,
         };
@@ -285,11 +268,7 @@ impl MemoriesRoom {
         let space = match self.space_with_id(record.space) {
             Ok(space) if space.text.is_some() => space,
             _ if is_current => return Ok(()),
-            _ => {
-                return Err(Failure::UnknownSpace {
-                    name: record.space.to_string(),
-                });
-            }
+            _ => return Err(Failure::Internal("the cluster map may be old".into())),
         };
         let scope = record.scope.and_then(|name| Scope::new(&name).ok());
         let space = space.narrowed_to(scope.as_ref());

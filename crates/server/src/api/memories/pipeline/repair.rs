@@ -100,15 +100,8 @@ impl MemoriesRoom {
             if reading.space.text.is_none() {
                 return Ok(Vec::new());
             }
-            #[cfg(test)]
-            if self
-                .state
-                .repairs_left
-                .fetch_sub(1, std::sync::atomic::Ordering::SeqCst)
-                <= 0
-            {
-                return Err(Failure::Internal("the test interrupts the repair".into()));
-            }
+            #[cfg(all(test, feature = "rocksdb"))]
+            self.count_repair()?;
             let incomplete = self.repair_chunks(reading, &mut repair, positions).await?;
 
             Box::pin(self.restore_links(reading, repair.lost_links)).await?;

@@ -17,6 +17,7 @@ use engram_proto::v1::text_client::TextClient;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
+use crate::api::base::failure::Failure;
 use crate::api::memories::MemoriesRoom;
 use crate::embedding::Hashed;
 use crate::server::{Server, start_with_embedders};
@@ -24,6 +25,15 @@ use crate::server::{Server, start_with_embedders};
 const SHORT: &str = "a letter by Ada Byron";
 const OLD_NAME: &str = "name:ada byron";
 const NEW_NAME: &str = "name:grace hopper";
+
+impl MemoriesRoom {
+    pub(super) fn count_repair(&self) -> Result<(), Failure> {
+        match self.state.repairs_left.fetch_sub(1, Ordering::SeqCst) {
+            1.. => Ok(()),
+            _ => Err(Failure::Internal("the test interrupts the repair".into())),
+        }
+    }
+}
 
 /// A text of three chunks.
 fn long() -> String {
