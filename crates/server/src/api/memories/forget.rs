@@ -83,13 +83,18 @@ impl MemoriesRoom {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
             Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
         }
+        let may_have_marks = Box::pin(self.trace_message(&reading, &request)).await;
+        let newest_millis = match may_have_marks && !purge {
+            true => self.newest_chunk_millis(&reading, &request.id).await?,
+            false => None,
+        };
         let repair = Repair::of_chunks(Chunks::Forgotten(Forgotten {
             id: request.id.clone(),
             targets,
-            detach: detaching.is_some(),
+            detach,
             purge,
+            newest_millis,
         }));
-        let may_have_marks = Box::pin(self.trace_message(&reading, &request)).await;
         let mut intent = match may_have_marks && !purge {
             true => self.intend(&space, &repair).await,
             false => Intent::default(),

@@ -61,8 +61,10 @@ impl QueryRoom {
         let staged = self.stage(&space, ops, door, deadline).await?;
         draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
         let mut repair = staged.repair;
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         for id in &draft.orphans.documents {
-            let first = Forgotten::detached(id.to_string());
+            let mut first = Forgotten::detached(id.to_string());
+            first.newest_millis = self.newest_chunk_millis(&reading, &first.id).await?;
             repair.chunks.push(Chunks::Forgotten(first));
         }
         repair.unlinked.extend(&draft.orphans.names);
@@ -71,7 +73,6 @@ impl QueryRoom {
         self.discard_if_refused(&mut intent, committed.as_ref().err())
             .await;
         let mut positions = committed?;
-        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let repaired = self
             .fulfil(&reading, (repair, intent), &mut positions)
             .await;

@@ -12,27 +12,39 @@ use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::Spared;
 
 /// A forgotten memory that may have been the first chunk of a document.
-#[derive(Serialize, Deserialize)]
+#[derive(Default, Serialize, Deserialize)]
 pub(in crate::api) struct Forgotten {
     pub id: String,
     /// What it had linked to.
     pub targets: Vec<MemoryHash>,
     pub detach: bool,
     pub purge: bool,
+    /// For an intent: [`MemoriesRoom::newest_chunk_millis`] before the write.
+    pub newest_millis: Option<i64>,
 }
 
 impl Forgotten {
     pub fn detached(id: String) -> Self {
         Self {
             id,
-            targets: Vec::new(),
             detach: true,
-            purge: false,
+            ..Self::default()
         }
     }
 }
 
 impl MemoriesRoom {
+    /// When a chunk of the document was last written. The primaries' clocks count, which may differ from this node's.
+    pub(in crate::api) async fn newest_chunk_millis(
+        &self,
+        reading: &Reading<'_>,
+        id: &str,
+    ) -> Result<Option<i64>, Failure> {
+        let positions = &mut Positions::default();
+        let chunks = Box::pin(self.all_chunks(reading, id, false, positions)).await?;
+        Ok(chunks.iter().map(|it| it.updated_millis).max())
+    }
+
     /// False if the document was added again: a delayed repetition must not take it apart.
     pub(in crate::api::memories) async fn settle_forgotten(
         &self,

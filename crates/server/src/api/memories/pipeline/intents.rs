@@ -80,7 +80,6 @@ impl Intents {
 struct Record<R> {
     space: SpaceId,
     scope: Option<String>,
-    millis: u64,
     /// The sources of [`Repair::lost_links`].
     lost_sources: Vec<MemoryHash>,
     repair: R,
@@ -110,7 +109,6 @@ impl MemoriesRoom {
         let mut bytes = Vec::from(encode_record(&Record {
             space: space.config.space,
             scope: space.scope().map(|it| it.name().to_owned()),
-            millis: seams.clock.wall_millis(),
             lost_sources: repair.lost_links.iter().map(|it| it.0).collect(),
             repair,
         }));
@@ -278,7 +276,7 @@ impl MemoriesRoom {
             .documents_of_chunks(&reading, &record.lost_sources, positions)
             .await?;
         repair.stale.extend(documents);
-        Box::pin(self.drop_overtaken(&reading, &mut repair, record.millis)).await?;
+        Box::pin(self.drop_overtaken(&reading, &mut repair)).await?;
         self.repair(&reading, repair, positions).await.map(drop)
     }
 }

@@ -160,12 +160,11 @@ impl MemoriesRoom {
         Ok(incomplete)
     }
 
-    /// Takes out of a repair that was stored at `millis` what would undo the calls that have come since.
+    /// Takes out of a resumed repair what would undo the calls that have come since.
     pub(super) async fn drop_overtaken(
         &self,
         reading: &Reading<'_>,
         repair: &mut Repair<'_>,
-        millis: u64,
     ) -> Result<(), Failure> {
         for mut chunks in std::mem::take(&mut repair.chunks) {
             match &mut chunks {
@@ -177,11 +176,8 @@ impl MemoriesRoom {
                 }
                 Chunks::Forgotten(first) => {
                     repair.unlinked.append(&mut first.targets);
-                    let read = &mut Positions::default();
-                    let left = self.all_chunks(reading, &first.id, false, read).await?;
                     // An import may bring later chunks before their first one.
-                    let newest = left.iter().map(|it| it.updated_millis).max();
-                    if newest.is_none_or(|it| it > millis as i64) {
+                    if self.newest_chunk_millis(reading, &first.id).await? > first.newest_millis {
                         continue;
                     }
                 }
