@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op, Remember, Update, Write};
 use engram_core::text::document::{DOCUMENT, PROPERTY};
-use engram_core::types::{MemoryHash, PropertyValue, Unit, Value, Values};
+use engram_core::types::{HashSlot, MemoryHash, PropertyValue, Unit, Value, Values};
 use engram_core::value::join_properties;
 use engram_proto::convert::properties_from_api;
 use engram_proto::{log, v1};
@@ -17,6 +17,7 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::document::{Document, is_part_of_document, mark, marks_of};
+use super::forgotten::Forgotten;
 use super::imported::{exported_document, is_stored_as};
 use super::relink::MEMORIES_PER_READ;
 use crate::api::base::failure::{Failure, InputError};
@@ -323,24 +324,29 @@ impl MemoriesRoom {
         had_purge: bool,
     ) -> Result<(), Failure> {
         let (space, mut chunks) = (reading.space, std::mem::take(&mut revision.chunks));
-        // A purge leaves no sign of what it has removed.
-        if had_purge || chunks.is_empty() {
+        if chunks.is_empty() {
             return Ok(());
         }
-        let mut ids = Vec::from_iter(
-            chunks
-                .iter()
-                .filter_map(Op::memory)
-                .map(|it| it.id.to_string()),
-        );
-        ids.push(revision.id.clone());
+        let (first, positions) = (&revision.id, &mut Positions::default());
+        let mut ids = vec![first.clone()];
+        for op in &chunks {
+            ids.extend(op.memory().map(|it| it.id.to_string()));
+        }
         let hashes = Vec::from_iter(ids.iter().map(|id| MemoryHash::of(id)));
         let targets = BTreeSet::from_iter(self.targets_of(reading, &hashes).await?);
-        let existing = self
-            .existing(reading, ids, &mut Positions::default())
-            .await?;
-        // Chunks are linked to each other only once all are written.
-        if !existing.contains(&revision.id) || hashes.iter().any(|it| targets.contains(it)) {
+        let existing = self.existing(reading, ids, positions).await?;
+        if !existing.is_empty() && !existing.contains(first) {
+            // An earlier attempt has raced with a forget, and has written its chunks afterwards.
+            let asked = [(hashes[0], HashSlot::of(first))];
+            let forgotten = Forgotten {
+                id: first.clone(),
+                purge: had_purge && !self.purged_in_history(reading, &asked).await?.is_empty(),
+                ..Forgotten::default()
+            };
+            Box::pin(self.settle_forgotten(reading, &forgotten, positions)).await?;
+        }
+        // A purge leaves no sign of what it has removed. Chunks are linked to each other only once all are written.
+        if had_purge || !existing.contains(first) || hashes.iter().any(|it| targets.contains(it)) {
             return Ok(());
         }
         chunks.retain(|op| {

@@ -349,3 +349,17 @@ async fn a_failed_purge_leaves_its_chunks_to_the_repetition() {
     node.assert_has(0, &[]).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_update_removes_its_chunks_from_a_forgotten_document() {
+    let node = interrupted_growth().await;
+    let intent = node.take_intent();
+    node.replay(&intent).await;
+    // This leaves what a forget leaves that has looked for the chunks just before they were written.
+    node.allow_repairs(0);
+    assert!(!node.forget("d", false).await);
+    node.take_intent();
+    node.replay(&intent).await;
+    node.assert_has(0, &[]).await;
+    node.stop().await;
+}
