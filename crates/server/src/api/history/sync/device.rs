@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
-use engram_core::derivation::Derivation;
 use engram_core::device_sync::{
-    Conflict, ConflictsAfter, DeviceRead, EdgeOp, MemoryState, Model, Pending, Receive, Received,
-    SyncCommand, SyncOutcome, SyncQuestion, Ticks,
+    DeviceRead, EdgeOp, MemoryState, Model, Pending, Receive, Received, SyncCommand, SyncOutcome,
+    SyncQuestion, Ticks,
 };
 use engram_core::history::Policy;
 use engram_core::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
@@ -158,26 +157,6 @@ impl HistoryRoom {
         Ok((page, ticks))
     }
 
-    async fn sync_conflicts(
-        &self,
-        reading: &Reading<'_>,
-        after: ConflictsAfter,
-    ) -> Result<(Vec<Conflict>, ConflictsAfter), Failure> {
-        let places = reading.space.partitions.iter();
-        let mut places = places.skip_while(|place| after.is_some_and(|(id, _)| id != place.id));
-        let Some(place) = places.next() else {
-            return Ok((Vec::new(), None));
-        };
-        let question = SyncQuestion::Conflicts(after.and_then(|(_, hash)| hash));
-        let (page, has_more): (Vec<Conflict>, bool) =
-            self.ask_sync(reading, *place, &question).await?;
-        let next = match has_more {
-            true => Some((place.id, page.last().map(|conflict| conflict.theirs.hash))),
-            false => places.next().map(|place| (place.id, None)),
-        };
-        Ok((page, next))
-    }
-
     async fn receive(
         &self,
         space: &SpaceRecord,
@@ -193,8 +172,11 @@ impl HistoryRoom {
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
         Box::pin(self.contest_incoming(&reading, &memories)).await?;
         let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
-        let mut decided = Box::pin(self.opposed_by_forgets(&reading, &memories)).await?;
+        let mut decided = Box::pin(self.contested(&reading, &memories)).await?;
+        let mut intent = self.intend(space, &decided).await;
+        // The intent has only what is safe if no conflict is decided. The call will know that one was.
         let documents = memories.iter().filter_map(|state| state.document());
+        decided.spares_conflicts = false;
         decided.maybe_stale = Vec::from_iter(documents.map(ToString::to_string));
         let mut shares = Shares::new(space, receive);
         for version in accepted {
@@ -235,14 +217,17 @@ impl HistoryRoom {
         if received.resolved > 0 {
             let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
             settled.map_err(not_reattached)?;
-            self.repair_synced(&reading, decided).await?;
+            let positions = &mut Positions::default();
+            let repaired = self.repair(&reading, decided, positions).await;
+            repaired.map_err(not_relinked)?;
         }
+        self.discard(&mut intent).await;
         Ok(received)
     }
 
-    /// The repair of the memories that the device has changed and the hub has forgotten. Asked first: no read shows
-    /// the links of one that has lost against a forget.
-    async fn opposed_by_forgets(
+    /// The repair of the memories that the device has changed and the hub has forgotten or rewritten. Asked first:
+    /// no read shows the links of one that has lost against a forget.
+    async fn contested(
         &self,
         reading: &Reading<'_>,
         states: &[MemoryState],
@@ -250,21 +235,23 @@ impl HistoryRoom {
         if reading.space.text.is_none() {
             return Ok(Default::default());
         }
-        let is_forget = |it: &&MemoryState| it.image.is_none() && !it.is_outside;
-        let asked = Vec::from_iter(states.iter().filter(is_forget).map(|it| (it.hash, it.slot)));
+        let asked = Vec::from_iter(states.iter().map(|it| (it.hash, it.slot)));
         let mut versions = self.sync_versions(reading, &asked).await?;
         versions.retain(|_, it| it.is_pending);
-        let (changed, positions) = (
-            Vec::from_iter(versions.into_keys()),
-            &mut Positions::default(),
-        );
-        let ids = self.ids_of(reading, &changed, positions).await?;
-        let mut repair = Repair::of_names(self.targets_of(reading, &changed).await?);
-        repair.stale.extend(ids);
+        let (mut repair, mut forgotten) = (Repair::default(), Vec::new());
+        for state in states.iter().filter(|it| versions.contains_key(&it.hash)) {
+            (repair.maybe_stale).extend(state.document().map(ToString::to_string));
+            if state.image.is_none() && !state.is_outside {
+                forgotten.push(state.hash);
+            }
+        }
+        let positions = &mut Positions::default();
+        repair.stale = BTreeSet::from_iter(self.ids_of(reading, &forgotten, positions).await?);
+        repair.unlinked = self.targets_of(reading, &forgotten).await?;
+        repair.spares_conflicts = true;
         Ok(repair)
     }
 
-    /// The repair depends on how the conflicts were decided, so its intent comes after the write.
     pub(super) async fn repair_synced(
         &self,
         reading: &Reading<'_>,
@@ -287,40 +274,15 @@ impl HistoryRoom {
         let before = self.documents_in_conflict(&reading).await?;
         let hashes = Vec::from_iter(before.iter().map(|id| MemoryHash::of(id)));
         let mut repair = Repair::of_names(self.targets_of(&reading, &hashes).await?);
+        (repair.stale, repair.spares_conflicts) = (before, true);
+        let intent = self.intend(space, &repair).await;
         let resolved = self.resolve_conflicts(space, policy, deadline).await?;
         let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
         settled.map_err(not_reattached)?;
-        if !before.is_empty() {
-            let open = self.documents_in_conflict(&reading).await;
-            repair.stale = &before - &open.map_err(not_relinked)?;
-            self.repair_synced(&reading, repair).await?;
-        }
+        let positions = &mut Positions::default();
+        let repaired = self.fulfil(&reading, (repair, intent), positions).await;
+        repaired.map_err(not_relinked)?;
         Ok(resolved)
-    }
-
-    async fn documents_in_conflict(
-        &self,
-        reading: &Reading<'_>,
-    ) -> Result<BTreeSet<String>, Failure> {
-        let (mut documents, mut after) = (BTreeSet::new(), None);
-        if reading.space.text.is_none() {
-            return Ok(documents);
-        }
-        loop {
-            let (page, next) = self.sync_conflicts(reading, after).await?;
-            for conflict in &page {
-                let document = conflict.ours.document().or(conflict.theirs.document());
-                documents.extend(document.map(ToString::to_string));
-                let derivation = conflict.ours.derivation().or(conflict.theirs.derivation());
-                if let Some(Derivation::Chunk(document)) = derivation {
-                    documents.insert(document.to_string());
-                }
-            }
-            after = next;
-            if after.is_none() {
-                return Ok(documents);
-            }
-        }
     }
 
     async fn resolve_conflicts(

@@ -5,7 +5,8 @@ mod synced;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use engram_core::command::OutEdge;
-use engram_core::derivation::is_name_id;
+use engram_core::derivation::{Derivation, is_name_id};
+use engram_core::device_sync::{Conflict, ConflictsAfter, SyncQuestion};
 use engram_core::text::is_name_link;
 use engram_core::types::{MemoryHash, MemoryId};
 use engram_core::walk::Heading;
@@ -92,6 +93,51 @@ impl MemoriesRoom {
             }
         }
         Ok(stale)
+    }
+
+    pub(in crate::api) async fn sync_conflicts(
+        &self,
+        reading: &Reading<'_>,
+        after: ConflictsAfter,
+    ) -> Result<(Vec<Conflict>, ConflictsAfter), Failure> {
+        let places = reading.space.partitions.iter();
+        let mut places = places.skip_while(|place| after.is_some_and(|(id, _)| id != place.id));
+        let Some(place) = places.next() else {
+            return Ok((Vec::new(), None));
+        };
+        let question = SyncQuestion::Conflicts(after.and_then(|(_, hash)| hash));
+        let (page, has_more): (Vec<Conflict>, bool) =
+            self.ask_sync(reading, *place, &question).await?;
+        let next = match has_more {
+            true => Some((place.id, page.last().map(|conflict| conflict.theirs.hash))),
+            false => places.next().map(|place| (place.id, None)),
+        };
+        Ok((page, next))
+    }
+
+    pub(in crate::api) async fn documents_in_conflict(
+        &self,
+        reading: &Reading<'_>,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let (mut documents, mut after) = (BTreeSet::new(), None);
+        if reading.space.text.is_none() {
+            return Ok(documents);
+        }
+        loop {
+            let (page, next) = self.sync_conflicts(reading, after).await?;
+            for conflict in &page {
+                let document = conflict.ours.document().or(conflict.theirs.document());
+                documents.extend(document.map(ToString::to_string));
+                let derivation = conflict.ours.derivation().or(conflict.theirs.derivation());
+                if let Some(Derivation::Chunk(document)) = derivation {
+                    documents.insert(document.to_string());
+                }
+            }
+            after = next;
+            if after.is_none() {
+                return Ok(documents);
+            }
+        }
     }
 
     async fn link(

@@ -47,6 +47,8 @@ pub(in crate::api) struct Repair<'a> {
     pub maybe_stale: Vec<String>,
     /// Documents that get the links of their present text.
     pub stale: BTreeSet<String>,
+    /// Whether documents that have an open conflict in a sync keep their links.
+    pub spares_conflicts: bool,
     /// Names that come back if a sync has forgotten them and a memory links to them.
     pub wanted_names: BTreeSet<MemoryId>,
     /// As `unlinked`, but only the names that the hub has written go.
@@ -107,6 +109,10 @@ impl MemoriesRoom {
             Box::pin(self.restore_links(reading, repair.lost_links)).await?;
             let found = Box::pin(self.stale_links(reading, &repair.maybe_stale)).await?;
             repair.stale.extend(found.into_keys());
+            if repair.spares_conflicts && !repair.stale.is_empty() {
+                let open = Box::pin(self.documents_in_conflict(reading)).await?;
+                repair.stale.retain(|id| !open.contains(id));
+            }
             Box::pin(self.relink(reading, &Vec::from_iter(repair.stale), positions)).await?;
             drop(repair.room);
 
