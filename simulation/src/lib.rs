@@ -17,6 +17,7 @@
 
 pub mod bootstrap;
 mod detaches;
+mod documents;
 pub mod edit;
 pub mod gossip;
 pub mod history;

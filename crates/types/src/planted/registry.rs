@@ -483,6 +483,11 @@ pub const REGISTRY: &[Bug] = &[
         "edges: evidence acknowledged before the removal survives it",
     ),
     bug(
+        "repairs-are-not-resumed",
+        "a node that starts ignores the repairs of documents that it had stored",
+        "documents: a document lacks chunks or links, or leaves some behind",
+    ),
+    bug(
         "replacement-restores-associations",
         "the replacement of a semantic memory gets an association from every remaining episode",
         "the model of all features: an association that a user removed is back",

@@ -13,6 +13,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Disk;
 use engram_core::backoff::Backoff;
+use engram_core::planted;
 use engram_core::scope::Scope;
 use engram_core::types::{MemoryHash, SpaceId};
 use engram_proto::convert::{decode_record, encode_record};
@@ -190,7 +191,9 @@ impl MemoriesRoom {
 
     /// Hands what an earlier process has left to the job. Comes before the first call.
     pub(crate) async fn resume_repairs(&self) {
-        drop(self.stored_intents().await);
+        if !planted!("repairs-are-not-resumed") {
+            drop(self.stored_intents().await);
+        }
     }
 
     /// As [`Self::resume_repairs`], but first tries each at once. For a single node that has applied its logs, so
