@@ -22,9 +22,9 @@ use crate::api::memories::MemoriesRoom;
 use crate::embedding::Hashed;
 use crate::server::{Server, start_with_embedders};
 
-const SHORT: &str = "a letter by Ada Byron";
-const OLD_NAME: &str = "name:ada byron";
-const NEW_NAME: &str = "name:grace hopper";
+const SHORT: &str = "a letter by Byron";
+const OLD_NAME: &str = "name:byron";
+const NEW_NAME: &str = "name:hopper";
 
 impl MemoriesRoom {
     pub(super) fn count_repair(&self) -> Result<(), Failure> {
@@ -37,7 +37,7 @@ impl MemoriesRoom {
 
 /// A text of three chunks.
 fn long() -> String {
-    let chunk = |word: &str| word.repeat(Hashed::TOKENS_MAX - 3) + "by Grace Hopper\n\n";
+    let chunk = |word: &str| word.repeat(Hashed::TOKENS_MAX - 2) + "by Hopper\n\n";
     ["kettle ", "lantern ", "meadow "].map(chunk).concat()
 }
 
@@ -225,7 +225,7 @@ async fn a_failed_forget_is_finished_without_a_restart() {
 async fn a_cypher_edit_is_linked() {
     let node = Node::with(SHORT, 1).await;
     node.allow_repairs(0);
-    let text = "MATCH (n {_id: 'd'}) SET n._content = 'a note by Grace Hopper'".to_owned();
+    let text = "MATCH (n {_id: 'd'}) SET n._content = 'a note by Hopper'".to_owned();
     let request = v1::QueryRequest {
         space: "s".into(),
         text,
