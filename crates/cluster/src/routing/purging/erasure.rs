@@ -33,6 +33,8 @@ enum Stage {
     Sweeping(Option<BTreeSet<TableName>>),
     /// What was deleted up to a position leaves the store's files. The number counts the removals until then.
     Rewriting(WritePosition, u64),
+    /// The repairs of documents that were pending when the stage began end. Their files can hold text.
+    AwaitingRepairs(Option<BTreeSet<String>>),
 }
 
 pub(super) enum Step {
@@ -65,7 +67,8 @@ impl Erasure {
         match self.stage {
             Stage::Deleting => partitions.any(|(it, _)| it.status().index.generations > 1),
             Stage::Cutting(_) => consensus.builds_snapshot(self.group),
-            Stage::AwaitingCopies | Stage::Sweeping(_) | Stage::Rewriting(..) => false,
+            Stage::AwaitingCopies | Stage::AwaitingRepairs(_) => false,
+            Stage::Sweeping(_) | Stage::Rewriting(..) => false,
         }
     }
 
@@ -103,7 +106,13 @@ impl Purging {
                 Stage::Rewriting(self.replicas.storage().write_position(), removals)
             }),
             Stage::Rewriting(position, removals) => {
-                if self.rewrite(group, &ids, *position, *removals).await? {
+                let is_rewritten = self.rewrite(group, &ids, *position, *removals).await?;
+                is_rewritten.then_some(Stage::AwaitingRepairs(None))
+            }
+            Stage::AwaitingRepairs(awaited) => {
+                let pending = self.pending_repairs(&ids).await;
+                let awaited = awaited.get_or_insert_with(|| pending.clone());
+                if awaited.is_disjoint(&pending) {
                     self.finish(erasure).await?;
                     return Ok(Step::Finished);
                 }
@@ -169,6 +178,18 @@ impl Purging {
             }
         }
         false
+    }
+
+    /// The server's files in `repairs/` for the spaces of these partitions. A name begins with the id of its space.
+    async fn pending_repairs(&self, ids: &[PartitionId]) -> BTreeSet<String> {
+        let directory = self.consensus.data_dir().join("repairs");
+        let disk = Arc::clone(&self.seams.disk);
+        let list = move || disk.list_files(&directory).unwrap_or_default();
+        let (names, map) = (self.seams.blocking(list).await, self.router.map());
+        let places = ids.iter().filter_map(|id| map.partition(*id));
+        let starts = Vec::from_iter(places.map(|(it, _)| format!("{}-", it.config.space)));
+        let is_own = |name: &String| starts.iter().any(|it| name.starts_with(it));
+        names.into_iter().filter(is_own).collect()
     }
 
     /// Returns whether the files beside the store are gone. `tables` keeps those that are still awaited.

@@ -114,6 +114,7 @@ impl MemoriesRoom {
             repair,
         }));
         let random = u128::from_be_bytes(seams.random_id());
+        // A purge finds the files of its space by these names, and waits for them.
         let pending = intents.pending(&format!("{}-{random:032x}", space.config.space));
         // The work makes the intent, so that a cancelled call hands it over only once the file exists.
         let stored = self.on_disk(move |disk| {
