@@ -20,7 +20,7 @@ use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable, unfit};
 use crate::api::base::token::Positions;
 use crate::api::history::HistoryRoom;
-use crate::api::memories::pipeline::{Chunks, Repair};
+use crate::api::memories::pipeline::{Chunks, Intent, Repair};
 
 /// Longest registration of a device, in bytes.
 const LINK_BYTES_MAX: usize = 256 << 10;
@@ -209,19 +209,14 @@ impl HistoryRoom {
             what: "the changes are stored, but history has parts of purged memories",
             cause: cause.to_string(),
         })?;
-        let repair = Repair {
-            lost_links,
-            ..Repair::default()
-        };
-        self.repair_synced(&reading, repair).await?;
+        self.repair_synced(&reading, lost_links).await?;
         if received.resolved > 0 {
             let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
             settled.map_err(not_reattached)?;
-            let positions = &mut Positions::default();
-            let repaired = self.repair(&reading, decided, positions).await;
-            repaired.map_err(not_relinked)?;
+            self.repair_synced(&reading, (decided, intent)).await?;
+        } else {
+            self.discard(&mut intent).await;
         }
-        self.discard(&mut intent).await;
         Ok(received)
     }
 
@@ -255,11 +250,10 @@ impl HistoryRoom {
     pub(super) async fn repair_synced(
         &self,
         reading: &Reading<'_>,
-        repair: Repair<'_>,
+        repair: (Repair<'_>, Intent),
     ) -> Result<(), Failure> {
         let positions = &mut Positions::default();
-        let intent = self.intend(reading.space, &repair).await;
-        let repaired = self.fulfil(reading, (repair, intent), positions).await;
+        let repaired = self.fulfil(reading, repair, positions).await;
         repaired.map_err(not_relinked)
     }
 
@@ -279,9 +273,7 @@ impl HistoryRoom {
         let resolved = self.resolve_conflicts(space, policy, deadline).await?;
         let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
         settled.map_err(not_reattached)?;
-        let positions = &mut Positions::default();
-        let repaired = self.fulfil(&reading, (repair, intent), positions).await;
-        repaired.map_err(not_relinked)?;
+        self.repair_synced(&reading, (repair, intent)).await?;
         Ok(resolved)
     }
 

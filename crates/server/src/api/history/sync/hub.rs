@@ -133,7 +133,9 @@ impl HistoryRoom {
         let commands = Vec::from_iter(
             shares.map(|(place, push)| (place, SyncCommand::Push(model.clone(), push))),
         );
-        repair.lost_links = Box::pin(self.spread_purges(&reading, &commands)).await?;
+        let lost_links = Box::pin(self.spread_purges(&reading, &commands)).await?;
+        // It lacks `maybe_stale`, which a repeated push finds again.
+        let intent = self.intend(&space, &repair).await;
         let mut pushed = Pushed::default();
         pushed.verdicts.append(&mut screened.verdicts);
         for outcome in self.command_each(commands, deadline).await? {
@@ -153,7 +155,8 @@ impl HistoryRoom {
             .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));
         repair.maybe_stale =
             Vec::from_iter(accepted.filter_map(|(hash, _)| documents.remove(hash)));
-        self.repair_synced(&reading, repair).await?;
+        self.repair_synced(&reading, lost_links).await?;
+        self.repair_synced(&reading, (repair, intent)).await?;
         metrics::counter!("engram_sync_pushed_total").increment(counts.0 + counts.1);
         Ok(respond(&pushed))
     }

@@ -16,6 +16,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::history::HistoryRoom;
+use crate::api::memories::pipeline::{Intent, Repair};
 use crate::api::memories::purge::{Sender, Spared, parsed};
 
 /// What the hub has made of a push before its log.
@@ -76,12 +77,12 @@ fn spared_by(commands: &[(PartitionRecord, SyncCommand)], purges: &[NewPurge]) -
 impl HistoryRoom {
     /// What another side's purges ask beyond their partitions: the branches, the derived memories, and the
     /// associations that point to the memories. It comes first, so that a repeated call still finds them new.
-    /// Returns the links that are to come back after the commands.
+    /// Returns the repair of the links that are to come back after the commands.
     pub(super) async fn spread_purges(
         &self,
         reading: &Reading<'_>,
         commands: &[(PartitionRecord, SyncCommand)],
-    ) -> Result<Vec<(MemoryHash, OutEdge)>, Failure> {
+    ) -> Result<(Repair<'static>, Intent), Failure> {
         let (mut questions, mut skipped) = (Vec::new(), Vec::new());
         for (place, command) in commands {
             let purges = Vec::from_iter(command.states().filter_map(MemoryState::purge));
@@ -96,7 +97,7 @@ impl HistoryRoom {
             }
         }
         if questions.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Default::default());
         }
         let asked = questions.iter();
         let asked = asked.map(|(place, question)| self.ask_sync(reading, *place, question));
@@ -104,7 +105,11 @@ impl HistoryRoom {
         let purges = purges.concat();
         let spared = spared_by(commands, &purges);
         let ids = Vec::from_iter(purges.iter().flat_map(|it| &it.id).map(ToString::to_string));
-        let links = Box::pin(self.unseen_links(reading, commands, &purges)).await?;
+        let repair = Repair {
+            lost_links: Box::pin(self.unseen_links(reading, commands, &purges)).await?,
+            ..Repair::default()
+        };
+        let intent = self.intend(reading.space, &repair).await;
         Box::pin(self.follow_purge(reading, &ids, &spared)).await?;
         let mut unnamed = Box::pin(self.unrecorded(reading, &skipped)).await?;
         unnamed.extend(purges.iter().filter(|it| it.id.is_none()).map(|it| it.hash));
@@ -117,7 +122,7 @@ impl HistoryRoom {
         let detached = purges.iter().filter(|it| it.detaches);
         let targets = detached.map(|it| it.hash).collect();
         self.detach_for_purge(reading, targets).await?;
-        Ok(links)
+        Ok((repair, intent))
     }
 
     /// The sender has purged a name with the last document that it knew to have it. These are the links

@@ -25,7 +25,8 @@ use engram_proto::v1;
 pub(super) use self::batches::by_home;
 #[cfg(test)]
 pub(super) use self::batches::{COMMAND_BYTES_TARGET, cut};
-pub(super) use self::intents::{Intent, Intents};
+pub(in crate::api) use self::intents::Intent;
+pub(super) use self::intents::Intents;
 pub(in crate::api) use self::repair::{Chunks, Repair};
 use super::MemoriesRoom;
 use super::documents::Revision;
