@@ -5,11 +5,9 @@ use std::sync::Arc;
 use super::arena::Arena;
 use super::names::Names;
 use super::rows::{Bucket, EdgeRow, InRow, MemoryRow};
-use super::runs::{EdgeRun, InRun, MemoryRun, Run};
 use super::{Loader, rows};
 use crate::command::{Load, LoadId};
-use crate::limits::TABLE_BYTES_MAX;
-use crate::storage::{Family, Storage, StorageError, TableRef};
+use crate::storage::{Storage, StorageError, TableRef};
 use crate::types::{Hlc, PartitionId, Relation};
 
 /// Runs with fewer rows are joined with the next, so that a small load has few tables.
@@ -147,47 +145,10 @@ impl LoadJob {
     /// # Durability
     /// The tables are on disk when this returns.
     pub fn run(self, storage: &dyn Storage) -> Result<LoadPart, StorageError> {
-        let shared = &*self.shared;
-        let mut part = LoadPart::default();
         match self.work {
-            Work::Memories(rows) => {
-                let mut run = MemoryRun::new(shared, rows);
-                part.tables = write(storage, Family::Memories, &mut run)?;
-                (part.memories, part.memory_digest) = run.sum();
-            }
-            Work::Edges(rows) => {
-                let mut run = EdgeRun::new(shared, rows);
-                part.tables = write(storage, Family::Edges, &mut run)?;
-                (part.edges, part.edge_digest) = run.sum();
-            }
-            Work::EdgesIn(rows) => {
-                let mut run = InRun::new(shared, rows);
-                part.tables = write(storage, Family::Edges, &mut run)?;
-                part.edges_in = run.count();
-            }
+            Work::Memories(rows) => self.shared.write_memories(storage, rows),
+            Work::Edges(rows) => self.shared.write_edges(storage, rows),
+            Work::EdgesIn(rows) => self.shared.write_edges_in(storage, rows),
         }
-        Ok(part)
     }
-}
-
-/// Writes the records of a run into as many tables as they need.
-fn write(
-    storage: &dyn Storage,
-    family: Family,
-    run: &mut impl Run,
-) -> Result<Vec<TableRef>, StorageError> {
-    let mut tables = Vec::new();
-    while !run.is_done() {
-        let table = storage.tables().create(family, &mut |sink| {
-            let mut bytes = 0;
-            while bytes < TABLE_BYTES_MAX && run.advance() {
-                let (key, value) = run.record();
-                sink.put(key, value)?;
-                bytes += key.len() + value.len();
-            }
-            Ok(())
-        })?;
-        tables.push(table);
-    }
-    Ok(tables)
 }

@@ -6,26 +6,16 @@
 use std::cmp::Ordering;
 
 use super::LOAD_SEQUENCE;
-use super::jobs::Shared;
+use super::jobs::{LoadPart, Shared};
 use super::names::{Handle, Names};
 use super::rows::{EdgeRow, InRow, MemoryRow};
 use crate::command::EvidenceSums;
 use crate::edges::{self, EdgeState, FoldMark};
 use crate::keys;
+use crate::limits::TABLE_BYTES_MAX;
 use crate::partition;
 use crate::planted;
-
-/// Records in the order of their keys.
-pub trait Run {
-    /// Whether there is no further record.
-    fn is_done(&self) -> bool;
-
-    /// Goes to the next record; false at the end.
-    fn advance(&mut self) -> bool;
-
-    /// Key and value of the record.
-    fn record(&self) -> (&[u8], &[u8]);
-}
+use crate::storage::{Family, Storage, StorageError, TableRef};
 
 /// An id in the order of hashes.
 #[derive(Clone, Copy)]
@@ -52,76 +42,6 @@ impl Ranked {
     }
 }
 
-/// The record at which a run is.
-#[derive(Default)]
-struct Current {
-    key: Vec<u8>,
-    value: Vec<u8>,
-}
-
-pub struct MemoryRun<'a> {
-    shared: &'a Shared,
-    rows: Vec<(Ranked, MemoryRow)>,
-    next: usize,
-    current: Current,
-    count: u64,
-    digest: u128,
-}
-
-impl<'a> MemoryRun<'a> {
-    pub fn new(shared: &'a Shared, rows: Vec<MemoryRow>) -> Self {
-        let names = &shared.names;
-        let ranked = |row: MemoryRow| (Ranked::new(names, row.name), row);
-        let mut rows: Vec<_> = rows.into_iter().map(ranked).collect();
-        // Of one id, the last first, and that alone.
-        rows.sort_unstable_by(|(a, a_row), (b, b_row)| {
-            a.cmp(b, names)
-                .then_with(|| b_row.record.cmp(&a_row.record))
-        });
-        rows.dedup_by_key(|(_, row)| row.name);
-        Self {
-            shared,
-            rows,
-            next: 0,
-            current: Current::default(),
-            count: 0,
-            digest: 0,
-        }
-    }
-
-    /// Memories and their digest.
-    pub fn sum(&self) -> (u64, u128) {
-        (self.count, self.digest)
-    }
-}
-
-impl Run for MemoryRun<'_> {
-    fn is_done(&self) -> bool {
-        self.next == self.rows.len()
-    }
-
-    fn advance(&mut self) -> bool {
-        let Some((_, row)) = self.rows.get(self.next) else {
-            return false;
-        };
-        let shared = self.shared;
-        let Current { key, value } = &mut self.current;
-        *key = keys::memory(shared.partition, shared.names.get(row.name).hash);
-        value.clear();
-        value.extend_from_slice(shared.records.get(row.record));
-        self.digest = self
-            .digest
-            .wrapping_add(partition::memory_digest(key, value));
-        self.count += 1;
-        self.next += 1;
-        true
-    }
-
-    fn record(&self) -> (&[u8], &[u8]) {
-        (&self.current.key, &self.current.value)
-    }
-}
-
 /// An edge by the two ids in the order of their keys, then the place of its relation.
 struct RankedEdge<T> {
     first: Ranked,
@@ -143,48 +63,108 @@ impl<T> RankedEdge<T> {
     }
 }
 
-pub struct EdgeRun<'a> {
-    shared: &'a Shared,
-    rows: Vec<RankedEdge<EdgeRow>>,
-    next: usize,
-    current: Current,
-    count: u64,
-    digest: u128,
+/// Writes one record for each row into as many tables as they need. `encode` replaces the last key and value.
+fn write<T>(
+    storage: &dyn Storage,
+    family: Family,
+    rows: impl Iterator<Item = T>,
+    mut encode: impl FnMut(T, &mut Vec<u8>, &mut Vec<u8>),
+) -> Result<Vec<TableRef>, StorageError> {
+    let (mut rows, mut tables) = (rows.peekable(), Vec::new());
+    let (mut key, mut value) = (Vec::new(), Vec::new());
+    while rows.peek().is_some() {
+        let table = storage.tables().create(family, &mut |sink| {
+            let mut bytes = 0;
+            while bytes < TABLE_BYTES_MAX
+                && let Some(row) = rows.next()
+            {
+                encode(row, &mut key, &mut value);
+                sink.put(&key, &value)?;
+                bytes += key.len() + value.len();
+            }
+            Ok(())
+        })?;
+        tables.push(table);
+    }
+    Ok(tables)
 }
 
-impl<'a> EdgeRun<'a> {
-    pub fn new(shared: &'a Shared, rows: Vec<EdgeRow>) -> Self {
-        let names = &shared.names;
+impl Shared {
+    pub fn write_memories(
+        &self,
+        storage: &dyn Storage,
+        rows: Vec<MemoryRow>,
+    ) -> Result<LoadPart, StorageError> {
+        let names = &self.names;
+        let ranked = |row: MemoryRow| (Ranked::new(names, row.name), row);
+        let mut rows: Vec<_> = rows.into_iter().map(ranked).collect();
+        // Of one id, the last first, and that alone.
+        rows.sort_unstable_by(|(a, a_row), (b, b_row)| {
+            a.cmp(b, names)
+                .then_with(|| b_row.record.cmp(&a_row.record))
+        });
+        rows.dedup_by_key(|(_, row)| row.name);
+        let (run, mut memory_digest) = (rows.iter().map(|(_, row)| row), 0_u128);
+        let tables = write(storage, Family::Memories, run, |row, key, value| {
+            *key = keys::memory(self.partition, names.get(row.name).hash);
+            value.clear();
+            value.extend_from_slice(self.records.get(row.record));
+            memory_digest = memory_digest.wrapping_add(partition::memory_digest(key, value));
+        })?;
+        Ok(LoadPart {
+            tables,
+            memories: rows.len() as u64,
+            memory_digest,
+            ..LoadPart::default()
+        })
+    }
+
+    pub fn write_edges(
+        &self,
+        storage: &dyn Storage,
+        rows: Vec<EdgeRow>,
+    ) -> Result<LoadPart, StorageError> {
+        let names = &self.names;
         let ranked = |row: EdgeRow| RankedEdge {
             first: Ranked::new(names, row.from),
             second: Ranked::new(names, row.to),
-            relation: shared.relation_places[row.relation() as usize],
+            relation: self.relation_places[row.relation() as usize],
             row,
         };
         let mut rows: Vec<_> = rows.into_iter().map(ranked).collect();
         rows.sort_unstable_by(|a, b| a.cmp(b, names));
-        Self {
-            shared,
-            rows,
-            next: 0,
-            current: Current::default(),
-            count: 0,
-            digest: 0,
-        }
+        let (mut count, mut edge_digest) = (0, 0_u128);
+        let run = rows.chunk_by(RankedEdge::is_same_edge);
+        let tables = write(storage, Family::Edges, run, |same, key, value| {
+            let (edge, mut state) = (&same[0], EdgeState::default());
+            let mark = FoldMark {
+                partition: self.partition,
+                sequence: LOAD_SEQUENCE,
+            };
+            state.restore(mark, &self.evidence(same));
+            let (from, to) = (names.get(edge.first.name), names.get(edge.second.name));
+            let relation = self.relations[edge.relation as usize].as_str();
+            let ends = (from.hash, to.hash);
+            keys::put_edge(key, self.partition, ends, relation);
+            let digest = edges::put_record(value, ends, (to.id, relation), &state);
+            edge_digest = edge_digest.wrapping_add(digest);
+            count += 1;
+        })?;
+        Ok(LoadPart {
+            tables,
+            edges: count,
+            edge_digest,
+            ..LoadPart::default()
+        })
     }
 
-    /// Edges and their digest.
-    pub fn sum(&self) -> (u64, u128) {
-        (self.count, self.digest)
-    }
-
-    /// All that the rows say of one edge, of which `rows` begins with the first.
+    /// All that the rows of one edge say of it.
     fn evidence(&self, rows: &[RankedEdge<EdgeRow>]) -> EvidenceSums {
         let mut sums = EvidenceSums {
             sum_wc: 0,
             sum_c: 0,
             count: 0,
-            newest: self.shared.stamp,
+            newest: self.stamp,
         };
         for edge in rows {
             let (wc, c) = edge.row.evidence();
@@ -197,102 +177,36 @@ impl<'a> EdgeRun<'a> {
         }
         sums
     }
-}
 
-impl Run for EdgeRun<'_> {
-    fn is_done(&self) -> bool {
-        self.next == self.rows.len()
-    }
-
-    fn advance(&mut self) -> bool {
-        let rest = &self.rows[self.next..];
-        let Some(edge) = rest.first() else {
-            return false;
-        };
-        let same = rest.iter().take_while(|other| edge.is_same_edge(other));
-        let rows = same.count();
-        let shared = self.shared;
-        let mut state = EdgeState::default();
-        let mark = FoldMark {
-            partition: shared.partition,
-            sequence: LOAD_SEQUENCE,
-        };
-        state.restore(mark, &self.evidence(&rest[..rows]));
-        let (from, to) = (
-            shared.names.get(edge.first.name),
-            shared.names.get(edge.second.name),
-        );
-        let relation = shared.relations[edge.relation as usize].as_str();
-        let ends = (from.hash, to.hash);
-        let Current { key, value } = &mut self.current;
-        keys::put_edge(key, shared.partition, ends, relation);
-        let digest = edges::put_record(value, ends, (to.id, relation), &state);
-        self.digest = self.digest.wrapping_add(digest);
-        self.count += 1;
-        self.next += rows;
-        true
-    }
-
-    fn record(&self) -> (&[u8], &[u8]) {
-        (&self.current.key, &self.current.value)
-    }
-}
-
-pub struct InRun<'a> {
-    shared: &'a Shared,
-    rows: Vec<RankedEdge<()>>,
-    next: usize,
-    current: Current,
-}
-
-impl<'a> InRun<'a> {
-    pub fn new(shared: &'a Shared, rows: Vec<InRow>) -> Self {
-        let names = &shared.names;
+    pub fn write_edges_in(
+        &self,
+        storage: &dyn Storage,
+        rows: Vec<InRow>,
+    ) -> Result<LoadPart, StorageError> {
+        let names = &self.names;
         let ranked = |row: InRow| RankedEdge {
             first: Ranked::new(names, row.to),
             second: Ranked::new(names, row.from),
-            relation: shared.relation_places[row.relation as usize],
+            relation: self.relation_places[row.relation as usize],
             row: (),
         };
         let mut rows: Vec<_> = rows.into_iter().map(ranked).collect();
         rows.sort_unstable_by(|a, b| a.cmp(b, names));
         rows.dedup_by(|a, b| a.is_same_edge(b));
-        let current = Current {
-            key: Vec::new(),
-            value: keys::encode(&()),
-        };
-        Self {
-            shared,
-            rows,
-            next: 0,
-            current,
-        }
-    }
-
-    pub fn count(&self) -> u64 {
-        self.next as u64
-    }
-}
-
-impl Run for InRun<'_> {
-    fn is_done(&self) -> bool {
-        self.next == self.rows.len()
-    }
-
-    fn advance(&mut self) -> bool {
-        let Some(edge) = self.rows.get(self.next) else {
-            return false;
-        };
-        let shared = self.shared;
-        let hash = |end: Ranked| shared.names.get(end.name).hash;
-        let ends = (hash(edge.second), hash(edge.first));
-        let relation = shared.relations[edge.relation as usize].as_str();
-        keys::put_reverse_edge(&mut self.current.key, shared.partition, ends, relation);
-        self.next += 1;
-        true
-    }
-
-    fn record(&self) -> (&[u8], &[u8]) {
-        (&self.current.key, &self.current.value)
+        let tables = write(storage, Family::Edges, rows.iter(), |edge, key, value| {
+            let hash = |end: Ranked| names.get(end.name).hash;
+            let ends = (hash(edge.second), hash(edge.first));
+            let relation = self.relations[edge.relation as usize].as_str();
+            keys::put_reverse_edge(key, self.partition, ends, relation);
+            // All records have the same value.
+            if value.is_empty() {
+                *value = keys::encode(&());
+            }
+        })?;
+        Ok(LoadPart {
+            tables,
+            edges_in: rows.len() as u64,
+            ..LoadPart::default()
+        })
     }
 }
