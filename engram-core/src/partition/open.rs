@@ -17,9 +17,7 @@ use super::history::{BranchStorage, Inheritance, PastStates};
 use super::overlay::Overlay;
 use super::records::history::{History, Settings};
 use super::records::requests::{RequestBounds, RequestTable};
-use super::records::{
-    LoadRecord, MarkRecord, PurgeRecord, ReembedRecord, StateRecord, digest, read,
-};
+use super::records::{MarkRecord, PurgeRecord, ReembedRecord, StateRecord, digest, read};
 use super::{Applier, Newest, Partition, Published};
 use crate::checkpoint::{Files, Health};
 use crate::history::{Fork, HistoryError};
@@ -144,8 +142,8 @@ impl Partition {
         batch: &mut Batch,
         options: PartitionOptions,
     ) -> Arc<Self> {
-        let parts = Parts::empty(id, first_state(config, slots), Settings::default(), options);
-        parts.written(id, batch).assemble(storage, id)
+        let state = first_state(config, slots);
+        Self::empty(storage, id, state, Settings::default(), options).written(batch)
     }
 
     /// As [`Self::create`], for a partition that records its changes.
@@ -158,8 +156,7 @@ impl Partition {
     ) -> Arc<Self> {
         let state = first_state(config, slots);
         let settings = Settings::starting(state.sequence, stamp.millis());
-        let parts = Parts::empty(id, state, settings, PartitionOptions::default());
-        parts.written(id, batch).assemble(storage, id)
+        Self::empty(storage, id, state, settings, PartitionOptions::default()).written(batch)
     }
 
     /// As [`Self::create`], for the child of a split. It serves nothing before it is complete.
@@ -169,15 +166,16 @@ impl Partition {
         (config, slots): (SpaceConfig, SlotRange),
         batch: &mut Batch,
     ) -> Arc<Self> {
-        let state = first_state(config, slots);
-        let mut parts = Parts::empty(id, state, Settings::default(), PartitionOptions::default());
-        parts.split.stage = SplitStage::Filling;
+        let (state, options) = (first_state(config, slots), PartitionOptions::default());
+        let mut child = Self::empty(storage, id, state, Settings::default(), options);
+        let split = &mut child.published.get_mut().split;
+        split.stage = SplitStage::Filling;
         batch.put(
             Family::Metadata,
             keys::split::state(id),
-            keys::encode(&parts.split),
+            keys::encode(&*split),
         );
-        parts.written(id, batch).assemble(storage, id)
+        child.written(batch)
     }
 
     /// Creates a branch of this partition, which copies nothing. Its sequence goes on from the fork.
@@ -214,16 +212,11 @@ impl Partition {
             ..Settings::starting(fork.at, stamp.millis())
         };
         let storage = BranchStorage::open(&self.store, id, &settings)?;
-        let mut parts = Parts::empty(id, state, settings, PartitionOptions::default());
-        parts.health = self.health.clone();
-        parts.heritage = Some(Heritage {
-            storage: Arc::new(storage),
-            inheritance,
-            past_states: PastStates::default(),
-        });
-        Ok(parts
-            .written(id, batch)
-            .assemble(Arc::clone(&self.store), id))
+        let store = Arc::clone(&self.store);
+        let mut branch = Self::empty(store, id, state, settings, PartitionOptions::default());
+        branch.set_health(self.health.clone());
+        branch.inherit(Arc::new(storage), inheritance);
+        Ok(branch.written(batch))
     }
 
     /// A past state of this partition, which has no records or vectors of its own.
@@ -234,14 +227,12 @@ impl Partition {
         past_states: PastStates,
     ) -> Arc<Self> {
         let (state, options) = (inheritance.state.clone(), PartitionOptions::default());
-        let mut parts = Parts::empty(self.id, state, Settings::default(), options);
-        parts.health = self.health.clone();
-        parts.heritage = Some(Heritage {
-            storage,
-            inheritance,
-            past_states,
-        });
-        parts.assemble(Arc::clone(&self.store), self.id)
+        let store = Arc::clone(&self.store);
+        let mut past = Self::empty(store, self.id, state, Settings::default(), options);
+        past.set_health(self.health.clone());
+        past.inherit(storage, inheritance);
+        past.past_states = past_states;
+        Arc::new(past)
     }
 
     /// Opens the partition from its records. Links come from `index_snapshot` where it fits; the
@@ -334,11 +325,12 @@ impl Partition {
     ) -> Result<Opened, OpenError> {
         super::maintenance::switch::finish(&*storage, id)?;
         let view = storage.view();
-        let (mut parts, (cache, checkpoint)) =
-            Parts::load(&*view, id, sources, (options, parents))?;
-        if let Some(fork) = parts.history.settings.fork {
+        let (mut partition, (cache, checkpoint)) =
+            Self::load(storage, &*view, id, sources, (options, parents))?;
+        let settings = Arc::clone(&partition.applier.get_mut().history.settings);
+        if let Some(fork) = settings.fork {
             let incomplete = || OpenError::Incomplete { partition: id };
-            let first_vector = Some(parts.history.settings.first_vector);
+            let first_vector = Some(settings.first_vector);
             let parent = parents(fork.parent).ok_or_else(incomplete)?;
             let mut inheritance =
                 Inheritance::of(&parent, fork.at, first_vector).map_err(|error| match error {
@@ -346,13 +338,10 @@ impl Partition {
                     _ => incomplete(),
                 })?;
             inheritance.add_own(&*view, id)?;
-            parts.heritage = Some(Heritage {
-                storage: Arc::new(BranchStorage::open(&storage, id, &parts.history.settings)?),
-                inheritance,
-                past_states: PastStates::default(),
-            });
+            let storage = BranchStorage::open(&partition.store, id, &settings)?;
+            partition.inherit(Arc::new(storage), inheritance);
         }
-        let partition = parts.assemble(storage, id);
+        let partition = Arc::new(partition);
         partition.sweep_journal()?;
         // The arrays may come from a file, or from the parent.
         partition.published.write().note_overlay();
@@ -403,188 +392,154 @@ fn shape(config: &SpaceConfig, options: PartitionOptions) -> IndexShape {
     }
 }
 
-/// Everything of a partition but its locks.
-struct Parts {
-    state: StateRecord,
-    adopted: OverlayContext,
-    overlay: Overlay,
-    index: PartitionIndex,
-    indexes: RecordIndexes,
-    checkpoints: Checkpoints,
-    has_journal: bool,
-    health: Health,
-    requests: RequestTable,
-    alive: RoaringTreemap,
-    newest: Newest,
-    has_stand_ins: bool,
-    oldest: u64,
-    marks: VecDeque<MarkId>,
-    conflicts: u64,
-    purges: PurgeRecord,
-    reembed: Arc<ReembedRecord>,
-    loaded: Option<LoadRecord>,
-    history: History,
-    heritage: Option<Heritage>,
-    split: SplitState,
+impl Applier {
+    fn new(requests: RequestTable, newest: Newest, history: History) -> Self {
+        Self {
+            requests,
+            alive: RoaringTreemap::new(),
+            newest,
+            has_stand_ins: false,
+            marks: VecDeque::new(),
+            conflicts: 0,
+            purges: PurgeRecord::default(),
+            reembed: Arc::default(),
+            history,
+            journal: Journal::default(),
+            release: crate::types::Release::THIRD,
+            is_ahead: false,
+        }
+    }
 }
 
-/// What makes a partition a branch or a past state.
-struct Heritage {
-    storage: Arc<dyn Storage>,
-    inheritance: Inheritance,
-    past_states: PastStates,
-}
-
-impl Parts {
+impl Partition {
     fn empty(
+        store: Arc<dyn Storage>,
         id: PartitionId,
         state: StateRecord,
         settings: Settings,
         options: PartitionOptions,
     ) -> Self {
         let generation = first_generation(&state);
-        Self {
-            indexes: RecordIndexes::default(),
-            checkpoints: Checkpoints::default(),
-            has_journal: false,
-            health: Health::default(),
-            requests: RequestTable::new(id, options.requests),
-            alive: RoaringTreemap::new(),
-            newest: Newest::from(&generation),
-            has_stand_ins: false,
-            oldest: generation.number,
-            index: PartitionIndex::beginning_with(shape(&state.config, options), generation),
-            marks: VecDeque::new(),
-            conflicts: 0,
-            purges: PurgeRecord::default(),
-            reembed: Arc::default(),
-            loaded: None,
-            adopted: OverlayContext::default(),
-            overlay: Overlay::new(OverlayContext::default()),
-            history: History {
-                settings: Arc::new(settings),
-                ..History::default()
-            },
-            heritage: None,
-            split: SplitState::default(),
-            state,
-        }
+        let history = History {
+            settings: Arc::new(settings),
+            ..History::default()
+        };
+        let requests = RequestTable::new(id, options.requests);
+        let applier = Applier::new(requests, Newest::from(&generation), history);
+        let index = PartitionIndex::beginning_with(shape(&state.config, options), generation);
+        Self::assemble(store, id, state, OverlayContext::default(), applier, index)
     }
 
     /// Puts the records of a new partition into `batch`.
-    fn written(mut self, id: PartitionId, batch: &mut Batch) -> Self {
-        self.state.memory_digest = self.history.settings.digest();
-        let generation = first_generation(&self.state);
+    fn written(mut self, batch: &mut Batch) -> Arc<Self> {
+        let (id, published) = (self.id, self.published.get_mut());
+        let state = Arc::make_mut(&mut published.state);
+        state.memory_digest = published.history.settings.digest();
+        let generation = first_generation(state);
         let key = keys::generation(id, generation.number);
         batch.put(Family::Metadata, key, generation.encode());
-        batch.put(Family::Metadata, keys::state(id), keys::encode(&self.state));
-        self.history.write(&History::default(), id, batch);
-        self
+        batch.put(Family::Metadata, keys::state(id), keys::encode(&*state));
+        published.history.write(&History::default(), id, batch);
+        Arc::new(self)
     }
 
-    fn assemble(self, store: Arc<dyn Storage>, id: PartitionId) -> Arc<Partition> {
-        let (storage, indexes, inherited, past_states) = match self.heritage {
-            Some(Heritage {
-                storage,
-                inheritance,
-                past_states,
-            }) => (
-                storage,
-                inheritance.indexes,
-                inheritance.vectors,
-                past_states,
-            ),
-            None => (
-                Arc::clone(&store),
-                self.indexes,
-                Vec::new(),
-                PastStates::default(),
-            ),
-        };
-        let RecordIndexes {
-            attributes,
-            text,
-            graph,
-        } = indexes;
-        let Self {
-            mut requests,
-            alive,
-            newest,
-            marks,
-            conflicts,
-            purges,
-            ..
-        } = self;
+    /// The overlay and the indexes of the records are empty, and nothing is inherited.
+    fn assemble(
+        store: Arc<dyn Storage>,
+        id: PartitionId,
+        state: StateRecord,
+        adopted: OverlayContext,
+        mut applier: Applier,
+        index: PartitionIndex,
+    ) -> Self {
+        let (health, oldest) = (Health::default(), applier.newest.number);
         let published = Published {
             // Nobody has searched yet, so no kill can have been missed.
             last_kill: Sequence(0),
+            overlay: Overlay::new(adopted.clone()),
             log: Arc::new(EdgeContext {
-                sequence: self.state.sequence,
-                overlay: self.adopted,
+                sequence: state.sequence,
+                overlay: adopted,
             }),
-            state: Arc::new(self.state),
-            overlay: self.overlay,
-            graph,
-            attributes,
-            history: self.history.clone(),
-            conflicts,
-            requests: requests.digest(),
-            clients: requests.clients(),
-            loaded: self.loaded,
+            state: Arc::new(state),
+            graph: Default::default(),
+            attributes: Arc::default(),
+            history: applier.history.clone(),
+            conflicts: applier.conflicts,
+            requests: applier.requests.digest(),
+            clients: applier.requests.clients(),
+            loaded: None,
             frozen: None,
-            reembed: Arc::clone(&self.reembed),
-            purges,
-            split: self.split,
-            health: self.health.clone(),
+            reembed: Arc::clone(&applier.reembed),
+            purges: applier.purges,
+            split: SplitState::default(),
+            health: health.clone(),
             dropped: false,
         };
-        Arc::new(Partition {
+        Self {
             id,
-            storage,
+            storage: Arc::clone(&store),
             store,
-            index: Arc::new(self.index),
-            checkpoints: self.checkpoints,
-            health: self.health,
-            is_text_prepared: AtomicBool::new(inherited.is_empty()),
+            index: Arc::new(index),
+            checkpoints: Checkpoints::default(),
+            health,
+            is_text_prepared: AtomicBool::new(true),
             change_tracker: Default::default(),
             usage: Default::default(),
-            inherited,
+            inherited: Vec::new(),
             heirs: Default::default(),
-            past_states,
+            past_states: PastStates::default(),
             recent_changes: Default::default(),
-            applier: Mutex::new(Applier {
-                requests,
-                alive,
-                newest,
-                has_stand_ins: self.has_stand_ins,
-                marks,
-                conflicts,
-                purges,
-                reembed: self.reembed,
-                history: self.history,
-                journal: Journal {
-                    is_on: self.has_journal,
-                    pending: None,
-                },
-                release: crate::types::Release::THIRD,
-                is_ahead: false,
-            }),
+            applier: Mutex::new(applier),
             overlay_writer: Mutex::new(()),
             actor: OnceLock::new(),
             published: RwLock::new(published),
-            text: RwLock::new(text),
+            text: RwLock::default(),
             overlay_conflicts: AtomicU64::new(0),
-            oldest_generation: Mutex::new(self.oldest),
-            kept_from: AtomicU64::new(self.oldest),
+            oldest_generation: Mutex::new(oldest),
+            kept_from: AtomicU64::new(oldest),
             storing_links: Mutex::new(()),
             graph_wanted: AtomicBool::new(false),
             graph_building: AtomicBool::new(false),
             names: Arc::default(),
             now_millis: AtomicU64::new(0),
-        })
+        }
+    }
+
+    fn set_health(&mut self, health: Health) {
+        self.published.get_mut().health = health.clone();
+        self.health = health;
+    }
+
+    fn set_indexes(&mut self, indexes: RecordIndexes) {
+        let published = self.published.get_mut();
+        published.attributes = indexes.attributes;
+        published.graph = indexes.graph;
+        self.text = RwLock::new(indexes.text);
+    }
+
+    /// Makes this a branch or a past state.
+    fn inherit(&mut self, storage: Arc<dyn Storage>, inheritance: Inheritance) {
+        self.storage = storage;
+        self.set_indexes(inheritance.indexes);
+        self.inherited = inheritance.vectors;
+        self.is_text_prepared = AtomicBool::new(false);
+    }
+
+    /// Reads what this replica holds beside the log. What the log has adopted since it was written (a
+    /// snapshot may have brought that) is passed over.
+    fn load_overlay(&mut self, reader: &dyn Reader) -> Result<(), StorageError> {
+        let published = self.published.get_mut();
+        for delta in Self::stored_overlay(reader, self.id)? {
+            if !published.log.overlay.covers(delta.dot) {
+                published.overlay.insert(delta);
+            }
+        }
+        Ok(())
     }
 
     fn load(
+        store: Arc<dyn Storage>,
         reader: &dyn Reader,
         id: PartitionId,
         sources: Sources<'_>,
@@ -602,14 +557,10 @@ impl Parts {
         let split = read::split_state(reader, id)?;
         if split.stage == SplitStage::Filling {
             // Its records do not fit together before the last page.
-            let empty = Self::empty(id, state, Settings::default(), options);
-            let overlay = load_overlay(reader, id, &empty.adopted)?;
-            let parts = Self {
-                split,
-                overlay,
-                ..empty
-            };
-            return Ok((parts, Used::default()));
+            let mut child = Self::empty(store, id, state, Settings::default(), options);
+            child.published.get_mut().split = split;
+            child.load_overlay(reader)?;
+            return Ok((child, Used::default()));
         }
         let adopted: OverlayContext =
             read::record(reader, metadata, &keys::adopted(id), "the adopted dots")?
@@ -665,30 +616,30 @@ impl Parts {
             }
         };
         let (checkpoints, restored) = restoring.finish();
-        let parts = Self {
-            history,
-            heritage: None,
-            split,
-            overlay: load_overlay(reader, id, &adopted)?,
-            indexes,
-            checkpoints,
-            has_journal: restored.has_record_indexes,
-            health,
+        let applier = Applier {
+            alive,
+            has_stand_ins: stand_ins.is_some(),
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
             purges,
             reembed: Arc::new(ReembedRecord::read(reader, id)?),
-            loaded: read::record(reader, metadata, &keys::loaded(id), "the load")?,
-            state,
-            adopted,
-            index,
-            requests,
-            alive,
-            newest,
-            has_stand_ins: stand_ins.is_some(),
-            oldest,
+            journal: Journal {
+                is_on: restored.has_record_indexes,
+                pending: None,
+            },
+            ..Applier::new(requests, newest, history)
         };
-        Ok((parts, (cache, restored)))
+        let mut partition = Self::assemble(store, id, state, adopted, applier, index);
+        partition.load_overlay(reader)?;
+        partition.set_indexes(indexes);
+        partition.set_health(health);
+        partition.checkpoints = checkpoints;
+        partition.oldest_generation = Mutex::new(oldest);
+        partition.kept_from = AtomicU64::new(oldest);
+        let published = partition.published.get_mut();
+        published.split = split;
+        published.loaded = read::record(reader, metadata, &keys::loaded(id), "the load")?;
+        Ok((partition, (cache, restored)))
     }
 }
 
@@ -767,20 +718,4 @@ fn load_conflicts(reader: &dyn Reader, id: PartitionId) -> Result<u64, StorageEr
         return Ok(0);
     };
     keys::parse_number(&entry?.0).ok_or_else(|| read::bad_key("a conflict"))
-}
-
-/// What this replica holds beside the log. What the log has adopted since it was written (a
-/// snapshot may have brought that) is passed over.
-fn load_overlay(
-    reader: &dyn Reader,
-    id: PartitionId,
-    adopted: &OverlayContext,
-) -> Result<Overlay, StorageError> {
-    let mut overlay = Overlay::new(adopted.clone());
-    for delta in Partition::stored_overlay(reader, id)? {
-        if !adopted.covers(delta.dot) {
-            overlay.insert(delta);
-        }
-    }
-    Ok(overlay)
 }
