@@ -13,7 +13,7 @@ use super::checkpoint::cache::{CacheError, CacheKey, Fingerprint, PartitionCache
 use super::checkpoint::journal::{Journal, vector_changes};
 use super::checkpoint::records::RecordIndexes;
 use super::checkpoint::restore::{Restored, Restoring, Verify};
-use super::history::{BranchStorage, Inheritance, PastStates};
+use super::history::{Inheritance, LayeredStorage, PastStates};
 use super::overlay::Overlay;
 use super::records::history::{History, Settings};
 use super::records::requests::{RequestBounds, RequestTable};
@@ -211,7 +211,7 @@ impl Partition {
             first_vector: state.next_vector,
             ..Settings::starting(fork.at, stamp.millis())
         };
-        let storage = BranchStorage::open(&self.store, id, &settings)?;
+        let storage = LayeredStorage::branch(&self.store, id, &settings)?;
         let store = Arc::clone(&self.store);
         let mut branch = Self::empty(store, id, state, settings, PartitionOptions::default());
         branch.set_health(self.health.clone());
@@ -338,7 +338,7 @@ impl Partition {
                     _ => incomplete(),
                 })?;
             inheritance.add_own(&*view, id)?;
-            let storage = BranchStorage::open(&partition.store, id, &settings)?;
+            let storage = LayeredStorage::branch(&partition.store, id, &settings)?;
             partition.inherit(Arc::new(storage), inheritance);
         }
         let partition = Arc::new(partition);

@@ -5,15 +5,11 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::branch::LayeredStorage;
 use super::inherit::Inheritance;
-use super::past::Past;
 use crate::history::HistoryError;
 use crate::limits::PAST_STATES_KEPT;
 use crate::partition::Partition;
-use crate::storage::{
-    Batch, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
-    StoredRange, Tables, WritePosition,
-};
 use crate::types::Sequence;
 
 /// The past states of a partition that were read lately, the latest last. In a past state itself, its origin.
@@ -70,14 +66,7 @@ impl Partition {
             origin: Some((Arc::downgrade(self), inheritance.purges)),
             ..PastStates::default()
         };
-        let storage = Arc::new(PastStorage {
-            storage: Arc::clone(&self.storage),
-            newest: Past {
-                reader: Arc::<dyn Storage>::clone(&self.storage),
-                partition: self.id,
-                at,
-            },
-        });
+        let storage = Arc::new(LayeredStorage::past(&self.storage, self.id, at));
         let state = self.past_state(storage, inheritance, past_states);
         state.now_millis.store(millis, Ordering::Relaxed);
         let mut kept = self.past_states.kept.lock();
@@ -122,54 +111,5 @@ impl Partition {
         let mut kept = self.past_states.kept.lock();
         kept.retain_mut(|kept| std::mem::take(&mut kept.was_used));
         self.recent_changes.clear();
-    }
-}
-
-struct PastStorage {
-    storage: Arc<dyn Storage>,
-    newest: Past,
-}
-
-impl Reader for PastStorage {
-    fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        self.newest.get(family, key)
-    }
-
-    fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
-        self.newest.scan(family, start, end, order)
-    }
-}
-
-impl Storage for PastStorage {
-    fn view(&self) -> Arc<dyn Reader> {
-        Arc::new(Past {
-            reader: self.storage.view(),
-            ..self.newest
-        })
-    }
-
-    fn write(&self, _batch: Batch, _durability: Durability) -> Result<(), StorageError> {
-        let reason = "a past state cannot be written".into();
-        Err(StorageError::Write { reason })
-    }
-
-    fn tables(&self) -> &dyn Tables {
-        self.storage.tables()
-    }
-
-    fn bytes_on_disk(&self) -> u64 {
-        self.storage.bytes_on_disk()
-    }
-
-    fn write_position(&self) -> WritePosition {
-        self.storage.write_position()
-    }
-
-    fn reclaim(
-        &self,
-        ranges: &[StoredRange],
-        upto: WritePosition,
-    ) -> Result<Reclaimed, StorageError> {
-        self.storage.reclaim(ranges, upto)
     }
 }

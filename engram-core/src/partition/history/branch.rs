@@ -13,13 +13,15 @@ use crate::storage::{
     Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
     StoredRange, Tables, WritePosition,
 };
-use crate::types::PartitionId;
+use crate::types::{PartitionId, Sequence};
 
 /// A partition and its forks up to the root, each with the branch's first vector.
 #[derive(Clone)]
 pub struct Lineage {
     partition: PartitionId,
     forks: Vec<(Fork, u64)>,
+    /// Set for a past state, which is the state after this command.
+    at: Option<Sequence>,
 }
 
 impl Lineage {
@@ -41,10 +43,14 @@ impl Lineage {
             forks.push((fork, first_vector));
             next = link(&Settings::read(store, fork.parent)?);
         }
-        Ok(Self { partition, forks })
+        Ok(Self {
+            partition,
+            forks,
+            at: None,
+        })
     }
 
-    /// The partition's current state in a store.
+    /// The partition's state in a store.
     pub fn reader(&self, store: &Arc<dyn Reader>) -> Arc<dyn Reader> {
         let mut reader = Arc::clone(store);
         for (depth, (fork, first_vector)) in self.forks.iter().enumerate().rev() {
@@ -58,6 +64,13 @@ impl Lineage {
                     partition: fork.parent,
                     at: fork.at,
                 },
+            });
+        }
+        if let Some(at) = self.at {
+            reader = Arc::new(Past {
+                reader,
+                partition: self.partition,
+                at,
             });
         }
         reader
@@ -96,30 +109,44 @@ impl Reader for Branch {
     }
 }
 
-/// The store as a branch's partition reads and writes it.
-pub struct BranchStorage {
+/// The store as a branch reads and writes it, or as a past state reads it.
+pub struct LayeredStorage {
     store: Arc<dyn Storage>,
     lineage: Lineage,
     newest: Arc<dyn Reader>,
 }
 
-impl BranchStorage {
-    pub fn open(
+impl LayeredStorage {
+    pub fn branch(
         store: &Arc<dyn Storage>,
         partition: PartitionId,
         settings: &Settings,
     ) -> Result<Self, StorageError> {
+        let lineage = Lineage::read(&**store, partition, settings)?;
+        Ok(Self::over(store, lineage))
+    }
+
+    /// `current` shows the partition with all that it inherits.
+    pub fn past(current: &Arc<dyn Storage>, partition: PartitionId, at: Sequence) -> Self {
+        let lineage = Lineage {
+            partition,
+            forks: Vec::new(),
+            at: Some(at),
+        };
+        Self::over(current, lineage)
+    }
+
+    fn over(store: &Arc<dyn Storage>, lineage: Lineage) -> Self {
         let reader: Arc<dyn Reader> = Arc::<dyn Storage>::clone(store);
-        let lineage = Lineage::read(&*reader, partition, settings)?;
-        Ok(Self {
+        Self {
             store: Arc::clone(store),
             newest: lineage.reader(&reader),
             lineage,
-        })
+        }
     }
 }
 
-impl Reader for BranchStorage {
+impl Reader for LayeredStorage {
     fn get(&self, family: Family, key: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         self.newest.get(family, key)
     }
@@ -129,13 +156,17 @@ impl Reader for BranchStorage {
     }
 }
 
-impl Storage for BranchStorage {
+impl Storage for LayeredStorage {
     fn view(&self) -> Arc<dyn Reader> {
         self.lineage.reader(&self.store.view())
     }
 
     /// A deletion becomes a tombstone, so that the parent's record does not show through.
     fn write(&self, batch: Batch, durability: Durability) -> Result<(), StorageError> {
+        if self.lineage.at.is_some() {
+            let reason = "a past state cannot be written".into();
+            return Err(StorageError::Write { reason });
+        }
         let (mut own, partition) = (Batch::new(), self.lineage.partition);
         for op in batch.into_ops() {
             match op {

@@ -28,7 +28,7 @@ mod timeline;
 mod vectors;
 
 pub(super) use as_of::PastStates;
-pub(super) use branch::BranchStorage;
+pub(super) use branch::LayeredStorage;
 pub use commands::HistoryStatus;
 pub use diff::{DiffPage, DiffPlace};
 pub(super) use feed::RecentChanges;

@@ -8,7 +8,7 @@ use crate::index::{Generation, VectorId};
 use crate::keys;
 use crate::partition::Partition;
 use crate::partition::device_sync::recompute_digest;
-use crate::partition::history::{BranchStorage, recount};
+use crate::partition::history::{LayeredStorage, recount};
 use crate::partition::records::history::History;
 use crate::partition::records::requests::recompute_sums;
 use crate::partition::records::{MemoryRecord, StateRecord, digest, read};
@@ -28,7 +28,7 @@ impl Partition {
         let settings = self.adjust_settings(forked_from)?.settings;
         let mut view = self.view();
         view.reader = match settings.fork {
-            Some(_) => BranchStorage::open(&self.store, self.id, &settings)?.view(),
+            Some(_) => LayeredStorage::branch(&self.store, self.id, &settings)?.view(),
             None => self.store.view(),
         };
         view.history = Arc::clone(&settings);
