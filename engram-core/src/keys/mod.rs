@@ -322,6 +322,14 @@ pub fn partition_records(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(partition.0.to_be_bytes().to_vec())
 }
 
+pub(crate) fn memories_after(partition: PartitionId, after: Option<MemoryHash>) -> KeyRange {
+    let all = partition_records(partition);
+    match after {
+        Some(hash) => all.after(&memory(partition, hash)),
+        None => all,
+    }
+}
+
 #[must_use]
 pub fn vector(partition: PartitionId, vector: u64) -> Vec<u8> {
     join(&[&partition.0.to_be_bytes(), &vector.to_be_bytes()])
@@ -366,6 +374,14 @@ fn put_pair(
 #[must_use]
 pub fn all_edges(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(edges(partition, EDGE, &[]))
+}
+
+pub(crate) fn edges_after(partition: PartitionId, after: Option<&EdgeKey>) -> KeyRange {
+    let all = all_edges(partition);
+    match after {
+        Some(key) => all.after(&edge(partition, key)),
+        None => all,
+    }
 }
 
 #[must_use]

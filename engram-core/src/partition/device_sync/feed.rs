@@ -163,11 +163,11 @@ impl Pager<'_> {
         if let Some(after) = &after {
             range = range.after(&all_keys::edge(self.id, after));
         }
-        for entry in read::range(self.reader, Family::Edges, &range) {
+        for entry in read::edges(self.reader, &range) {
             if self.room.is_full() {
                 return Ok(Some(after));
             }
-            let key = all_keys::parse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))?;
+            let (key, _) = entry?;
             let edge = self.edge(&key, self.edge_record(&key)?)?;
             edge.into_iter().for_each(|edge| self.add_edge(edge));
             after = Some(key);

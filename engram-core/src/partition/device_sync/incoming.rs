@@ -73,10 +73,8 @@ impl Syncing<'_, '_> {
     }
 
     fn copy_in_edges(&mut self, target: MemoryHash) -> Result<(), StorageError> {
-        let range = crate::keys::in_edges(self.partition, target);
-        for entry in read::range(self.step.reader, Family::Edges, &range) {
-            let key = crate::keys::parse_reverse_edge(&entry?.0);
-            let key = key.ok_or_else(|| read::bad_key("an edge"))?;
+        for key in read::in_edges(self.step.reader, self.partition, target) {
+            let key = key?;
             let record: Option<EdgeRecord> = self.get(keys::edge(self.partition, &key))?;
             if let Some(record) = record
                 && self

@@ -7,7 +7,7 @@ use crate::device_sync::{
     DeviceId, EdgeOp, Image, MemoryState, Place, SharedEdge, Tick, Version, VersionVector,
 };
 use crate::history::{MemoryImage, Subject};
-use crate::keys::{self, KeyRange};
+use crate::keys;
 use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
 use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
@@ -208,31 +208,19 @@ pub fn subjects_after<'a>(
     id: PartitionId,
     place: &Place,
 ) -> impl Iterator<Item = Result<(Subject, Place), StorageError>> + use<'a> {
-    let after = |range: KeyRange, key: Option<Vec<u8>>| match key {
-        Some(key) => range.after(&key),
-        None => range,
-    };
-    let (memories, edges) = (keys::partition_records(id), keys::all_edges(id));
     let (memories, edges) = match place {
-        Place::Memories(hash) => {
-            let key = hash.map(|hash| keys::memory(id, hash));
-            (Some(after(memories, key)), Some(edges))
-        }
-        Place::Edges(edge) => {
-            let key = edge.as_ref().map(|edge| keys::edge(id, edge));
-            (None, Some(after(edges, key)))
-        }
+        Place::Memories(hash) => (Some(*hash), Some(keys::all_edges(id))),
+        Place::Edges(edge) => (None, Some(keys::edges_after(id, edge.as_ref()))),
         Place::Changes { .. } => (None, None),
     };
-    let scan = move |family, range: Option<KeyRange>| {
-        (range.into_iter()).flat_map(move |range| read::range(reader, family, &range))
-    };
-    let memories = scan(Family::Memories, memories).map(|record| {
-        let hash = keys::parse_hash(&record?.0).ok_or_else(|| read::bad_key("a memory"))?;
+    let memories = (memories.into_iter()).flat_map(move |after| read::memories(reader, id, after));
+    let edges = (edges.into_iter()).flat_map(move |range| read::edges(reader, &range));
+    let memories = memories.map(|record| {
+        let (hash, _) = record?;
         Ok((Subject::Memory(hash), Place::Memories(Some(hash))))
     });
-    memories.chain(scan(Family::Edges, edges).map(|record| {
-        let key = keys::parse_edge(&record?.0).ok_or_else(|| read::bad_key("an edge"))?;
+    memories.chain(edges.map(|record| {
+        let (key, _) = record?;
         Ok((Subject::Edge(key.clone()), Place::Edges(Some(key))))
     }))
 }

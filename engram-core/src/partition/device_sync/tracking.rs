@@ -12,7 +12,7 @@ use crate::keys::device_sync as keys;
 use crate::partition::changes::ChangedEdge;
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;
-use crate::storage::{Family, StorageError};
+use crate::storage::StorageError;
 use crate::text::document::PROPERTY;
 use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};
 
@@ -327,10 +327,8 @@ impl Syncing<'_, '_> {
         if self.step.state.edges == 0 {
             return Ok(());
         }
-        let range = crate::keys::out_edges(self.partition, hash);
-        for entry in read::range(self.step.reader, Family::Edges, &range) {
-            let key = crate::keys::parse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))?;
-            self.track_held_edge(&key, None)?;
+        for key in read::out_edges(self.step.reader, self.partition, hash) {
+            self.track_held_edge(&key?, None)?;
         }
         Ok(())
     }

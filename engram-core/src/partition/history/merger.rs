@@ -285,12 +285,9 @@ impl<'a> Merger<'a> {
             return Ok(writes);
         }
         let from = self.theirs.record(hash, self.until)?.map(|it| it.memory.id);
-        let (source, range) = (
-            self.theirs.past(self.until),
-            keys::out_edges(self.theirs.partition, hash),
-        );
-        for entry in read::range(&source, Family::Edges, &range) {
-            let key = keys::parse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))?;
+        let source = self.theirs.past(self.until);
+        for key in read::out_edges(&source, self.theirs.partition, hash) {
+            let key = key?;
             let last = ours.edge_undos(&key, fork.at, ours.sequence).last();
             let is_purged = last.transpose()?.is_some_and(|(_, undo)| undo.is_purge);
             let Some(theirs) = self.theirs.edge(&key, self.until)?.filter(|_| !is_purged) else {

@@ -63,15 +63,11 @@ impl PartitionView {
         after: Option<&EdgeKey>,
         scan: FoldScan,
     ) -> Result<FoldPage, StorageError> {
-        let mut range = keys::all_edges(self.partition);
-        if let Some(after) = after {
-            range = range.after(&keys::edge(self.partition, after));
-        }
+        let range = keys::edges_after(self.partition, after);
         let mut page = FoldPage::default();
-        let records = read::range(&*self.reader, Family::Edges, &range);
+        let records = read::edges(&*self.reader, &range);
         for (looked_at, entry) in records.enumerate() {
             let (key, value) = entry?;
-            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
             let state = read::decode_edge(&value)?.state;
             let is_last = looked_at + 1 == scan.records_max
                 || page.edges.len() + 1 == limits::EDGES_PER_FOLD_MAX;

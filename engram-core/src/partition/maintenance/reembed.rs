@@ -294,14 +294,9 @@ impl Partition {
         bytes_max: usize,
     ) -> Result<Unstaged, ReadError> {
         let view = self.view();
-        let mut range = keys::partition_records(self.id);
-        if let Some(hash) = after {
-            range = range.after(&keys::memory(self.id, hash));
-        }
         let (mut page, mut bytes) = (Unstaged::default(), 0);
-        for (scanned, entry) in (1..).zip(read::range(&*view.reader, Family::Memories, &range)) {
-            let (key, value) = entry?;
-            let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
+        for (scanned, entry) in (1..).zip(read::memories(&*view.reader, self.id, after)) {
+            let (hash, value) = entry?;
             let record = MemoryRecord::decode(&value)?;
             if record.is_embeddable() {
                 page.embeddable += 1;

@@ -42,7 +42,7 @@ struct Rewriter<'a> {
 
 /// A memory that changes.
 struct Rewritten {
-    old_value: Vec<u8>,
+    old_value: Box<[u8]>,
     old_vector: Option<VectorId>,
     key: Vec<u8>,
     value: Vec<u8>,
@@ -59,23 +59,13 @@ impl Rewritten {
     }
 }
 
-impl<'a> Rewriter<'a> {
-    fn rest(&self) -> impl Iterator<Item = Result<(Vec<u8>, Vec<u8>), StorageError>> + use<'a> {
-        let mut range = keys::partition_records(self.partition);
-        if let Some(hash) = self.place.after {
-            range = range.after(&keys::memory(self.partition, hash));
-        }
-        let entries = read::range(self.reader, Family::Memories, &range);
-        entries.map(|entry| entry.map(|(key, value)| (key.to_vec(), value.to_vec())))
-    }
-
+impl Rewriter<'_> {
     /// `None` if the memory stays as it is. Its version always does, so that a compare-and-set that began before the
     /// switch succeeds.
     fn rewrite(
         &mut self,
-        (key, old_value): (Vec<u8>, Vec<u8>),
+        (owner, old_value): (MemoryHash, Box<[u8]>),
     ) -> Result<Option<Rewritten>, StorageError> {
-        let owner = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
         self.place.after = Some(owner);
         let mut record = MemoryRecord::decode(&old_value)?;
         let staged = (self.reader).get(Family::Metadata, &keys::staged(self.partition, owner))?;
@@ -100,7 +90,7 @@ impl<'a> Rewriter<'a> {
         Ok(Some(Rewritten {
             old_value,
             old_vector,
-            key,
+            key: keys::memory(self.partition, owner),
             value: record.encode(),
             vector: vector.map(|it| (keys::vector(self.partition, id), it)),
             lacks_vector,
@@ -131,7 +121,7 @@ pub(in crate::partition) fn finish(
         place,
     };
     let mut batch = Batch::new();
-    for entry in rewriter.rest() {
+    for entry in read::memories(&*view, partition, rewriter.place.after) {
         if let Some(rewritten) = rewriter.rewrite(entry?)? {
             rewritten.write(&mut batch);
         }
@@ -208,7 +198,7 @@ impl Step<'_> {
             },
         };
         let mut unwritten = None;
-        for entry in rewriter.rest() {
+        for entry in read::memories(self.reader, self.partition, None) {
             // An earlier release would not finish it.
             if self.batch.bytes() >= BATCH_BYTES.get() && self.release >= Release::THIRD {
                 unwritten.get_or_insert(rewriter.place);

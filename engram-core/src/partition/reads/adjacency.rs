@@ -21,7 +21,7 @@ use crate::partition::indexes::names::Names;
 use crate::partition::records::read;
 use crate::partition::{Partition, Selection};
 use crate::spread::{Adjacency, OutEdge, Projected, Projection, Scan};
-use crate::storage::{Family, StorageError};
+use crate::storage::StorageError;
 use crate::types::{Decay, EdgeContext, EdgeKey, MemoryHash, MemoryId, Relation};
 
 /// One pinned state of a partition for one query.
@@ -213,11 +213,7 @@ impl PartitionAdjacency {
             return Ok(());
         }
         let beside: BTreeSet<EdgeKey> = view.overlay.in_edges(memory).cloned().collect();
-        let range = keys::in_edges(view.partition, memory);
-        let stored = read::range(&*view.reader, Family::Edges, &range)
-            .map(|entry| {
-                keys::parse_reverse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))
-            })
+        let stored = read::in_edges(&*view.reader, view.partition, memory)
             .filter(|key| !key.as_ref().is_ok_and(|key| beside.contains(key)));
         for key in stored.chain(beside.iter().cloned().map(Ok)) {
             let key = key?;
@@ -343,9 +339,8 @@ impl Adjacency for PartitionAdjacency {
             }
             Ok(())
         };
-        for entry in read::range(&*view.reader, Family::Edges, &range) {
+        for entry in read::edges(&*view.reader, &range) {
             let (key, value) = entry?;
-            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
             let record = read::decode_edge(&value)?;
             beside.remove(&key);
             push(&key, Some(&record))?;

@@ -8,12 +8,11 @@ use super::view::ReadError;
 use crate::limits::DIRECTED_DEGREE_MAX;
 use crate::partition::Partition;
 use crate::partition::records::read;
+use crate::planted;
 use crate::reach::GraphPage;
 use crate::spread::Adjacency as _;
-use crate::storage::Family;
 use crate::types::{Decay, MemoryHash, Relation, Unit};
 use crate::walk::{Ask, Expanded, Heading, WalkEdge};
-use crate::{keys, planted};
 
 /// A page for the reachability index ends with the memory that brings it to so many memories and edges.
 const GRAPH_PAGE_ITEMS: planted::Limit = planted::limit(65_536, 7);
@@ -98,17 +97,13 @@ impl Partition {
             let schemas = attributes.schemas().map(|row| attributes.hash(row));
             (view, BTreeSet::from_iter(schemas))
         };
-        let mut range = keys::partition_records(self.id);
-        if let Some(after) = after {
-            range = range.after(&keys::memory(self.id, after));
-        }
         let (mut page, mut edges) = (GraphPage::default(), Vec::new());
-        for entry in read::range(&*view.reader, Family::Memories, &range) {
+        for entry in read::memories(&*view.reader, self.id, after) {
             if page.memories.len() + page.edges.len() >= GRAPH_PAGE_ITEMS.get() {
                 page.next = page.memories.last().copied();
                 break;
             }
-            let from = keys::parse_hash(&entry?.0).ok_or_else(|| read::bad_key("a memory"))?;
+            let (from, _) = entry?;
             if schemas.contains(&from) {
                 continue;
             }

@@ -269,22 +269,20 @@ impl PartitionView {
         hash: MemoryHash,
         direction: Direction,
     ) -> Result<BTreeSet<EdgeKey>, StorageError> {
-        let range = match direction {
-            Direction::Out => keys::out_edges(self.partition, hash),
-            Direction::In => keys::in_edges(self.partition, hash),
-        };
-        let mut found = BTreeSet::new();
-        for entry in read::range(&*self.reader, Family::Edges, &range) {
-            let (key, _) = entry?;
-            let key = match direction {
-                Direction::Out => keys::parse_edge(&key),
-                Direction::In => keys::parse_reverse_edge(&key),
-            };
-            found.insert(key.ok_or_else(|| read::bad_key("an edge"))?);
-        }
+        let (reader, mut found) = (&*self.reader, BTreeSet::new());
         match direction {
-            Direction::Out => found.extend(self.overlay.out_edges(hash).cloned()),
-            Direction::In => found.extend(self.overlay.in_edges(hash).cloned()),
+            Direction::Out => {
+                for key in read::out_edges(reader, self.partition, hash) {
+                    found.insert(key?);
+                }
+                found.extend(self.overlay.out_edges(hash).cloned());
+            }
+            Direction::In => {
+                for key in read::in_edges(reader, self.partition, hash) {
+                    found.insert(key?);
+                }
+                found.extend(self.overlay.in_edges(hash).cloned());
+            }
         }
         Ok(found)
     }
@@ -368,16 +366,12 @@ impl PartitionView {
         limit: usize,
         bytes_max: usize,
     ) -> Result<MemoryPage, ReadError> {
-        let mut range = keys::partition_records(self.partition);
-        if let Some(after) = after {
-            range = range.after(&keys::memory(self.partition, after));
-        }
         let (mut memories, mut bytes, mut last) = (Vec::new(), 0, None);
-        for entry in read::range(&*self.reader, Family::Memories, &range) {
-            let (key, value) = entry?;
+        for entry in read::memories(&*self.reader, self.partition, after) {
+            let (hash, value) = entry?;
             if memories.len() == limit || bytes >= bytes_max {
                 let next = match planted!("export-skips-one") {
-                    true => keys::parse_hash(&key),
+                    true => Some(hash),
                     false => last,
                 };
                 return Ok(MemoryPage {
@@ -393,7 +387,7 @@ impl PartitionView {
             let found = self.found(record, true)?;
             bytes += value.len() + found.embedding.as_ref().map_or(0, |row| row.len() * 4);
             memories.push(found);
-            last = keys::parse_hash(&key);
+            last = Some(hash);
         }
         Ok(MemoryPage {
             sequence: self.sequence(),
@@ -448,10 +442,7 @@ impl PartitionView {
         after: Option<&EdgeKey>,
         mut visit: impl FnMut(EdgeKey, Option<EdgeRecord>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
-        let mut range = keys::all_edges(self.partition);
-        if let Some(after) = after {
-            range = range.after(&keys::edge(self.partition, after));
-        }
+        let range = keys::edges_after(self.partition, after);
         let mut beside = self
             .overlay
             .edges()

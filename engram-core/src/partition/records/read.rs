@@ -54,6 +54,52 @@ pub fn edge(
     bytes.map(|bytes| decode_edge(&bytes)).transpose()
 }
 
+/// A parsed key and its encoded value.
+type Keyed<K> = Result<(K, Box<[u8]>), StorageError>;
+
+/// The memories behind `after`, in the order of their hashes.
+pub fn memories(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    after: Option<MemoryHash>,
+) -> impl Iterator<Item = Keyed<MemoryHash>> + '_ {
+    let rest = keys::memories_after(partition, after);
+    range(reader, Family::Memories, &rest).map(|entry| {
+        let (key, value) = entry?;
+        let hash = keys::parse_hash(&key).ok_or_else(|| bad_key("a memory"))?;
+        Ok((hash, value))
+    })
+}
+
+/// The edges of a range, in canonical order.
+pub fn edges<'a>(
+    reader: &'a dyn Reader,
+    within: &KeyRange,
+) -> impl Iterator<Item = Keyed<EdgeKey>> + use<'a> {
+    range(reader, Family::Edges, within).map(|entry| {
+        let (key, value) = entry?;
+        let edge = keys::parse_edge(&key).ok_or_else(|| bad_key("an edge"))?;
+        Ok((edge, value))
+    })
+}
+
+pub fn out_edges(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    from: MemoryHash,
+) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + '_ {
+    edges(reader, &keys::out_edges(partition, from)).map(|entry| entry.map(|(key, _)| key))
+}
+
+pub fn in_edges(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    to: MemoryHash,
+) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + '_ {
+    range(reader, Family::Edges, &keys::in_edges(partition, to))
+        .map(|entry| keys::parse_reverse_edge(&entry?.0).ok_or_else(|| bad_key("an edge")))
+}
+
 /// The further edges that are stored with the ends and the type of this one.
 pub fn parallel_edges(
     reader: &dyn Reader,
@@ -63,8 +109,8 @@ pub fn parallel_edges(
     let (mut prefix, start) = (Vec::new(), first.relation.parallel_prefix());
     keys::put_edge(&mut prefix, partition, (first.from, first.to), &start);
     let mut found = Vec::new();
-    for entry in range(reader, Family::Edges, &KeyRange::of_prefix(prefix)) {
-        let key = keys::parse_edge(&entry?.0).ok_or_else(|| bad_key("an edge"))?;
+    for entry in edges(reader, &KeyRange::of_prefix(prefix)) {
+        let (key, _) = entry?;
         found.extend(key.relation.is_of(&first.relation).then_some(key));
     }
     Ok(found)

@@ -8,11 +8,10 @@
 
 use crate::command::{EvidenceSums, Expected, Op, Remember, RestoreEdge, RestoreMemory};
 use crate::edges::EdgeRecord;
-use crate::keys;
 use crate::partition::reads::view::{PartitionView, ReadError};
 use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
-use crate::storage::{Family, StorageError};
+use crate::storage::StorageError;
 use crate::text::MemoryText;
 use crate::types::{EdgeKey, Embedding, Memory, MemoryHash, MemoryId};
 
@@ -43,22 +42,12 @@ impl PartitionView {
         after: Option<&BackupKey>,
         visit: &mut dyn FnMut(BackupKey, BackupRecord) -> bool,
     ) -> Result<bool, ReadError> {
-        let after_edge = match after {
-            Some(BackupKey::Edge(key)) => Some(key),
-            Some(BackupKey::Memory(hash)) => {
-                if !self.back_up_memories(Some(*hash), visit)? {
-                    return Ok(false);
-                }
-                None
-            }
-            None => {
-                if !self.back_up_memories(None, visit)? {
-                    return Ok(false);
-                }
-                None
-            }
+        let after = match after {
+            Some(BackupKey::Edge(key)) => return Ok(self.back_up_edges(Some(key), visit)?),
+            Some(BackupKey::Memory(hash)) => Some(*hash),
+            None => None,
         };
-        Ok(self.back_up_edges(after_edge, visit)?)
+        Ok(self.back_up_memories(after, visit)? && self.back_up_edges(None, visit)?)
     }
 
     fn back_up_memories(
@@ -66,13 +55,8 @@ impl PartitionView {
         after: Option<MemoryHash>,
         visit: &mut dyn FnMut(BackupKey, BackupRecord) -> bool,
     ) -> Result<bool, StorageError> {
-        let mut range = keys::partition_records(self.partition);
-        if let Some(after) = after {
-            range = range.after(&keys::memory(self.partition, after));
-        }
-        for entry in read::range(&*self.reader, Family::Memories, &range) {
-            let (key, value) = entry?;
-            let hash = keys::parse_hash(&key).ok_or_else(|| read::bad_key("a memory"))?;
+        for entry in read::memories(&*self.reader, self.partition, after) {
+            let (hash, value) = entry?;
             let record = MemoryRecord::decode(&value)?;
             if record.memory.is_expired(self.now_millis) {
                 continue;

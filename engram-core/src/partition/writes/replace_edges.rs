@@ -13,12 +13,11 @@ use crate::command::{
     RestoreEdge, Write,
 };
 use crate::edges::{Properties, SOURCE, check_properties};
-use crate::keys;
 use crate::limits::EDGES_PER_DETACH_MAX;
 use crate::partition::Partition;
 use crate::partition::overlay::delta_bytes;
 use crate::partition::records::read;
-use crate::storage::{Family, StorageError};
+use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryHash, Value, Values};
 
 /// Estimated size at which the deltas for one write are cut into another log entry.
@@ -122,12 +121,9 @@ impl Step<'_> {
             .keys()
             .filter(|key| targets.contains(&key.to));
         let touched: Vec<_> = touched.cloned().map(Ok).collect();
-        let stored = targets.iter().flat_map(|target| {
-            let entries = read::range(reader, Family::Edges, &keys::in_edges(partition, *target));
-            entries.map(|entry| {
-                keys::parse_reverse_edge(&entry?.0).ok_or_else(|| read::bad_key("an edge"))
-            })
-        });
+        let stored = targets
+            .iter()
+            .flat_map(|target| read::in_edges(reader, partition, *target));
         let mut found = BTreeSet::new();
         for key in touched.into_iter().chain(stored) {
             let key = key?;

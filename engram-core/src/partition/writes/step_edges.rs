@@ -359,7 +359,6 @@ impl Step<'_> {
 
     /// Edges out of a memory that storage holds or this command has touched.
     pub fn out_edges(&self, from: MemoryHash) -> Result<Vec<EdgeKey>, StorageError> {
-        let range = keys::out_edges(self.partition, from);
         let least = Relation::new("\0").map(|relation| EdgeKey {
             from,
             to: MemoryHash([0; 16]),
@@ -370,9 +369,8 @@ impl Step<'_> {
             .flat_map(|it| self.changes.edges.range(it..));
         let touched = touched.map(|(key, _)| key.clone());
         let mut found = Vec::from_iter(touched.take_while(|key| key.from == from));
-        for entry in read::range(self.reader, Family::Edges, &range) {
-            let (key, _) = entry?;
-            found.push(keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?);
+        for key in read::out_edges(self.reader, self.partition, from) {
+            found.push(key?);
         }
         found.sort_unstable();
         found.dedup();
