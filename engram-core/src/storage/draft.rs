@@ -1,10 +1,10 @@
 //! Changes that can be read before they are written: several batches become one.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::iter::Peekable;
 use std::ops::Bound;
 
-use super::{Batch, BatchOp, Family, Order, Reader, Record, Records, StorageError};
+use super::{Batch, BatchOp, Family, Order, Reader, Records, StorageError};
 
 /// A key's new value; `None` where it is deleted.
 type Changes = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
@@ -116,55 +116,41 @@ impl Reader for Draft<'_> {
             Ok((key, _)) => !self.is_emptied(family, key),
             Err(_) => true,
         });
-        Box::new(Merged {
-            under: Box::new(kept) as Records<'a>,
-            next_under: None,
-            changes: changes.peekable(),
-            order,
-        })
+        let upper = changes.map(|(key, value)| Ok((key.clone(), value.clone())));
+        let lower = kept.map(|it| it.map(|(key, value)| (key.into_vec(), Some(value.into_vec()))));
+        let merged = overlaid(upper, lower, order);
+        Box::new(merged.filter_map(|entry| match entry {
+            Ok((key, value)) => Some(Ok((key.into_boxed_slice(), value?.into_boxed_slice()))),
+            Err(error) => Some(Err(error)),
+        }))
     }
 }
 
-/// Records of both, in their order; a change hides the record under it.
-struct Merged<'a> {
-    under: Records<'a>,
-    next_under: Option<Record>,
-    changes: Peekable<Box<dyn Iterator<Item = Change<'a>> + 'a>>,
+/// Merges two scans of the same order. An entry of `upper` hides the one of `lower` with the same key.
+pub(crate) fn overlaid<K: Ord, V>(
+    upper: impl Iterator<Item = Result<(K, V), StorageError>>,
+    lower: impl Iterator<Item = Result<(K, V), StorageError>>,
     order: Order,
-}
-
-impl Iterator for Merged<'_> {
-    type Item = Result<Record, StorageError>;
-
-    fn next(&mut self) -> Option<Self::Item> {
-        loop {
-            if self.next_under.is_none() {
-                match self.under.next() {
-                    Some(Ok(record)) => self.next_under = Some(record),
-                    Some(Err(error)) => return Some(Err(error)),
-                    None => {}
-                }
+) -> impl Iterator<Item = Result<(K, V), StorageError>> {
+    let (mut upper, mut lower) = (upper.peekable(), lower.peekable());
+    std::iter::from_fn(move || {
+        let place = match (upper.peek(), lower.peek()) {
+            (_, Some(Err(_))) | (None, _) => Ordering::Greater,
+            (Some(Ok((above, _))), Some(Ok((below, _)))) => match order {
+                Order::Ascending => above.cmp(below),
+                Order::Descending => below.cmp(above),
+            },
+            _ => Ordering::Less,
+        };
+        match place {
+            Ordering::Less => upper.next(),
+            Ordering::Equal => {
+                lower.next();
+                upper.next()
             }
-            let Some((key, _)) = self.changes.peek() else {
-                return self.next_under.take().map(Ok);
-            };
-            if let Some((under, _)) = &self.next_under {
-                let order = match self.order {
-                    Order::Ascending => under[..].cmp(&key[..]),
-                    Order::Descending => key[..].cmp(&under[..]),
-                };
-                if order.is_lt() {
-                    return self.next_under.take().map(Ok);
-                }
-                if order.is_eq() {
-                    self.next_under = None;
-                }
-            }
-            if let Some((key, Some(value))) = self.changes.next() {
-                return Some(Ok((key.as_slice().into(), value.as_slice().into())));
-            }
+            Ordering::Greater => lower.next(),
         }
-    }
+    })
 }
 
 #[cfg(test)]
@@ -173,7 +159,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::storage::{Durability, MemoryStorage, Storage as _};
+    use crate::storage::{Durability, MemoryStorage, Record, Storage as _};
 
     #[derive(Clone, Debug)]
     enum Write {

@@ -8,6 +8,7 @@ mod rocks;
 pub mod wal;
 
 pub use draft::Draft;
+pub(crate) use draft::overlaid;
 pub use engram_types::storage::*;
 pub use memory::{Damage, MemoryStorage};
 #[cfg(feature = "rocksdb")]

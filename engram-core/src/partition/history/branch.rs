@@ -11,7 +11,7 @@ use crate::limits::BRANCH_DEPTH_MAX;
 use crate::partition::records::history::Settings;
 use crate::storage::{
     Batch, BatchOp, Durability, Family, Order, Reader, Reclaimed, Records, Storage, StorageError,
-    StoredRange, Tables, WritePosition,
+    StoredRange, Tables, WritePosition, overlaid,
 };
 use crate::types::{PartitionId, Sequence};
 
@@ -104,8 +104,8 @@ impl Reader for Branch {
         };
         let names = tables::names(self.partition, table, start, end);
         let own = tables::stored(&*self.store, self.partition, table, names);
-        let layer = tables::overlaid(own, self.base.layer(table, names));
-        tables::records(layer, self.partition, table, order)
+        let layer = overlaid(own, self.base.layer(table, names), order);
+        tables::records(Box::new(layer), self.partition, table, order)
     }
 }
 

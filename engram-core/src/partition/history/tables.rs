@@ -43,21 +43,6 @@ pub fn stored<'a>(
     }))
 }
 
-pub fn overlaid<'a>(upper: Layer<'a>, lower: Layer<'a>) -> Layer<'a> {
-    let (mut upper, mut lower) = (upper.peekable(), lower.peekable());
-    Box::new(std::iter::from_fn(move || {
-        match (upper.peek(), lower.peek()) {
-            (_, Some(Err(_))) | (None, _) => lower.next(),
-            (Some(Ok((above, _))), Some(Ok((below, _)))) if below < above => lower.next(),
-            (Some(Ok((above, _))), Some(Ok((below, _)))) if below == above => {
-                lower.next();
-                upper.next()
-            }
-            _ => upper.next(),
-        }
-    }))
-}
-
 /// The records of a layer under the keys of `partition`.
 pub fn records<'a>(
     layer: Layer<'a>,

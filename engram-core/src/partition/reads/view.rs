@@ -12,7 +12,7 @@ use crate::partition::overlay::OverlayView;
 use crate::partition::records::history::Settings;
 use crate::partition::records::{MemoryRecord, SourceRemovals, StateRecord, read};
 use crate::planted;
-use crate::storage::{Family, Reader, StorageError};
+use crate::storage::{Order, Reader, StorageError, overlaid};
 use crate::transaction::is_schema;
 use crate::types::{
     Dot, EdgeContext, EdgeKey, Hlc, Memory, MemoryHash, MemoryId, PartitionId, Relation, Sequence,
@@ -443,39 +443,19 @@ impl PartitionView {
         mut visit: impl FnMut(EdgeKey, Option<EdgeRecord>) -> Result<bool, StorageError>,
     ) -> Result<(), StorageError> {
         let range = keys::edges_after(self.partition, after);
-        let mut beside = self
-            .overlay
-            .edges()
-            .into_iter()
+        let logged = read::edges(&*self.reader, &range);
+        let logged = logged.map(|entry| entry.map(|(key, value)| (key, Some(value))));
+        let beside = self.overlay.edges().into_iter();
+        let beside = beside
             .filter(|key| Some(*key) > after)
-            .peekable();
-        let mut logged = read::range(&*self.reader, Family::Edges, &range).peekable();
-        loop {
-            // The lesser of both keys comes next; an edge may be in the log and in the overlay.
-            let in_log = match logged.peek() {
-                Some(Ok((key, _))) => {
-                    Some(keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?)
-                }
-                Some(Err(error)) => return Err(error.clone()),
-                None => None,
-            };
-            let in_overlay = beside.peek().map(|key| (*key).clone());
-            let Some(key) = in_log.iter().chain(in_overlay.iter()).min().cloned() else {
-                return Ok(());
-            };
-            beside.next_if(|next| **next == key);
-            let record = if in_log.as_ref() == Some(&key) {
-                logged.next().transpose()?
-            } else {
-                None
-            };
-            let record = record
-                .map(|(_, value)| read::decode_edge(&value))
-                .transpose()?;
-            if !visit(key, record)? {
-                return Ok(());
+            .map(|key| Ok((key.clone(), None)));
+        for entry in overlaid(logged, beside, Order::Ascending) {
+            let (key, value) = entry?;
+            if !visit(key, value.as_deref().map(read::decode_edge).transpose()?)? {
+                break;
             }
         }
+        Ok(())
     }
 }
 
