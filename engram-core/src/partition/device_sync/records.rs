@@ -9,7 +9,7 @@ use crate::device_sync::{
 use crate::history::{MemoryImage, Subject};
 use crate::keys;
 use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
-use crate::partition::records::{MemoryRecord, read};
+use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 
@@ -231,22 +231,5 @@ pub fn memory_image(
     id: PartitionId,
     hash: MemoryHash,
 ) -> Result<Option<MemoryImage>, StorageError> {
-    image_of(reader, id, read::memory(reader, id, hash)?)
-}
-
-/// A stored memory with its embedding.
-pub fn image_of(
-    reader: &dyn Reader,
-    id: PartitionId,
-    record: Option<MemoryRecord>,
-) -> Result<Option<MemoryImage>, StorageError> {
-    let Some(record) = record else {
-        return Ok(None);
-    };
-    let vector = record.vector.map(|vector| read::vector(reader, id, vector));
-    Ok(Some(MemoryImage {
-        embedding: vector.transpose()?.flatten().map(|it| it.components),
-        memory: record.memory,
-        text: record.text,
-    }))
+    read::image_of(reader, id, read::memory(reader, id, hash)?)
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord, image_of};
+use super::records::{EdgeRecord, Queued, Role, Unsynced, VersionRecord};
 use super::syncing::Syncing;
 use crate::command::{Expected, Op, PartitionCommand};
 use crate::derivation::Derivation;
@@ -142,7 +142,7 @@ impl Syncing<'_, '_> {
     ) -> Result<(), StorageError> {
         let after = self.image(hash)?;
         let before = self.step.changes.memory_before(hash).cloned();
-        let before = image_of(self.step.reader, self.partition, before)?;
+        let before = read::image_of(self.step.reader, self.partition, before)?;
         let is_purge = self.step.changes.purges(hash);
         let version = |image: &Option<MemoryImage>| image.as_ref().map(|it| it.memory.version);
         // The keyword backfill keeps the version.

@@ -113,25 +113,12 @@ impl Timeline {
         }
     }
 
-    pub fn embedding(&self, record: &MemoryRecord) -> Result<Option<Vec<f32>>, StorageError> {
-        let read = |vector| read::vector(&self.past(LATEST), self.partition, vector);
-        let vector = record.vector.map(read).transpose()?.flatten();
-        Ok(vector.map(|vector| vector.components))
-    }
-
     pub fn memory(
         &self,
         hash: MemoryHash,
         at: Sequence,
     ) -> Result<Option<MemoryImage>, StorageError> {
-        let image = |record: MemoryRecord| {
-            Ok(MemoryImage {
-                embedding: self.embedding(&record)?,
-                memory: record.memory,
-                text: record.text,
-            })
-        };
-        self.record(hash, at)?.map(image).transpose()
+        read::image_of(&self.past(LATEST), self.partition, self.record(hash, at)?)
     }
 
     pub fn edge(&self, key: &EdgeKey, at: Sequence) -> Result<Option<EdgeImage>, StorageError> {

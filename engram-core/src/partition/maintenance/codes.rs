@@ -25,10 +25,7 @@ impl Partition {
 
     /// Gives a job the vectors that its generation cannot copy. If storage fails, the job is offered again.
     pub(in crate::partition) fn with_vectors(&self, job: Job) -> Option<Job> {
-        let stored = |id: VectorId| {
-            let record = read::vector(&*self.store, self.id, id).ok()??;
-            Some(record.components)
-        };
+        let stored = |id: VectorId| read::embedding(&*self.store, self.id, Some(id)).ok()?;
         job.fill_base(&stored).then_some(job)
     }
 }

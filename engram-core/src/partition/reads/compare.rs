@@ -25,6 +25,21 @@ impl PartitionView {
         vector: &[f32],
         ids: &[MemoryId],
     ) -> Result<Vec<Option<Compared>>, ReadError> {
+        let distance = self.distance_from(vector)?;
+        let compared = |FoundMemory { memory, embedding }| Compared {
+            memory,
+            distance: embedding.as_deref().map(&distance),
+        };
+        let found = self.get(ids, !vector.is_empty())?;
+        let memories = found.memories.into_iter();
+        Ok(memories.map(|found| found.map(compared)).collect())
+    }
+
+    /// Checks a vector, unless it is empty, and returns the function for its distance to an embedding.
+    pub(super) fn distance_from(
+        &self,
+        vector: &[f32],
+    ) -> Result<impl Fn(&[f32]) -> f32, ReadError> {
         let config = &self.state.config;
         if !vector.is_empty() {
             super::recall::check_vector(vector, config.dimension)?;
@@ -35,14 +50,6 @@ impl PartitionView {
             let _ = query.normalise();
         }
         let kernel = Kernel::detect();
-        let compared = |FoundMemory { memory, embedding }| Compared {
-            memory,
-            distance: embedding
-                .filter(|_| !vector.is_empty())
-                .map(|row| kernel.distance(config.metric, &query, &Row::new(&row)).0),
-        };
-        let found = self.get(ids, !vector.is_empty())?;
-        let memories = found.memories.into_iter();
-        Ok(memories.map(|found| found.map(compared)).collect())
+        Ok(move |row: &[f32]| kernel.distance(config.metric, &query, &Row::new(row)).0)
     }
 }

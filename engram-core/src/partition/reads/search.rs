@@ -7,13 +7,12 @@ use super::turns::answer_probes;
 use super::view::ReadError;
 use crate::checkpoint::without_loading;
 use crate::filter::Filter;
-use crate::kernel::{Kernel, Row};
 use crate::partition::indexes::text_index::IndexedText;
 use crate::partition::records::read;
 use crate::partition::{Partition, Selection};
 use crate::scope::Scope;
 use crate::text::{KeywordQuery, Statistics, Term, VectorKey};
-use crate::types::{Memory, MemoryHash, MemoryId, Metric};
+use crate::types::{Memory, MemoryHash, MemoryId};
 
 /// A memory and how well it matches a question.
 #[derive(Clone, Debug, PartialEq)]
@@ -152,13 +151,7 @@ impl Partition {
         filter: Option<&Filter>,
     ) -> Result<Vec<Scored>, ReadError> {
         let view = self.view();
-        let config = &view.state.config;
-        if !vector.is_empty() {
-            super::recall::check_vector(vector, config.dimension)?;
-        }
-        let mut query = Row::new(vector);
-        let _ = config.metric == Metric::Cosine && query.normalise();
-        let kernel = Kernel::detect();
+        let distance = view.distance_from(vector)?;
         let mut scored = Vec::new();
         // The index has the forms, which a record would have to derive from its content again.
         let contributions = (self.text.read())
@@ -176,16 +169,11 @@ impl Partition {
             {
                 continue;
             }
-            let stored = record.vector.filter(|_| !vector.is_empty());
-            let stored = stored.map(|id| read::vector(&*view.reader, self.id, id));
-            let distance = |row: &[f32]| kernel.distance(config.metric, &query, &Row::new(row)).0;
+            let found = view.found(record, !vector.is_empty())?;
             scored.push(Scored {
-                distance: stored
-                    .transpose()?
-                    .flatten()
-                    .map(|it| distance(&it.components)),
+                distance: found.embedding.as_deref().map(&distance),
                 terms: terms.clone(),
-                memory: record.memory,
+                memory: found.memory,
             });
         }
         self.health.check()?;
@@ -239,11 +227,9 @@ impl Partition {
         };
         let mut found = Vec::with_capacity(holders.len());
         for (key, hash) in holders {
-            let Some(id) = view.record(hash)?.and_then(|record| record.vector) else {
-                continue;
-            };
-            let stored = read::vector(&*view.reader, self.id, id)?;
-            found.extend(stored.map(|stored| (key, stored.components)));
+            let id = view.record(hash)?.and_then(|record| record.vector);
+            let stored = read::embedding(&*view.reader, self.id, id)?;
+            found.extend(stored.map(|components| (key, components)));
         }
         self.health.check()?;
         Ok(found)

@@ -217,10 +217,7 @@ impl PartitionView {
         with_embedding: bool,
     ) -> Result<FoundMemory, StorageError> {
         let vector = record.vector.filter(|_| with_embedding);
-        let vector = vector
-            .map(|id| read::vector(&*self.reader, self.partition, id))
-            .transpose()?;
-        let embedding = vector.flatten().map(|record| record.components);
+        let embedding = read::embedding(&*self.reader, self.partition, vector)?;
         Ok(FoundMemory {
             memory: record.memory,
             embedding,

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
 use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError};
-use crate::history::EdgeImage;
+use crate::history::{EdgeImage, MemoryImage};
 use crate::index::{SourceError, StoredVector, VectorId};
 use crate::keys::{self, KeyRange};
 use crate::split::SplitState;
@@ -43,6 +43,32 @@ pub fn vector(
 ) -> Result<Option<VectorRecord>, StorageError> {
     let bytes = reader.get(Family::Vectors, &keys::vector(partition, id.0))?;
     bytes.map(|bytes| VectorRecord::decode(&bytes)).transpose()
+}
+
+/// The components of a memory's vector, if it has one and that is stored.
+pub fn embedding(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    id: Option<VectorId>,
+) -> Result<Option<Vec<f32>>, StorageError> {
+    let record = id.map(|id| vector(reader, partition, id)).transpose()?;
+    Ok(record.flatten().map(|record| record.components))
+}
+
+/// A stored memory with its embedding.
+pub fn image_of(
+    reader: &dyn Reader,
+    partition: PartitionId,
+    record: Option<MemoryRecord>,
+) -> Result<Option<MemoryImage>, StorageError> {
+    let Some(record) = record else {
+        return Ok(None);
+    };
+    Ok(Some(MemoryImage {
+        embedding: embedding(reader, partition, record.vector)?,
+        memory: record.memory,
+        text: record.text,
+    }))
 }
 
 pub fn edge(
@@ -228,13 +254,11 @@ pub fn vectors(
     let decode = |entry: Result<_, StorageError>| {
         let (key, value): (Box<[u8]>, Box<[u8]>) = entry?;
         let vector = keys::parse_number(&key).ok_or_else(|| bad_key("a vector"))?;
-        let record: VectorRecord =
-            keys::decode(&value).map_err(|error| error.at("a vector record"))?;
         let VectorRecord {
             inserted: sequence,
             owner,
             components,
-        } = record;
+        } = VectorRecord::decode(&value)?;
         Ok((
             VectorId(vector),
             StoredVector {

@@ -61,9 +61,7 @@ impl PartitionView {
             if record.memory.is_expired(self.now_millis) {
                 continue;
             }
-            let vector = record.vector;
-            let vector = vector.map(|id| read::vector(&*self.reader, self.partition, id));
-            let vector = vector.transpose()?.flatten();
+            let vector = read::embedding(&*self.reader, self.partition, record.vector)?;
             if record.vector.is_some() && vector.is_none() {
                 return Err(StorageError::Corrupt {
                     what: format!("memory {}", record.memory.id),
@@ -71,7 +69,7 @@ impl PartitionView {
                 });
             }
             let embedding = vector
-                .map(|vector| Embedding::from_log(vector.components))
+                .map(Embedding::from_log)
                 .transpose()
                 .map_err(|error| StorageError::Corrupt {
                     what: format!("the embedding of memory {}", record.memory.id),
