@@ -4,13 +4,14 @@
 //! participant can be excluded: the others then go on without it, and the answer says what it
 //! lacks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use super::ledger::{Accounting, Bound, Ledger};
 use super::outcome::{Activated, SpreadOutcome, Trace, add_hops, edges_followed, most_activated};
 use super::parameters::SpreadParameters;
 use super::plan::{Place, PlanError, SlotTable, check_plan};
 use super::ranking::{Rank, ranking};
+use super::roster::Roster;
 use super::wire::{
     Control, ParticipantPlan, PartitionPlan, QueryId, Report, ReportEnd, Seed, SpreadMode,
     SpreadStart,
@@ -38,10 +39,7 @@ pub struct Coordinator {
     pub(super) plan: SpreadPlan,
     pub(super) slots: SlotTable,
     reports: BTreeMap<NodeId, Report>,
-    exclusion: u32,
-    excluded: BTreeSet<NodeId>,
-    controls: BTreeMap<NodeId, u64>,
-    over: bool,
+    roster: Roster,
 }
 
 /// What to do after a decision or a report.
@@ -89,14 +87,12 @@ impl Coordinator {
     /// When the plan makes no sense.
     pub fn new(plan: SpreadPlan) -> Result<Self, PlanError> {
         let slots = check_plan(&plan)?;
+        let nodes = plan.participants.iter().map(|participant| participant.node);
         Ok(Self {
+            roster: Roster::new(plan.query, plan.attempt, nodes.collect()),
             plan,
             slots,
             reports: BTreeMap::new(),
-            exclusion: 0,
-            excluded: BTreeSet::new(),
-            controls: BTreeMap::new(),
-            over: false,
         })
     }
 
@@ -108,12 +104,8 @@ impl Coordinator {
 
     /// Participants that have not reported yet and were not excluded.
     pub fn outstanding(&self) -> impl Iterator<Item = NodeId> {
-        let nodes = self
-            .plan
-            .participants
-            .iter()
-            .map(|participant| participant.node);
-        nodes.filter(|node| !self.reports.contains_key(node) && !self.excluded.contains(node))
+        let nodes = self.roster.survivors();
+        nodes.filter(|node| !self.reports.contains_key(node))
     }
 
     /// Takes a report, in any order; doubled ones and those of other attempts change nothing.
@@ -122,9 +114,8 @@ impl Coordinator {
     /// # Errors
     /// When the report is of a stranger, or the reports do not fit together.
     pub fn on_report(&mut self, report: Report) -> Result<Option<Finished>, CoordinatorError> {
-        let is_other = (report.query, report.attempt) != (self.plan.query, self.plan.attempt);
         let is_known = self.reports.contains_key(&report.source);
-        if self.over || is_other || is_known || self.excluded.contains(&report.source) {
+        if is_known || (self.roster).ignores(report.query, report.attempt, report.source) {
             return Ok(None);
         }
         if !self.outstanding().any(|node| node == report.source) {
@@ -134,7 +125,7 @@ impl Coordinator {
         if self.outstanding().next().is_some() {
             return Ok(None);
         }
-        self.over = true;
+        self.roster.is_over = true;
         self.assemble().map(Some)
     }
 
@@ -147,29 +138,16 @@ impl Coordinator {
         &mut self,
         nodes: impl IntoIterator<Item = NodeId>,
     ) -> Result<Directions, CoordinatorError> {
-        let mut directions = Directions::default();
-        let takes_part = |node: &NodeId| {
-            let mut participants = self.plan.participants.iter();
-            participants.any(|participant| participant.node == *node)
-        };
-        let before = self.excluded.len();
         // Also those that have reported: the others may lack their last frames.
-        let lost: Vec<NodeId> = nodes.into_iter().filter(takes_part).collect();
-        self.excluded.extend(lost);
-        if self.over || self.excluded.len() == before {
-            return Ok(directions);
-        }
-        self.exclusion += 1;
-        let participants = self.plan.participants.iter();
-        let others: Vec<NodeId> = participants
-            .map(|participant| participant.node)
-            .filter(|node| !self.excluded.contains(node))
-            .collect();
-        for node in others {
-            directions.controls.push((node, self.control(node, false)));
-        }
+        let Some(controls) = self.roster.exclude(nodes) else {
+            return Ok(Directions::default());
+        };
+        let mut directions = Directions {
+            controls,
+            finished: None,
+        };
         if self.outstanding().next().is_none() {
-            self.over = true;
+            self.roster.is_over = true;
             directions.finished = Some(self.assemble()?);
         }
         Ok(directions)
@@ -186,25 +164,7 @@ impl Coordinator {
 
     /// What lets everybody forget the query, the excluded too: after the answer, or without one.
     pub fn farewell(&mut self) -> Vec<(NodeId, Control)> {
-        self.over = true;
-        let participants = self.plan.participants.iter();
-        let nodes: Vec<NodeId> = participants.map(|participant| participant.node).collect();
-        let control = |node| (node, self.control(node, true));
-        nodes.into_iter().map(control).collect()
-    }
-
-    fn control(&mut self, node: NodeId, is_over: bool) -> Control {
-        let number = self.controls.entry(node).or_default();
-        *number += 1;
-        Control {
-            query: self.plan.query,
-            attempt: self.plan.attempt,
-            number: *number,
-            credit: 0,
-            exclusion: self.exclusion,
-            excluded: self.excluded.iter().copied().collect(),
-            is_over,
-        }
+        self.roster.farewell()
     }
 
     fn assemble(&mut self) -> Result<Finished, CoordinatorError> {
@@ -218,7 +178,7 @@ impl Coordinator {
         reports: Vec<Report>,
         end: ReportEnd,
     ) -> Result<Finished, CoordinatorError> {
-        let mut silent = self.excluded.clone();
+        let mut silent = self.roster.excluded.clone();
         for report in &reports {
             silent.remove(&report.source);
         }
@@ -248,7 +208,7 @@ impl Coordinator {
         let mut best = most_activated(totals, limit.saturating_add(1));
         let next_total = best.get(limit).map_or(0, |(_, total)| *total);
         best.truncate(limit);
-        let is_whole = self.excluded.is_empty();
+        let is_whole = self.roster.excluded.is_empty();
         for (memory, total) in best {
             let one = activated(memory, total, &trace, &mut names, is_whole)?;
             outcome.activated.push(one);
@@ -285,7 +245,7 @@ impl Coordinator {
     /// All ended alike, after the same hops; unless some were excluded, which the others learn at
     /// different times.
     fn end(&self, reports: &[Report]) -> Result<ReportEnd, CoordinatorError> {
-        if self.excluded.is_empty() {
+        if self.roster.excluded.is_empty() {
             return agree(reports);
         }
         let ends = reports.iter().map(|report| report.end);

@@ -28,6 +28,7 @@ mod push;
 mod ranking;
 mod reference;
 mod refractory;
+mod roster;
 mod rules;
 mod scanner;
 mod scratch;

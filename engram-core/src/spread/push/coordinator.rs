@@ -14,6 +14,7 @@ use super::super::ledger::Ledger;
 use super::super::outcome::{Activated, SpreadOutcome, most_activated};
 use super::super::plan::{PlanError, SlotTable, check_plan};
 use super::super::ranking::ranking;
+use super::super::roster::Roster;
 use super::super::wire::{Control, ReportEnd, SpreadStart};
 use super::check_rules;
 use super::wire::PushReport;
@@ -35,8 +36,7 @@ pub struct PushCoordinator {
     granted: BTreeMap<NodeId, u128>,
     returned: BTreeMap<NodeId, u128>,
     peers: BTreeMap<NodeId, Peer>,
-    exclusion: u32,
-    excluded: BTreeSet<NodeId>,
+    roster: Roster,
     ledger: Ledger,
     totals: BTreeMap<MemoryHash, u64>,
     names: BTreeMap<MemoryHash, MemoryId>,
@@ -44,7 +44,6 @@ pub struct PushCoordinator {
     missing_seeds: BTreeSet<MemoryHash>,
     edges_followed: u64,
     is_exhausted: bool,
-    is_over: bool,
     grant: u64,
 }
 
@@ -53,7 +52,6 @@ struct Peer {
     /// Number of the latest report that was taken, and those that came before their turn.
     latest: u64,
     ahead: BTreeMap<u64, PushReport>,
-    controls: u64,
     /// Of the latest report.
     exclusion: u32,
     credit_to_excluded: u128,
@@ -102,15 +100,12 @@ impl PushCoordinator {
         let nodes = plan.participants.iter().map(|participant| participant.node);
         let mut ledger = Ledger::default();
         plan.inject_into(&mut ledger, &slots);
+        let peers = BTreeMap::from_iter(nodes.clone().map(|node| (node, Peer::default())));
         Ok(Self {
-            granted: nodes
-                .clone()
-                .map(|node| (node, u128::from(start)))
-                .collect(),
+            granted: nodes.map(|node| (node, u128::from(start))).collect(),
             returned: BTreeMap::new(),
-            peers: nodes.map(|node| (node, Peer::default())).collect(),
-            exclusion: 0,
-            excluded: BTreeSet::new(),
+            roster: Roster::new(plan.query, plan.attempt, peers.keys().copied().collect()),
+            peers,
             ledger,
             totals: BTreeMap::new(),
             names: BTreeMap::new(),
@@ -118,7 +113,6 @@ impl PushCoordinator {
             missing_seeds: BTreeSet::new(),
             edges_followed: 0,
             is_exhausted: false,
-            is_over: false,
             grant,
             slots,
             plan,
@@ -137,8 +131,7 @@ impl PushCoordinator {
 
     /// Participants that may still have something to say.
     pub fn outstanding(&self) -> impl Iterator<Item = NodeId> {
-        let nodes = self.peers.keys().copied();
-        nodes.filter(|node| !self.excluded.contains(node))
+        self.roster.survivors()
     }
 
     /// Takes a report, in any order; doubled ones, late ones, those of excluded nodes and of other
@@ -148,8 +141,7 @@ impl PushCoordinator {
     /// When it is of a stranger, or of one of whom too many wait for an earlier one.
     pub fn on_report(&mut self, report: PushReport) -> Result<Directions, PushReportError> {
         let mut directions = Directions::default();
-        let is_other = (report.query, report.attempt) != (self.plan.query, self.plan.attempt);
-        if self.is_over || is_other || self.excluded.contains(&report.source) {
+        if (self.roster).ignores(report.query, report.attempt, report.source) {
             return Ok(directions);
         }
         let node = report.source;
@@ -169,9 +161,7 @@ impl PushCoordinator {
                 let credit = self.grant;
                 // The total grows before anybody can give any of it back.
                 *self.granted.entry(node).or_default() += u128::from(credit);
-                directions
-                    .controls
-                    .push((node, self.control(node, credit, false)));
+                directions.controls.push(self.roster.control(node, credit));
             }
         }
         if self.is_exhausted || self.plan.parameters.is_exhausted(self.totals.len() as u64) {
@@ -206,7 +196,7 @@ impl PushCoordinator {
         let confirmed = |node: &NodeId| {
             self.peers
                 .get(node)
-                .is_some_and(|peer| peer.exclusion == self.exclusion)
+                .is_some_and(|peer| peer.exclusion == self.roster.exclusion)
         };
         let survivors: Vec<NodeId> = self.outstanding().collect();
         if !survivors.iter().all(confirmed) {
@@ -215,7 +205,7 @@ impl PushCoordinator {
         let sum = |of: &BTreeMap<NodeId, u128>, excluded: bool| -> u128 {
             let chosen = of
                 .iter()
-                .filter(|(node, _)| self.excluded.contains(node) == excluded);
+                .filter(|(node, _)| self.roster.excluded.contains(node) == excluded);
             chosen.map(|(_, credit)| *credit).sum()
         };
         let (mut into, mut out) = (sum(&self.granted, false), sum(&self.returned, false));
@@ -228,23 +218,14 @@ impl PushCoordinator {
 
     /// Goes on without these nodes, for good. Every other participant is to be told.
     pub fn exclude(&mut self, nodes: impl IntoIterator<Item = NodeId>) -> Directions {
-        let mut directions = Directions::default();
-        let before = self.excluded.len();
-        let known = nodes
-            .into_iter()
-            .filter(|node| self.peers.contains_key(node));
-        self.excluded.extend(known);
-        if self.is_over || self.excluded.len() == before {
-            return directions;
-        }
-        self.exclusion += 1;
-        let survivors: Vec<NodeId> = self.outstanding().collect();
-        for node in &survivors {
-            directions
-                .controls
-                .push((*node, self.control(*node, 0, false)));
-        }
-        if survivors.is_empty() {
+        let Some(controls) = self.roster.exclude(nodes) else {
+            return Directions::default();
+        };
+        let mut directions = Directions {
+            controls,
+            finished: None,
+        };
+        if directions.controls.is_empty() {
             self.end(&mut directions);
         }
         directions
@@ -253,37 +234,20 @@ impl PushCoordinator {
     /// Ends with what has been reported so far.
     pub fn give_up(&mut self) -> Directions {
         let mut directions = Directions::default();
-        if !self.is_over {
+        if !self.roster.is_over {
             self.end(&mut directions);
         }
         directions
     }
 
-    fn control(&mut self, node: NodeId, credit: u64, is_over: bool) -> Control {
-        let peer = self.peers.entry(node).or_default();
-        peer.controls += 1;
-        Control {
-            query: self.plan.query,
-            attempt: self.plan.attempt,
-            number: peer.controls,
-            credit,
-            exclusion: self.exclusion,
-            excluded: self.excluded.iter().copied().collect(),
-            is_over,
-        }
-    }
-
     fn end(&mut self, directions: &mut Directions) {
-        self.is_over = true;
+        self.roster.is_over = true;
         directions.finished = Some(self.assemble());
     }
 
     /// What lets everybody forget the query, the excluded too: after the answer, or without one.
     pub fn farewell(&mut self) -> Vec<(NodeId, Control)> {
-        self.is_over = true;
-        let nodes: Vec<NodeId> = self.peers.keys().copied().collect();
-        let control = |node| (node, self.control(node, 0, true));
-        nodes.into_iter().map(control).collect()
+        self.roster.farewell()
     }
 
     fn assemble(&mut self) -> Finished {
@@ -308,7 +272,7 @@ impl PushCoordinator {
         let accounting = self.ledger.close(self.plan.parameters.decay, true);
         let partition = |place| self.plan.partition(place);
         let ranking = ranking(&activated, next_total, &accounting, &self.slots, partition);
-        let excluded = self.plan.partitions_without(&self.excluded);
+        let excluded = self.plan.partitions_without(&self.roster.excluded);
         Finished {
             end: if self.is_exhausted {
                 ReportEnd::TooManyActivated { hop: 0 }
