@@ -218,11 +218,7 @@ impl Space {
             weight,
             confidence,
         };
-        let key = EdgeKey {
-            from: associate.from.hash(),
-            to: associate.to.hash(),
-            relation: associate.relation.clone(),
-        };
+        let key = EdgeKey::of(&associate.from, &associate.to, &associate.relation);
         self.mutate(|_| Ok(Op::Associate(associate)))?;
         self.fold_in_time(key)
     }

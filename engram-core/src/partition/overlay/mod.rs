@@ -41,11 +41,7 @@ fn shard(hash: MemoryHash) -> usize {
 
 /// The edge that a delta changes.
 pub fn edge_of(delta: &OverlayDelta) -> EdgeKey {
-    EdgeKey {
-        from: delta.from.hash(),
-        to: delta.to.hash(),
-        relation: delta.relation.clone(),
-    }
+    EdgeKey::of(&delta.from, &delta.to, &delta.relation)
 }
 
 impl OverlayView {

@@ -15,7 +15,8 @@ use crate::planted;
 use crate::storage::StorageError;
 use crate::text::MemoryText;
 use crate::types::{
-    Embedding, Memory, MemoryHash, MemoryId, Metric, Values, check_parts_with_values, set_property,
+    Embedding, Hlc, Memory, MemoryHash, MemoryId, Metric, Sequence, Values,
+    check_parts_with_values, set_property,
 };
 
 pub(in crate::partition) fn apply_op(
@@ -160,6 +161,33 @@ pub(super) fn replace_vector(
     })
 }
 
+fn record_of(
+    given: &Remember,
+    version: Sequence,
+    (created, updated): (Hlc, Hlc),
+    vector: Option<VectorId>,
+    text: Option<&MemoryText>,
+) -> MemoryRecord {
+    let memory = Memory {
+        id: given.id.clone(),
+        content: given.content.clone(),
+        embedding_model: given.embedding_model.clone(),
+        labels: given.labels.clone(),
+        properties: given.properties.clone(),
+        values: given.values.clone(),
+        expires_at_millis: given.expires_at_millis,
+        confidence: given.confidence,
+        version,
+        created,
+        updated,
+    };
+    MemoryRecord {
+        memory,
+        vector,
+        text: text.cloned(),
+    }
+}
+
 fn apply_remember(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
@@ -187,30 +215,12 @@ fn apply_remember(
     };
     let version = step.sequence();
     let created = before.is_none();
-    let memory = Memory {
-        id: remember.id.clone(),
-        content: remember.content.clone(),
-        embedding_model: remember.embedding_model.clone(),
-        labels: remember.labels.clone(),
-        properties: remember.properties.clone(),
-        values: remember.values.clone(),
-        expires_at_millis: remember.expires_at_millis,
-        confidence: remember.confidence,
-        version,
-        created: before
-            .filter(|_| !planted!("created-anew"))
-            .map_or(evidence.write.stamp, |record| record.memory.created),
-        updated: evidence.write.stamp,
-    };
-    let text = text.cloned();
-    step.set_memory(
-        hash,
-        Some(MemoryRecord {
-            memory,
-            vector,
-            text,
-        }),
-    );
+    let stamp = evidence.write.stamp;
+    let first_stamp = before
+        .filter(|_| !planted!("created-anew"))
+        .map_or(stamp, |record| record.memory.created);
+    let record = record_of(remember, version, (first_stamp, stamp), vector, text);
+    step.set_memory(hash, Some(record));
     for edge in &remember.edges {
         if let Err(rejection) = step.contribute(&remember.id, edge, evidence)? {
             // Two targets of this one request collide: the second cannot be stored.
@@ -238,28 +248,9 @@ fn restore_memory(
         Err(rejection) => return Ok(Err(rejection)),
     };
     let vector = components.map(|components| step.insert_vector(hash, components));
-    let memory = Memory {
-        id: given.id.clone(),
-        content: given.content.clone(),
-        embedding_model: given.embedding_model.clone(),
-        labels: given.labels.clone(),
-        properties: given.properties.clone(),
-        values: given.values.clone(),
-        expires_at_millis: given.expires_at_millis,
-        confidence: given.confidence,
-        version: step.sequence(),
-        created: restore.created,
-        updated: restore.updated,
-    };
-    let text = text.cloned();
-    step.set_memory(
-        hash,
-        Some(MemoryRecord {
-            memory,
-            vector,
-            text,
-        }),
-    );
+    let times = (restore.created, restore.updated);
+    let record = record_of(given, step.sequence(), times, vector, text);
+    step.set_memory(hash, Some(record));
     Ok(Ok(OpOutcome::Restored { fresh: true }))
 }
 
@@ -278,12 +269,8 @@ fn apply_forget(
         Err(rejection) => return Ok(Err(rejection)),
     };
     let existed = before.is_some();
-    if let Some(record) = before {
-        record
-            .vector
-            .into_iter()
-            .for_each(|id| step.kill_vector(id));
-        step.set_memory(hash, None);
+    if existed {
+        step.remove_memory(hash);
     }
     if forget.purge && (existed || !planted!("purge-needs-memory")) {
         step.purge();
@@ -303,16 +290,11 @@ fn expire(
 ) -> Result<bool, StorageError> {
     let (hash, now_millis) = (id.hash(), evidence.write.stamp.millis());
     let is_due =
-        |record: &&MemoryRecord| record.memory.id == *id && record.memory.is_expired(now_millis);
-    let Some(vector) = step
-        .memory(hash)?
-        .filter(is_due)
-        .map(|record| record.vector)
-    else {
+        |record: &MemoryRecord| record.memory.id == *id && record.memory.is_expired(now_millis);
+    if !step.memory(hash)?.is_some_and(is_due) {
         return Ok(false);
-    };
-    vector.into_iter().for_each(|id| step.kill_vector(id));
-    step.set_memory(hash, None);
+    }
+    step.remove_memory(hash);
     step.changes.expired.insert(hash);
     let forget = Forget {
         id: id.clone(),

@@ -181,6 +181,14 @@ impl<'a> Step<'a> {
         }
     }
 
+    /// Removes a memory that was read before, and its vector.
+    pub fn remove_memory(&mut self, hash: MemoryHash) {
+        if let Some(id) = self.changes.memory_now(hash).and_then(|it| it.vector) {
+            self.kill_vector(id);
+        }
+        self.set_memory(hash, None);
+    }
+
     /// Stores a memory of a branch or a device under this command's version, or removes it.
     pub fn set_image(
         &mut self,
@@ -189,8 +197,7 @@ impl<'a> Step<'a> {
     ) -> Result<(), StorageError> {
         let vector = self.memory(hash)?.and_then(|record| record.vector);
         let Some(image) = image else {
-            vector.into_iter().for_each(|id| self.kill_vector(id));
-            self.set_memory(hash, None);
+            self.remove_memory(hash);
             return Ok(());
         };
         let record = MemoryRecord {

@@ -100,11 +100,7 @@ impl Step<'_> {
             relation,
             context,
         } = dissociate;
-        let key = EdgeKey {
-            from: from.hash(),
-            to: to.hash(),
-            relation: relation.clone(),
-        };
+        let key = EdgeKey::of(from, to, relation);
         let dot = self.next_dot();
         let removal = evidence.removal(self.possible(context));
         let log = self.log.clone();
@@ -113,24 +109,24 @@ impl Step<'_> {
             self.change_edge(&key, to, |state| state.apply_removal(dot, removal, &log))?;
         if changed.is_ok() {
             self.remove_properties(&key, &seen)?;
-            self.remove_parallel_edges(&key, &seen, evidence)?;
+            if self.release >= Release::THIRD {
+                let parallel = read::parallel_edges(self.reader, self.partition, &key)?;
+                self.remove_logged(parallel, &seen, evidence)?;
+            }
         }
         Ok(changed)
     }
 
-    /// Removes what a context covers of the logged evidence of the further edges of a type.
-    fn remove_parallel_edges(
+    /// Removes what a context covers of the logged evidence of these edges.
+    fn remove_logged(
         &mut self,
-        first: &EdgeKey,
+        edges: Vec<EdgeKey>,
         context: &EdgeContext,
         evidence: Evidence<'_>,
     ) -> Result<(), StorageError> {
-        if self.release < Release::THIRD {
-            return Ok(());
-        }
         let mut everything = self.log.clone();
         everything.join(context);
-        for key in read::parallel_edges(self.reader, self.partition, first)? {
+        for key in edges {
             let (dot, removal) = (self.next_dot(), evidence.removal(context.clone()));
             self.load_edge(&key)?;
             self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
@@ -150,11 +146,7 @@ impl Step<'_> {
             relation,
             evidence,
         } = restore;
-        let key = EdgeKey {
-            from: from.hash(),
-            to: to.hash(),
-            relation: relation.clone(),
-        };
+        let key = EdgeKey::of(from, to, relation);
         let mark = FoldMark {
             partition: self.partition,
             sequence: self.sequence(),
@@ -179,16 +171,8 @@ impl Step<'_> {
     ) -> Result<(), StorageError> {
         let from = forget.id.hash();
         let context = self.possible(&forget.context);
-        let mut everything = self.log.clone();
-        everything.join(&context);
-        for key in self.out_edges(from)? {
-            let dot = self.next_dot();
-            let removal = evidence.removal(context.clone());
-            self.load_edge(&key)?;
-            // What waits is kept once, for the memory, not on every edge.
-            self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
-            self.remove_properties(&key, &context)?;
-        }
+        // What waits is kept once, for the memory, not on every edge.
+        self.remove_logged(self.out_edges(from)?, &context, evidence)?;
         if covers_context(&self.log, &context) {
             return Ok(());
         }
