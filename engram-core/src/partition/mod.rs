@@ -542,11 +542,7 @@ impl Partition {
             // The partition was dropped meanwhile.
             return Ok(());
         };
-        let serving_generation =
-            Generation::decode(&bytes).map_err(|error| StorageError::Corrupt {
-                what: "an index generation".into(),
-                reason: error.to_string(),
-            })?;
+        let serving_generation = read::decode_generation(&bytes)?;
         let mut batch = Batch::new();
         for entry in read::range(
             &*self.storage.view(),

@@ -25,7 +25,7 @@ use crate::index::{Generation, IndexShape, PartitionIndex, RebuildError, SourceE
 use crate::kernel::Kernel;
 use crate::keys;
 use crate::split::{SplitStage, SplitState};
-use crate::storage::{Batch, Family, Order, Reader, Storage, StorageError};
+use crate::storage::{Batch, Family, Reader, Storage, StorageError};
 use crate::types::{
     EdgeContext, Hlc, MarkId, OverlayContext, PartitionId, Sequence, SlotRange, SpaceConfig,
 };
@@ -667,13 +667,9 @@ fn rebuild_index(
 fn load_generations(reader: &dyn Reader, id: PartitionId) -> Result<Vec<Generation>, StorageError> {
     let range = keys::generations(id);
     let records = read::range(reader, Family::Metadata, &range);
-    let decode = |bytes: &[u8]| {
-        Generation::decode(bytes).map_err(|error| StorageError::Corrupt {
-            what: "an index generation".into(),
-            reason: error.to_string(),
-        })
-    };
-    records.map(|entry| decode(&entry?.1)).collect()
+    records
+        .map(|entry| read::decode_generation(&entry?.1))
+        .collect()
 }
 
 /// The base of the newest generation and everything since, without the dead.
@@ -707,13 +703,7 @@ fn load_marks(reader: &dyn Reader, id: PartitionId) -> Result<VecDeque<MarkId>, 
 
 /// How many conflicts there ever were: the number of the last one.
 fn load_conflicts(reader: &dyn Reader, id: PartitionId) -> Result<u64, StorageError> {
-    let range = keys::conflicts(id);
-    let mut records = reader.scan(
-        Family::Metadata,
-        &range.start,
-        &range.end,
-        Order::Descending,
-    );
+    let mut records = read::reversed(reader, Family::Metadata, &keys::conflicts(id));
     let Some(entry) = records.next() else {
         return Ok(0);
     };

@@ -110,11 +110,7 @@ impl DirectedSpread {
         parameters.check()?;
         let inject = |seed: &Seed| Outgoing {
             slot: seed.slot,
-            arrival: Arrival {
-                target: seed.memory,
-                amount: seed.amount,
-                best: None,
-            },
+            arrival: seed.arrival(),
         };
         let mut spread = Self {
             direction,

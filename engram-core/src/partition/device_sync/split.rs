@@ -1,6 +1,6 @@
 //! What a split does with the records of a hub. Ticks and watermarks stay valid in each child.
 
-use super::records::{EdgeRecord, Queued, Role, Settings, VersionRecord, decode, stored};
+use super::records::{EdgeRecord, Queued, Settings, VersionRecord, decode, is_device, stored};
 use crate::keys::{self as all_keys, device_sync as keys};
 use crate::partition::Partition;
 use crate::partition::records::{digest, read};
@@ -55,7 +55,6 @@ impl Partition {
     /// # Errors
     /// When storage cannot be read.
     pub fn is_device(&self) -> Result<bool, StorageError> {
-        let settings: Option<Settings> = stored(&*self.store, &keys::settings(self.id))?;
-        Ok(settings.is_some_and(|it| matches!(it.role, Role::Device { .. })))
+        is_device(&*self.store, self.id)
     }
 }

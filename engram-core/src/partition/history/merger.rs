@@ -4,7 +4,6 @@
 use std::sync::Arc;
 
 use super::merge_base::RestorePin;
-use super::past::decode;
 use super::timeline::{Logged, Timeline};
 use crate::command::EvidenceSums;
 use crate::edges::check_properties;
@@ -142,11 +141,7 @@ impl<'a> Merger<'a> {
     fn marks(&self, fork: Fork, subject: &Subject) -> Result<Marks, StorageError> {
         let read = |side: &Timeline| {
             let key = keys::history::merged(side.partition, fork.pin, subject);
-            side.reader
-                .get(Family::Edges, &key)?
-                .as_deref()
-                .map(decode::<MergedMark>)
-                .transpose()
+            read::record::<MergedMark>(&*side.reader, Family::Edges, &key, "a record of history")
         };
         Ok(Marks {
             into_ours: read(&self.ours)?.filter(|_| !planted!("merge-forgets-its-marks")),

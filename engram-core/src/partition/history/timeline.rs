@@ -12,7 +12,7 @@ use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings,
 };
 use crate::partition::records::{MemoryRecord, StateRecord, read};
-use crate::storage::{Family, Order, Reader, StorageError};
+use crate::storage::{Family, Reader, StorageError};
 use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
 
 #[derive(Clone)]
@@ -157,8 +157,7 @@ impl Timeline {
         }
         let (table, name) = keys::history::name_of(subject);
         let range = table.undos(self.partition, &name, after, until);
-        let mut undos =
-            (self.reader).scan(Family::Edges, &range.start, &range.end, Order::Descending);
+        let mut undos = read::reversed(&*self.reader, Family::Edges, &range);
         let last = undos.next().transpose()?;
         last.map(|(key, _)| Ok(parse_undo(&key)?.1)).transpose()
     }

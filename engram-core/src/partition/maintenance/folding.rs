@@ -5,7 +5,7 @@ use crate::keys;
 use crate::limits;
 use crate::partition::reads::view::PartitionView;
 use crate::partition::records::{ConflictRecord, read};
-use crate::storage::{Family, Order, Record, StorageError};
+use crate::storage::{Family, Record, StorageError};
 use crate::types::{EdgeContext, EdgeKey, MemoryHash, MemoryId, PartitionId};
 
 /// A part of the way through a partition's edges.
@@ -90,12 +90,7 @@ impl PartitionView {
     /// When storage cannot be read.
     pub fn conflicts(&self, limit: usize) -> Result<Vec<NumberedConflict>, StorageError> {
         let range = keys::conflicts(self.partition);
-        let records = self.reader.scan(
-            Family::Metadata,
-            &range.start,
-            &range.end,
-            Order::Descending,
-        );
+        let records = read::reversed(&*self.reader, Family::Metadata, &range);
         let decode = |entry: Result<Record, StorageError>| {
             let (key, value) = entry?;
             let number = keys::parse_number(&key).ok_or_else(|| read::bad_key("a conflict"))?;

@@ -8,7 +8,7 @@ use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
 use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError};
 use crate::history::{EdgeImage, MemoryImage};
-use crate::index::{SourceError, StoredVector, VectorId};
+use crate::index::{Generation, SourceError, StoredVector, VectorId};
 use crate::keys::{self, KeyRange};
 use crate::split::SplitState;
 use crate::storage::{Family, Order, Reader, Records, StorageError};
@@ -232,6 +232,13 @@ pub fn edge_image(
     }))
 }
 
+pub fn decode_generation(bytes: &[u8]) -> Result<Generation, StorageError> {
+    Generation::decode(bytes).map_err(|error| StorageError::Corrupt {
+        what: "an index generation".into(),
+        reason: error.to_string(),
+    })
+}
+
 pub fn deaths(
     reader: &dyn Reader,
     id: PartitionId,
@@ -308,6 +315,11 @@ pub fn is_applied(
 /// All records of a range, in key order.
 pub fn range<'a>(reader: &'a dyn Reader, family: Family, range: &KeyRange) -> Records<'a> {
     reader.scan(family, &range.start, &range.end, Order::Ascending)
+}
+
+/// All records of a range, the last one first.
+pub fn reversed<'a>(reader: &'a dyn Reader, family: Family, range: &KeyRange) -> Records<'a> {
+    reader.scan(family, &range.start, &range.end, Order::Descending)
 }
 
 /// A key that no part of this program writes.

@@ -21,7 +21,7 @@ use crate::partition::records::stream::{
 use crate::planted;
 use crate::split::SplitStage;
 use crate::state::Home;
-use crate::storage::{Batch, Durability, Family, Order, Reader, Storage, StorageError};
+use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
 use crate::types::{ClientId, PartitionId, Sequence};
 
 use serde::{Deserialize, Serialize};
@@ -226,10 +226,7 @@ impl PartitionSnapshot {
         let id = self.header.partition;
         let head = vec![family_code(family)];
         let mut payload = head.clone();
-        let records = self
-            .reader
-            .scan(family, &range.start, &range.end, Order::Ascending);
-        for entry in records {
+        for entry in read::range(&*self.reader, family, range) {
             let (key, value) = entry?;
             if planted!("snapshot-without-requests") && keys::requests(id).contains(&key) {
                 continue;
