@@ -109,7 +109,7 @@ fn epoch_nanos(text: &str) -> Option<i128> {
         [b'0'..=b'9', _, _, _] | [b'0'..=b'9', _, _, _, b'-', b'0'..=b'9', _] => date == text,
         compact => compact.len() == 8 && compact.iter().all(u8::is_ascii_digit),
     };
-    if !is_in_order {
+    if !is_in_order || time.starts_with(['T', 't']) {
         return None;
     }
     let days = read(date, Cursor::date)?;
