@@ -110,7 +110,7 @@ impl Purging {
                 is_rewritten.then_some(Stage::AwaitingRepairs(None))
             }
             Stage::AwaitingRepairs(awaited) => {
-                let pending = self.pending_repairs(&ids).await;
+                let pending = self.pending_repairs(&ids).await?;
                 let awaited = awaited.get_or_insert_with(|| pending.clone());
                 if awaited.is_disjoint(&pending) {
                     self.finish(erasure).await?;
@@ -181,15 +181,21 @@ impl Purging {
     }
 
     /// The server's files in `repairs/` for the spaces of these partitions. A name begins with the id of its space.
-    async fn pending_repairs(&self, ids: &[PartitionId]) -> BTreeSet<String> {
+    async fn pending_repairs(&self, ids: &[PartitionId]) -> Result<BTreeSet<String>, StorageError> {
         let directory = self.consensus.data_dir().join("repairs");
         let disk = Arc::clone(&self.seams.disk);
-        let list = move || disk.list_files(&directory).unwrap_or_default();
-        let (names, map) = (self.seams.blocking(list).await, self.router.map());
+        let listed = self.seams.blocking(move || disk.list_files(&directory));
+        let names = listed.await.map_err(|error| StorageError::Read {
+            family: "the pending repairs",
+            reason: error.to_string(),
+        })?;
+        let map = self.router.map();
         let places = ids.iter().filter_map(|id| map.partition(*id));
         let starts = Vec::from_iter(places.map(|(it, _)| format!("{}-", it.config.space)));
         let is_own = |name: &String| starts.iter().any(|it| name.starts_with(it));
-        names.into_iter().filter(is_own).collect()
+        // A file has an extension only while it is being written.
+        let stem = |name: String| name.split('.').next().map(str::to_owned);
+        Ok(names.into_iter().filter(is_own).filter_map(stem).collect())
     }
 
     /// Returns whether the files beside the store are gone. `tables` keeps those that are still awaited.

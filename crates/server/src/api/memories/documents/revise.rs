@@ -40,7 +40,7 @@ pub(in crate::api) struct Revisions {
 
 #[derive(Serialize, Deserialize)]
 pub(in crate::api) struct Revision {
-    id: String,
+    pub id: String,
     /// The first chunk has these if the caller's operation was applied, and no later one.
     marks: Value,
     /// The chunks after the first.

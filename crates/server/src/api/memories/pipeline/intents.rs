@@ -15,14 +15,14 @@ use engram_cluster::seams::Disk;
 use engram_core::backoff::Backoff;
 use engram_core::planted;
 use engram_core::scope::Scope;
-use engram_core::types::{MemoryHash, SpaceId};
+use engram_core::types::{HashSlot, MemoryHash, SpaceId};
 use engram_proto::convert::{decode_record, encode_record};
 use futures::StreamExt as _;
 use futures::channel::mpsc::{UnboundedSender, unbounded};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::Repair;
+use super::{Chunks, Repair};
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::status;
@@ -102,7 +102,7 @@ fn decode(bytes: &[u8]) -> Option<Record<Repair<'static>>> {
 impl MemoriesRoom {
     /// Stores the repair, unless it is empty. It never fails, because forgetting must work on a full disk.
     pub(in crate::api) async fn intend(&self, space: &SpaceRecord, repair: &Repair<'_>) -> Intent {
-        let is_due = space.text.is_some() && !repair.is_empty();
+        let is_due = space.text.is_some() && !repair.is_empty() && self.may_store(space, repair);
         let Some(intents) = self.state.intents.get().filter(|_| is_due) else {
             return Intent::default();
         };
@@ -131,6 +131,19 @@ impl MemoriesRoom {
             tracing::debug!(%error, "a repair is not stored, so it cannot be resumed");
             self.job(JOB).record_failure();
             Intent::default()
+        })
+    }
+
+    /// The purge of a document waits only for its replicas, so no other node may store its text.
+    fn may_store(&self, space: &SpaceRecord, repair: &Repair<'_>) -> bool {
+        let (map, local) = (self.router().map(), self.router().local());
+        let is_here = |id: &str| {
+            let group = space.partition_of(HashSlot::of(id)).group;
+            map.replicas(group).contains(&local)
+        };
+        repair.chunks.iter().all(|chunks| match chunks {
+            Chunks::Revised(all) => all.iter().all(|it| it.chunks.is_empty() || is_here(&it.id)),
+            _ => true,
         })
     }
 

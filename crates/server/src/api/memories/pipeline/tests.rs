@@ -363,3 +363,24 @@ async fn a_late_update_removes_its_chunks_from_a_forgotten_document() {
     node.assert_has(0, &[]).await;
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_purge_ends_only_once_no_intent_has_the_text() {
+    let node = interrupted_growth().await;
+    node.allow_repairs(i64::MAX);
+    assert!(node.forget("d", true).await);
+    let mut client = SpacesClient::new(node.channel.clone());
+    let clock = &node.room().router().seams().clock;
+    loop {
+        let request = v1::DescribeSpaceRequest { name: "s".into() };
+        let space = client.describe_space(request).await.unwrap().into_inner();
+        if space.purging.is_empty() {
+            break;
+        }
+        clock.sleep(Duration::from_millis(100)).await;
+    }
+    assert!(node.intents().is_empty());
+    node.assert_has(0, &[]).await;
+    drop(client);
+    node.stop().await;
+}
