@@ -96,7 +96,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Replicas on {{ $labels.instance }} have stopped after a disk failure or damage.
-          runbook: Its /readyz gives the reason. If the disk is full, free space and restart the node.
+          runbook: Its /readyz gives the reason. If the disk is full, free space, and the node starts again by itself. Otherwise correct the fault and restart it.
 
       - alert: EngramWritesLost
         expr: engram_log_tail_lost_total > 0
