@@ -4,7 +4,7 @@ use engram_core::types::MemoryHash;
 use engram_proto::v1;
 use serde::{Deserialize, Serialize};
 
-use super::chunks_of;
+use super::{chunks_of, is_first_chunk};
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
@@ -55,7 +55,11 @@ impl MemoriesRoom {
         let id = [forget.id.clone()];
         let existing = self.existing(reading, id.clone(), positions).await?;
         if !existing.is_empty() {
-            return Ok(false);
+            // A plain memory that has taken the id does not own the chunks. A purge would reach what derives from it.
+            let stored = Box::pin(self.stored(reading, &id, false, positions)).await?;
+            if forget.purge || stored.values().any(is_first_chunk) {
+                return Ok(false);
+            }
         }
         if forget.purge {
             Box::pin(self.purge_parts(reading, &id, &Spared::default(), positions)).await?;

@@ -384,3 +384,27 @@ async fn a_purge_ends_only_once_no_intent_has_the_text() {
     drop(client);
     node.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_late_forget_removes_the_chunks_beside_a_plain_memory_with_their_id() {
+    let node = Node::with(&long(), 4).await;
+    node.allow_repairs(0);
+    assert!(!node.forget("d", false).await);
+    let intent = node.take_intent();
+    let request = v1::RememberRequest {
+        space: "s".into(),
+        memory: Some(v1::Memory {
+            id: "d".into(),
+            content: "plain".into(),
+            ..Default::default()
+        }),
+        ..Default::default()
+    };
+    let mut client = MemoriesClient::new(node.channel.clone());
+    client.remember(request).await.unwrap();
+    drop(client);
+    node.replay(&intent).await;
+    node.assert_has(1, &[]).await;
+    assert_eq!(node.list("").await[0].content, "plain");
+    node.stop().await;
+}
