@@ -134,3 +134,8 @@ async fn a_purge_from_a_device_reaches_all_that_an_older_hub_has() {
     ];
     check(&seeds.concat()).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_scope_refuses_the_cursor_of_a_lost_history_after_a_split() {
+    check(&[107]).await;
+}

@@ -145,7 +145,7 @@ impl Base {
         translated.anchors.clear();
         let mut given = given.clone();
         if space.scope().is_some() {
-            // One child of a split cannot answer for the anchor of its parent.
+            Box::pin(self.check_parent_anchor(space, &given, deadline)).await?;
             given.anchors.retain(|id, _| *id == space.partitions[0].id);
         }
         let given = &given;
@@ -166,6 +166,35 @@ impl Base {
                 .extend(anchor_of(found).map(|it| (place.id, it)));
         }
         Ok(())
+    }
+
+    /// For a scope's cursor from before a split. Only all children together can answer for the anchor of their parent.
+    async fn check_parent_anchor(
+        &self,
+        scoped: &SpaceRecord,
+        given: &Cursor,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let own = scoped.partitions[0];
+        let named = scoped
+            .lineage(own)
+            .find(|id| given.anchors.contains_key(id));
+        let Some(parent) = named.filter(|id| *id != own.id && self.has_anchors()) else {
+            return Ok(());
+        };
+        let whole = self.space_with_id(scoped.config.space)?;
+        let (mut children, mut given) = (SpaceRecord::clone(&whole), given.clone());
+        (children.partitions).retain(|it| whole.lineage(*it).any(|id| id == parent));
+        given.anchors.retain(|id, _| *id == parent);
+        let mut translated = given.clone();
+        translated.positions = children.inherit(&given.positions);
+        let current = crate::api::base::reads::linearizable(&children, deadline);
+        let found = self.anchors_of(&current, &translated).await?;
+        match compare(&children, &given, &found) {
+            // The scope's own partition may still keep the point.
+            Err(HistoryFailure::Expired) => Ok(()),
+            compared => Ok(compared?),
+        }
     }
 
     async fn anchors_of(
