@@ -207,7 +207,7 @@ impl Comparison<'_> {
         for ours in &page.memories {
             let theirs = fetched.memories.get(&ours.hash);
             let (theirs, created) = theirs.ok_or_else(|| Error::unfit("a fetch"))?;
-            let standing = ours.standing(&theirs.version, horizon);
+            let standing = ours.standing_by_descent(&theirs.version, horizon, Standing::Behind);
             let (here, there) = (ours.version.purged_millis, theirs.version.purged_millis);
             if there > here || here > there && ours.times.is_none() {
                 yielding.purged.insert(ours.hash);

@@ -4,6 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::version::RECENT_MAX;
 use super::{
     Device, DeviceId, InvalidChange, SharedEdge, TICK_MAX, Tick, Version, VersionVector, require,
 };
@@ -111,6 +112,34 @@ impl KnownMemory {
         }
     }
 
+    /// As [`Self::standing`], but it allows for a hub that has returned to a history which an earlier restore
+    /// abandoned: a lower counter of the hub then proves no descent. `in_doubt` is the answer where merges or many
+    /// changes hide whether the device has the hub's last write.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn standing_by_descent(
+        &self,
+        hub: &Version,
+        horizon: Tick,
+        in_doubt: Standing,
+    ) -> Standing {
+        let standing = self.standing(hub, horizon);
+        let known = self.base.as_ref().unwrap_or(&self.version.vector);
+        let (ours, theirs) = (known.get(DeviceId::HUB), hub.vector.get(DeviceId::HUB));
+        let names = |counter: &u64| self.version.recent.contains(counter);
+        if standing != Standing::Behind || theirs <= 1 || theirs == ours || names(&theirs) {
+            return standing;
+        }
+        // A device's merge does not name the changes that it took in, but the hub names all of its own.
+        let only_hub_wrote = known.beyond(&hub.vector).all(|it| it == DeviceId::HUB);
+        let last_is_hubs = hub.recent.last() == Some(&theirs);
+        let reaches_back = self.version.recent.len() < RECENT_MAX || hub.recent.iter().any(names);
+        match only_hub_wrote && last_is_hubs && names(&ours) && reaches_back {
+            true => Standing::Diverged,
+            false => in_doubt,
+        }
+    }
+
     #[must_use]
     pub fn has_lost_offer(&self, hub: &Version, horizon: Tick) -> bool {
         !includes(hub, &self.offered, horizon)
@@ -156,6 +185,41 @@ mod tests {
             (later(&kept, 1), 20, Standing::Diverged),
         ] {
             assert_eq!(known.standing(&hub, horizon), standing, "{hub:?}");
+        }
+    }
+
+    #[test]
+    fn a_write_of_an_abandoned_history_does_not_pass_for_an_ancestor() {
+        let after = |version: &Version, counters: std::ops::Range<u64>| {
+            counters.fold(version.clone(), |it, counter| {
+                it.next(DeviceId::HUB, counter, 0)
+            })
+        };
+        let shared = after(&Version::default(), 10..30);
+        let restored = after(&shared, 30..31);
+        let mut merged = shared.clone().next(DeviceId([1; 16]), 40, 0);
+        merged.join(&restored);
+        let merged = merged.next(DeviceId([1; 16]), 41, 0);
+        for (version, certain) in [
+            (after(&restored, 50..52), Some(Standing::Behind)),
+            (merged.clone(), Some(Standing::Behind)),
+            (after(&shared, 50..52), Some(Standing::Diverged)),
+            (after(&Version::default(), 50..52), Some(Standing::Diverged)),
+            (after(&restored, 50..70), None),
+            (after(&merged, 50..52), None),
+        ] {
+            let known = KnownMemory {
+                hash: MemoryHash([0; 16]),
+                slot: HashSlot(0),
+                version,
+                times: None,
+                base: None,
+                offered: VersionVector::default(),
+            };
+            for in_doubt in [Standing::Behind, Standing::Diverged] {
+                let standing = known.standing_by_descent(&restored, 35, in_doubt);
+                assert_eq!(standing, certain.unwrap_or(in_doubt), "{known:?}");
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use super::{InvalidChange, TICK_MAX, require};
 use crate::planted;
 
 /// Counters of a version's latest ancestors that it names.
-const RECENT_MAX: usize = 8;
+pub(super) const RECENT_MAX: usize = 8;
 
 /// The random identity of a device.
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ impl VersionVector {
     }
 
     /// The devices for which it has changes that `base` lacks.
-    fn beyond<'a>(&'a self, base: &'a Self) -> impl Iterator<Item = DeviceId> + 'a {
+    pub(super) fn beyond<'a>(&'a self, base: &'a Self) -> impl Iterator<Item = DeviceId> + 'a {
         let devices = self.0.keys().copied();
         devices.filter(|device| self.get(*device) > base.get(*device))
     }

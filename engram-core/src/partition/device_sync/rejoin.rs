@@ -17,7 +17,8 @@ use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{MemoryHash, PartitionId};
+use crate::transaction::{is_schema, schema_hash};
+use crate::types::{MemoryHash, PartitionId, Release};
 
 /// The token of a restored device. No check-in has it, so the device compares its state with the hub's.
 const RESTORED_TOKEN: u64 = u64::MAX;
@@ -51,6 +52,26 @@ impl Syncing<'_, '_> {
             .try_for_each(|(hash, _, hub)| self.rejoin_memory(*hash, hub, rejoin.horizon))
     }
 
+    fn standing(
+        &mut self,
+        known: &KnownMemory,
+        hub: &Version,
+        horizon: Tick,
+    ) -> Result<Standing, StorageError> {
+        if self.step.release < Release::FOURTH {
+            return Ok(known.standing(hub, horizon));
+        }
+        // A conflict between schemas keeps the definitions of both, so a needless one loses nothing.
+        let is_schema = known.hash == schema_hash(None)
+            || (self.step.memory(known.hash)?).is_some_and(|it| is_schema(&it.memory));
+        let in_doubt = if is_schema {
+            Standing::Diverged
+        } else {
+            Standing::Behind
+        };
+        Ok(known.standing_by_descent(hub, horizon, in_doubt))
+    }
+
     fn rejoin_memory(
         &mut self,
         hash: MemoryHash,
@@ -63,7 +84,7 @@ impl Syncing<'_, '_> {
         };
         let conflict = self.get(keys::conflict(self.partition, hash))?;
         let known = known(hash, &record, conflict);
-        let standing = known.standing(hub, horizon);
+        let standing = self.standing(&known, hub, horizon)?;
         if standing == Standing::Kept && !known.has_lost_offer(hub, horizon) {
             return Ok(());
         }

@@ -123,12 +123,15 @@ async fn sequences_keep_every_promise() {
 
 /// Seeds whose hub is rolled back, so that they can share their nodes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_purge_from_a_device_reaches_all_that_an_older_hub_has() {
+async fn what_went_wrong_after_a_rollback_of_the_hub_stays_fixed() {
+    let schema_of_an_abandoned_history = [196];
+    // A purge from a device must reach these.
     let only_in_a_branch = [32, 161, 198];
     let names_without_links = [615, 748, 1197, 1287];
     let semantic_memory_made_again = [1062, 1481];
     let seeds = [
         &only_in_a_branch[..],
+        &schema_of_an_abandoned_history,
         &names_without_links,
         &semantic_memory_made_again,
     ];
