@@ -18,7 +18,7 @@ mod saved;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use super::names::Names;
 use crate::edges::{EdgeRecord, decayed};
@@ -87,8 +87,11 @@ type TargetShard = Arc<BTreeMap<MemoryHash, Sequence>>;
 
 impl Default for Targets {
     fn default() -> Self {
+        // Shared, because each view without arrays asks for it.
+        static EMPTY: LazyLock<Arc<[TargetShard; SHARDS]>> =
+            LazyLock::new(|| Arc::new(std::array::from_fn(|_| Arc::default())));
         Self {
-            shards: Arc::new(std::array::from_fn(|_| Arc::default())),
+            shards: EMPTY.clone(),
             len: 0,
         }
     }
