@@ -920,7 +920,17 @@ mod tests {
                 || plan.faults.len() > earlier.faults.len()
                 || plan.options != earlier.options
         };
-        let mut plans: Vec<Plan> = (0..80_000).map(plan).collect();
+        // Seeds without any addition are rare, and these draws rule out most others without making their plans.
+        let may_be_plain = |seed: u64| {
+            let draws = |what: &[u8], share| generator(what, seed).random_bool(share);
+            !draws(b"repeated steps", REPEATED_STEPS)
+                && !draws(b"edits", EDITS)
+                && !draws(b"text", TEXTS)
+                && !draws(b"history", HISTORIES)
+                && !draws(b"sync", SYNCS)
+        };
+        let seeds = (0..80_000).filter(|seed| *seed < 2_000 || may_be_plain(*seed));
+        let mut plans: Vec<Plan> = seeds.map(plan).collect();
         // Drawn for every seed, so it would leave too few others.
         (plans.iter_mut()).for_each(|plan| plan.options.kept_snapshot = u64::MAX);
         let (later, others): (Vec<_>, Vec<_>) = plans.iter().partition(|plan| is_later(plan));
