@@ -72,7 +72,7 @@ test: bootstrap ## unit, property, model and cluster tests
 	  $(CARGO) test $(SELECT) $(TESTS) $(ARGS); \
 	fi
 	@$(if $(ARGS),:,$(call conditional_tests,$(TESTS)))
-	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python)
+	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python ARGS="-p xdist.plugin -n $(JOBS) --maxprocesses 4 --dist loadfile")
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-clients ARGS=--short)
 
 .PHONY: test-cluster
