@@ -89,7 +89,7 @@ impl Default for Targets {
     fn default() -> Self {
         // Shared, because each view without arrays asks for it.
         static EMPTY: LazyLock<Arc<[TargetShard; SHARDS]>> =
-            LazyLock::new(|| Arc::new(std::array::from_fn(|_| Arc::default())));
+            LazyLock::new(|| Arc::new(std::array::repeat(Arc::default())));
         Self {
             shards: EMPTY.clone(),
             len: 0,
@@ -173,7 +173,7 @@ fn shard(memory: MemoryHash) -> usize {
 impl Notes {
     fn new() -> Self {
         Self {
-            shards: Arc::new(std::array::from_fn(|_| Arc::default())),
+            shards: Arc::new(std::array::repeat(Arc::default())),
             len: 0,
         }
     }

@@ -120,8 +120,8 @@ impl Overlay {
     /// Without changes of its own, over a log that adopted these dots.
     pub fn new(adopted: OverlayContext) -> Self {
         let tables = Tables {
-            by_source: std::array::from_fn(|_| Arc::default()),
-            by_target: std::array::from_fn(|_| Arc::default()),
+            by_source: std::array::repeat(Arc::default()),
+            by_target: std::array::repeat(Arc::default()),
             seen: adopted,
         };
         Self {
