@@ -83,12 +83,13 @@ impl Comparison<'_> {
 
     /// Returns the number of operations on associations that it has pushed.
     pub async fn run(&self) -> Result<u64, Error> {
-        let horizon = self.horizon().await?;
+        let (horizon, seen) = self.horizon().await?;
         let (mut after, mut pushed, mut yielding) = (None, 0, Yielding::default());
         loop {
             let (mut page, next) = self.records(after).await?;
             page.edges.clear();
-            self.queue_memories(&page, horizon, &mut yielding).await?;
+            self.queue_memories(&page, (horizon, seen), &mut yielding)
+                .await?;
             after = next;
             if after.is_none() {
                 break;
@@ -107,8 +108,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// A tick up to which the hub has kept all that the device got from it.
-    async fn horizon(&self) -> Result<Tick, Error> {
+    /// A tick up to which the hub has kept all that the device got from it, and the last check-in that it remembers.
+    async fn horizon(&self) -> Result<(Tick, Tick), Error> {
         let link = &self.linked.link;
         let (devices, id) = (self.hub.devices().await?, link.device.to_string());
         let device = devices.iter().find(|it| it.id == id);
@@ -116,7 +117,7 @@ impl Comparison<'_> {
         let seen = device.filter(|it| it.seen_millis > it.registered_millis);
         let seen = seen.map(|it| Hlc::from_millis(it.seen_millis as u64).0);
         if seen.is_none() && !self.is_related().await? {
-            return Ok(0);
+            return Ok((0, 0));
         }
         let pulled = link.places.values().map(|place| match place {
             Place::Changes { tick, .. } => *tick,
@@ -129,7 +130,8 @@ impl Comparison<'_> {
             Err(error) if error.kind == ErrorKind::Invalid => 0,
             answer => answer?,
         };
-        Ok(kept.max(seen.unwrap_or(0)))
+        let seen = seen.unwrap_or(0);
+        Ok((kept.max(seen), seen))
     }
 
     /// Whether the hub knows an earlier identity of the device, or both hold a memory of one origin. Fails if
@@ -200,10 +202,11 @@ impl Comparison<'_> {
     async fn queue_memories(
         &self,
         page: &SyncRecords,
-        horizon: Tick,
+        (horizon, seen): (Tick, Tick),
         yielding: &mut Yielding,
     ) -> Result<(), Error> {
-        let (fetched, mut memories) = (self.fetch(page).await?, Vec::new());
+        let fetched = self.fetch(page).await?;
+        let mut by_horizon = BTreeMap::<Tick, Vec<_>>::new();
         for ours in &page.memories {
             let theirs = fetched.memories.get(&ours.hash);
             let (theirs, created) = theirs.ok_or_else(|| Error::unfit("a fetch"))?;
@@ -217,10 +220,14 @@ impl Comparison<'_> {
                 yielding.forgotten.insert(ours.hash);
             }
             if standing != Standing::Kept || ours.has_lost_offer(&theirs.version, horizon) {
+                // Only up to its check-in has the device certainly been offered the hub's writes.
+                let is_behind = ours.standing(&theirs.version, seen) == Standing::Behind;
+                let tick = if is_behind { seen } else { horizon };
+                let memories = by_horizon.entry(tick).or_default();
                 memories.push((ours.hash, ours.slot, theirs.version.clone()));
             }
         }
-        if !memories.is_empty() {
+        for (horizon, memories) in by_horizon {
             let lineage = self.linked.link.lineage;
             let command = SyncCommand::Rejoin(Rejoin {
                 lineage,

@@ -114,7 +114,7 @@ impl KnownMemory {
 
     /// As [`Self::standing`], but it allows for a hub that has returned to a history which an earlier restore
     /// abandoned: a lower counter of the hub then proves no descent. `in_doubt` is the answer where merges or many
-    /// changes hide whether the device has the hub's last write.
+    /// changes hide whether the device has the hub's last write, and that write is beyond the horizon.
     #[doc(hidden)]
     #[must_use]
     pub fn standing_by_descent(
@@ -136,6 +136,7 @@ impl KnownMemory {
         let reaches_back = self.version.recent.len() < RECENT_MAX || hub.recent.iter().any(names);
         match only_hub_wrote && last_is_hubs && names(&ours) && reaches_back {
             true => Standing::Diverged,
+            false if theirs <= horizon => Standing::Behind,
             false => in_doubt,
         }
     }
@@ -217,8 +218,10 @@ mod tests {
                 offered: VersionVector::default(),
             };
             for in_doubt in [Standing::Behind, Standing::Diverged] {
-                let standing = known.standing_by_descent(&restored, 35, in_doubt);
+                let standing = known.standing_by_descent(&restored, 29, in_doubt);
                 assert_eq!(standing, certain.unwrap_or(in_doubt), "{known:?}");
+                let standing = known.standing_by_descent(&restored, 30, in_doubt);
+                assert_eq!(standing, certain.unwrap_or(Standing::Behind), "{known:?}");
             }
         }
     }
