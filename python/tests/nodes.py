@@ -29,7 +29,8 @@ def engram(*words):
 def free_addresses(count):
     """Below the ephemeral ports, which a connection could take while a node is down."""
     found = []
-    for port in range(15_000 + os.getpid() % 500 * 10, 21_000):
+    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
+    for port in range(15_000 + worker % 4 * 1_500 + os.getpid() % 100 * 10, 21_000):
         with socket.socket() as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
             try:
                 tcp.bind(("127.0.0.1", port))
