@@ -18,14 +18,11 @@ if [[ ! -f "$library" ]]; then
   command -v micromamba >/dev/null || exit 1
   echo "bootstrap: taking RocksDB $version from conda-forge"
   micromamba create --yes --quiet --prefix "$prefix" --override-channels -c conda-forge \
-    "rocksdb=$version=*default"
+    "rocksdb=$version=*default" patchelf
   mkdir -p "$prefix/link"
   # The linker records a library's own name. With its path as that name, programs find it without any flag.
-  # -Bsymbolic saves each start of a program the lookup of RocksDB's own symbols.
-  cc -shared -o "$library.partial" -Xlinker -soname="$library" -Xlinker -rpath="$prefix/lib" \
-    -Wl,-Bsymbolic,--disable-new-dtags,--no-undefined,--as-needed \
-    -Wl,--whole-archive "$prefix/lib/librocksdb.a" -Wl,--no-whole-archive \
-    -L"$prefix/lib" -lgflags -lsnappy -l:libz.so.1 -lbz2 -llz4 -lzstd -lstdc++ -lm
+  "$prefix/bin/patchelf" --set-soname "$library" --force-rpath --set-rpath "$prefix/lib" \
+    --output "$library.partial" "$prefix/lib/librocksdb.so"
   mv "$library.partial" "$library"
 fi
 
