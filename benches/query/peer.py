@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import Any
 
 import ladybug
+from runner.timing import Timer
 
 from . import tables
 from .tables import Table
@@ -49,6 +50,8 @@ class Ladybug:
         # By id space and id.
         self.labels: dict[tuple[str, str], str] = {}
         self.statements: dict[str, Any] = {}
+        # Times the statements of the load, without our conversion of the files.
+        self.loading = Timer()
         types = defaultdict(list)
         for table in tables.read(workload):
             if table.has_nodes:
@@ -57,8 +60,11 @@ class Ladybug:
                 types[table.name].append(table)
         for name, some in types.items():
             self.load_relationships(name, some)
-        self.connection.execute("CHECKPOINT")
+        self.load("CHECKPOINT")
         self.connection.set_query_timeout(int(seconds * 1000))
+
+    def load(self, statement: str) -> None:
+        self.loading.call(lambda: self.connection.execute(statement))
 
     def load_nodes(self, table: Table) -> None:
         (space,), columns = table.id_spaces, properties(table)
@@ -70,7 +76,7 @@ class Ladybug:
             by_label[label].append([row[0], *cells(row, columns)])
         schema = ", ".join(["id INT64 PRIMARY KEY", *map(" ".join, columns.values())])
         for label, rows in by_label.items():
-            self.connection.execute(f"CREATE NODE TABLE {label}({schema})")
+            self.load(f"CREATE NODE TABLE {label}({schema})")
             self.copy(label, rows, COPY_OPTIONS)
 
     def load_relationships(self, name: str, some: list[Table]) -> None:
@@ -82,13 +88,13 @@ class Ladybug:
                 by_ends[ends].append(row[:2] + cells(row, columns))
         schema = [f"FROM {start} TO {end}" for start, end in by_ends]
         schema += map(" ".join, columns.values())
-        self.connection.execute(f"CREATE REL TABLE {name}({', '.join(schema)})")
+        self.load(f"CREATE REL TABLE {name}({', '.join(schema)})")
         for (start, end), rows in by_ends.items():
             self.copy(name, rows, f"{COPY_OPTIONS}, from='{start}', to='{end}'")
 
     def copy(self, name: str, rows: list[list[str]], options: str) -> None:
         tables.write(self.file, rows)
-        self.connection.execute(f"COPY {name} FROM '{self.file}' ({options})")
+        self.load(f"COPY {name} FROM '{self.file}' ({options})")
 
     def query(self, text: str, parameters: dict[str, Any]) -> Rows:
         """Prepares each text once: planning a long pattern takes longer than running it."""
