@@ -8,6 +8,7 @@ from .needs import (
     CONVERSATIONS,
     CYPHER,
     ETCD,
+    FALKORDB,
     NODE,
     PASSAGES,
     POSTGRES,
@@ -105,6 +106,17 @@ BENCHMARKS = {
         "only Cypher's answers, on one node and on three",
         QUERY + " answers",
         needs=(CYPHER, SNB, LADYBUG),
+    ),
+    "live-graph": Benchmark(
+        "Cypher on a graph that is being written to, beside Ladybug and FalkorDB",
+        "env OPENBLAS_NUM_THREADS=1 {python} -m live_graph {bin}/engram {conda}",
+        needs=(
+            CYPHER.only_for("snb"),
+            SNB.only_for("snb"),
+            Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
+            FALKORDB,
+        ),
+        parts=("snb", "power-law"),
     ),
     "bolt": Benchmark(
         "a short read over Bolt beside the same over gRPC",

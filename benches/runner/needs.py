@@ -1,8 +1,10 @@
 """The data and the peers that benchmarks need: how to find them, and how to provide them."""
 
 import os
+import platform
 import shutil
 import subprocess
+import sys
 import tempfile
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -107,6 +109,31 @@ class Conda(Need):
         return {"conda": str(prefix)}
 
 
+class FalkorDB(Conda):
+    """Adds the module from its makers' wheel to conda-forge's Redis, in the folder `falkordb`."""
+
+    def provide(self) -> dict[str, str]:
+        values = super().provide()
+        prefix = Path(values["conda"])
+        if not (prefix / "falkordb").exists():
+            with tempfile.TemporaryDirectory(dir=prefix) as scratch:
+                new = Path(scratch, "new")
+                self.unpack(new)
+                # The bundled libraries need glibc 2.38, which the module itself does not.
+                for library in list(new.glob("falkordblite.libs/*")):
+                    library.unlink()
+                    library.symlink_to(prefix / "lib" / f"{library.name.split('-')[0]}.so")
+                new.rename(prefix / "falkordb")
+        return values
+
+    def unpack(self, target: Path) -> None:
+        """None of the wheel's Python code runs, so its version of Python need not be ours."""
+        command = [sys.executable, "-m", "pip", "install", "--quiet", f"--target={target}"]
+        command += ["--no-deps", "--no-compile", "--only-binary=:all:", "--ignore-requires-python"]
+        command += ["--python-version=3.12", f"--platform=manylinux_2_38_{platform.machine()}"]
+        subprocess.check_call([*command, "--disable-pip-version-check", "falkordblite==0.11.0"])
+
+
 @dataclass(frozen=True)
 class Data(Need):
     """A folder of the data directory."""
@@ -195,6 +222,12 @@ SNB = Data(
     files=("static/*.csv", "dynamic/*.csv"),
 )
 ETCD = Tool("etcd", "Install Debian's etcd-server, or pass --etcd PROGRAM.", unless="--etcd")
+FALKORDB = FalkorDB(
+    "FalkorDB",
+    "Install micromamba.",
+    folder="bench-falkordb",
+    arguments="redis-server=8.8 libgomp openssl=3",
+)
 NODE = Tool("node", "Install Node.js.")
 POSTGRES = Postgres(
     "PostgreSQL with pgvector",

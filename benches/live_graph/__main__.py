@@ -1,0 +1,80 @@
+"""Times Cypher beside Ladybug and FalkorDB on a graph that is being written to.
+
+It fails if rows differ or a statement fails. The summary says which times meet their targets.
+"""
+
+import argparse
+import gc
+import sys
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from runner.report import Report
+
+from . import compare, on_engram, on_falkordb, on_ladybug, power_law, snb, summary
+from .measure import Trial
+from .writes import WRITES
+
+GRAPHS = ("snb", "power-law")
+STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
+
+
+def parse_arguments() -> argparse.Namespace:
+    epilog = f"Statements: {', '.join(STATEMENTS)}."
+    parser = argparse.ArgumentParser(prog="live-graph", description=__doc__, epilog=epilog)
+    add = parser.add_argument
+    add("binary", type=Path)
+    add("falkordb", type=Path, help="the directory into which the runner installed it")
+    add("graphs", nargs="*", metavar="GRAPH", help=f"{', '.join(GRAPHS)} (default: both)")
+    add("--nodes", nargs="+", type=int, default=[60_000, 600_000], help="the sizes of each graph")
+    add("--statements", nargs="+", choices=STATEMENTS, metavar="NAME", help="only these")
+    add("--rounds", type=int, default=7, help="timed calls of each statement on each engine")
+    add("--limit", type=float, default=30, help="seconds that one read may take")
+    add("--seed", type=int, default=1, help="of the power-law graph")
+    options = parser.parse_intermixed_args()
+    if unknown := set(options.graphs) - set(GRAPHS):
+        parser.error(f"no graph is named {min(unknown)}; use {', '.join(GRAPHS)}")
+    if min(options.nodes) < 500 or not 1 <= options.rounds <= 50 or options.limit < 0.001:
+        parser.error("--nodes must be at least 500, --rounds 1 to 50, and --limit at least 0.001")
+    return options
+
+
+def run(name: str, size: int, options: argparse.Namespace, report: Report) -> summary.Outcome:
+    with ExitStack() as stack:
+        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        if name == "snb":
+            graph = snb.build(size, scratch / "files")
+        else:
+            graph = power_law.build(size, options.seed, scratch / "files")
+        loaders = (
+            on_engram.loaded(graph, options.binary.resolve()),
+            on_ladybug.loaded(graph, scratch / "ladybug"),
+            on_falkordb.loaded(graph, options.falkordb.resolve(), scratch / "falkordb"),
+        )
+        engines = [stack.enter_context(it) for it in loaders]
+        # A garbage collection that visits our copy of the graph would count as Ladybug's time.
+        gc.freeze()
+        stack.callback(gc.unfreeze)
+        trial = Trial(graph, engines, options.rounds, options.limit, report)
+        return compare.run(trial, options.statements or STATEMENTS)
+
+
+def main() -> int:
+    options, report, outcomes = parse_arguments(), Report(), []
+    report.line("# A graph that is being written to")
+    try:
+        for size in options.nodes:
+            for name in options.graphs or GRAPHS:
+                outcomes.append(run(name, size, options, report))
+    finally:
+        if outcomes:
+            summary.show(outcomes, report)
+        if report.failures:
+            report.paragraph("## Failures")
+            report.paragraph("\n".join(f"- {it}" for it in report.failures))
+    return 1 if report.failures else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())
