@@ -14,7 +14,8 @@ from .graph import Statement
 ENGRAM, LADYBUG, FALKORDB = "Engram", "Ladybug", "FalkorDB"
 
 # A server is idle once it has used less than this share of a core for this long.
-IDLE_SHARE, IDLE_SECONDS = 0.05, 3
+# Engram writes its checkpoint only once writes have paused for five seconds.
+IDLE_SHARE, IDLE_SECONDS = 0.05, 8
 BUSY_SECONDS_MAX = 1800
 POLL_SECONDS = 0.25
 

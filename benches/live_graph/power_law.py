@@ -16,6 +16,7 @@ SOURCE_EXPONENT, TARGET_EXPONENT = -0.5, -0.9
 WORDS = ("amber", "birch", "cedar", "delta", "ember", "fjord", "grove", "heath", "inlet", "jade")
 
 INDEXES = [("Item", "id"), ("Item", "name"), ("Item", "score")]
+# FalkorDB is much slower with a cycle in one pattern, and with a pattern after NOT.
 READS = {
     "node-by-key": "MATCH (n:Item {id: $ordinary}) RETURN n.name, n.score",
     "node-by-property": "MATCH (n:Item {name: $name}) RETURN n.id, n.score",
@@ -35,14 +36,15 @@ READS = {
         RETURN count(m.id), count(DISTINCT k.id)""",
     "variable-length": """MATCH (n:Item {id: $hub})-[:CITES*1..3]->(m:Item)
         WHERE m.id <> $hub RETURN count(DISTINCT m.id)""",
-    "triangles": """MATCH (a:Item {id: $hub})-[:LINKS]->(b:Item)-[:LINKS]->(c:Item)-[:LINKS]->(a)
-        RETURN count(b.id), count(DISTINCT c.id)""",
+    "triangles": """MATCH (a:Item {id: $hub})-[:LINKS]->(b:Item)-[:LINKS]->(c:Item)
+        WITH a, b, c MATCH (c)-[:LINKS]->(a) RETURN count(b.id), count(DISTINCT c.id)""",
     "top-degrees": """MATCH (n:Item)<-[r:CITES]-()
         RETURN n.id AS id, count(r) AS degree ORDER BY degree DESC, id LIMIT 10""",
     "compare-ends": "MATCH (a:Item)-[:CITES]->(b:Item) WHERE a.kind = b.kind RETURN count(*)",
     "optional-match": """MATCH (n:Item) WHERE n.score < 10000
         OPTIONAL MATCH (n)-[:CITES]->(m:Item) RETURN n.kind, count(m.id)""",
-    "without-edge": "MATCH (n:Item) WHERE NOT (n)-[:CITES]->(:Item) RETURN count(*)",
+    "without-edge": """MATCH (n:Item) OPTIONAL MATCH (n)-[:CITES]->(m:Item)
+        WITH n, m.id AS cited WHERE cited IS NULL RETURN count(*)""",
 }
 
 

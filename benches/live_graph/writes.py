@@ -11,8 +11,8 @@ LINK = """MATCH (a:Node {id: $stranger}), (b:Node {id: $hub})
     CREATE (a)-[:EDGE {edge_key: -1}]->(b)"""
 UNLINK = "MATCH (:Node {id: $stranger})-[r:EDGE]->(:Node {id: $hub}) DELETE r"
 SET = "MATCH (n:Node {id: $ordinary}) SET n.node_key = $value"
-PAIRS = """UNWIND $pairs AS pair WITH pair.source AS source, pair.target AS target
-    MATCH (a:Node {id: source}) MATCH (b:Node {id: target}) """
+# With a comma for the second MATCH, or a WITH, Ladybug takes ten times as long or fails.
+PAIRS = "UNWIND $pairs AS p MATCH (a:Node {id: p.source}) MATCH (b:Node {id: p.target}) "
 MERGE = PAIRS + "MERGE (a)-[r:EDGE]->(b) ON CREATE SET r.edge_key = -1"
 UNMERGE = PAIRS + "MATCH (a)-[r:EDGE]->(b) DELETE r"
 
