@@ -12,11 +12,22 @@ from pathlib import Path
 
 from runner.report import Report
 
-from . import compare, on_engram, on_falkordb, on_ladybug, power_law, snb, summary
+from . import (
+    compare,
+    on_engram,
+    on_falkordb,
+    on_ladybug,
+    power_law,
+    restart,
+    similarity,
+    snb,
+    summary,
+)
 from .measure import Trial
 from .writes import WRITES
 
 GRAPHS = ("snb", "power-law")
+PARTS = (*GRAPHS, "similarity", "restart")
 STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
 
 
@@ -26,17 +37,20 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("binary", type=Path)
     add("falkordb", type=Path, help="the directory into which the runner installed it")
-    add("graphs", nargs="*", metavar="GRAPH", help=f"{', '.join(GRAPHS)} (default: both)")
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: all)")
     add("--nodes", nargs="+", type=int, default=[60_000, 600_000], help="the sizes of each graph")
+    add("--vectors", type=int, default=30_000, help="nodes of the parts similarity and restart")
     add("--statements", nargs="+", choices=STATEMENTS, metavar="NAME", help="only these")
     add("--rounds", type=int, default=7, help="timed calls of each statement on each engine")
     add("--limit", type=float, default=30, help="seconds that one read may take")
     add("--seed", type=int, default=1, help="of the power-law graph")
     options = parser.parse_intermixed_args()
-    if unknown := set(options.graphs) - set(GRAPHS):
-        parser.error(f"no graph is named {min(unknown)}; use {', '.join(GRAPHS)}")
-    if min(options.nodes) < 500 or not 1 <= options.rounds <= 50 or options.limit < 0.001:
-        parser.error("--nodes must be at least 500, --rounds 1 to 50, and --limit at least 0.001")
+    if unknown := set(options.parts) - set(PARTS):
+        parser.error(f"no part is named {min(unknown)}; use {', '.join(PARTS)}")
+    if min(*options.nodes, options.vectors) < 500:
+        parser.error("--nodes and --vectors must be at least 500")
+    if not 1 <= options.rounds <= 50 or options.limit < 0.001:
+        parser.error("--rounds must be 1 to 50, and --limit at least 0.001")
     return options
 
 
@@ -62,11 +76,16 @@ def run(name: str, size: int, options: argparse.Namespace, report: Report) -> su
 
 def main() -> int:
     options, report, outcomes = parse_arguments(), Report(), []
+    parts = options.parts or (GRAPHS if options.statements else PARTS)
     report.line("# A graph that is being written to")
     try:
         for size in options.nodes:
-            for name in options.graphs or GRAPHS:
+            for name in (it for it in parts if it in GRAPHS):
                 outcomes.append(run(name, size, options, report))
+        if "similarity" in parts:
+            similarity.run(options.binary.resolve(), options.vectors, options.rounds, report)
+        if "restart" in parts:
+            restart.run(options.binary.resolve(), options.vectors, report)
     finally:
         if outcomes:
             summary.show(outcomes, report)

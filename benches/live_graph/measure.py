@@ -9,7 +9,7 @@ from typing import Any
 from query.peer import plain
 from query.workloads import Case, Rows
 from runner.report import Report
-from runner.timing import Timer, turns
+from runner.timing import Clock, Timer, turns
 
 from . import writes
 from .engine import ENGRAM, Cost, Engine, await_idle
@@ -33,7 +33,7 @@ class Reader:
     """Repeats one read on one engine, until it times out or fails."""
 
     def __init__(self, engine: Engine, statement: Statement, limit_seconds: float) -> None:
-        self.engine, self.timer = engine, timer_of(engine)
+        self.engine, self.timer = engine, Timer(paused(engine.clock))
         self.call = partial(engine.ask, statement, limit_seconds)
         self.timeout: Cost | None = None
         self.error: RuntimeError | None = None
@@ -55,12 +55,12 @@ class Reader:
         return None
 
 
-def timer_of(engine: Engine) -> Timer:
-    def clock() -> float:
+def paused(clock: Clock) -> Clock:
+    def read() -> float:
         time.sleep(PAUSE_SECONDS)
-        return engine.clock()
+        return clock()
 
-    return Timer(clock)
+    return read
 
 
 def warm_cost(timer: Timer) -> Cost:
@@ -137,7 +137,7 @@ class Trial:
         return {side: it.timeout or warm_cost(it.timer) for side, it in finished.items()}
 
     def time_write(self, name: str) -> Costs:
-        write, timers = writes.WRITES[name], {it: timer_of(it) for it in self.engines}
+        write, timers = writes.WRITES[name], {it: Timer(paused(it.clock)) for it in self.engines}
         order, is_right = turns(self.engines, self.rounds + 1), True
         for number, sides in itertools.groupby(order, key=lambda turn: turn[0]):
             spelled = partial(writes.in_round, network=self.graph.network, number=number)
