@@ -27,9 +27,6 @@ def loaded(graph: Graph, binary: Path) -> Iterator[Engine]:
             try:
                 return rows_of(limited, statement.text, statement.parameters)
             except EngramError as error:
-                # The client reports some expired deadlines as connection errors.
-                if "Timeout expired" in str(error):
-                    raise TimeoutError from error
                 raise RuntimeError(str(error)) from error
 
         yield Engine(ENGRAM, ask, clock, load, disk_bytes(cluster.scratch / "node0"))

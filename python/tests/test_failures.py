@@ -8,6 +8,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
+import grpc
 import pytest
 
 import engram_graph as eg
@@ -39,6 +40,18 @@ async def test_a_write_whose_answer_is_lost_applies_once(either, relay, space_na
     assert [edge.evidence for edge in (await space.neighbors("a")).edges] == [100]
     relay.answers_to_lose = 1
     assert await space.forget("a")
+
+
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [("Timeout expired", eg.DeadlineExceededError), ("stream reset", eg.UnavailableError)],
+)
+def test_a_call_that_the_node_cancels_at_its_deadline_has_timed_out(message, expected):
+    cancelled = grpc.aio.AioRpcError(
+        grpc.StatusCode.CANCELLED, grpc.aio.Metadata(), grpc.aio.Metadata(), message
+    )
+    error = status.failure_of(cancelled, "node").error
+    assert (type(error), error.outcome) == (expected, eg.Outcome.UNKNOWN)
 
 
 def skip_time_at_each_failure(monkeypatch, seconds):

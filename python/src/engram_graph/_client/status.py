@@ -110,7 +110,9 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
             retry_after=retry.retry_after_millis / 1000,
         )
         return AttemptFailed(error, leader_hint=detail.leader_hint)
-    if code is StatusCode.DEADLINE_EXCEEDED:
+    # On a busy node the transport may notice the deadline first, and it cancels the call.
+    has_expired = code is StatusCode.CANCELLED and message == "Timeout expired"
+    if code is StatusCode.DEADLINE_EXCEEDED or has_expired:
         return timed_out(address)
     if code in _BROKEN:
         never_sent = code is StatusCode.UNAVAILABLE and message.startswith(_NEVER_SENT)
