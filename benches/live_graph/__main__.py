@@ -7,12 +7,13 @@ import argparse
 import gc
 import sys
 import tempfile
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
 
 from runner.report import Report
 
 from . import (
+    clients,
     compare,
     on_engram,
     on_falkordb,
@@ -23,11 +24,12 @@ from . import (
     snb,
     summary,
 )
+from .engine import Engine
 from .measure import Trial
 from .writes import WRITES
 
 GRAPHS = ("snb", "power-law")
-PARTS = (*GRAPHS, "similarity", "restart")
+PARTS = (*GRAPHS, "clients", "similarity", "restart")
 STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
 
 
@@ -42,8 +44,9 @@ def parse_arguments() -> argparse.Namespace:
     add("--vectors", type=int, default=30_000, help="nodes of the parts similarity and restart")
     add("--statements", nargs="+", choices=STATEMENTS, metavar="NAME", help="only these")
     add("--rounds", type=int, default=7, help="timed calls of each statement on each engine")
+    add("--operations", type=int, default=1000, help="of each client in a round of clients")
     add("--limit", type=float, default=30, help="seconds that one read may take")
-    add("--seed", type=int, default=1, help="of the power-law graph")
+    add("--seed", type=int, default=1, help="of the power-law graph and the clients' operations")
     options = parser.parse_intermixed_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"no part is named {min(unknown)}; use {', '.join(PARTS)}")
@@ -51,6 +54,8 @@ def parse_arguments() -> argparse.Namespace:
         parser.error("--nodes and --vectors must be at least 500")
     if not 1 <= options.rounds <= 50 or options.limit < 0.001:
         parser.error("--rounds must be 1 to 50, and --limit at least 0.001")
+    if not 100 <= options.operations <= 10_000:
+        parser.error("--operations must be 100 to 10000")
     return options
 
 
@@ -61,7 +66,7 @@ def run(name: str, size: int, options: argparse.Namespace, report: Report) -> su
             graph = snb.build(size, scratch / "files")
         else:
             graph = power_law.build(size, options.seed, scratch / "files")
-        loaders = (
+        loaders: tuple[AbstractContextManager[Engine], ...] = (
             on_engram.loaded(graph, options.binary.resolve()),
             on_ladybug.loaded(graph, scratch / "ladybug"),
             on_falkordb.loaded(graph, options.falkordb.resolve(), scratch / "falkordb"),
@@ -74,6 +79,17 @@ def run(name: str, size: int, options: argparse.Namespace, report: Report) -> su
         return compare.run(trial, options.statements or STATEMENTS)
 
 
+def run_clients(size: int, options: argparse.Namespace, report: Report) -> None:
+    with tempfile.TemporaryDirectory() as scratch:
+        graph = power_law.build(size, options.seed, Path(scratch, "files"))
+        with (
+            on_engram.loaded(graph, options.binary.resolve()) as ours,
+            on_falkordb.loaded(graph, options.falkordb.resolve(), Path(scratch, "peer")) as theirs,
+        ):
+            trial = Trial(graph, [ours, theirs], options.rounds, options.limit, report)
+            clients.run(trial, [ours, theirs], options.operations, options.seed)
+
+
 def main() -> int:
     options, report, outcomes = parse_arguments(), Report(), []
     parts = options.parts or (GRAPHS if options.statements else PARTS)
@@ -82,6 +98,8 @@ def main() -> int:
         for size in options.nodes:
             for name in (it for it in parts if it in GRAPHS):
                 outcomes.append(run(name, size, options, report))
+            if "clients" in parts:
+                run_clients(size, options, report)
         if "similarity" in parts:
             similarity.run(options.binary.resolve(), options.vectors, options.rounds, report)
         if "restart" in parts:

@@ -2,7 +2,7 @@
 
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -14,10 +14,17 @@ from .graph import Statement
 ENGRAM, LADYBUG, FALKORDB = "Engram", "Ladybug", "FalkorDB"
 
 # A server is idle once it has used less than this share of a core for this long.
-# Engram writes its checkpoint only once writes have paused for five seconds.
+# Engram writes a large checkpoint only once writes have paused for five seconds.
 IDLE_SHARE, IDLE_SECONDS = 0.05, 8
 BUSY_SECONDS_MAX = 1800
 POLL_SECONDS = 0.25
+
+# Ends a load, so that what a server builds at its first statement counts as load.
+FIRST_STATEMENT = Statement("MATCH (n) RETURN 1 LIMIT 1")
+
+# Takes a limit in seconds. Raises TimeoutError, or RuntimeError for any other refusal.
+Ask = Callable[[Statement, float], Rows]
+Connect = Callable[[], AbstractContextManager[Ask]]
 
 
 @dataclass(frozen=True)
@@ -33,31 +40,58 @@ class Cost:
 @dataclass(frozen=True)
 class Engine:
     name: str
-    # Takes a limit in seconds. Raises TimeoutError, or RuntimeError for any other refusal.
-    ask: Callable[[Statement, float], Rows]
+    ask: Ask
     clock: Clock
     load: Cost
     disk_bytes: int
 
 
-def await_idle(clock: Clock) -> float:
-    """Returns the monotonic time at which background work ended."""
+@dataclass(frozen=True)
+class Server(Engine):
+    # Can be pickled, for a client in another process.
+    connect: Connect
+    # May send a request to the server, so it does not suit a single statement.
+    clock_with_children: Clock
+
+
+def poll(clock: Clock) -> float:
+    """Waits a moment. Returns the processor time used meanwhile, or 0 if the server was idle."""
+    before = clock()
+    time.sleep(POLL_SECONDS)
+    used = clock() - before
+    return used if used > IDLE_SHARE * POLL_SECONDS else 0
+
+
+def await_idle(clock: Clock, seconds: float = IDLE_SECONDS) -> tuple[float, float]:
+    """Returns the monotonic time at which background work ended, and the clock's reading then."""
     began = busy = time.monotonic()
-    while time.monotonic() < busy + IDLE_SECONDS:
-        used = clock()
-        time.sleep(POLL_SECONDS)
-        if clock() - used > IDLE_SHARE * POLL_SECONDS:
-            busy = time.monotonic()
+    used = clock()
+    while time.monotonic() < busy + seconds:
+        if poll(clock):
+            busy, used = time.monotonic(), clock()
         if busy > began + BUSY_SECONDS_MAX:
             raise RuntimeError(f"a server is still busy after {BUSY_SECONDS_MAX} s")
-    return busy
+    return busy, used
 
 
-def cost_of_load(load: Callable[[], object], server: Clock) -> Cost:
-    """Counts the loader's process, and the server until it is idle."""
-    began, used = time.monotonic(), server() + children_seconds()
+def late_work(clock: Clock, seconds: float) -> Cost:
+    """Counts the work that an idle server begins within `seconds`, without the wait for it."""
+    deadline, wall, processor = time.monotonic() + seconds, 0.0, 0.0
+    while (began := time.monotonic()) < deadline:
+        before = clock()
+        if poll(clock):
+            ended, used = await_idle(clock)
+            wall, processor = wall + ended - began, processor + used - before
+    return Cost(wall, processor)
+
+
+def cost_of_load(load: Callable[[], object], server: Clock, late_seconds: float = 0) -> Cost:
+    """Counts the loader's process, and the server until its last work."""
+    began, before = time.monotonic(), server() + children_seconds()
     load()
-    return Cost(await_idle(server) - began, server() + children_seconds() - used)
+    ended, used = await_idle(server)
+    late = late_work(server, late_seconds)
+    return Cost(ended - began + late.wall, used + children_seconds() - before + late.processor)
 
 
 def disk_bytes(directory: Path) -> int:

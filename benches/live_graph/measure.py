@@ -63,9 +63,13 @@ def paused(clock: Clock) -> Clock:
     return read
 
 
-def warm_cost(timer: Timer) -> Cost:
-    """Discards the first round, in which the engines plan the statement."""
+def discard_first(timer: Timer) -> None:
+    """In the first round the engines plan the statement."""
     del timer.walls[0], timer.processors[0]
+
+
+def warm_cost(timer: Timer) -> Cost:
+    discard_first(timer)
     return Cost(timer.wall, timer.processor)
 
 

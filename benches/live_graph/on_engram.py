@@ -2,31 +2,51 @@
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
 
 from query.cluster import rows_of, running
 from query.workloads import Rows
 from runner.timing import processor_seconds
 
+import engram_graph
 from engram_graph.errors import EngramError
 
-from .engine import ENGRAM, Engine, cost_of_load, disk_bytes
+from .engine import BUSY_SECONDS_MAX, ENGRAM, FIRST_STATEMENT, Ask, Server, cost_of_load, disk_bytes
 from .graph import Graph, Statement
+
+SPACE = "live"
+# A checkpoint of few changes waits so long: WAIT in crates/cluster/src/replica/checkpoints.rs.
+CHECKPOINT_WAIT_SECONDS = 60
 
 
 @contextmanager
-def loaded(graph: Graph, binary: Path) -> Iterator[Engine]:
-    with running(binary) as cluster:
-        clock = partial(processor_seconds, cluster.nodes[0].pid)
-        load = cost_of_load(partial(cluster.load, "live", graph.workload.import_arguments()), clock)
-        space = cluster.database.space("live")
+def connected(address: str) -> Iterator[Ask]:
+    with engram_graph.connect(address, timeout=60) as database:
+        # Making a handle is no part of a statement's time.
+        limited = cache(database.space(SPACE).with_options)
 
         def ask(statement: Statement, seconds: float) -> Rows:
-            limited = space.with_options(timeout=seconds)
             try:
-                return rows_of(limited, statement.text, statement.parameters)
+                return rows_of(limited(timeout=seconds), statement.text, statement.parameters)
             except EngramError as error:
                 raise RuntimeError(str(error)) from error
 
-        yield Engine(ENGRAM, ask, clock, load, disk_bytes(cluster.scratch / "node0"))
+        yield ask
+
+
+@contextmanager
+def loaded(graph: Graph, binary: Path) -> Iterator[Server]:
+    files = graph.workload.import_arguments()
+    with running(binary) as cluster:
+        clock = partial(processor_seconds, cluster.nodes[0].pid)
+        connect = partial(connected, cluster.nodes[0].client)
+
+        def load() -> None:
+            space = cluster.load(SPACE, files)
+            space.with_options(timeout=BUSY_SECONDS_MAX).query(FIRST_STATEMENT.text)
+
+        cost = cost_of_load(load, clock, CHECKPOINT_WAIT_SECONDS)
+        disk = disk_bytes(cluster.scratch / "node0")
+        with connect() as ask:
+            yield Server(ENGRAM, ask, clock, cost, disk, connect, clock)

@@ -18,7 +18,7 @@ from query.workloads import Rows, Workload
 from redis.exceptions import RedisError
 from runner.timing import processor_seconds
 
-from .engine import FALKORDB, Engine, cost_of_load, disk_bytes
+from .engine import FALKORDB, FIRST_STATEMENT, Ask, Server, cost_of_load, disk_bytes
 from .graph import Graph, Statement
 
 HOST = "127.0.0.1"
@@ -75,12 +75,25 @@ def converted(workload: Workload, directory: Path) -> list[str]:
     return arguments
 
 
+def compile_loader(cache: Path) -> dict[str, str]:
+    """Returns its environment. Packages are installed without bytecode; compiling is no load."""
+    environment = os.environ | {"PYTHONDONTWRITEBYTECODE": "", "PYTHONPYCACHEPREFIX": str(cache)}
+    subprocess.run([*LOADER, "--help"], env=environment, check=True, stdout=subprocess.DEVNULL)
+    return environment
+
+
 def ask(space: Any, statement: Statement, seconds: float) -> Rows:
     try:
         result = space.query(statement.text, statement.parameters, timeout=int(seconds * 1000))
     except RedisError as error:
         raise (TimeoutError if "timed out" in str(error) else RuntimeError)(str(error)) from error
     return result.result_set or []
+
+
+@contextmanager
+def connected(port: int) -> Iterator[Ask]:
+    with closing(FalkorDB(HOST, port)) as client:
+        yield partial(ask, client.select_graph("live"))
 
 
 def is_busy(client: Any, space: Any) -> bool:
@@ -91,22 +104,25 @@ def is_busy(client: Any, space: Any) -> bool:
 
 
 @contextmanager
-def loaded(graph: Graph, prefix: Path, directory: Path) -> Iterator[Engine]:
+def loaded(graph: Graph, prefix: Path, directory: Path) -> Iterator[Server]:
     files, data = converted(graph.workload, directory), directory / "data"
+    environment = compile_loader(directory / "bytecode")
     with server(prefix, data) as (pid, port), closing(FalkorDB(HOST, port)) as client:
         space, clock = client.select_graph("live"), partial(processor_seconds, pid)
 
         def load() -> None:
             command = [*LOADER, "live", f"--server-url=redis://{HOST}:{port}", *READING.split()]
-            subprocess.run([*command, *files], check=True, stdout=subprocess.DEVNULL)
+            subprocess.run(command + files, env=environment, check=True, stdout=subprocess.DEVNULL)
             for label, key in graph.indexes:
                 space.create_node_range_index(label, key)
             while is_busy(client, space):
                 time.sleep(0.05)
+            space.query(FIRST_STATEMENT.text)
 
         def with_children() -> float:
             used = client.connection.info("cpu")
             return clock() + float(used["used_cpu_sys_children"] + used["used_cpu_user_children"])
 
         cost = cost_of_load(load, with_children)
-        yield Engine(FALKORDB, partial(ask, space), clock, cost, disk_bytes(data))
+        disk, connect = disk_bytes(data), partial(connected, port)
+        yield Server(FALKORDB, partial(ask, space), clock, cost, disk, connect, with_children)

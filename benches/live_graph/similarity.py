@@ -11,7 +11,7 @@ from runner.timing import Timer, cells, columns, processor_seconds, turns
 
 from . import chunks
 from .engine import await_idle
-from .measure import paused
+from .measure import discard_first, paused
 
 RATIO_MAX = 3
 SCAN = f"""MATCH (n:Chunk) RETURN n.key
@@ -27,14 +27,14 @@ def nearest(vectors: Vectors, query: Vectors) -> list[int]:
 
 def run(binary: Path, count: int, rounds: int, report: Report) -> None:
     source = Source()
-    vectors, queries = source.draw(count), source.draw(rounds)
+    vectors, queries = source.draw(count), source.draw(rounds + 1)
     with running(binary) as cluster:
         space = chunks.load(cluster.database, vectors)
         clock = partial(processor_seconds, cluster.nodes[0].pid)
         await_idle(clock)
         ours, theirs = Timer(paused(clock)), Timer()
         found, expected = [], []
-        for number, timer in turns((ours, theirs), rounds):
+        for number, timer in turns((ours, theirs), len(queries)):
             if timer is theirs:
                 expected.append(timer.call(partial(nearest, vectors, queries[number])))
                 continue
@@ -46,6 +46,8 @@ def run(binary: Path, count: int, rounds: int, report: Report) -> None:
         scores = vectors @ query
         if len(one) != len(other) or not np.allclose(scores[one], scores[other]):
             report.fail(f"the similarity scan found {one}, not {other}")
+    discard_first(ours)
+    discard_first(theirs)
     report.paragraph("## Similarity scan")
     report.table("Nodes", *columns("Engram", "numpy"), "Target")
     report.row([count, *cells(ours, theirs), verdict(ours.processor / theirs.processor, RATIO_MAX)])
