@@ -14,7 +14,7 @@ use super::Block;
 pub(crate) struct Array<T: Pod> {
     items: NonNull<[T]>,
     /// One of the two holds the items.
-    _owner: (Vec<T>, Option<Block>),
+    owner: (Vec<T>, Option<Block>),
 }
 
 // SAFETY: the items are plain data that nobody changes, and both owners may be shared and sent.
@@ -23,11 +23,16 @@ unsafe impl<T: Pod + Send + Sync> Send for Array<T> {}
 unsafe impl<T: Pod + Send + Sync> Sync for Array<T> {}
 
 impl<T: Pod> Array<T> {
+    /// Its bytes, and their block if they are in one.
+    pub fn raw(&self) -> (&[u8], Option<&Block>) {
+        (bytemuck::cast_slice(self), self.owner.1.as_ref())
+    }
+
     /// Verifies the whole block. `None` if it is damaged.
     pub fn of_block(block: &Block) -> Option<Self> {
         Some(Self {
             items: NonNull::from(block.checked()?),
-            _owner: (Vec::new(), Some(block.clone())),
+            owner: (Vec::new(), Some(block.clone())),
         })
     }
 }
@@ -37,7 +42,7 @@ impl<T: Pod> From<Vec<T>> for Array<T> {
         items.shrink_to_fit();
         Self {
             items: NonNull::from(items.as_slice()),
-            _owner: (items, None),
+            owner: (items, None),
         }
     }
 }

@@ -365,7 +365,7 @@ impl Partition {
         // Earlier releases would neither delete nor purge the entries.
         let batch = (applier.release >= Release::THIRD).then_some(batch);
         let states = (self.id, [&*published.state, &*last.state]);
-        let takes_notes = published.graph.takes_notes();
+        let takes_notes = (published.graph.takes_notes(), published.columns.is_on());
         (self.checkpoints).count(applier.journal.note(&run, states, takes_notes, batch));
     }
 
@@ -384,9 +384,11 @@ impl Partition {
         published
             .graph
             .note_targets(changes.graph_targets(), sequence);
+        published.columns.note(changes.subjects());
         if let Some(loading) = &changes.load {
             published.loaded = Some(loading.record);
             published.graph.let_go();
+            published.columns.discard();
         }
     }
 

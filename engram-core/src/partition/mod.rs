@@ -17,7 +17,7 @@
 //! | --- | --- |
 //! | `records` | What is stored: formats, typed reads, digests and applied request ids |
 //! | `overlay` | Edge changes that the log does not have yet |
-//! | `indexes` | Labels and properties, keywords, and the edges as arrays |
+//! | `indexes` | Labels and properties, keywords, the edges as arrays, and columns |
 //! | `reads` | One state as readers see it, and the queries on it |
 //! | `changes` | What one command has changed, for all that follows it |
 //! | `writes` | What operations do to memories and edges |
@@ -63,6 +63,8 @@ pub use history::{
     AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergeGrowth,
     MergedSide, PlanPage, RestorePin,
 };
+#[doc(hidden)]
+pub use indexes::columns::{ColumnView, EdgeSample, Name};
 pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};
 pub use maintenance::folding::{FoldPage, FoldScan, NumberedConflict};
 pub use maintenance::purges::DeadVectors;
@@ -100,6 +102,7 @@ use self::checkpoint::Checkpoints;
 use self::checkpoint::journal::Journal;
 use self::history::{Heirs, Inherited, PastStates, RecentChanges};
 use self::indexes::attributes::Attributes;
+use self::indexes::columns::ColumnIndex;
 use self::indexes::graph::GraphVersion;
 use self::indexes::names::Names;
 use self::indexes::text_index::TextIndex;
@@ -185,6 +188,7 @@ struct Published {
     log: Arc<EdgeContext>,
     overlay: Overlay,
     graph: GraphVersion,
+    columns: ColumnIndex,
     /// Copied on write while a filtered read holds it.
     attributes: Arc<Attributes>,
     /// Conflicts that the log has brought about so far.

@@ -463,6 +463,7 @@ impl Partition {
             }),
             state: Arc::new(state),
             graph: Default::default(),
+            columns: Default::default(),
             attributes: Arc::default(),
             history: applier.history.clone(),
             conflicts: applier.conflicts,
@@ -515,6 +516,7 @@ impl Partition {
         let published = self.published.get_mut();
         published.attributes = indexes.attributes;
         published.graph = indexes.graph;
+        published.columns = indexes.columns;
         self.text = RwLock::new(indexes.text);
     }
 

@@ -32,6 +32,7 @@ pub use self::builder::ProjectionBuilder;
 pub(crate) use self::saved::StoredProjection;
 use super::scratch::Scratch;
 use super::split::Reciprocal;
+use crate::by_hash::find_in_buckets;
 use crate::checkpoint::Array;
 use crate::types::{Decay, HashSlot, MemoryHash, Relation, SlotRange, Unit};
 
@@ -57,8 +58,7 @@ pub enum ProjectionError {
 pub struct Projection {
     names: Array<[u8; 16]>,
     buckets: Array<u32>,
-    /// How far a hash's top 64 bits are shifted to give its bucket.
-    bucket_shift: u32,
+
     slots: Array<u16>,
     /// One bit for each vertex.
     here: Array<u64>,
@@ -72,8 +72,7 @@ pub struct Projection {
     /// One more than vertices: places in `reverse`.
     reverse_starts: Array<u32>,
     reverse: Array<u32>,
-    /// Ascending: both ends of each edge that was left out.
-    weightless: Array<[u8; 16]>,
+
     scratch: Mutex<Vec<Scratch>>,
 }
 
@@ -152,7 +151,7 @@ impl Projection {
     /// The vertex of this hash.
     #[must_use]
     pub fn find(&self, memory: MemoryHash) -> Option<u32> {
-        find(&self.names, (&self.buckets, self.bucket_shift), memory)
+        find_in_buckets(&self.names, &self.buckets, memory)
     }
 
     /// The hash of a vertex below [`Self::vertices`].
@@ -179,11 +178,6 @@ impl Projection {
     #[must_use]
     pub fn relation_names(&self) -> &[Relation] {
         &self.relation_names
-    }
-
-    /// Whether an edge into or out of a memory was left out because it weighs nothing.
-    pub(crate) fn has_weightless_edge(&self, memory: MemoryHash) -> bool {
-        self.weightless.binary_search(&memory.0).is_ok()
     }
 
     /// Whether weights have an age.
@@ -326,16 +320,4 @@ pub struct Projected {
     pub now_millis: u64,
     /// Not every memory that is here passes the query's filter.
     pub filtered: bool,
-}
-
-fn find(names: &[[u8; 16]], (buckets, shift): (&[u32], u32), memory: MemoryHash) -> Option<u32> {
-    let bucket = bucket_of(memory.0, shift);
-    let range = buckets[bucket] as usize..buckets[bucket + 1] as usize;
-    let place = names[range.clone()].binary_search_by_key(&memory, |name| MemoryHash(*name));
-    let place = place.ok()?;
-    Some((range.start + place) as u32)
-}
-
-fn bucket_of([a, b, c, d, e, f, g, h, ..]: [u8; 16], shift: u32) -> usize {
-    (u64::from_be_bytes([a, b, c, d, e, f, g, h]) >> shift) as usize
 }

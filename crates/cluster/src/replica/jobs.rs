@@ -73,6 +73,12 @@ fn run_one(shared: &Shared) -> bool {
     {
         return true;
     }
+    if all
+        .iter()
+        .any(|(_, partition)| maintain_columns(shared, partition))
+    {
+        return true;
+    }
     let is_starting = shared.seams.clock.monotonic() < shared.started + FIRST_LINK_DELAY;
     if is_starting && !shared.has_applied.load(Ordering::Relaxed) {
         return false;
@@ -146,6 +152,15 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
     metrics::histogram!("engram_graph_build_seconds").record(took.as_secs_f64());
     report_arrays(partition);
     true
+}
+
+/// Blocks. Returns whether the columns of a partition needed any work.
+fn maintain_columns(shared: &Shared, partition: &Partition) -> bool {
+    let outcome = partition.maintain_columns(shared.seams.clock.monotonic());
+    outcome.unwrap_or_else(|error| {
+        tracing::error!(partition = %partition.id(), %error, "cannot build the columns");
+        false
+    })
 }
 
 /// Sets the gauge of a partition's arrays, if it has any.

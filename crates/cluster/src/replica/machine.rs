@@ -227,6 +227,8 @@ impl DataMachine {
                 if is_stale {
                     branch.retire();
                     self.reopen(branch.id())?;
+                } else {
+                    branch.discard_columns();
                 }
                 family.insert(branch.id(), is_stale);
             }

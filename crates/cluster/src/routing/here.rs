@@ -498,7 +498,7 @@ impl Here {
             if replica.is_retired() {
                 return Err(Refusal::NoReplica);
             }
-            if replica.wants_graph() {
+            if replica.wants_columns() {
                 self.inner.locals.wake_jobs();
             }
             return Ok(answer::served(&replica, answer?));

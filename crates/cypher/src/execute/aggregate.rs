@@ -1,10 +1,15 @@
 //! Groups rows and aggregates them.
 
+use engram_types::value::Cell;
+
+use super::batch::{Batch, Consumer};
 use super::entities::IdOrder;
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
+use crate::budget::Reservation;
 use crate::error::Result;
 use crate::functions::Aggregator;
+use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Aggregate, AggregateCall};
 use crate::value::Value;
 
@@ -16,39 +21,21 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let Aggregate { keys, calls } = aggregate;
-        let fresh = || {
-            calls
-                .iter()
-                .map(|it| Aggregator::new(it.aggregation, it.distinct))
+        let mut state = Aggregating {
+            aggregate,
+            groups: Groups::new(self.budget),
+            aggregators: Vec::new(),
+            values: Vec::new(),
+            held: self.budget.reserve(),
         };
-        let (mut groups, mut held) = (Groups::new(self.budget), self.budget.reserve());
-        // One for each call of each group.
-        let mut aggregators: Vec<Aggregator> = Vec::new();
-        let mut values = Vec::new();
         if keys.is_empty() {
             // Without keys there is one group even if there are no rows.
-            groups.number(&mut values)?;
-            aggregators.extend(fresh());
+            state.groups.number(&mut state.values)?;
+            state.add_aggregators()?;
         }
-        self.consume(input, |it| {
-            let mut first = 0;
-            if !keys.is_empty() {
-                for (_, key) in keys {
-                    values.push(it.evaluate(key)?);
-                }
-                first = groups.number(&mut values)? * calls.len();
-            }
-            if first == aggregators.len() {
-                held.grow(calls.len() * size_of::<Aggregator>())?;
-                aggregators.extend(fresh());
-            }
-            for (call, aggregator) in calls.iter().zip(&mut aggregators[first..]) {
-                held.grow(it.accumulate(call, aggregator, &mut values)?)?;
-            }
-            Ok(())
-        })?;
-        let mut aggregators = aggregators.into_iter();
-        for key in groups.keys() {
+        self.feed(input, &mut state)?;
+        let mut aggregators = state.aggregators.into_iter();
+        for key in state.groups.keys() {
             self.budget.work(1)?;
             for ((slot, _), value) in keys.iter().zip(key) {
                 self.row[*slot] = value.clone();
@@ -59,6 +46,20 @@ impl<'a> Executor<'a> {
             proceed!(sink(self));
         }
         Ok(Flow::Continue)
+    }
+
+    /// The group of each row of a batch, if the keys can be computed on its columns.
+    pub(super) fn group_batch(
+        &self,
+        keys: &[(Slot, Expr)],
+        batch: &Batch<'_>,
+        groups: &mut Groups<'_>,
+    ) -> Result<Option<Vec<usize>>> {
+        if keys.is_empty() {
+            return Ok(Some(vec![0; batch.len]));
+        }
+        let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
+        columns.map(|it| groups.numbers(&it)).transpose()
     }
 
     /// Returns the bytes that the aggregator has gained. `arguments` is empty before and after.
@@ -80,5 +81,77 @@ impl<'a> Executor<'a> {
         let bytes = aggregator.add(arguments, &order)?;
         arguments.clear();
         order.check().map(|()| bytes)
+    }
+}
+
+struct Aggregating<'a, 'v> {
+    aggregate: &'v Aggregate,
+    groups: Groups<'a>,
+    /// One for each call of each group.
+    aggregators: Vec<Aggregator>,
+    /// Empty between rows.
+    values: Vec<Value>,
+    held: Reservation<'a>,
+}
+
+impl Aggregating<'_, '_> {
+    /// Gives new groups their aggregators.
+    #[inline]
+    fn add_aggregators(&mut self) -> Result<()> {
+        let calls = &self.aggregate.calls;
+        while self.aggregators.len() < self.groups.len() * calls.len() {
+            self.held.grow(calls.len() * size_of::<Aggregator>())?;
+            self.aggregators.extend(
+                calls
+                    .iter()
+                    .map(|it| Aggregator::new(it.aggregation, it.distinct)),
+            );
+        }
+        Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        let (Aggregate { keys, calls }, mut first) = (self.aggregate, 0);
+        if !keys.is_empty() {
+            for (_, key) in keys {
+                self.values.push(executor.evaluate(key)?);
+            }
+            first = self.groups.number(&mut self.values)? * calls.len();
+            self.add_aggregators()?;
+        }
+        for (call, aggregator) in calls.iter().zip(&mut self.aggregators[first..]) {
+            self.held
+                .grow(executor.accumulate(call, aggregator, &mut self.values)?)?;
+        }
+        Ok(())
+    }
+
+    fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
+        let Aggregate { keys, calls } = self.aggregate;
+        let arguments = calls.iter().map(|call| match &call.arguments[..] {
+            [] => Some(vec![Cell::Boolean(true); batch.len].into()),
+            [argument] => executor.cells(argument, batch),
+            _ => None,
+        });
+        let Some(arguments) = arguments.collect::<Option<Vec<_>>>() else {
+            return Ok(());
+        };
+        let Some(groups) = executor.group_batch(keys, batch, &mut self.groups)? else {
+            return Ok(());
+        };
+        self.add_aggregators()?;
+        let (order, mut bytes) = (IdOrder::new(&executor.graph), 0);
+        for (at, group) in groups.into_iter().enumerate() {
+            for (cells, aggregator) in arguments
+                .iter()
+                .zip(&mut self.aggregators[group * calls.len()..])
+            {
+                bytes += aggregator.add_cell(&cells[at], &order)?;
+            }
+        }
+        *batch = Batch::default();
+        order.check().and_then(|()| self.held.grow(bytes))
     }
 }

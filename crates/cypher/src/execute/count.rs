@@ -2,12 +2,14 @@
 
 use rustc_hash::FxHashMap;
 
+use super::batch::{Batch, Consumer, positions};
 use super::table::{ENTRY_BYTES, Groups};
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::Reservation;
 use crate::error::Result;
-use crate::plan::operator::{Branch, Count};
-use crate::store::Store;
+use crate::plan::counting::scanned_label;
+use crate::plan::operator::{Branch, Count, Op};
+use crate::store::{Direction, Store, Way};
 use crate::value::operators::integer_overflow;
 use crate::value::{NodeId, Value};
 
@@ -27,33 +29,29 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let (mut groups, mut key) = (Groups::new(self.budget), Vec::new());
-        let (mut totals, mut held) = (Vec::<i64>::new(), self.budget.reserve());
-        let mut cache = Cache {
+        let cache = Cache {
             counts: FxHashMap::default(),
             held: self.budget.reserve(),
         };
+        let mut state = Counting {
+            count,
+            groups: Groups::new(self.budget),
+            key: Vec::new(),
+            totals: Vec::new(),
+            held: self.budget.reserve(),
+            cache,
+        };
         if count.keys.is_empty() {
             // Without keys there is one group even if there are no rows.
-            totals.resize(groups.number(&mut key)? + 1, 0);
+            state
+                .totals
+                .resize(state.groups.number(&mut state.key)? + 1, 0);
         }
-        self.consume(input, |it| {
-            let rows = it.rows_of_branches(&count.branches, None, &mut cache)?;
-            let mut group = 0;
-            if rows > 0 && !count.keys.is_empty() {
-                for (_, expr) in &count.keys {
-                    key.push(it.evaluate(expr)?);
-                }
-                group = groups.number(&mut key)?;
-                totals.resize(groups.len(), 0);
-                held.cover(size_of_val(&*totals))?;
-            }
-            if let Some(total) = totals.get_mut(group) {
-                *total = total.checked_add(rows).ok_or_else(integer_overflow)?;
-            }
-            Ok(())
-        })?;
-        for (key, total) in groups.keys().into_iter().zip(totals) {
+        match self.counted_by_store(count, input) {
+            Some(total) => state.add(0, total as i64)?,
+            None => self.feed(input, &mut state)?,
+        }
+        for (key, total) in state.groups.keys().zip(state.totals) {
             self.budget.work(1)?;
             for ((slot, _), value) in count.keys.iter().zip(key) {
                 self.row[*slot] = value.clone();
@@ -65,6 +63,50 @@ impl<'a> Executor<'a> {
             proceed!(sink(self));
         }
         Ok(Flow::Continue)
+    }
+
+    /// The count of all relationships of some types, if the store has a counter for it.
+    fn counted_by_store(&self, count: &Count, input: Input<'_>) -> Option<u64> {
+        let ([], [branch], None) = (&count.keys[..], &count.branches[..], input.source) else {
+            return None;
+        };
+        let is_scanned =
+            matches!(&input.operators.first()?.op, Op::Scan(scan) if scan.slot == branch.from);
+        if !is_scanned
+            || branch.is_optional
+            || !branch.branches.is_empty()
+            || branch.direction == Direction::Both
+        {
+            return None;
+        }
+        let labels = [scanned_label(input.operators)?.as_slice(), &branch.labels].concat();
+        self.columns?.count_relationships(&branch.types, &labels)
+    }
+
+    /// The matches of a branch at these nodes, if the store knows them without visiting any.
+    #[inline]
+    fn degrees(&self, branch: &Branch, nodes: &[u32]) -> Option<Vec<u32>> {
+        let way = Way {
+            direction: branch.direction,
+            types: &branch.types,
+        };
+        self.columns
+            .filter(|_| branch.branches.is_empty())?
+            .degrees(nodes, way, &branch.labels)
+    }
+
+    /// As [`Self::rows_of_branches`], for each row of a batch.
+    fn rows_by_degrees(&self, branches: &[Branch], batch: &Batch<'_>) -> Option<Vec<i64>> {
+        let mut rows = vec![1_i64; batch.len];
+        for branch in branches {
+            for (rows, degree) in rows
+                .iter_mut()
+                .zip(self.degrees(branch, batch.nodes(branch.from)?)?)
+            {
+                *rows = rows.checked_mul(degree.max(branch.is_optional.into()).into())?;
+            }
+        }
+        Some(rows)
     }
 
     /// The rows that the branches make of one. They start at `node`, or without it at nodes of the current row.
@@ -96,6 +138,9 @@ impl<'a> Executor<'a> {
         from: NodeId,
         cache: &mut Cache<'a>,
     ) -> Result<i64> {
+        if let Some(degrees) = self.degrees(branch, &[from.0 as u32]) {
+            return Ok(degrees[0].into());
+        }
         if let Some(&matches) = cache.counts.get(&(branch.number, from)) {
             return Ok(matches);
         }
@@ -129,5 +174,61 @@ impl<'a> Executor<'a> {
             cache.held.cover(cache.counts.len() * ENTRY_BYTES)?;
         }
         Ok(matches)
+    }
+}
+
+struct Counting<'a, 'v> {
+    count: &'v Count,
+    groups: Groups<'a>,
+    /// Empty between rows.
+    key: Vec<Value>,
+    /// By group.
+    totals: Vec<i64>,
+    held: Reservation<'a>,
+    cache: Cache<'a>,
+}
+
+impl Counting<'_, '_> {
+    #[inline]
+    fn add(&mut self, group: usize, rows: i64) -> Result<()> {
+        if group >= self.totals.len() {
+            self.totals.resize(self.groups.len(), 0);
+            self.held.cover(size_of_val(&*self.totals))?;
+        }
+        self.totals[group] = self.totals[group]
+            .checked_add(rows)
+            .ok_or_else(integer_overflow)?;
+        Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        match executor.rows_of_branches(&self.count.branches, None, &mut self.cache)? {
+            0 => Ok(()),
+            rows if self.count.keys.is_empty() => self.add(0, rows),
+            rows => {
+                for (_, expr) in &self.count.keys {
+                    self.key.push(executor.evaluate(expr)?);
+                }
+                let group = self.groups.number(&mut self.key)?;
+                self.add(group, rows)
+            }
+        }
+    }
+
+    fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
+        let Some(rows) = executor.rows_by_degrees(&self.count.branches, batch) else {
+            return Ok(());
+        };
+        let matched = positions(rows.iter().map(|it| *it > 0));
+        batch.retain(&matched);
+        if let Some(groups) = executor.group_batch(&self.count.keys, batch, &mut self.groups)? {
+            *batch = Batch::default();
+            for (group, at) in groups.into_iter().zip(matched) {
+                self.add(group, rows[at as usize])?;
+            }
+        }
+        Ok(())
     }
 }

@@ -143,17 +143,7 @@ impl Executor<'_> {
         let mut left = self.evaluate(first)?;
         for (op, operand) in rest {
             let right = self.evaluate(operand)?;
-            left = match op {
-                ArithmeticOp::Add => operators::add(left, right, self.budget.bytes_left()),
-                ArithmeticOp::Concatenate => {
-                    operators::concatenate(left, right, self.budget.bytes_left())
-                }
-                ArithmeticOp::Subtract => operators::subtract(&left, &right),
-                ArithmeticOp::Multiply => operators::multiply(&left, &right),
-                ArithmeticOp::Divide => operators::divide(&left, &right),
-                ArithmeticOp::Modulo => operators::modulo(&left, &right),
-                ArithmeticOp::Power => operators::power(&left, &right),
-            }?;
+            left = calculate(left, *op, right, self.budget.bytes_left())?;
             self.weigh(&left)?;
         }
         Ok(left)
@@ -275,7 +265,25 @@ impl Executor<'_> {
 }
 
 #[inline]
-fn compare(left: &Value, op: ComparisonOp, right: &Value) -> Option<bool> {
+pub(super) fn calculate(
+    left: Value,
+    op: ArithmeticOp,
+    right: Value,
+    bytes_left: usize,
+) -> Result<Value> {
+    match op {
+        ArithmeticOp::Add => operators::add(left, right, bytes_left),
+        ArithmeticOp::Concatenate => operators::concatenate(left, right, bytes_left),
+        ArithmeticOp::Subtract => operators::subtract(&left, &right),
+        ArithmeticOp::Multiply => operators::multiply(&left, &right),
+        ArithmeticOp::Divide => operators::divide(&left, &right),
+        ArithmeticOp::Modulo => operators::modulo(&left, &right),
+        ArithmeticOp::Power => operators::power(&left, &right),
+    }
+}
+
+#[inline]
+pub(super) fn compare(left: &Value, op: ComparisonOp, right: &Value) -> Option<bool> {
     match op {
         ComparisonOp::Equal => left.equals(right),
         ComparisonOp::NotEqual => left.equals(right).map(|it| !it),

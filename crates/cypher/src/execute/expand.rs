@@ -26,11 +26,7 @@ impl<'a> Executor<'a> {
         let mut held = self.budget.reserve();
         let keeps_relationship = self.is_read[hop.slot];
         let flow = self.produce(input, &mut |it| {
-            found.clear();
-            match seek {
-                Some(seek) => it.neighbors_or_seek(hop, seek, &mut found)?,
-                None => it.neighbors(hop, &mut found)?,
-            }
+            it.find_neighbors(hop, seek, &mut found)?;
             held.cover(size_of_val(&*found))?;
             for neighbor in &found {
                 if it.is_taken(&hop.distinct_from, neighbor.relationship) {
@@ -49,6 +45,21 @@ impl<'a> Executor<'a> {
         found.clear();
         self.spare_neighbors.push(found);
         flow
+    }
+
+    /// Replaces `found` with the relationships that the hop finds for the current row.
+    #[inline]
+    pub(super) fn find_neighbors(
+        &mut self,
+        hop: &Hop,
+        seek: Option<&Scan>,
+        found: &mut Vec<Neighbor>,
+    ) -> Result<()> {
+        found.clear();
+        match seek {
+            Some(seek) => self.neighbors_or_seek(hop, seek, found),
+            None => self.neighbors(hop, found),
+        }
     }
 
     #[inline]

@@ -5,6 +5,7 @@
 //! an operator's state is in local variables. [`Op::Eager`] ends a stage, which bounds the depth of the stack.
 
 mod aggregate;
+mod batch;
 mod call;
 mod commands;
 mod count;
@@ -35,7 +36,7 @@ use crate::plan::expression::Slot;
 use crate::plan::operator::{Op, Operator};
 use crate::plan::{self, Program};
 use crate::procedures::Signature;
-use crate::store::Neighbor;
+use crate::store::{Columns, Neighbor};
 use crate::syntax::ast::Mode;
 use crate::transaction::Graph;
 use crate::value::{NodeId, Regexes, Value};
@@ -76,6 +77,8 @@ struct Input<'p> {
 
 struct Executor<'a> {
     graph: Graph<'a>,
+    /// The store's columns, while they show the transaction's graph.
+    columns: Option<&'a dyn Columns>,
     budget: &'a Budget<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
@@ -99,7 +102,7 @@ pub(crate) fn run_program<'a>(
     graph: Graph<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
-    mode: Mode,
+    (mode, writes): (Mode, bool),
 ) -> Result<Outcome> {
     let mut outcome = Outcome {
         columns: program.columns.iter().map(|it| it.0.clone()).collect(),
@@ -108,6 +111,8 @@ pub(crate) fn run_program<'a>(
     let mut executor = Executor::new(program, graph, options, procedures);
     if mode == Mode::Profile {
         executor.row_counts = Some(vec![0; program.operator_count]);
+    } else if !writes && !executor.graph.buffer.has_entities() {
+        executor.columns = executor.graph.store.columns();
     }
     if mode != Mode::Explain {
         let result = executor.result(program)?;
@@ -129,12 +134,14 @@ impl<'a> Executor<'a> {
         procedures: &'a [Signature],
     ) -> Self {
         Self {
+            columns: None,
             budget: graph.budget,
             graph,
             options,
             procedures,
             is_read: &program.is_read,
-            row: vec![Value::Null; program.is_read.len()],
+            // The last slot is for `optional_batch`.
+            row: vec![Value::Null; program.is_read.len() + 1],
             constants: FxHashMap::default(),
             member_sets: FxHashMap::default(),
             hubs: FxHashMap::default(),
@@ -206,6 +213,9 @@ impl<'a> Executor<'a> {
 
     /// Gives each row of the input to `sink`.
     fn produce(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        if self.has_batches(input) {
+            return self.produce_from_batches(input, sink);
+        }
         let Some((last, operators)) = input.operators.split_last() else {
             return match input.source {
                 Some((table, slots)) => self.replay(table, slots, sink),

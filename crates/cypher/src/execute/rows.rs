@@ -2,6 +2,7 @@
 
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
+use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::Function;
 use crate::plan::expression::{Expr, Slot};
@@ -42,14 +43,25 @@ impl<'a> Executor<'a> {
     ) -> Result<Flow> {
         let mut held = self.budget.reserve();
         self.produce(input, &mut |it| {
-            held.clear();
-            for (slot, expr) in items {
-                let value = it.evaluate(expr)?;
-                held.grow(expr.new_bytes(&value))?;
-                it.row[*slot] = value;
-            }
+            it.project_row(items, &mut held)?;
             sink(it)
         })
+    }
+
+    /// `held` covers the new values until the next row.
+    #[inline]
+    pub(super) fn project_row(
+        &mut self,
+        items: &[(Slot, Expr)],
+        held: &mut Reservation<'a>,
+    ) -> Result<()> {
+        held.clear();
+        for (slot, expr) in items {
+            let value = self.evaluate(expr)?;
+            held.grow(expr.new_bytes(&value))?;
+            self.row[*slot] = value;
+        }
+        Ok(())
     }
 
     pub(super) fn unwind(&mut self, list: &Expr, slot: Slot, sink: Sink<'_, 'a>) -> Result<Flow> {

@@ -1,7 +1,5 @@
 //! Operators that find nodes and relationships without starting from another.
 
-use std::ops::Bound;
-
 use rustc_hash::FxHashSet;
 
 use super::table::ENTRY_BYTES;
@@ -9,7 +7,7 @@ use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Ends, Lookup, LookupKey, Scan, members};
-use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
+use crate::store::{Direction, Predicate, Selection, Store, Token};
 use crate::transaction::Entity;
 use crate::value::Value;
 
@@ -40,7 +38,7 @@ impl<'a> Executor<'a> {
                 return Ok(None);
             };
             let mut same_key = predicates.iter_mut().filter(|it| it.key == seek.key);
-            if !same_key.any(|it| close_range(&mut it.test, &test)) {
+            if !same_key.any(|it| it.test.close_range(&test)) {
                 predicates.push(Predicate {
                     key: seek.key,
                     test,
@@ -143,17 +141,5 @@ impl<'a> Executor<'a> {
             count += u64::from(label.map_or(Ok(true), |it| self.graph.has_label(node, it))?);
         }
         Ok(count)
-    }
-}
-
-/// Gives a half-open range the bound of another that it lacks. Returns whether it did.
-fn close_range(range: &mut Test, other: &Test) -> bool {
-    match (range, other) {
-        (Test::Range(open @ Bound::Unbounded, _), Test::Range(bound, Bound::Unbounded))
-        | (Test::Range(_, open @ Bound::Unbounded), Test::Range(Bound::Unbounded, bound)) => {
-            open.clone_from(bound);
-            true
-        }
-        _ => false,
     }
 }

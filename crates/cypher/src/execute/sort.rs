@@ -2,12 +2,16 @@
 
 use std::cmp::Ordering;
 
+use engram_types::value::Cell;
+
+use super::batch::{Batch, Consumer, positions};
 use super::entities::IdOrder;
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
 use crate::plan::operator::Sort;
 use crate::value::Value;
+use crate::value::cell::order_alike;
 
 /// With a limit, the table is cut back when it has this many rows more than twice the limit.
 const SLACK_ROWS: usize = 16;
@@ -23,32 +27,16 @@ impl<'a> Executor<'a> {
         if skip == end {
             return Ok(Flow::Continue);
         }
-        let width = sort.keys.len() + sort.saved.len();
-        let mut table = Table::new(self.budget, width);
-        // Once it is cut, the table begins with `end` sorted rows, and a later row must beat the last of them.
-        let mut is_cut = false;
-        let mut keys = Vec::new();
-        self.consume(input, |it| {
-            keys.clear();
-            for (key, _) in &sort.keys {
-                keys.push(it.evaluate(key)?);
-            }
-            if is_cut && it.compare_keys(sort, &keys, table.row(end - 1))?.is_ge() {
-                return Ok(());
-            }
-            table.push(
-                keys.iter()
-                    .chain(sort.saved.iter().map(|&slot| &it.row[slot])),
-            )?;
-            if table.len().saturating_sub(SLACK_ROWS) / 2 >= end {
-                let mut best = Table::new(it.budget, width);
-                for at in it.sorted_positions(sort, &table)?.into_iter().take(end) {
-                    best.push(table.row(at).iter())?;
-                }
-                (table, is_cut) = (best, true);
-            }
-            Ok(())
-        })?;
+        let table = Table::new(self.budget, sort.keys.len() + sort.saved.len());
+        let mut state = Sorting {
+            sort,
+            end,
+            table,
+            is_cut: false,
+            keys: Vec::new(),
+        };
+        self.feed(input, &mut state)?;
+        let table = state.table;
         for at in self
             .sorted_positions(sort, &table)?
             .into_iter()
@@ -103,5 +91,76 @@ impl<'a> Executor<'a> {
             run *= 2;
         }
         Ok(positions)
+    }
+}
+
+struct Sorting<'a, 'v> {
+    sort: &'v Sort,
+    /// The position after the last row that is wanted.
+    end: usize,
+    table: Table<'a>,
+    /// Once it is cut, the table begins with `end` sorted rows, and a later row must beat the last of them.
+    is_cut: bool,
+    keys: Vec<Value>,
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        let (sort, table) = (self.sort, &mut self.table);
+        self.keys.clear();
+        for (key, _) in &sort.keys {
+            self.keys.push(executor.evaluate(key)?);
+        }
+        if self.is_cut
+            && executor
+                .compare_keys(sort, &self.keys, table.row(self.end - 1))?
+                .is_ge()
+        {
+            return Ok(());
+        }
+        table.push(
+            self.keys
+                .iter()
+                .chain(sort.saved.iter().map(|&slot| &executor.row[slot])),
+        )?;
+        if table.len().saturating_sub(SLACK_ROWS) / 2 >= self.end {
+            let mut best = Table::new(executor.budget, sort.keys.len() + sort.saved.len());
+            for at in executor
+                .sorted_positions(sort, table)?
+                .into_iter()
+                .take(self.end)
+            {
+                best.push(table.row(at).iter())?;
+            }
+            (self.table, self.is_cut) = (best, true);
+        }
+        Ok(())
+    }
+
+    /// Removes the rows that cannot beat the last one that is kept.
+    fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
+        if !self.is_cut {
+            return Ok(());
+        }
+        let keys = (self.sort.keys.iter().zip(self.table.row(self.end - 1))).map(
+            |((key, descends), last)| Some((executor.cells(key, batch)?, last.cell()?, *descends)),
+        );
+        let Some(keys) = keys.collect::<Option<Vec<_>>>() else {
+            return Ok(());
+        };
+        let may_beat = |at: usize| {
+            for (cells, last, descends) in &keys {
+                match (order_alike(&cells[at], last), &cells[at], last) {
+                    (Some(Ordering::Equal), ..) | (None, Cell::Null, Cell::Null) => {}
+                    (Some(order), ..) => return order.is_lt() != *descends,
+                    (None, Cell::Null, _) => return *descends,
+                    (None, _, Cell::Null) => return !*descends,
+                    (None, ..) => return true,
+                }
+            }
+            false
+        };
+        batch.retain(&positions((0..batch.len).map(may_beat)));
+        Ok(())
     }
 }

@@ -1,14 +1,17 @@
 //! Rows that an operator keeps, charged to the statement's memory.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use engram_types::value::Cell;
+use hashbrown::HashTable;
 
 use super::Flow;
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::value::Value;
+use crate::value::cell::{group_hash, plain};
 
 /// The bytes of a hash table's entry, apart from its key.
 pub(super) const ENTRY_BYTES: usize = 48;
@@ -89,20 +92,35 @@ impl<'a> Table<'a> {
     }
 }
 
-/// Numbers equivalent keys in the order of their first appearance.
+/// Numbers equivalent keys in the order of their first appearance. All keys have the same length.
 pub(super) struct Groups<'a> {
-    numbers: FxHashMap<Box<[Value]>, usize>,
+    /// Half of each key's hash, and its number. With that half, the table grows without reading a key.
+    numbers: HashTable<(u32, u32)>,
+    keys: Vec<Value>,
+    width: usize,
     /// The last key and its number. Equal keys tend to come in runs.
-    last: (Vec<Value>, usize),
+    last: Option<(Vec<Value>, usize)>,
     budget: &'a Budget<'a>,
     held: Reservation<'a>,
+}
+
+#[inline(always)]
+fn key_hash(parts: impl Iterator<Item = u64>) -> u32 {
+    (parts.fold(0_u64, |hash, part| spread(hash.rotate_left(23) ^ part)) >> u32::BITS) as u32
+}
+
+#[inline(always)]
+fn spread(hash: impl Into<u64>) -> u64 {
+    hash.into().wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
 impl<'a> Groups<'a> {
     pub fn new(budget: &'a Budget<'a>) -> Self {
         Self {
-            numbers: FxHashMap::default(),
-            last: (Vec::new(), 0),
+            numbers: HashTable::new(),
+            keys: Vec::new(),
+            width: 0,
+            last: None,
             budget,
             held: budget.reserve(),
         }
@@ -112,48 +130,91 @@ impl<'a> Groups<'a> {
         self.numbers.len()
     }
 
-    pub fn find(&self, key: &[Value]) -> Result<Option<usize>> {
+    #[inline(always)]
+    fn key(&self, number: usize) -> &[Value] {
+        &self.keys[number * self.width..][..self.width]
+    }
+
+    fn hash(&self, key: &[Value]) -> Result<u32> {
         self.budget
             .work(key.iter().map(Value::size_bytes).sum::<usize>() / BYTES_PER_WORK)?;
-        Ok(self.numbers.get(key).copied())
+        Ok(key_hash(key.iter().map(Value::group_hash)))
+    }
+
+    #[inline(always)]
+    fn search(&self, hash: u32, is_key: impl Fn(&[Value]) -> bool) -> Option<usize> {
+        let found = self.numbers.find(spread(hash), |it| {
+            it.0 == hash && is_key(self.key(it.1 as usize))
+        });
+        found.map(|it| it.1 as usize)
+    }
+
+    pub fn find(&self, key: &[Value]) -> Result<Option<usize>> {
+        Ok(self.search(self.hash(key)?, |it| it == key))
     }
 
     /// The number of the key, which is [`Groups::len`] as it was before if the key is new. Leaves `key` empty.
     pub fn number(&mut self, key: &mut Vec<Value>) -> Result<usize> {
-        let repeats = self.len() > 0 && key.iter().zip(&self.last.0).all(|(a, b)| is_same(a, b));
-        if !repeats {
-            self.last.1 = match self.find(key)? {
-                Some(number) => number,
-                None => self.insert(key)?,
-            };
-            std::mem::swap(&mut self.last.0, key);
+        if let Some((last, number)) = &self.last
+            && key.iter().zip(last).all(|(a, b)| is_same(a, b))
+        {
+            key.clear();
+            return Ok(*number);
         }
-        key.clear();
-        Ok(self.last.1)
+        let hash = self.hash(key)?;
+        let number = match self.search(hash, |it| it == key) {
+            Some(number) => number,
+            None => self.insert(hash, key.iter().cloned())?,
+        };
+        let last = self.last.get_or_insert_default();
+        last.0.clear();
+        std::mem::swap(&mut last.0, key);
+        last.1 = number;
+        Ok(number)
     }
 
-    fn insert(&mut self, key: &[Value]) -> Result<usize> {
-        let mut bytes = ENTRY_BYTES;
-        for (at, value) in key.iter().enumerate() {
-            let is_shared = self.last.0.get(at).is_some_and(|it| is_same(it, value));
+    /// As [`Self::number`], for each row of a batch. `columns` are the parts of the keys, and there is at least one.
+    pub fn numbers(&mut self, columns: &[Cow<'_, [Cell<'_>]>]) -> Result<Vec<usize>> {
+        let mut numbers = vec![0; columns[0].len()];
+        for (at, number) in numbers.iter_mut().enumerate() {
+            let cells = || columns.iter().map(|it| &it[at]);
+            let hash = key_hash(cells().map(group_hash));
+            *number = match self.search(hash, |key| {
+                key.iter().zip(cells()).all(|(a, b)| a.is_equivalent(b))
+            }) {
+                Some(number) => number,
+                None => self.insert(hash, cells().map(plain))?,
+            };
+        }
+        Ok(numbers)
+    }
+
+    #[inline]
+    fn insert(&mut self, hash: u32, key: impl ExactSizeIterator<Item = Value>) -> Result<usize> {
+        // More groups than a number can count exceed any limit.
+        let (number, mut bytes) =
+            u32::try_from(self.len()).map_or((0, usize::MAX / 2), |it| (it, ENTRY_BYTES));
+        self.width = key.len();
+        for (at, value) in key.enumerate() {
+            let is_shared = self
+                .last
+                .as_ref()
+                .is_some_and(|it| is_same(&it.0[at], &value));
             bytes += if is_shared {
                 size_of::<Value>()
             } else {
                 value.size_bytes()
             };
+            self.keys.push(value);
         }
         self.held.grow(bytes)?;
-        let number = self.len();
-        self.numbers.insert(key.into(), number);
-        Ok(number)
+        self.numbers
+            .insert_unique(spread(hash), (hash, number), |it| spread(it.0));
+        Ok(number as usize)
     }
 
     /// The keys in the order of their numbers.
-    pub fn keys(&self) -> Vec<&[Value]> {
-        let mut keys = vec![&[][..]; self.len()];
-        for (key, &number) in &self.numbers {
-            keys[number] = key;
-        }
-        keys
+    pub fn keys(&self) -> impl Iterator<Item = &[Value]> {
+        (0..self.len()).map(|it| self.key(it))
     }
 }

@@ -2,11 +2,15 @@
 
 use std::cmp::Ordering;
 
+use engram_types::value::Cell;
+use hashbrown::HashTable;
 use rustc_hash::FxHashSet;
 
 use super::Aggregation;
 use crate::temporal::Duration;
 use crate::value::EntityOrder;
+use crate::value::cell::{group_hash, plain};
+use crate::value::equivalence::exact_int;
 use crate::value::operators::integer_overflow;
 use crate::{Error, ErrorKind, Result, Value};
 
@@ -14,9 +18,36 @@ use crate::{Error, ErrorKind, Result, Value};
 pub struct Aggregator {
     aggregation: Aggregation,
     /// The values so far, under `DISTINCT`.
-    seen: Option<FxHashSet<Value>>,
+    seen: Option<Box<Seen>>,
     count: i64,
     state: State,
+}
+
+/// A set of values. Integers and handles, which are the usual ones, take a third of the room.
+#[derive(Debug, Default)]
+struct Seen {
+    integers: FxHashSet<i64>,
+    nodes: FxHashSet<u64>,
+    others: HashTable<Value>,
+}
+
+impl Seen {
+    /// Returns whether the value is new.
+    #[inline]
+    fn insert(&mut self, value: &Value) -> bool {
+        match value {
+            Value::Int(it) => self.integers.insert(*it),
+            Value::Float(it) if let Some(it) = exact_int(*it) => self.integers.insert(it),
+            Value::Node(it) => self.nodes.insert(it.0),
+            _ => {
+                let before = self.others.len();
+                self.others
+                    .entry(value.group_hash(), |it| it == value, Value::group_hash)
+                    .or_insert_with(|| value.clone());
+                self.others.len() > before
+            }
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -60,7 +91,7 @@ impl Aggregator {
         };
         Self {
             aggregation,
-            seen: distinct.then(FxHashSet::default),
+            seen: distinct.then(Box::default),
             count: 0,
             state,
         }
@@ -73,12 +104,7 @@ impl Aggregator {
             self.count += 1;
             return Ok(0);
         };
-        if value.is_null()
-            || self
-                .seen
-                .as_mut()
-                .is_some_and(|seen| !seen.insert(value.clone()))
-        {
+        if value.is_null() || self.seen.as_mut().is_some_and(|seen| !seen.insert(value)) {
             return Ok(0);
         }
         self.count += 1;
@@ -88,6 +114,52 @@ impl Aggregator {
             0
         };
         Ok(distinct_bytes + self.accumulate(value, arguments.get(1), entities)?)
+    }
+
+    /// As [`Self::add`], for one argument in a plain cell. The usual cases make no value of it.
+    #[inline(always)]
+    pub(crate) fn add_cell(
+        &mut self,
+        cell: &Cell<'_>,
+        entities: &dyn EntityOrder,
+    ) -> Result<usize> {
+        match (*cell, &mut self.state, &mut self.seen) {
+            (Cell::Null, ..) => return Ok(0),
+            (_, State::Count, None) => {}
+            (Cell::Integer(it), State::Count, Some(seen)) => {
+                let is_new = seen.integers.insert(it);
+                self.count += i64::from(is_new);
+                return Ok(usize::from(is_new) * size_of::<Value>());
+            }
+            (Cell::Integer(it), State::Total(total), None) if total.durations.is_none() => {
+                total.integers += i128::from(it)
+            }
+            (
+                Cell::Integer(it),
+                State::Extreme {
+                    best: Value::Int(best),
+                    ..
+                },
+                None,
+            ) => {
+                *best = if self.aggregation == Aggregation::Min {
+                    it.min(*best)
+                } else {
+                    it.max(*best)
+                };
+            }
+            (Cell::Text(_), _, Some(seen))
+                if seen
+                    .others
+                    .find(group_hash(cell), |it| it.is_equivalent(cell))
+                    .is_some() =>
+            {
+                return Ok(0);
+            }
+            _ => return self.add(&[plain(cell)], entities),
+        }
+        self.count += 1;
+        Ok(0)
     }
 
     fn accumulate(

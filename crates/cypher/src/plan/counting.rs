@@ -85,7 +85,7 @@ fn demanded_labels(conditions: &[Expr], slot: Slot) -> Option<Vec<Token>> {
 }
 
 /// If the plan only yields all nodes or those of one label: that label.
-fn scanned_label(plan: &[Operator]) -> Option<Option<Token>> {
+pub(crate) fn scanned_label(plan: &[Operator]) -> Option<Option<Token>> {
     let mut ops = plan
         .iter()
         .map(|it| &it.op)

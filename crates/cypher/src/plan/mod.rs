@@ -5,7 +5,7 @@
 
 mod clauses;
 mod compile;
-mod counting;
+pub(crate) mod counting;
 mod explain;
 pub(crate) mod expression;
 pub(crate) mod operator;

@@ -4,11 +4,14 @@
 //! transaction alone. The executor reads no more than a statement needs, so a store may record its reads and validate
 //! them at commit.
 
+mod columns;
 mod selection;
 mod topology;
 
 use std::sync::Arc;
 
+#[doc(hidden)]
+pub use columns::{Columns, Expansion, NO_HANDLE, Way};
 pub use selection::{Predicate, Selection, Test};
 pub use topology::{Projection, Topology, gather_topology, scan_names};
 
@@ -195,6 +198,12 @@ pub trait Store {
     fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>>;
 
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64>;
+
+    /// The same graph for reading in batches, if the store has it in columns.
+    #[doc(hidden)]
+    fn columns(&self) -> Option<&dyn Columns> {
+        None
+    }
 
     /// Whether reads cost a round trip. Only then does the executor gather rows into batches and send the two hints
     /// below.

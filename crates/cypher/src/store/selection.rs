@@ -40,6 +40,18 @@ pub enum Test {
 }
 
 impl Test {
+    /// Gives a half-open range the bound of another that it lacks. Returns whether it did.
+    pub(crate) fn close_range(&mut self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Range(open @ Bound::Unbounded, _), Self::Range(bound, Bound::Unbounded))
+            | (Self::Range(_, open @ Bound::Unbounded), Self::Range(Bound::Unbounded, bound)) => {
+                open.clone_from(bound);
+                true
+            }
+            _ => false,
+        }
+    }
+
     /// The values to look up, for a test of equality or membership. They may repeat.
     pub fn values(&self) -> Option<&[Value]> {
         match self {

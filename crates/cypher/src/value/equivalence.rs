@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use super::Value;
 
 /// The integer that a float equals exactly.
-pub(super) fn exact_int(float: f64) -> Option<i64> {
+pub fn exact_int(float: f64) -> Option<i64> {
     let int = float as i64;
     // The cast saturates, and 2^63 converts back to itself although no integer equals it.
     (int as f64 == float && int != i64::MAX).then_some(int)

@@ -4,10 +4,11 @@
 //! [`Value::order`]. `DISTINCT` and grouping use equivalence, which is this type's `Eq` and `Hash`: 1 is 1.0, null is
 //! null and NaN is NaN.
 
+pub(crate) mod cell;
 mod collections;
 mod compare;
 mod display;
-mod equivalence;
+pub(crate) mod equivalence;
 pub mod operators;
 mod point;
 mod regexes;

@@ -2,14 +2,12 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
+use engram_types::value::tags::{VECTOR_OF_DOUBLES as DOUBLE, VECTOR_OF_SINGLES as SINGLE};
 
 use super::{List, Value};
 
 /// The tag of the text of a packed vector.
 pub const VECTOR_TAG: &str = engram_types::value::tags::VECTOR;
-/// Before the little-endian components in base64. These are stored, so they never change.
-const SINGLE: &str = "f32:";
-const DOUBLE: &str = "f64:";
 
 impl List {
     /// The components, if all are finite numbers.

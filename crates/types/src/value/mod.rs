@@ -7,11 +7,13 @@
 //! index finds what a scan finds. The derived `==` of the released types tells whether a stored form has changed, and
 //! so tells 3 from 3.0.
 
+mod cell;
 mod compare;
 mod number;
 mod properties;
 pub mod tags;
 
+pub use cell::{Cell, doubles, singles};
 pub use number::{Number, NumberKey};
 pub use properties::{PropertiesRef, join_properties, split_properties, top_level_keys};
 

@@ -18,6 +18,9 @@ pub const BYTES: &str = "bytes";
 pub const FLOAT: &str = "float";
 /// A packed list of floats.
 pub const VECTOR: &str = "vector";
+/// The text of a packed vector is one of these, followed by the little-endian components in base64.
+pub const VECTOR_OF_SINGLES: &str = "f32:";
+pub const VECTOR_OF_DOUBLES: &str = "f64:";
 /// Wraps a map that would otherwise be taken for a tagged value.
 pub const MAP: &str = "map";
 

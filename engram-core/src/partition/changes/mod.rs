@@ -173,6 +173,15 @@ impl ChangeSet {
         self.purged_memories.contains_key(&hash)
     }
 
+    /// The memories and edges whose records change.
+    pub fn subjects(&self) -> impl Iterator<Item = Subject> {
+        let memories = self.memories.iter().filter(|(_, it)| it.is_changed());
+        let others = changed_keys(&self.edge_properties)
+            .filter(|key| !self.edges.get(key).is_some_and(Touched::is_changed));
+        let edges = changed_keys(&self.edges).chain(others).cloned();
+        (memories.map(|(hash, _)| Subject::Memory(*hash))).chain(edges.map(Subject::Edge))
+    }
+
     /// Memories that come, go, or whose out-edges change.
     pub fn graph_sources(&self) -> impl Iterator<Item = MemoryHash> {
         let memories = self.memories.iter();

@@ -143,6 +143,7 @@ impl PartitionCache {
             attributes,
             text,
             graph,
+            ..
         } = &self.indexes;
         let arrays = graph
             .arrays()

@@ -12,6 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::records::RecordIndexes;
 use super::{Digests, EDGES_PER_CHANGE, Head};
 use crate::checkpoint::ensure;
+use crate::history::Subject;
 use crate::keys;
 use crate::partition::Partition;
 use crate::partition::changes::{ChangeSet, IndexChanges};
@@ -45,6 +46,8 @@ struct Entry<A, T> {
     text: Vec<(MemoryHash, Option<T>)>,
     /// The notes of the arrays and their targets. `None` if there were no arrays.
     notes: Option<[Vec<MemoryHash>; 2]>,
+    /// For the change log of the columns. `None` if there were no columns.
+    subjects: Option<Vec<Subject>>,
 }
 
 /// Changes that so many vectors count as.
@@ -75,7 +78,7 @@ impl Journal {
         &mut self,
         run: &[&ChangeSet],
         (partition, [before, after]): (PartitionId, [&StateRecord; 2]),
-        takes_notes: bool,
+        (takes_notes, has_columns): (bool, bool),
         batch: Option<&mut Batch>,
     ) -> u64 {
         let mut changes = 0;
@@ -110,6 +113,7 @@ impl Journal {
             attributes: attributes.map(|it| (it.hash, it.before.as_ref())).collect(),
             text: text.map(|it| (it.hash, it.before.as_ref())).collect(),
             notes,
+            subjects: has_columns.then(|| run.iter().flat_map(|it| it.subjects()).collect()),
         };
         let notes: usize = entry.notes.iter().flatten().map(Vec::len).sum();
         let bytes = keys::encode(&entry);
@@ -145,6 +149,10 @@ pub(super) fn replay(
         }
         for (hash, before) in entry.text {
             images.entry(hash).or_default().text.get_or_insert(before);
+        }
+        match entry.subjects {
+            Some(subjects) => indexes.columns.note(subjects),
+            None => indexes.columns.discard(),
         }
         match entry.notes {
             Some([touched, targets]) => {

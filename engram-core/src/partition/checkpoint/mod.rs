@@ -149,7 +149,9 @@ impl Partition {
             return self.index.resident_bytes() as u64;
         }
         let published = self.published.read();
-        let derived = published.attributes.resident_bytes() + published.graph.resident_bytes();
+        let derived = published.attributes.resident_bytes()
+            + published.graph.resident_bytes()
+            + published.columns.resident_bytes();
         (derived + self.text.read().resident_bytes() + self.index.resident_bytes()) as u64
     }
 

@@ -4,8 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use crate::checkpoint::{Garbage, Part, Writer};
+use crate::history::Subject;
 use crate::partition::changes::IndexChanges;
 use crate::partition::indexes::attributes::{Attributes, Indexed, MemoryChange};
+use crate::partition::indexes::columns::ColumnIndex;
 use crate::partition::indexes::graph::GraphVersion;
 use crate::partition::indexes::text_index::{IndexedText, TextChange, TextIndex};
 use crate::partition::records::MemoryRecord;
@@ -19,6 +21,7 @@ pub struct RecordIndexes {
     pub attributes: Arc<Attributes>,
     pub text: TextIndex,
     pub graph: GraphVersion,
+    pub columns: ColumnIndex,
 }
 
 impl Partition {
@@ -27,6 +30,7 @@ impl Partition {
             attributes: Arc::clone(&published.attributes),
             text: self.text.read().clone(),
             graph: published.graph.clone(),
+            columns: published.columns.fork(),
         }
     }
 }
@@ -42,6 +46,7 @@ impl RecordIndexes {
             attributes: Arc::new(attributes),
             text,
             graph: GraphVersion::default(),
+            columns: ColumnIndex::default(),
         })
     }
 
@@ -67,12 +72,13 @@ impl RecordIndexes {
             after: after.map(Indexed::of),
         });
         TextChange::between(hash, before, after).inspect(|change| self.text.apply(change));
+        self.columns.note([Subject::Memory(hash)]);
         if before.is_some() != after.is_some() {
             self.graph.note([hash], at);
         }
     }
 
-    /// Writes the attribute and keyword indexes, and the arrays unless they are from before the last purge.
+    /// Writes the attribute and keyword indexes, and the columns and arrays unless they are from before the last purge.
     pub fn save(
         &self,
         writer: &mut Writer<'_>,
@@ -82,6 +88,7 @@ impl RecordIndexes {
         self.text.save(writer, garbage)?;
         writer.separate()?;
         self.attributes.save(writer)?;
+        self.columns.save(writer, last_purge)?;
         let records = writer.finish(garbage)?;
         if !self.graph.has_arrays_since(last_purge) {
             return Ok((records, None));
@@ -97,6 +104,7 @@ impl RecordIndexes {
             text: TextIndex::load(&mut reader)?,
             attributes: Arc::new(Attributes::load(&mut reader)?),
             graph: GraphVersion::default(),
+            columns: ColumnIndex::load(&mut reader)?,
         })
     }
 }

@@ -160,6 +160,7 @@ impl Partition {
         let mut saved = RecordIndexes::load(records)?;
         let arrays = arrays.map(|part| pinned.graph.reload(&mut part.reader()));
         let arrays = arrays.transpose()?;
+        let columns = pinned.columns.moved_to(&saved.columns);
         for round in 1.. {
             let mut applier = self.applier.lock();
             // A load has replaced the indexes.
@@ -179,6 +180,7 @@ impl Partition {
             arrays
                 .into_iter()
                 .for_each(|arrays| published.graph.adopt(arrays));
+            columns.iter().for_each(|it| published.columns.adopt(it));
             break;
         }
         // The old ones are freed here, under no lock.

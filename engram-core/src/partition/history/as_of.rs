@@ -84,12 +84,19 @@ impl Partition {
     #[must_use]
     pub fn kept_as_of(&self, at: Sequence, millis: u64) -> Option<Arc<Self>> {
         let has_arrays = self.graph_arrays().is_some();
+        let has_columns = self.published.read().columns.has_version();
         let mut kept = self.past_states.kept.lock();
         kept.retain(|Kept { state, .. }| {
-            // No job builds arrays for a past state: it is derived again once its origin has them.
+            // No job builds arrays or columns for a past state: it is derived again once its origin has them.
             let misses_arrays = state.graph_wanted.load(Ordering::Relaxed);
             self.graph_wanted.fetch_or(misses_arrays, Ordering::Relaxed);
-            !(state.is_retired() || misses_arrays && has_arrays)
+            let misses_columns =
+                state.wants_columns() && !state.published.read().columns.has_version();
+            if misses_columns && !has_columns {
+                self.request_columns();
+                self.published.read().columns.note_missed();
+            }
+            !(state.is_retired() || misses_arrays && has_arrays || misses_columns && has_columns)
         });
         let fits = |Kept { state, .. }: &Kept| {
             let published = state.published.read();

@@ -104,6 +104,7 @@ impl Inheritance {
     }
 
     fn note_edge(&mut self, key: &EdgeKey) {
+        self.indexes.columns.note([Subject::Edge(key.clone())]);
         self.indexes.graph.note([key.from], self.state.sequence);
         self.indexes
             .graph
@@ -119,9 +120,11 @@ impl Inheritance {
             let inherited = self.parent.record(hash, self.state.sequence)?;
             self.replace_memory(hash, inherited.as_ref(), own.as_ref());
         }
-        for named in tables::stored(store, branch, Table::Edges, (&[], None)) {
-            let key = parse_edge_name(Table::Edges, &named?.0);
-            self.note_edge(&key.ok_or_else(|| read::bad_key("an edge"))?);
+        for table in [Table::Edges, Table::EdgeProperties] {
+            for named in tables::stored(store, branch, table, (&[], None)) {
+                let key = parse_edge_name(table, &named?.0);
+                self.note_edge(&key.ok_or_else(|| read::bad_key("an edge"))?);
+            }
         }
         Ok(())
     }
@@ -155,6 +158,10 @@ impl Partition {
         std::mem::swap(&mut published.attributes, &mut indexes.attributes);
         std::mem::swap(&mut *self.text.write(), &mut indexes.text);
         published.graph.swap(&mut indexes.graph);
+        // Columns that the branch has built itself share nothing with the parent.
+        if !published.columns.is_on() || published.columns.is_inherited() {
+            std::mem::swap(&mut published.columns, &mut indexes.columns);
+        }
         published.note_overlay();
         Ok(())
     }

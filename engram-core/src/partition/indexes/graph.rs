@@ -216,11 +216,6 @@ impl GraphVersion {
         &self.changed
     }
 
-    /// Whether the edges into a memory may differ from those of the arrays.
-    pub fn has_changed_in_edges(&self, memory: MemoryHash) -> bool {
-        self.notes.is_none() || self.targets.contains(memory)
-    }
-
     /// Notes that `sequence` touched these memories.
     pub fn note(&mut self, memories: impl IntoIterator<Item = MemoryHash>, sequence: Sequence) {
         let Some(notes) = &mut self.notes else {
@@ -549,15 +544,6 @@ impl Partition {
     /// Gives a job back whose arrays could not be made; it is offered again.
     pub fn abandon_graph(&self) {
         self.graph_building.store(false, Ordering::Release);
-    }
-
-    /// Whether readers miss the arrays, and no job makes them.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn wants_graph(&self) -> bool {
-        self.graph_wanted.load(Ordering::Relaxed)
-            && !self.graph_building.load(Ordering::Relaxed)
-            && self.published.read().graph.arrays.is_none()
     }
 
     /// Bytes of the arrays, if there are any.

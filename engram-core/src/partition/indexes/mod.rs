@@ -1,7 +1,8 @@
 //! The indexes that a partition derives from its records: `attributes` for labels and properties, `text_index` for
-//! keywords, and `graph` for the edges as arrays. The vector index is [`crate::index`].
+//! keywords, `graph` for the arrays of spreads and walks, and `columns` for Cypher. The vector index is [`crate::index`].
 
 pub(super) mod attributes;
+pub(super) mod columns;
 pub(super) mod graph;
 pub(super) mod names;
 pub(super) mod text_index;

@@ -49,6 +49,11 @@ impl OverlayView {
         self.0.by_source.iter().all(|shard| shard.is_empty())
     }
 
+    /// Whether no change lies between two views.
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.0, &other.0)
+    }
+
     /// Changes of one edge, in the order of their dots.
     pub fn of_edge(&self, key: &EdgeKey) -> &[OverlayDelta] {
         let edges = self.0.by_source[shard(key.from)].get(&key.from);

@@ -284,6 +284,24 @@ impl PartitionView {
         Ok(found)
     }
 
+    /// The target and the value of an edge that has evidence, whatever has become of its ends.
+    pub(in crate::partition) fn live_edge(
+        &self,
+        key: &EdgeKey,
+    ) -> Result<Option<(MemoryId, EdgeValue)>, StorageError> {
+        let record = read::edge(&*self.reader, self.partition, key)?;
+        let beside = self.overlay.of_edge(key).first();
+        let removals = match beside {
+            None => None,
+            Some(_) => read::source_removals(&*self.reader, self.partition, key.from)?,
+        };
+        let value = self.value(key, record.as_ref(), removals.as_ref())?;
+        let to = record
+            .map(|it| it.to)
+            .or_else(|| beside.map(|it| it.to.clone()));
+        Ok(to.filter(|_| value.is_live()).map(|to| (to, value)))
+    }
+
     /// The edge under a key, if it is visible. `record` is its log state where that is read
     /// already.
     pub(in crate::partition) fn edge(

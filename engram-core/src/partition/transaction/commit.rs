@@ -33,7 +33,7 @@ impl Partition {
             return unchanged(step, OpOutcome::ModelChanging);
         }
         let mut outcome = OpOutcome::CONFLICT;
-        if (self.graph_view_without_request(None)).satisfies(&commit.premises)? {
+        if (self.record_view()).satisfies(&commit.premises)? {
             let mut trial = step.again(applier);
             outcome = trial.apply_changes(commit)?;
             if outcome == OpOutcome::DONE {

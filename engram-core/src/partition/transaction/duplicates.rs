@@ -269,7 +269,7 @@ impl Partition {
     #[doc(hidden)]
     #[must_use]
     pub fn has_schema(&self) -> bool {
-        let view = self.graph_view_without_request(None);
+        let view = self.record_view();
         view.attributes.count_labelled(SCHEMA_LABEL) > 0
     }
 
@@ -280,7 +280,7 @@ impl Partition {
     #[doc(hidden)]
     pub fn duplicates(&self, merge: Option<&MergeSpec>) -> Result<Vec<Duplicate>, HistoryError> {
         let merger = merge.map(|spec| Merger::open(&self.store.view(), self.id, spec));
-        let (merger, view) = (merger.transpose()?, self.graph_view_without_request(None));
+        let (merger, view) = (merger.transpose()?, self.record_view());
         Ok(view.duplicates(merger.as_ref())?)
     }
 }

@@ -1,11 +1,11 @@
-//! The edges of a memory in a [`GraphView`]: from the arrays where they are complete, otherwise from the store.
+//! The edges of a memory in a [`GraphView`]: from the columns if it has them, otherwise from the store.
 
 use super::GraphView;
-use crate::edges::decayed;
+
 use crate::keys::{self, KeyRange};
 use crate::partition::Direction;
 use crate::partition::records::read;
-use crate::spread::{ProjectedEdge, Projection};
+
 use crate::storage::{Family, StorageError};
 use crate::transaction::Heading;
 use crate::types::{EdgeKey, HashSlot, MemoryHash, Relation, Unit};
@@ -37,66 +37,34 @@ impl GraphView {
         types: &[String],
         visit: &mut dyn FnMut(Neighbor<'_>),
     ) -> Result<(), StorageError> {
-        match (self.arrays_for(memory, heading), heading) {
-            (Some((arrays, vertex)), Heading::Out) => {
-                for edge in arrays.out_edges(vertex) {
-                    if is_wanted(types, edge.relation) {
-                        let elsewhere = self.elsewhere(edge.slot);
-                        if elsewhere.is_some() || self.shows(arrays, edge.to) {
-                            visit(Neighbor {
-                                memory: arrays.name(edge.to),
-                                elsewhere,
-                                relation: edge.relation,
-                                weight: self.weight_of(&edge),
-                            });
-                        }
-                    }
+        let Some(columns) = self.columns()? else {
+            return self.stored_edges((memory, heading), types, visit);
+        };
+        let mut types = Vec::from_iter(types.iter().map(|it| columns.name(it)));
+        types.sort_unstable();
+        types.dedup();
+        let mut edges = Vec::new();
+        if let Some(vertex) = columns.vertex(memory) {
+            columns.all_edges((vertex, heading), &types, &mut edges);
+        }
+        let may_leave = heading == Heading::Out && self.scope.is_none();
+        for run in edges.chunk_by(|a, b| columns.relation(*a) == columns.relation(*b)) {
+            let relation = Relation::new(&columns.text(columns.relation(run[0])));
+            let relation = &relation.ok_or_else(|| read::bad_key("an edge"))?;
+            for &edge in run {
+                let other = columns.other_end(edge, heading);
+                let elsewhere = columns.remote_slot(edge).filter(|_| may_leave);
+                if elsewhere.is_some() || columns.shows(other) {
+                    visit(Neighbor {
+                        memory: columns.hash(other),
+                        elsewhere,
+                        relation,
+                        weight: columns.weight(edge),
+                    });
                 }
             }
-            (Some((arrays, vertex)), Heading::In) => {
-                for same in arrays.in_sources(vertex).chunk_by(|a, b| a == b) {
-                    for edge in arrays.edges_between(same[0], vertex) {
-                        if is_wanted(types, edge.relation) && self.shows(arrays, same[0]) {
-                            visit(Neighbor {
-                                memory: arrays.name(same[0]),
-                                elsewhere: None,
-                                relation: edge.relation,
-                                weight: self.weight_of(&edge),
-                            });
-                        }
-                    }
-                }
-            }
-            (None, _) => self.stored_edges((memory, heading), types, visit)?,
         }
         Ok(())
-    }
-
-    /// The arrays and the memory's vertex, if they have all of these edges as they are now.
-    fn arrays_for(&self, memory: MemoryHash, heading: Heading) -> Option<(&Projection, u32)> {
-        let arrays = self.graph.arrays()?;
-        let vertex = arrays.find(memory)?;
-        let has_changed = match heading {
-            Heading::Out => self.graph.changed().contains(vertex),
-            Heading::In => {
-                self.graph.has_changed_in_edges(memory)
-                    || self.view.overlay.in_edges(memory).next().is_some()
-            }
-        };
-        (!has_changed && !arrays.has_weightless_edge(memory)).then_some((arrays, vertex))
-    }
-
-    fn shows(&self, arrays: &Projection, vertex: u32) -> bool {
-        let is_plain = self.scope.is_none() && !self.graph.changed().contains(vertex);
-        match self.hidden().few().filter(|_| is_plain) {
-            Some(hidden) => arrays.is_here(vertex) && !hidden.contains(&arrays.name(vertex)),
-            None => self.exists(arrays.name(vertex)),
-        }
-    }
-
-    fn weight_of(&self, edge: &ProjectedEdge<'_>) -> Unit {
-        let (decay, now_millis) = (&self.view.state.config.decay, self.view.now_millis);
-        decayed(edge.weight, decay, now_millis, edge.stamp_millis)
     }
 
     fn elsewhere(&self, slot: HashSlot) -> Option<HashSlot> {
@@ -141,19 +109,9 @@ impl GraphView {
         &self,
         key: &EdgeKey,
     ) -> Result<Option<(HashSlot, Unit)>, StorageError> {
-        let view = &self.view;
-        let record = read::edge(&*view.reader, view.partition, key)?;
-        let beside = view.overlay.of_edge(key).first();
-        let removals = match beside {
-            None => None,
-            Some(_) => read::source_removals(&*view.reader, view.partition, key.from)?,
-        };
-        let value = view.value(key, record.as_ref(), removals.as_ref())?;
-        let weight = value.weight(&view.state.config.decay, view.now_millis);
-        let to = record.as_ref().map(|it| &it.to).or(beside.map(|it| &it.to));
-        Ok(to
-            .filter(|_| value.is_live())
-            .map(|to| (to.hash_slot(), weight)))
+        let (decay, now_millis) = (&self.view.state.config.decay, self.view.now_millis);
+        Ok((self.view.live_edge(key)?)
+            .map(|(to, value)| (to.hash_slot(), value.weight(decay, now_millis))))
     }
 
     /// The relations of the edges from one memory to another, whatever has become of the two.
@@ -162,6 +120,16 @@ impl GraphView {
         from: MemoryHash,
         to: MemoryHash,
     ) -> Result<Vec<Relation>, StorageError> {
+        if let Some(columns) = self.columns()? {
+            let mut edges = Vec::new();
+            if let Some(ends) = columns.vertex(from).zip(columns.vertex(to)) {
+                columns.edges_between(ends.into(), &[], &mut edges);
+            }
+            return Ok(edges
+                .into_iter()
+                .filter_map(|it| Relation::new(&columns.text(columns.relation(it))))
+                .collect());
+        }
         let (view, mut prefix) = (&self.view, Vec::new());
         keys::put_edge(&mut prefix, view.partition, (from, to), "");
         let mut edges = Vec::from_iter(view.overlay.out_edges(from).cloned());

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use crate::partition::indexes::attributes::{Attributes, Row};
 use crate::transaction::SCHEMA_LABEL;
-use crate::types::MemoryHash;
 
 /// Each scope may have a schema, so only a few are listed. More are told by their label.
 const FEW: usize = 4;
@@ -13,8 +12,6 @@ pub struct Hidden {
     /// The expired memories, and the schemas unless there are many.
     rows: BTreeSet<Row>,
     has_many_schemas: bool,
-    /// All hidden memories, if they are few.
-    few: Option<Vec<MemoryHash>>,
 }
 
 impl Hidden {
@@ -24,9 +21,8 @@ impl Hidden {
         if !has_many_schemas {
             rows.extend(attributes.labelled(SCHEMA_LABEL));
         }
-        let hashes = || rows.iter().map(|row| attributes.hash(*row)).collect();
+
         Self {
-            few: (!has_many_schemas && rows.len() <= FEW).then(hashes),
             rows,
             has_many_schemas,
         }
@@ -40,10 +36,5 @@ impl Hidden {
     /// `None` if they are not all listed.
     pub fn rows(&self) -> Option<&BTreeSet<Row>> {
         (!self.has_many_schemas).then_some(&self.rows)
-    }
-
-    #[inline]
-    pub fn few(&self) -> Option<&[MemoryHash]> {
-        self.few.as_deref()
     }
 }

@@ -207,7 +207,7 @@ impl<'a> Uniqueness<'a> {
             let lookup = (lookups.clone()).min_by_key(|it| view.attributes.entries_for(it));
             view.find(&lookup.unwrap_or_default())
         };
-        let view = || self.partition.graph_view_without_request(None).logged(0);
+        let view = || self.partition.record_view().logged(0);
         let mut view = self.before.take().unwrap_or_else(view);
         let mut found = fewest(&view)?;
         if view.check().is_err() {

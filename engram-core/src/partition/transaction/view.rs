@@ -1,18 +1,17 @@
 //! One state of a partition as a property graph: which memories it shows, and their labels.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use super::hidden::Hidden;
 use crate::checkpoint::Health;
 use crate::partition::changes::ChangeTracker;
 use crate::partition::indexes::attributes::{Attributes, Row};
-use crate::partition::indexes::graph::GraphVersion;
+use crate::partition::indexes::columns::{ColumnView, Name, PinnedColumns, Source};
 use crate::partition::overlay::{Overlay, OverlayView};
-use crate::partition::{Partition, PartitionView};
+use crate::partition::{Partition, PartitionView, Published};
 use crate::storage::StorageError;
 use crate::transaction::Lookup;
-use crate::types::MemoryHash;
+use crate::types::{MemoryHash, MemoryId};
 
 static NO_OVERLAY: LazyLock<OverlayView> =
     LazyLock::new(|| Overlay::new(Default::default()).view());
@@ -21,7 +20,9 @@ static NO_OVERLAY: LazyLock<OverlayView> =
 pub struct GraphView {
     pub(super) view: PartitionView,
     pub(super) attributes: Arc<Attributes>,
-    pub(super) graph: GraphVersion,
+    pinned: PinnedColumns,
+    overlay_changes: usize,
+    columns: OnceLock<ColumnView>,
     pub(super) health: Health,
     pub(super) scope: Option<String>,
     pub(super) changes: Arc<ChangeTracker>,
@@ -33,19 +34,28 @@ impl Partition {
     #[doc(hidden)]
     #[must_use]
     pub fn graph_view(&self, scope: Option<String>) -> GraphView {
-        let view = self.graph_view_without_request(scope);
-        if view.graph.arrays().is_none() && view.scope.is_none() {
-            self.graph_wanted.store(true, Ordering::Relaxed);
-        }
-        view
+        self.request_columns();
+        let published = self.published.read();
+        self.graph_view_of(&published, published.columns.pin(), scope)
     }
 
-    pub(super) fn graph_view_without_request(&self, scope: Option<String>) -> GraphView {
-        let published = self.published.read();
+    /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.
+    pub(in crate::partition) fn record_view(&self) -> GraphView {
+        self.graph_view_of(&self.published.read(), PinnedColumns::default(), None)
+    }
+
+    fn graph_view_of(
+        &self,
+        published: &Published,
+        pinned: PinnedColumns,
+        scope: Option<String>,
+    ) -> GraphView {
         GraphView {
-            view: self.view_of(&published),
+            view: self.view_of(published),
             attributes: Arc::clone(&published.attributes),
-            graph: published.graph.clone(),
+            pinned,
+            overlay_changes: published.overlay.stats().deltas,
+            columns: OnceLock::new(),
             health: published.health.clone(),
             scope,
             changes: Arc::clone(&self.change_tracker),
@@ -55,7 +65,7 @@ impl Partition {
 }
 
 impl GraphView {
-    /// What the log alone has at this time, in all scopes, without the arrays. It is the same on every replica.
+    /// What the log alone has at this time, in all scopes, without the columns. It is the same on every replica.
     pub(super) fn logged(&self, now_millis: u64) -> Self {
         Self {
             view: PartitionView {
@@ -64,7 +74,9 @@ impl GraphView {
                 ..self.view.clone()
             },
             attributes: Arc::clone(&self.attributes),
-            graph: GraphVersion::default(),
+            pinned: PinnedColumns::default(),
+            overlay_changes: 0,
+            columns: OnceLock::new(),
             health: self.health.clone(),
             scope: None,
             changes: Arc::clone(&self.changes),
@@ -72,7 +84,45 @@ impl GraphView {
         }
     }
 
-    /// The same with an attribute index that is read from the records.
+    /// May block. `None` while the columns are being built.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[inline]
+    pub fn columns(&self) -> Result<Option<&ColumnView>, StorageError> {
+        if let Some(columns) = self.columns.get() {
+            return Ok(Some(columns));
+        }
+        let source = Source {
+            view: &self.view,
+            attributes: &self.attributes,
+            health: &self.health,
+            overlay_changes: self.overlay_changes,
+        };
+        let columns = self.pinned.view(source, self.scope.as_deref())?;
+        Ok(columns.map(|it| self.columns.get_or_init(|| it)))
+    }
+
+    /// The columns and the labels of a lookup that asks for nothing else.
+    fn by_labels(&self, lookup: &Lookup) -> Result<Option<(&ColumnView, Vec<Name>)>, StorageError> {
+        if lookup.property.is_some() || lookup.scope != self.scope {
+            return Ok(None);
+        }
+        Ok(self.columns()?.map(|it| {
+            (
+                it,
+                lookup.labels.iter().map(|label| it.name(label)).collect(),
+            )
+        }))
+    }
+
+    /// The id of a memory, without reading its record.
+    #[must_use]
+    pub fn id(&self, memory: MemoryHash) -> Option<MemoryId> {
+        self.attributes.id(memory)
+    }
+
+    /// This view with an attribute index that is read from the records.
     pub(super) fn with_fresh_index(self) -> Result<Self, StorageError> {
         let attributes = Attributes::read(&*self.view.reader, self.view.partition)?;
         Ok(Self {
@@ -132,6 +182,13 @@ impl GraphView {
         after: Option<MemoryHash>,
         limit: usize,
     ) -> Result<Vec<MemoryHash>, StorageError> {
+        if let Some((columns, labels)) = self.by_labels(lookup)? {
+            return Ok(columns
+                .nodes(&labels, after, limit)
+                .into_iter()
+                .map(|it| columns.hash(it))
+                .collect());
+        }
         let attributes = &self.attributes;
         let matches = match (&lookup.scope, &lookup.labels[..], &lookup.property) {
             (None, [], None) => usize::MAX,
@@ -154,6 +211,9 @@ impl GraphView {
     }
 
     pub(super) fn count(&self, lookup: &Lookup) -> Result<u64, StorageError> {
+        if let Some((columns, labels)) = self.by_labels(lookup)? {
+            return Ok(columns.count_nodes(&labels) as u64);
+        }
         let attributes = &self.attributes;
         let hidden = self.hidden().rows().filter(|_| lookup.scope.is_none());
         let count = match (hidden, &lookup.labels[..], &lookup.property) {

@@ -4,10 +4,8 @@ use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 
-use super::{
-    Edge, PROJECTION_MAX, Projection, ProjectionError, Reciprocal, SLOT_UNKNOWN, Source, bucket_of,
-    find,
-};
+use super::{Edge, PROJECTION_MAX, Projection, ProjectionError, Reciprocal, SLOT_UNKNOWN, Source};
+use crate::by_hash::{buckets_of, find_in_buckets};
 use crate::planted;
 use crate::types::{HashSlot, MemoryHash, Relation, Unit};
 
@@ -60,17 +58,7 @@ impl ProjectionBuilder {
         arrays.names.shrink_to_fit();
         arrays.slots = vec![SLOT_UNKNOWN; len];
         arrays.sources = vec![Source::default(); len + 1];
-        // Four vertices a bucket, and at least one bucket.
-        let bits = (len / 4).max(1).ilog2().max(1);
-        arrays.bucket_shift = 64 - bits;
-        let mut starts = vec![0_u32; (1 << bits) + 1];
-        for name in &arrays.names {
-            starts[bucket_of(*name, arrays.bucket_shift) + 1] += 1;
-        }
-        for bucket in 1..starts.len() {
-            starts[bucket] += starts[bucket - 1];
-        }
-        arrays.buckets = starts;
+        arrays.buckets = buckets_of(&arrays.names);
     }
 
     /// The next edge, by source and, where lookups shall be quick, by target. One of weight 0 is
@@ -88,7 +76,6 @@ impl ProjectionBuilder {
         stamp_millis: u64,
     ) -> Result<(), ProjectionError> {
         let Some(weight_less_one) = weight.bits().checked_sub(1) else {
-            self.arrays.weightless.extend([from.0, to.0]);
             return Ok(());
         };
         let from = match self.current {
@@ -175,13 +162,10 @@ impl ProjectionBuilder {
         for source in &mut arrays.sources[before..] {
             source.first = end;
         }
-        arrays.weightless.sort_unstable();
-        arrays.weightless.dedup();
         let (reverse_starts, reverse) = arrays.reverse();
         Projection {
             names: arrays.names.into(),
             buckets: arrays.buckets.into(),
-            bucket_shift: arrays.bucket_shift,
             slots: arrays.slots.into(),
             here: arrays.here.into(),
             sources: arrays.sources.into(),
@@ -191,7 +175,6 @@ impl ProjectionBuilder {
             stamps: arrays.stamps.into(),
             reverse_starts: reverse_starts.into(),
             reverse: reverse.into(),
-            weightless: arrays.weightless.into(),
             scratch: Mutex::default(),
         }
     }
@@ -202,7 +185,6 @@ impl ProjectionBuilder {
 struct Arrays {
     names: Vec<[u8; 16]>,
     buckets: Vec<u32>,
-    bucket_shift: u32,
     slots: Vec<u16>,
     here: Vec<u64>,
     sources: Vec<Source>,
@@ -210,12 +192,11 @@ struct Arrays {
     relations: Vec<u32>,
     relation_names: Vec<Relation>,
     stamps: Vec<[u8; 6]>,
-    weightless: Vec<[u8; 16]>,
 }
 
 impl Arrays {
     fn find(&self, memory: MemoryHash) -> Option<u32> {
-        find(&self.names, (&self.buckets, self.bucket_shift), memory)
+        find_in_buckets(&self.names, &self.buckets, memory)
     }
 
     /// Sources by target, and where those of each target begin: a counting sort, stable, so that they ascend.

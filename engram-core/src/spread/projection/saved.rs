@@ -10,15 +10,14 @@ use crate::types::Relation;
 
 /// A projection that has not been read.
 pub(crate) struct StoredProjection {
-    bucket_shift: u32,
     relation_names: Vec<Relation>,
     /// In the order of [`Projection::save`].
-    blocks: [Block; 11],
+    blocks: [Block; 10],
 }
 
 impl Projection {
     pub(crate) fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
-        writer.value(&(self.bucket_shift, &self.relation_names));
+        writer.value(&self.relation_names);
         writer.block(&self.names)?;
         writer.block(&self.buckets)?;
         writer.block(&self.slots)?;
@@ -28,25 +27,23 @@ impl Projection {
         writer.block(&self.relations)?;
         writer.block(&self.stamps)?;
         writer.block(&self.reverse_starts)?;
-        writer.block(&self.reverse)?;
-        writer.block(&self.weightless)
+        writer.block(&self.reverse)
     }
 }
 
 impl StoredProjection {
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
-        writer.value(&(self.bucket_shift, &self.relation_names));
+        writer.value(&self.relation_names);
         self.blocks.iter().try_for_each(|block| writer.reuse(block))
     }
 
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
-        let (bucket_shift, relation_names) = reader.value()?;
-        let mut blocks = <[Block; 11]>::default();
+        let relation_names = reader.value()?;
+        let mut blocks = <[Block; 10]>::default();
         for block in &mut blocks {
             *block = reader.block()?;
         }
         Ok(Self {
-            bucket_shift,
             relation_names,
             blocks,
         })
@@ -70,8 +67,6 @@ impl StoredProjection {
             stamps: Array::of_block(blocks.next()?)?,
             reverse_starts: Array::of_block(blocks.next()?)?,
             reverse: Array::of_block(blocks.next()?)?,
-            weightless: Array::of_block(blocks.next()?)?,
-            bucket_shift: self.bucket_shift,
             relation_names: self.relation_names.clone(),
             scratch: Mutex::default(),
         })

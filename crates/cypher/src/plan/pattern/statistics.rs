@@ -12,7 +12,7 @@ use crate::plan::Planner;
 
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::Relation;
-use crate::store::{Direction, Predicate, Selection, Store, Token};
+use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
 use crate::syntax::ast::{Bounds, ComparisonOp, Mode};
 use crate::value::Value;
 
@@ -201,7 +201,8 @@ impl Planner<'_> {
                     && nodes[number].seeks.len() < SELECTION_TERMS_MAX
                 {
                     let labels = &self.slots[fact.slot].labels;
-                    let own = fact_selectivity(graph, fact, labels, nodes[number].scanned)?;
+                    let own =
+                        fact_selectivity(graph, (pattern, fact), labels, nodes[number].scanned)?;
                     selectivity = selectivity.min(own);
                     nodes[number].seeks.push(SeekStatistics {
                         condition: at,
@@ -446,7 +447,12 @@ fn default_selectivity(condition: &Condition) -> f64 {
 }
 
 /// The share of the `count` nodes with `labels` of which the fact is true.
-fn fact_selectivity(graph: &dyn Store, fact: &Fact, labels: &[Token], count: f64) -> Result<f64> {
+fn fact_selectivity(
+    graph: &dyn Store,
+    (pattern, fact): (&Pattern, &Fact),
+    labels: &[Token],
+    count: f64,
+) -> Result<f64> {
     let value_count = match (fact.relation, &fact.value.expr) {
         (Relation::In, Expr::Constant(Value::List(values))) => values.len() as f64,
         (Relation::In, Expr::List(values)) => values.len() as f64,
@@ -460,14 +466,26 @@ fn fact_selectivity(graph: &dyn Store, fact: &Fact, labels: &[Token], count: f64
             return Ok((value_count.max(1.0) / count).min(1.0));
         }
     };
-    if let Expr::Constant(value) = &fact.value.expr
-        && let Ok(Some(test)) = fact.relation.test(value.clone())
-    {
+    if let Some(mut test) = constant_test(fact) {
+        // One bound of a narrow range may pass nearly all nodes, and counting those costs more than the statement.
+        let others = pattern
+            .conditions
+            .iter()
+            .take(SELECTION_TERMS_MAX)
+            .filter(|it| !it.facts.iter().any(|it| std::ptr::eq(it, fact)));
+        let others = others.flat_map(|it| &it.facts).filter(|it| {
+            it.slot == fact.slot && matches!(it.attribute, Attribute::Property(it) if it == key)
+        });
+        let is_shared = matches!(test, Test::Range(..))
+            && others
+                .filter_map(constant_test)
+                .any(|it| test.close_range(&it));
         let selection = Selection::new(labels.to_vec(), vec![Predicate { key, test }]);
         let estimate = graph.estimate(&selection)? as f64;
         // A store that ignores the predicate returns the size of the label.
         if estimate < count {
-            return Ok(estimate.max(0.5) / count);
+            let share = estimate.max(0.5) / count;
+            return Ok(if is_shared { share.sqrt() } else { share });
         }
     }
     let rows = match fact.relation {
@@ -478,4 +496,11 @@ fn fact_selectivity(graph: &dyn Store, fact: &Fact, labels: &[Token], count: f64
         _ => count * 0.5,
     };
     Ok((rows / count).min(1.0))
+}
+
+fn constant_test(fact: &Fact) -> Option<Test> {
+    let Expr::Constant(value) = &fact.value.expr else {
+        return None;
+    };
+    fact.relation.test(value.clone()).ok()?
 }

@@ -114,6 +114,8 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
+        self.store
+            .begin_statement(statement.prepared.commits_batches())?;
         let (store, link) = (&self.store, &self.store.link);
         let entropy = RefCell::new(None);
         let random = || {

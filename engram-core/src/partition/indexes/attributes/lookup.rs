@@ -6,12 +6,15 @@ use super::compile::rows_of;
 use super::key::Key;
 use super::properties::ANY_KEY;
 use super::rows::Row;
-use super::sorted::Sorted;
+use super::sorted::{Place, Sorted};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, SCHEMA_LABEL, ValueTest, is_schema_id, schema_hash};
 use crate::types::Value;
-use crate::value::{ValueRef, top_level_keys};
+use crate::value::{ValueRef, tags, top_level_keys};
+
+/// Testing the labels of one row costs about as much as so many rows of a compiled filter.
+const ROWS_PER_TESTED_ROW: usize = if cfg!(test) { 2 } else { 128 };
 
 /// The rows that have one key of an index, as the index holds them.
 fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<&'a [Row]> {
@@ -116,6 +119,12 @@ impl Attributes {
                 return Ok((rows, Vec::new()));
             }
             Some((path, ValueTest::OneOf(values))) => (path, values),
+            Some((path, ValueTest::Between(low, high)))
+                if let Some(mut rows) = self.few_between(path, [low, high]) =>
+            {
+                rows.retain(fits);
+                return Ok((rows, Vec::new()));
+            }
             Some((_, ValueTest::Between(..) | ValueTest::Exists)) => {
                 let matches = self.matches(lookup.filter().as_ref(), 0, &|_, _| Ok(Vec::new()))?;
                 let is_decided = |row: &Row| matches.decide(*row).is_some();
@@ -143,6 +152,40 @@ impl Attributes {
         rows.retain(|row| shared.binary_search(row).is_err());
         rows.sort_unstable();
         rows
+    }
+
+    /// Ascending: the rows with a number in a range, if the index has all of them, and a compiled filter would cost more.
+    fn few_between(&self, path: &str, ends: [&Option<Value>; 2]) -> Option<Vec<Row>> {
+        let numbers = &self.column(path)?.numbers;
+        let key = |value: &Value| match value.view() {
+            ValueRef::Number(number) => Some(number.key()),
+            _ => None,
+        };
+        let from = match ends[0] {
+            Some(low) => numbers.before(&key(low)?),
+            None => Place::default(),
+        };
+        let to = match ends[1] {
+            Some(high) => numbers.after(&key(high)?),
+            None => ends[0].as_ref().map(|_| numbers.end())?,
+        };
+        let not_finite = format!("{path}.{}", tags::key(tags::FLOAT));
+        if from > to
+            || path.contains('.')
+            || self.column(&not_finite).is_some()
+            || !self.unindexed_at(&not_finite, &[]).is_empty()
+        {
+            return None;
+        }
+        let mut rows = Vec::new();
+        for run in numbers.rows(from, to) {
+            if rows.len() + run.len() > self.len() / ROWS_PER_TESTED_ROW {
+                return None;
+            }
+            rows.extend(run);
+        }
+        rows.sort_unstable();
+        Some(rows)
     }
 
     /// The rows of the scope or the label that has the fewest.

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use engram_core::partition::{ColumnView, Name};
 use engram_core::transaction::Heading;
 use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
 use engram_cypher::schema::Schema;
-use engram_cypher::store::{Ends, ID_FIELD, Neighbor, Token};
+use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
 use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
@@ -37,6 +38,9 @@ pub fn is_node_field(key: Token) -> bool {
 }
 
 pub struct Handles {
+    /// If set, handles are positions in it, and the tables of nodes and relationships below stay empty.
+    pub positions: Option<ColumnView>,
+    tokens_of_types: FxHashMap<Name, Token>,
     names: Vec<Arc<str>>,
     tokens: FxHashMap<Arc<str>, Token>,
     name_bytes: usize,
@@ -75,6 +79,8 @@ struct RelationshipEntry {
 impl Default for Handles {
     fn default() -> Self {
         let mut handles = Self {
+            positions: None,
+            tokens_of_types: FxHashMap::default(),
             names: Vec::new(),
             tokens: FxHashMap::default(),
             name_bytes: 0,
@@ -117,6 +123,22 @@ impl Handles {
         token
     }
 
+    /// The token of a type in `positions`.
+    pub fn token_of(&mut self, kind: Name) -> Token {
+        if let Some(token) = self.tokens_of_types.get(&kind) {
+            return *token;
+        }
+        let token = self.token(
+            &self
+                .positions
+                .as_ref()
+                .map(|it| it.text(kind))
+                .unwrap_or_default(),
+        );
+        self.tokens_of_types.insert(kind, token);
+        token
+    }
+
     pub fn name(&self, token: Token) -> &Arc<str> {
         &self.names[token.0 as usize]
     }
@@ -128,6 +150,10 @@ impl Handles {
     /// The handle of a memory that exists in this part.
     #[inline]
     pub fn node(&mut self, part: usize, hash: MemoryHash) -> NodeId {
+        if let Some(view) = &self.positions {
+            // Only a damaged index names a memory without a position, and the statement then fails.
+            return NodeId(view.vertex(hash).unwrap_or(NO_HANDLE).into());
+        }
         let (nodes, known) = (&mut self.nodes, &mut self.nodes_by_hash);
         let number = known.entry(u128::from_le_bytes(hash.0)).or_insert_with(|| {
             nodes.push(NodeEntry {
@@ -160,6 +186,9 @@ impl Handles {
 
     #[inline]
     pub fn place(&self, node: NodeId) -> (usize, MemoryHash) {
+        if let Some(view) = &self.positions {
+            return (0, view.hash(node.0 as u32));
+        }
         let entry = &self.nodes[node.0 as usize];
         (entry.part.into(), entry.hash)
     }
@@ -216,11 +245,24 @@ impl Handles {
                 self.token(relation.type_name()),
             );
         }
-        let (relation, kind) = self.last_relation;
+        let (stored, (relation, kind)) = (relation, self.last_relation);
         let (start, end) = match heading {
             Heading::Out => (node.0 as u32, other.0 as u32),
             Heading::In => (other.0 as u32, node.0 as u32),
         };
+        if let Some(view) = &self.positions {
+            let key = EdgeKey {
+                from: view.hash(start),
+                to: view.hash(end),
+                relation: stored.clone(),
+            };
+            let relationship = RelationshipId(view.find_edge(&key).unwrap_or(NO_HANDLE).into());
+            return Neighbor {
+                relationship,
+                node: other,
+                kind,
+            };
+        }
         let (all, known) = (&mut self.relationships, &mut self.relationships_by_ends);
         let number = known.entry((start, end, relation)).or_insert_with(|| {
             all.push(RelationshipEntry {
@@ -238,7 +280,17 @@ impl Handles {
         }
     }
 
-    pub fn ends(&self, relationship: RelationshipId) -> Ends {
+    pub fn ends(&mut self, relationship: RelationshipId) -> Ends {
+        if let Some(view) = &self.positions {
+            let edge = relationship.0 as u32;
+            let [start, end] =
+                [Heading::In, Heading::Out].map(|it| NodeId(view.other_end(edge, it).into()));
+            return Ends {
+                start,
+                kind: self.token_of(view.kind(edge)),
+                end,
+            };
+        }
         let entry = self.relationships[relationship.0 as usize];
         Ends {
             start: NodeId(entry.start.into()),
@@ -249,6 +301,9 @@ impl Handles {
 
     /// With the part that stores it.
     pub fn edge_key(&self, relationship: RelationshipId) -> Option<(usize, EdgeKey)> {
+        if let Some(view) = &self.positions {
+            return Some((0, view.edge_key(relationship.0 as u32)?));
+        }
         let entry = self.relationships[relationship.0 as usize];
         let (from, to) = (
             &self.nodes[entry.start as usize],
@@ -323,7 +378,7 @@ pub struct Caches {
     pub neighbors: FxHashMap<ListKey, Arc<[Neighbor]>>,
     /// By labels and key.
     pub tables: FxHashMap<(Vec<Token>, Token), Table>,
-    /// Of the above.
+    /// Bytes held by these caches.
     pub bytes: usize,
     /// What `bytes` was after the last trim.
     trimmed_bytes: usize,

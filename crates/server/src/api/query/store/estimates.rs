@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engram_core::transaction::Heading;
+use engram_core::partition::EdgeSample;
+use engram_core::transaction::{Heading, Lookup};
+use engram_core::types::MemoryHash;
 use engram_cypher::Result;
 use engram_cypher::store::{Direction, Token};
 
@@ -61,33 +63,73 @@ impl EngineStore {
 
     fn take_sample(&self, label: Option<Token>, heading: Heading) -> Result<Sample> {
         let lookup = self.lookup_of(label.as_slice());
-        let found = self.page(&lookup, None, SAMPLE_NODES_MAX)?.0.into_iter();
-        let places = Vec::from_iter(
-            found
-                .take(SAMPLE_NODES_MAX)
-                .map(|(hash, part)| (part, hash)),
-        );
-        let (mut by_type, mut sampled, mut edges) = (BTreeMap::<String, u64>::new(), 0, 0);
-        while sampled < places.len() && edges < SAMPLE_EDGES {
-            let end = (2 * sampled).max(SAMPLE_NODES_FIRST).min(places.len());
-            for (_, relation, _) in self
-                .ends_of(&places[sampled..end], heading, &[])?
-                .iter()
-                .flatten()
-            {
-                edges += 1;
-                match by_type.get_mut(relation.type_name()) {
-                    Some(count) => *count += 1,
-                    None => drop(by_type.insert(relation.type_name().to_owned(), 1)),
-                }
-            }
-            sampled = end;
-        }
-        let (nodes, sampled) = (self.count(lookup)?, sampled.max(1) as u64);
+        let take = || self.sample_edges(&lookup, heading);
+        let sample = match &self.direct {
+            Some(direct) => direct
+                .view
+                .sample((label.map(|it| self.name_in(direct, it)), heading), take)?,
+            None => Arc::new(take()?),
+        };
+        let (nodes, sampled) = (self.count(lookup)?, sample.nodes.max(1) as u64);
+        let mut by_type = sample.by_type.clone();
         by_type
             .values_mut()
             .for_each(|it| *it = *it * nodes / sampled);
         let unseen = (nodes / sampled / 2).max(1);
         Ok(Sample { by_type, unseen })
+    }
+
+    fn sample_edges(&self, lookup: &Lookup, heading: Heading) -> Result<EdgeSample> {
+        let found = self.page(lookup, None, SAMPLE_NODES_MAX)?.0.into_iter();
+        let places = Vec::from_iter(
+            found
+                .take(SAMPLE_NODES_MAX)
+                .map(|(hash, part)| (part, hash)),
+        );
+        let (mut sample, mut edges) = (EdgeSample::default(), 0);
+        while sample.nodes < places.len() && edges < SAMPLE_EDGES {
+            let end = (2 * sample.nodes).max(SAMPLE_NODES_FIRST).min(places.len());
+            self.count_types(&places[sample.nodes..end], heading, &mut |kind, count| {
+                edges += count;
+                match sample.by_type.get_mut(kind) {
+                    Some(total) => *total += count as u64,
+                    None => drop(sample.by_type.insert(kind.to_owned(), count as u64)),
+                }
+            })?;
+            sample.nodes = end;
+        }
+        let is_full = sample.nodes < places.len() || sample.nodes == SAMPLE_NODES_MAX;
+        sample.last = is_full.then(|| places[sample.nodes - 1].1);
+        Ok(sample)
+    }
+
+    /// Tells `add` how many relationships of each type these nodes have.
+    fn count_types(
+        &self,
+        places: &[(usize, MemoryHash)],
+        heading: Heading,
+        add: &mut dyn FnMut(&str, usize),
+    ) -> Result<()> {
+        let Some(view) = self.direct.as_ref().map(|it| &it.view) else {
+            (self.ends_of(places, heading, &[])?.iter().flatten())
+                .for_each(|it| add(it.1.type_name(), 1));
+            return Ok(());
+        };
+        let (mut counts, mut edges) = (BTreeMap::<_, usize>::new(), Vec::new());
+        for from in places
+            .iter()
+            .filter_map(|it| Some((view.vertex(it.1)?, heading)))
+        {
+            for kind in view.types_at(from) {
+                *counts.entry(kind).or_default() +=
+                    view.degree(from, &[kind]).unwrap_or_else(|| {
+                        view.edges(from, &[kind], &mut edges);
+                        edges.drain(..).len()
+                    });
+            }
+        }
+        (counts.into_iter().filter(|it| it.1 > 0))
+            .for_each(|(kind, count)| add(&view.text(kind), count));
+        Ok(())
     }
 }

@@ -12,12 +12,14 @@ use engram_cypher::{NodeId, Result, Store as _, Value};
 
 use super::EngineStore;
 use super::caches::{ID_TOKEN, is_node_field};
+use super::columns::Direct;
 use super::nodes::number_of;
 use crate::api::memories::cypher_values::plain_scalar;
 
 /// The first page is small, so that a `LIMIT` ends a scan early.
 const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
+const COLUMN_PAGE_NODES: usize = 4 << 10;
 
 fn end_of(bound: &Bound<Value>) -> Option<Stored> {
     match bound {
@@ -157,20 +159,49 @@ impl EngineStore {
         let (mut page, mut next) = (Vec::new().into_iter(), Some(None));
         Box::new(std::iter::from_fn(move || {
             while page.len() == 0 {
-                let after = next.take()?;
-                let limit = after.map_or(FIRST_PAGE_NODES, |_| PAGE_NODES);
-                let mut read = self.page(&lookup, after, limit);
-                if after.is_none() && !matches!(lookup.property, Some((_, ValueTest::OneOf(_)))) {
-                    read = read.and_then(|it| self.by_id_if_short(it));
-                }
-                let (found, last) = match read.and_then(|it| self.account().map(|()| it)) {
-                    Ok(read) => read,
+                match self.next_nodes((&lookup, &labels), next.take()?) {
+                    Ok((nodes, last)) => (page, next) = (nodes.into_iter(), last.map(Some)),
                     Err(error) => return Some(Err(error)),
-                };
-                (page, next) = (self.handles_of(found, &labels).into_iter(), last.map(Some));
+                }
             }
-            page.next().map(Ok)
+            page.next().map(|it| Ok(NodeId(it.into())))
         }))
+    }
+
+    /// The handles of a scan's nodes behind `after`, and where to go on if there may be more.
+    #[inline(never)]
+    fn next_nodes(
+        &self,
+        (lookup, labels): (&Lookup, &[Token]),
+        after: Option<MemoryHash>,
+    ) -> Result<(Vec<u32>, Option<MemoryHash>)> {
+        let (nodes, last) = match (&self.direct, &lookup.property, after) {
+            (Some(Direct { view, .. }), None, Some(_)) => {
+                let names = Vec::from_iter(lookup.labels.iter().map(|it| view.name(it)));
+                let nodes = view.nodes(&names, after, COLUMN_PAGE_NODES);
+                let last = nodes.get(COLUMN_PAGE_NODES - 1).map(|it| view.hash(*it));
+                (nodes, last)
+            }
+            (direct, property, _) => {
+                // The index finds all nodes for each page, and positions take no room in tables.
+                let is_whole = direct.is_some() && property.is_some();
+                let limit = if is_whole {
+                    usize::MAX
+                } else {
+                    after.map_or(FIRST_PAGE_NODES, |_| PAGE_NODES)
+                };
+                let mut page = self.page(lookup, after, limit)?;
+                if after.is_none() && !matches!(property, Some((_, ValueTest::OneOf(_)))) {
+                    page = self.by_id_if_short(page)?;
+                }
+                self.account()?;
+                (self.handles_of(page.0, labels), page.1)
+            }
+        };
+        if self.direct.is_some() {
+            self.note_found(lookup, labels, &nodes);
+        }
+        Ok((nodes, last))
     }
 
     fn by_id_if_short(&self, (found, last): Page) -> Result<Page> {
@@ -207,12 +238,13 @@ impl EngineStore {
         Ok(labels)
     }
 
-    fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<NodeId> {
+    fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<u32> {
+        let labels = if self.direct.is_some() { &[] } else { labels };
         let mut handles = self.handles.borrow_mut();
         let nodes = found.into_iter().map(|(hash, part)| {
             let node = handles.node(part, hash);
             (labels.iter()).for_each(|label| handles.note_label(node, *label, true));
-            node
+            node.0 as u32
         });
         nodes.collect()
     }

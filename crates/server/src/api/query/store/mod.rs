@@ -4,6 +4,7 @@
 
 mod by_value;
 mod caches;
+mod columns;
 mod estimates;
 mod lookups;
 mod nodes;
@@ -21,12 +22,13 @@ use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{Observation, schema_hash};
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{
-    Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token, Topology,
-    scan_names,
+    Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,
+    Topology, scan_names,
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 
 use self::caches::{Caches, Handles};
+use self::columns::Direct;
 use self::observed::Observed;
 pub use self::regions::Region;
 pub use self::warm::WarmCaches;
@@ -56,6 +58,8 @@ pub struct EngineStore {
     /// Of the call that uses the store at present.
     pub link: Link,
     snapshot: RefCell<Snapshot>,
+    direct: Option<Direct>,
+    has_begun: bool,
     handles: RefCell<Handles>,
     caches: RefCell<Caches>,
     /// `None` in a transaction that cannot write.
@@ -65,28 +69,48 @@ pub struct EngineStore {
 
 impl EngineStore {
     pub fn new(link: Link, snapshot: Snapshot, may_write: bool) -> Self {
-        let queries = &link.services.queries;
-        // What is cached is not observed again.
-        let key = Key::of(&snapshot).filter(|_| !may_write);
-        let warm = key.and_then(|key| queries.warm.take(&key));
-        let warm = warm.unwrap_or_else(|| Warm {
-            handles: Handles::default(),
-            caches: Caches::default(),
-            memory: Grant::new(&queries.memory),
-        });
         Self {
+            memory: Grant::new(&link.services.queries.memory),
             link,
             snapshot: RefCell::new(snapshot),
-            handles: RefCell::new(warm.handles),
-            caches: RefCell::new(warm.caches),
+            direct: None,
+            has_begun: false,
+            handles: RefCell::default(),
+            caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
-            memory: warm.memory,
         }
+    }
+
+    /// May block. To be called before each statement; the first call decides what handles are. Positions last for one
+    /// snapshot, so they do not serve a statement that `moves` to later ones.
+    pub fn begin_statement(&mut self, moves: bool) -> Result<()> {
+        if std::mem::replace(&mut self.has_begun, true) {
+            return Ok(());
+        }
+        if !moves && self.snapshot().parts.len() == 1 {
+            let view = self.columns_of(0)?.as_deref().cloned();
+            self.handles.get_mut().positions.clone_from(&view);
+            self.direct = view.map(Direct::new);
+        }
+        if let Some(warm) = self
+            .warm_key()
+            .and_then(|key| self.link.services.queries.warm.take(&key))
+        {
+            (self.handles, self.caches, self.memory) =
+                (warm.handles.into(), warm.caches.into(), warm.memory);
+        }
+        Ok(())
+    }
+
+    /// `None` if the transaction shares no reads with others. What is cached would not be observed again.
+    fn warm_key(&self) -> Option<Key> {
+        (self.has_begun && self.observed.is_none() && self.direct.is_none())
+            .then(|| Key::of(&self.snapshot()))?
     }
 
     /// Leaves what it has read to later statements. May block.
     pub fn keep_warm(self) {
-        let Some(key) = Key::of(&self.snapshot()).filter(|_| self.observed.is_none()) else {
+        let Some(key) = self.warm_key() else {
             return;
         };
         let mut warm = Warm {
@@ -286,7 +310,10 @@ impl Store for EngineStore {
     }
 
     fn element_id(&self, node: NodeId) -> Result<Arc<str>> {
-        Ok(Arc::clone(&self.unobserved_record(node)?.element_id))
+        match self.indexed_element_id(node) {
+            Some(id) => Ok(id),
+            None => Ok(Arc::clone(&self.unobserved_record(node)?.element_id)),
+        }
     }
 
     fn id(&self, node: NodeId) -> Result<i64> {
@@ -328,10 +355,13 @@ impl Store for EngineStore {
     }
 
     fn ends(&self, relationship: RelationshipId) -> Result<Ends> {
-        Ok(self.handles.borrow().ends(relationship))
+        Ok(self.handles.borrow_mut().ends(relationship))
     }
 
     fn relationship_property(&self, relationship: RelationshipId, key: Token) -> Result<Value> {
+        if let Some(value) = self.edge_value(relationship, key)? {
+            return Ok(value);
+        }
         let record = self.edge_record(relationship)?;
         Ok(match record.properties.get(key) {
             None if key == caches::WEIGHT_TOKEN => record.weight.into(),
@@ -349,6 +379,10 @@ impl Store for EngineStore {
 
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64> {
         Ok(relationships::identity_of(&self.key_of(relationship)?.1).id)
+    }
+
+    fn columns(&self) -> Option<&dyn Columns> {
+        self.direct.as_ref().map(|_| self as _)
     }
 
     fn wants_prefetch(&self) -> bool {

@@ -13,6 +13,7 @@ use super::caches::{
     CONFIDENCE_TOKEN, CONTENT_TOKEN, EMBEDDING_TOKEN, ENTRY_BYTES, EXPIRES_AT_TOKEN, ID_TOKEN,
     NodeRecord, is_node_field,
 };
+use super::observed::Read;
 use super::{EngineStore, PAGES_AHEAD, RECORDS_AHEAD};
 use crate::api::base::failure::InputError;
 use crate::api::base::scopes::{Way, translate_marks_in};
@@ -70,11 +71,17 @@ impl EngineStore {
 
     #[inline]
     pub(super) fn is_labelled(&self, node: NodeId, label: Token) -> Result<bool> {
+        if let Some(direct) = &self.direct {
+            self.observe_label(node, label);
+            return Ok(direct
+                .view
+                .has_label(node.0 as u32, self.name_in(direct, label)));
+        }
         if let Some(known) = self.handles.borrow_mut().known_label(node, label) {
             return Ok(known);
         }
         let (part, hash) = self.place_of(node);
-        self.observe(|| Observation::Version(hash));
+        self.observe_read(Read::Node(node));
         let here = (self.snapshot().parts[part].view())
             .map(|view| view.has_label(hash, self.handles.borrow().name(label)));
         let is_present = match here {
@@ -87,8 +94,19 @@ impl EngineStore {
 
     #[inline]
     pub(super) fn record(&self, node: NodeId) -> Result<Arc<NodeRecord>> {
-        self.observe(|| Observation::Version(self.place_of(node).1));
+        self.observe_read(Read::Node(node));
         self.unobserved_record(node)
+    }
+
+    /// The element id of a node, if an index on this node has it.
+    pub(super) fn indexed_element_id(&self, node: NodeId) -> Option<Arc<str>> {
+        let (snapshot, (part, hash)) = (self.snapshot(), self.place_of(node));
+        let id = snapshot.parts[part].view()?.id(hash)?;
+        let plain_id = snapshot
+            .space
+            .scope()
+            .and_then(|it| it.plain_id(id.as_str()));
+        Some(plain_id.unwrap_or(id.as_str()).into())
     }
 
     /// For what never changes in a record.
@@ -175,6 +193,9 @@ impl EngineStore {
 
     /// A stored property with the name of a field takes its place.
     pub(super) fn property_or_field(&self, node: NodeId, key: Token) -> Result<Value> {
+        if let Some(value) = self.node_value(node, key)? {
+            return Ok(value);
+        }
         let record = self.record(node)?;
         Ok(match (record.properties.get(key), key) {
             (Some(value), _) => value.clone(),

@@ -2,8 +2,9 @@
 
 use engram_core::keys::encode;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::transaction::{Lookup, Observation, Premises, ValueTest};
-use engram_cypher::Result;
+use engram_core::transaction::{Heading, Lookup, Observation, Premises, ValueTest};
+use engram_cypher::store::Token;
+use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashSet;
 
 use super::{EngineStore, Region};
@@ -18,10 +19,27 @@ const MEMORY_READ_BYTES: usize = 17 + DIGEST_BYTES;
 /// store, and of a lookup that costs a bit for each memory.
 const EDGE_WORK_BYTES: usize = 8;
 const SCAN_WORK_BYTES: usize = 4 << 10;
+/// Beyond so many, the test of a label that a lookup has found counts as a read of its node.
+const FOUND_LABELS_MAX: usize = 1 << 17;
+
+/// A read by its handles, which is cheap to note. It becomes an [`Observation`] at the commit.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub enum Read {
+    Node(NodeId),
+    Relationship(RelationshipId),
+    /// With the number of a list of types.
+    Edges(NodeId, Heading, u32),
+    Between([NodeId; 2]),
+}
 
 #[derive(Default)]
 pub struct Observed {
-    /// In the order in which they were made.
+    by_handle: FxHashSet<Read>,
+    /// The labels that an observed lookup has shown on a node. Testing one is no further read.
+    found_labels: FxHashSet<(NodeId, Token)>,
+    /// The labels of which all nodes were looked up.
+    scanned_labels: Vec<Token>,
+
     reads: Vec<Observation>,
     known: FxHashSet<Vec<u8>>,
     /// They become reads at the commit, so a transaction that writes nothing pays nothing for them.
@@ -52,11 +70,19 @@ impl Observed {
         self.grow(encoded.len() + DIGEST_BYTES + work);
     }
 
+    fn add_read(&mut self, read: Read, edges: usize) {
+        if !self.is_full() && self.by_handle.insert(read) {
+            self.grow(MEMORY_READ_BYTES + edges * EDGE_WORK_BYTES);
+        }
+    }
+
     fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
         if self.is_full() {
-            (self.reads, self.known) = Default::default();
-            (self.regions, self.known_regions) = Default::default();
+            *self = Self {
+                bytes: self.bytes,
+                ..Self::default()
+            };
         }
     }
 }
@@ -68,6 +94,71 @@ impl EngineStore {
             let observation = observation();
             observed.borrow_mut().add(observation);
         }
+    }
+
+    #[inline]
+    pub(super) fn observe_read(&self, read: Read) {
+        if let Some(observed) = &self.observed {
+            observed.borrow_mut().add_read(read, 0);
+        }
+    }
+
+    #[inline]
+    pub(super) fn observe_edges(
+        &self,
+        (node, heading): (NodeId, Heading),
+        types: &[Token],
+        edges: usize,
+    ) {
+        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
+            observed
+                .borrow_mut()
+                .add_read(Read::Edges(node, heading, self.type_list(types)), edges);
+        }
+    }
+
+    #[inline]
+    pub(super) fn observe_label(&self, node: NodeId, label: Token) {
+        if let Some(mut observed) = self.observed.as_ref().map(|it| it.borrow_mut())
+            && !observed.scanned_labels.contains(&label)
+            && !observed.found_labels.contains(&(node, label))
+        {
+            observed.add_read(Read::Node(node), 0);
+        }
+    }
+
+    /// Notes that an observed lookup with these labels has found these nodes.
+    pub(super) fn note_found(&self, lookup: &Lookup, labels: &[Token], nodes: &[u32]) {
+        let Some(mut observed) = self.observed.as_ref().map(|it| it.borrow_mut()) else {
+            return;
+        };
+        match (labels, &lookup.property) {
+            ([label], None) if observed.scanned_labels.contains(label) => {}
+            ([label], None) => observed.scanned_labels.push(*label),
+            _ if observed.is_full()
+                || observed.found_labels.len() + nodes.len() * labels.len() > FOUND_LABELS_MAX => {}
+            _ => {
+                for label in labels {
+                    observed
+                        .found_labels
+                        .extend(nodes.iter().map(|it| (NodeId((*it).into()), *label)));
+                }
+            }
+        }
+    }
+
+    fn observation_of(&self, read: Read) -> Result<Observation> {
+        let hash = |node| self.place_of(node).1;
+        Ok(match read {
+            Read::Node(node) => Observation::Version(hash(node)),
+            Read::Relationship(it) => Observation::Edge(self.key_of(it)?.1),
+            Read::Edges(node, heading, types) => Observation::Edges(
+                hash(node),
+                heading,
+                self.caches.borrow().type_lists[types as usize].1.to_vec(),
+            ),
+            Read::Between([from, to]) => Observation::Between(hash(from), hash(to)),
+        })
     }
 
     /// For a search, which depends on all of a region.
@@ -122,7 +213,13 @@ impl EngineStore {
         for region in regions.unwrap_or_default() {
             self.observe_region(&region)?;
         }
-        let observed = self.observed.as_ref().map(|it| it.take());
+        let mut observed = self.observed.as_ref().map(|it| it.take());
+        if let Some(observed) = &mut observed {
+            observed.bytes -= observed.by_handle.len() * MEMORY_READ_BYTES;
+            for read in std::mem::take(&mut observed.by_handle) {
+                observed.add(self.observation_of(read)?);
+            }
+        }
         let observed = match observed.filter(|it| !it.is_full()) {
             Some(Observed { reads, .. }) => {
                 match self.ask(0, GraphQuestion::Observe(reads.clone()))? {

@@ -6,7 +6,7 @@ use engram_core::limits::RELATION_BYTES_MAX;
 use engram_core::partition::{GraphAnswer, GraphEdge, GraphQuestion, GraphView};
 use engram_core::transaction::{Heading, Observation};
 use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
-use engram_cypher::store::{Direction, Identity, Neighbor, Selection, Token};
+use engram_cypher::store::{Direction, Identity, Neighbor, Selection, Token, Way};
 use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result, Store as _, Value};
 use rustc_hash::FxHashMap;
 
@@ -20,7 +20,8 @@ const INDEXED_FROM: u64 = 1_024;
 /// The other end of an edge, with its part.
 pub type End = (MemoryHash, Relation, usize);
 
-fn headings(direction: Direction) -> &'static [Heading] {
+#[inline]
+pub fn headings(direction: Direction) -> &'static [Heading] {
     match direction {
         Direction::Outgoing => &[Heading::Out],
         Direction::Incoming => &[Heading::In],
@@ -61,6 +62,10 @@ impl EngineStore {
         types: &[Token],
         found: &mut Vec<Neighbor>,
     ) -> Result<()> {
+        if let Some(direct) = &self.direct {
+            self.direct_neighbors(direct, (node, None), Way { direction, types }, found);
+            return Ok(());
+        }
         for heading in headings(direction) {
             let list = self.list(node, *heading, types)?;
             match (direction, heading) {
@@ -80,6 +85,10 @@ impl EngineStore {
         types: &[Token],
         found: &mut Vec<Neighbor>,
     ) -> Result<()> {
+        if let Some(direct) = &self.direct {
+            self.direct_neighbors(direct, (node, Some(other)), Way { direction, types }, found);
+            return Ok(());
+        }
         let headings = headings(direction);
         for heading in &headings[..if node == other { 1 } else { headings.len() }] {
             // A write reads the one pair, so that it neither costs nor conflicts with the other edges of a hub.
@@ -124,7 +133,7 @@ impl EngineStore {
 
     /// The number of a list of types in the caches.
     #[inline]
-    fn type_list(&self, types: &[Token]) -> u32 {
+    pub(super) fn type_list(&self, types: &[Token]) -> u32 {
         let lists = &mut self.caches.borrow_mut().type_lists;
         let known = lists.iter().position(|it| it.0 == types);
         known.unwrap_or_else(|| {
@@ -344,7 +353,9 @@ impl EngineStore {
             let mut by_value = FxHashMap::<Value, Vec<RelationshipId>>::default();
             for node in self.nodes(&Selection::default())? {
                 self.link.check_interrupt()?;
-                for it in self.list(node?, Heading::Out, &[kind])?.iter() {
+                let mut found = Vec::new();
+                self.neighbors(node?, Direction::Outgoing, &[kind], &mut found)?;
+                for it in found {
                     let value = self.relationship_property(it.relationship, key)?;
                     by_value.entry(value).or_default().push(it.relationship);
                 }

@@ -1,0 +1,258 @@
+//! Scans, expansions, filters, projections and optional matches on batches.
+
+use super::{BATCH_ROWS, Batch, BatchSink, Column, positions};
+use crate::error::Result;
+use crate::execute::{Executor, Flow, proceed};
+use crate::plan::expression::{Expr, Slot};
+use crate::plan::operator::{Hop, Op, Operator, Scan, Target};
+use crate::store::{Expansion, NO_HANDLE, Way};
+
+/// What an expansion holds for each relationship, with the store's own list.
+const NEIGHBOR_BYTES: usize = 24;
+
+impl<'a: 'v, 'v> Executor<'a> {
+    /// Gives `sink` the batches that the operators make of `first`. No batch is empty.
+    pub(super) fn produce_batches(
+        &mut self,
+        operators: &'v [Operator],
+        first: &Batch<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        let Some((last, before)) = operators.split_last() else {
+            return sink(self, first.clone());
+        };
+        // Batches start small, so that a `LIMIT` reads at most twice the rows that it needs.
+        let mut size = first.len.max(1);
+        self.produce_batches(before, first, &mut |it, batch| match &last.op {
+            Op::Scan(scan) => it.scan_batches(scan, sink),
+            Op::Expand(hop, seek) => {
+                it.expand_batch((hop, seek.as_deref()), &batch, &mut size, sink)
+            }
+            Op::Filter(conditions) => it.filter_batch(conditions, batch, sink),
+            Op::Project(items) => it.project_batch(items, batch, sink),
+            Op::Optional(plan, _) => it.optional_batch(plan, &batch, sink),
+            _ => unreachable!("`has_batches` admits no other operator"),
+        })
+    }
+
+    fn scan_batches(&mut self, scan: &Scan, sink: BatchSink<'_, 'a, 'v>) -> Result<Flow> {
+        let Some(selection) = self.selection(scan)? else {
+            return Ok(Flow::Continue);
+        };
+        let (mut candidates, mut size) = (self.graph.candidates(&selection)?, 1);
+        loop {
+            let mut nodes = Vec::with_capacity(size);
+            for node in candidates.by_ref().take(size) {
+                nodes.push(node?.0 as u32);
+            }
+            let len = nodes.len();
+            self.budget.work(1 + len)?;
+            if len > 0 {
+                proceed!(sink(
+                    self,
+                    Batch {
+                        len,
+                        columns: vec![(scan.slot, Column::Nodes(nodes))]
+                    }
+                ));
+            }
+            if len < size {
+                return Ok(Flow::Continue);
+            }
+            size = BATCH_ROWS.min(2 * size);
+        }
+    }
+
+    fn expand_batch(
+        &mut self,
+        (hop, seek): (&Hop, Option<&Scan>),
+        batch: &Batch<'v>,
+        size: &mut usize,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        let (mut next, mut found, mut held) = (0, Expansion::default(), self.budget.reserve());
+        while next < batch.len {
+            found.origins.clear();
+            found.relationships.clear();
+            found.nodes.clear();
+            next = match (self.columns, batch.nodes(hop.from), hop.to, seek) {
+                (Some(columns), Some(nodes), Target::Bind(_), None) => {
+                    let way = Way {
+                        direction: hop.direction,
+                        types: &hop.types,
+                    };
+                    columns.expand(nodes, next, way, *size, &mut found)
+                }
+                _ => self.expand_rows((hop, seek), (batch, next), *size, &mut found)?,
+            };
+            held.cover(found.nodes.len().saturating_sub(BATCH_ROWS) * NEIGHBOR_BYTES)?;
+            let mut start = 0;
+            while start < found.nodes.len() {
+                // An expansion ends a little beyond its size, and that rest is not worth a batch.
+                let end = Some(start + *size).filter(|end| end + *size / 2 < found.nodes.len());
+                let rows = start..end.unwrap_or(found.nodes.len());
+                (start, *size) = (rows.end, BATCH_ROWS.min(2 * *size));
+                self.budget.work(rows.len())?;
+                let expanded = batch.expanded(hop, &found, rows);
+                if expanded.len > 0 {
+                    proceed!(sink(self, expanded));
+                }
+            }
+        }
+        Ok(Flow::Continue)
+    }
+
+    /// As `Columns::expand`, for an expansion that depends on more of a row than its start.
+    fn expand_rows(
+        &mut self,
+        (hop, seek): (&Hop, Option<&Scan>),
+        (batch, mut next): (&Batch<'v>, usize),
+        enough: usize,
+        found: &mut Expansion,
+    ) -> Result<usize> {
+        let mut neighbors = Vec::new();
+        while next < batch.len && found.nodes.len() < enough {
+            batch.load(next, &mut self.row);
+            self.find_neighbors(hop, seek, &mut neighbors)?;
+            for neighbor in &neighbors {
+                found.origins.push(next as u32);
+                found.relationships.push(neighbor.relationship.0 as u32);
+                found.nodes.push(neighbor.node.0 as u32);
+            }
+            next += 1;
+        }
+        Ok(next)
+    }
+
+    fn filter_batch(
+        &mut self,
+        conditions: &'v [Expr],
+        mut batch: Batch<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        // An error counts only if the consumer wants more than the rows before it.
+        let mut outcome = Ok(Flow::Continue);
+        for condition in conditions {
+            self.budget.work(batch.len / 8)?;
+            let rows = self.true_rows(condition, &batch).unwrap_or_else(|| {
+                let mut rows = Vec::new();
+                for at in 0..batch.len {
+                    batch.load(at, &mut self.row);
+                    match self.test(condition) {
+                        Ok(truth) => rows.extend((truth == Some(true)).then_some(at as u32)),
+                        Err(error) => {
+                            outcome = Err(error);
+                            break;
+                        }
+                    }
+                }
+                rows
+            });
+            if rows.is_empty() {
+                return outcome;
+            }
+            batch.retain(&rows);
+        }
+        proceed!(sink(self, batch));
+        outcome
+    }
+
+    fn project_batch(
+        &mut self,
+        items: &'v [(Slot, Expr)],
+        mut batch: Batch<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        let mut rest = items;
+        while let [(slot, expr), others @ ..] = rest
+            && let Some(cells) = self.cells(expr, &batch)
+        {
+            let cells = cells.into_owned();
+            batch.columns.push((*slot, Column::Cells(cells)));
+            rest = others;
+        }
+        if rest.is_empty() {
+            return sink(self, batch);
+        }
+        // The other values go into the current row, which serves a batch of one.
+        let mut held = self.budget.reserve();
+        for at in 0..batch.len {
+            batch.load(at, &mut self.row);
+            self.project_row(rest, &mut held)?;
+            proceed!(sink(self, batch.pick(&[at as u32])));
+        }
+        Ok(Flow::Continue)
+    }
+
+    fn optional_batch(
+        &mut self,
+        plan: &'v [Operator],
+        batch: &Batch<'v>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        // The plan carries along the position of each row, in a slot that nothing reads.
+        let (origin, mut marked) = (self.row.len() - 1, batch.clone());
+        marked
+            .columns
+            .push((origin, Column::Nodes((0..batch.len as u32).collect())));
+        let mut next = 0;
+        proceed!(self.produce_batches(plan, &marked, &mut |it, matches| {
+            let (mut outer, mut inner) = (
+                Vec::with_capacity(2 * matches.len),
+                Vec::with_capacity(2 * matches.len),
+            );
+            for (at, &row) in matches.nodes(origin).unwrap_or_default().iter().enumerate() {
+                for unmatched in next..row {
+                    outer.push(unmatched);
+                    inner.push(NO_HANDLE);
+                }
+                outer.push(row);
+                inner.push(at as u32);
+                next = row + 1;
+            }
+            let (mut joined, own) = (batch.pick(&outer), &matches.columns[marked.columns.len()..]);
+            joined
+                .columns
+                .extend(own.iter().map(|(slot, it)| (*slot, it.pick(&inner))));
+            sink(it, joined)
+        }));
+        let mut rest = batch.pick(&Vec::from_iter(next..batch.len as u32));
+        for operator in plan {
+            if let Op::Expand(hop, _) = &operator.op {
+                let nulls = vec![NO_HANDLE; rest.len];
+                rest.bind(hop, &nulls, &nulls);
+            }
+        }
+        if rest.len > 0 {
+            sink(self, rest)
+        } else {
+            Ok(Flow::Continue)
+        }
+    }
+}
+
+impl Batch<'_> {
+    fn bind(&mut self, hop: &Hop, relationships: &[u32], nodes: &[u32]) {
+        self.columns
+            .push((hop.slot, Column::Relationships(relationships.to_vec())));
+        if let Target::Bind(slot) = hop.to {
+            self.columns.push((slot, Column::Nodes(nodes.to_vec())));
+        }
+    }
+
+    /// A row for each of these relationships that its origin has not used yet.
+    fn expanded(&self, hop: &Hop, found: &Expansion, rows: std::ops::Range<usize>) -> Self {
+        let mut batch = self.pick(&found.origins[rows.clone()]);
+        batch.bind(hop, &found.relationships[rows.clone()], &found.nodes[rows]);
+        for slot in &hop.distinct_from {
+            if let [
+                Some(Column::Relationships(used)),
+                Some(Column::Relationships(new)),
+            ] = [*slot, hop.slot].map(|it| batch.column(it))
+            {
+                batch.retain(&positions(used.iter().zip(new).map(|(a, b)| a != b)));
+            }
+        }
+        batch
+    }
+}

@@ -1,0 +1,115 @@
+//! Values as the cells of a column. A plain cell compares and hashes as its value does.
+
+use std::cmp::Ordering;
+use std::hash::BuildHasher;
+
+use engram_types::value::{Cell, doubles, singles};
+use rustc_hash::FxBuildHasher;
+
+use super::equivalence::exact_int;
+use super::{List, NodeId, RelationshipId, Value};
+
+impl Value {
+    /// `None` if only the store can decode the cell.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn from_cell(cell: Cell<'_>) -> Option<Self> {
+        Some(match cell {
+            Cell::Null => Self::Null,
+            Cell::Boolean(it) => Self::Bool(it),
+            Cell::Integer(it) => Self::Int(it),
+            Cell::Float(it) => Self::Float(it),
+            Cell::Text(it) => str::from_utf8(it).ok()?.into(),
+            Cell::Node(it) => Self::Node(NodeId(it)),
+            Cell::Relationship(it) => Self::Relationship(RelationshipId(it)),
+            Cell::Vector {
+                bytes,
+                is_double,
+                is_packed,
+            } => Self::List(vector(bytes, is_double, is_packed)),
+            Cell::Encoded(_) | Cell::Omitted => return None,
+        })
+    }
+
+    /// `None` unless the value is that of a plain cell.
+    #[inline(always)]
+    pub(crate) fn cell(&self) -> Option<Cell<'_>> {
+        match self {
+            Self::String(it) => Some(Cell::Text(it.as_bytes())),
+            _ => self.owned_cell(),
+        }
+    }
+
+    /// As [`Self::cell`], but not for a text.
+    #[inline(always)]
+    pub(crate) fn owned_cell(&self) -> Option<Cell<'static>> {
+        Some(match self {
+            Self::Null => Cell::Null,
+            Self::Bool(it) => Cell::Boolean(*it),
+            Self::Int(it) => Cell::Integer(*it),
+            Self::Float(it) => Cell::Float(*it),
+            Self::Node(it) => Cell::Node(it.0),
+            Self::Relationship(it) => Cell::Relationship(it.0),
+            _ => return None,
+        })
+    }
+
+    /// Equivalent values have the same hash, which is also that of their cell.
+    #[inline]
+    pub(crate) fn group_hash(&self) -> u64 {
+        self.cell()
+            .map_or_else(|| FxBuildHasher.hash_one(self), |it| group_hash(&it))
+    }
+
+    #[inline(always)]
+    pub(crate) fn is_equivalent(&self, cell: &Cell<'_>) -> bool {
+        match (self, *cell) {
+            (Self::Int(a), Cell::Integer(b)) => *a == b,
+            (Self::String(a), Cell::Text(b)) => a.as_bytes() == b,
+            (Self::Null, Cell::Null) => true,
+            _ => *self == plain(cell),
+        }
+    }
+}
+
+fn vector(bytes: &[u8], is_double: bool, is_packed: bool) -> List {
+    let components: Vec<f64> = if is_double {
+        doubles(bytes).collect()
+    } else {
+        singles(bytes).collect()
+    };
+    if is_packed {
+        List::packed(components)
+    } else {
+        components.into_iter().collect()
+    }
+}
+
+/// The value of a cell that is known to be plain.
+#[inline(always)]
+pub fn plain(cell: &Cell<'_>) -> Value {
+    Value::from_cell(*cell).unwrap_or_default()
+}
+
+#[inline(always)]
+pub fn group_hash(cell: &Cell<'_>) -> u64 {
+    FxBuildHasher.hash_one(match *cell {
+        Cell::Text(it) => return FxBuildHasher.hash_one(it),
+        Cell::Integer(it) => it as u64,
+        Cell::Float(it) if !it.is_nan() => exact_int(it).map_or(it.to_bits(), |it| it as u64),
+        Cell::Node(it) | Cell::Relationship(it) => it,
+        Cell::Boolean(it) => it.into(),
+        _ => u64::MAX,
+    })
+}
+
+/// The order of two integers, two floats or two texts. Other pairs need their values.
+#[inline(always)]
+pub fn order_alike(a: &Cell<'_>, b: &Cell<'_>) -> Option<Ordering> {
+    match (a, b) {
+        (Cell::Integer(a), Cell::Integer(b)) => Some(a.cmp(b)),
+        (Cell::Float(a), Cell::Float(b)) => a.partial_cmp(b),
+        (Cell::Text(a), Cell::Text(b)) => Some(a.cmp(b)),
+        _ => None,
+    }
+}

@@ -1,0 +1,239 @@
+//! Brings a version up to a later state, by reading again each memory and edge that may have changed.
+//!
+//! What must hold: reading a subject that has not changed changes no answer.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::Source;
+use super::names::Name;
+use super::row::{LiveEdge, Row};
+use super::version::{NewEdge, Patch, Version, bucket};
+use crate::history::Subject;
+use crate::partition::PartitionView;
+use crate::partition::overlay::OverlayView;
+use crate::storage::StorageError;
+use crate::transaction::{Heading, SCHEMA_LABEL};
+use crate::types::{EdgeKey, MemoryHash, Sequence};
+
+const HEADINGS: [Heading; 2] = [Heading::Out, Heading::In];
+/// About what a change takes in the trees and patches of a delta, beside its row.
+const CHANGE_BYTES: usize = 256;
+
+/// Which state a version shows. Time and the overlay change the graph without an entry in the change log.
+#[derive(Clone)]
+pub struct Progress {
+    pub position: usize,
+    expired: Arc<[MemoryHash]>,
+    /// `None` if it is empty. Any command may change what its entries mean.
+    overlay: Option<(OverlayView, Sequence)>,
+}
+
+impl Progress {
+    pub fn at(position: usize) -> Self {
+        Self {
+            position,
+            expired: Arc::default(),
+            overlay: None,
+        }
+    }
+
+    pub fn of(source: Source<'_>, position: usize) -> Self {
+        let Source {
+            view, attributes, ..
+        } = source;
+        Self {
+            position,
+            expired: attributes
+                .expired(view.now_millis)
+                .map(|row| attributes.hash(row))
+                .collect(),
+            overlay: (source.overlay_changes > 0).then(|| (view.overlay.clone(), view.sequence())),
+        }
+    }
+
+    /// The subjects outside the change log that may differ between two states.
+    pub fn unlogged_changes(&self, other: &Self) -> Vec<Subject> {
+        let mut changed = Vec::new();
+        if self.expired != other.expired {
+            let [own, others] =
+                [self, other].map(|it| BTreeSet::from_iter(it.expired.iter().copied()));
+            changed.extend(
+                own.symmetric_difference(&others)
+                    .copied()
+                    .map(Subject::Memory),
+            );
+        }
+        let both = self.overlay.as_ref().zip(other.overlay.as_ref());
+        let is_log_same = self.position == other.position && both.is_some_and(|(a, b)| a.1 == b.1);
+        let both = both.filter(|_| is_log_same).map(|(a, b)| (&a.0, &b.0));
+        if !both.is_some_and(|(a, b)| a.is_same(b)) {
+            let edges = self
+                .overlay
+                .iter()
+                .chain(&other.overlay)
+                .flat_map(|it| it.0.edges());
+            let edges =
+                edges.filter(|key| both.is_none_or(|(a, b)| a.of_edge(key) != b.of_edge(key)));
+            changed.extend(edges.cloned().map(Subject::Edge));
+        }
+        changed
+    }
+}
+
+impl Patch {
+    /// Adds an item that the list lacks, or removes one that it has. `place` is the result of a search in `added`.
+    fn set(&mut self, item: u32, place: Result<usize, usize>, is_present: bool) {
+        match (place, self.removed.binary_search(&item)) {
+            (Ok(at), _) => drop(self.added.remove(at)),
+            (_, Ok(at)) => drop(self.removed.remove(at)),
+            (Err(at), _) if is_present => self.added.insert(at, item),
+            (_, Err(at)) => self.removed.insert(at, item),
+        }
+    }
+}
+
+impl Version {
+    pub fn refresh(&mut self, view: &PartitionView, subject: &Subject) -> Result<(), StorageError> {
+        match subject {
+            Subject::Memory(hash) => self.refresh_memory(view, *hash),
+            Subject::Edge(key) => self.refresh_edge(view, key),
+        }
+    }
+
+    fn refresh_memory(
+        &mut self,
+        view: &PartitionView,
+        hash: MemoryHash,
+    ) -> Result<(), StorageError> {
+        let mut row = Row::default();
+        match view
+            .unexpired(hash)?
+            .filter(|it| !it.memory.labels.contains(SCHEMA_LABEL))
+        {
+            Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
+            None if self.vertex(hash).is_none() => return Ok(()),
+            None => {}
+        }
+        let vertex = self.vertex_or_new(hash);
+        if self.labels(vertex) != row.labels {
+            self.relabel(vertex, &row.labels);
+        }
+        self.delta.bytes += CHANGE_BYTES + row.bytes();
+        let replaced = self.delta.nodes.entry(vertex).replace(Arc::new(row));
+        self.delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
+        Ok(())
+    }
+
+    fn vertex_or_new(&mut self, hash: MemoryHash) -> u32 {
+        self.vertex(hash).unwrap_or_else(|| {
+            let delta = &mut self.delta;
+            let vertex = self.base.vertices() + delta.new_vertex_count;
+            *delta.new_vertices.entry(delta.new_vertex_count) = Some(hash);
+            delta
+                .new_vertices_by_hash
+                .edit(bucket(hash))
+                .push((hash, vertex));
+            delta.new_vertex_count += 1;
+            vertex
+        })
+    }
+
+    fn relabel(&mut self, vertex: u32, after: &[u32]) {
+        let before = &self.labels(vertex).to_vec()[..];
+        for (labels, others, is_present) in [(before, after, false), (after, before, true)] {
+            self.samples.touch(self.hash(vertex), labels);
+            for label in labels.iter().filter(|it| !others.contains(it)) {
+                let place = self
+                    .members(Name(*label))
+                    .added
+                    .binary_search_by(|it| self.order(*it, vertex));
+                self.delta
+                    .members
+                    .edit(*label)
+                    .set(vertex, place, is_present);
+            }
+        }
+        if before.is_empty() || after.is_empty() {
+            self.count_dangling(vertex, if after.is_empty() { 1 } else { -1 });
+        }
+    }
+
+    /// A node comes or goes, and with it each edge whose other end exists.
+    fn count_dangling(&mut self, vertex: u32, step: i32) {
+        for heading in HEADINGS {
+            let mut edges = Vec::new();
+            self.edges(vertex, heading).append_to(&mut edges);
+            for edge in edges {
+                let other = self.other_end(edge, heading);
+                let counts = match other == vertex {
+                    true => heading == Heading::Out,
+                    false => self.has_label(other, Name::NODE),
+                };
+                if counts {
+                    self.samples.touch(self.hash(other), self.labels(other));
+                    self.count(self.kind(edge), 0, step);
+                }
+            }
+        }
+    }
+
+    fn count(&mut self, kind: Name, all: i32, dangling: i32) {
+        for kind in [kind, Name::NODE] {
+            let mut counts = self.counts(kind);
+            counts.all = counts.all.strict_add_signed(all);
+            counts.dangling = counts.dangling.strict_add_signed(dangling);
+            *self.delta.counts.entry(kind.0) = Some(counts);
+        }
+    }
+
+    fn refresh_edge(&mut self, view: &PartitionView, key: &EdgeKey) -> Result<(), StorageError> {
+        let known = self.find_edge(key);
+        let Some((target, value)) = view.live_edge(key)? else {
+            if let Some(edge) = known {
+                self.link(edge, false);
+                self.delta.bytes += CHANGE_BYTES;
+            }
+            return Ok(());
+        };
+        let live = LiveEdge {
+            relation: &key.relation,
+            target: target.as_str(),
+            value: &value,
+            properties: &view.properties_of(key)?,
+        };
+        let ends = [key.from, key.to].map(|it| self.vertex_or_new(it));
+        let (mut row, is_local) = (Row::default(), self.has_label(ends[1], Name::NODE));
+        let kind = row.set_edge(&live, is_local, &view.state, &mut self.base.names.write());
+        let delta = &mut self.delta;
+        let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
+        delta.bytes += CHANGE_BYTES + row.bytes();
+        let replaced = delta.edges.entry(edge).replace(Arc::new(row));
+        delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
+        if known.is_none() {
+            *delta.new_edges.entry(delta.new_edge_count) = Some(NewEdge { ends, kind });
+            delta.new_edge_count += 1;
+            self.link(edge, true);
+        }
+        Ok(())
+    }
+
+    /// Adds an edge to the lists of its ends, or removes it from them.
+    fn link(&mut self, edge: u32, is_present: bool) {
+        let ends = [Heading::In, Heading::Out].map(|it| self.other_end(edge, it));
+        let kind = self.kind(edge);
+        for (vertex, heading) in ends.into_iter().zip(HEADINGS) {
+            self.samples.touch(self.hash(vertex), self.labels(vertex));
+            let order = |it: &u32| {
+                (self.kind(*it).cmp(&kind)).then_with(|| self.order_edges([*it, edge], heading))
+            };
+            let place = self.edges(vertex, heading).added.binary_search_by(order);
+            self.delta.adjacency[heading as usize]
+                .edit(vertex)
+                .set(edge, place, is_present);
+        }
+        let step = if is_present { 1 } else { -1 };
+        let is_dangling = !ends.iter().all(|it| self.has_label(*it, Name::NODE));
+        self.count(kind, step, step * i32::from(is_dangling));
+    }
+}

@@ -1,0 +1,204 @@
+//! The background work on the columns: what is too much for a reader, and a new base when the delta has grown.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::version::Version;
+use super::{ColumnIndex, READER_RECORDS_MAX, Source, advance, build, records};
+use crate::checkpoint::scaled;
+use crate::partition::Partition;
+use crate::planted::Limit;
+use crate::storage::StorageError;
+
+/// Fewer changes are left to the readers.
+const CHANGES_MIN: Limit = scaled(4 << 10, 16);
+/// A new base is due after one change for so many records: while writes go on, and once they have paused.
+const BUSY_SHARE: usize = 3;
+const QUIET_SHARE: usize = 16;
+/// It is also due with so many changes, or with a delta of this size.
+const CHANGES_MAX: usize = 1 << 20;
+const DELTA_BYTES_MAX: usize = 256 << 20;
+/// Writes have paused when there was none for so long.
+const QUIET: Duration = Duration::from_secs(1);
+/// The least time from one build to one that only removes purged data from memory, or that repeats a failed one.
+const BUILD_PAUSE: Duration = Duration::from_secs(60);
+/// So many bytes of a new base count as one change towards the next checkpoint.
+const BYTES_PER_CHANGE: usize = 256;
+
+#[derive(Default)]
+pub struct Schedule {
+    /// The end of the change log, and when the job first saw it.
+    seen: Option<(usize, Duration)>,
+    paused_until: Duration,
+    has_failed: bool,
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum Work {
+    Verify,
+    CatchUp,
+    Build,
+}
+
+impl Partition {
+    /// Blocks. Does the work that the columns need, and returns whether there was any. `now` is any monotonic time.
+    ///
+    /// # Errors
+    /// When storage cannot be read. Statements then read the records.
+    #[doc(hidden)]
+    pub fn maintain_columns(&self, now: Duration) -> Result<bool, StorageError> {
+        let shared = match &*self.published.read() {
+            it if it.columns.is_on() && !it.dropped => Arc::clone(&it.columns.shared),
+            _ => return Ok(false),
+        };
+        let Some(mut schedule) = shared.schedule.try_lock() else {
+            return Ok(false);
+        };
+        let Some(work) = self.due_work(&mut schedule, now) else {
+            return Ok(false);
+        };
+        let outcome = match work {
+            Work::Build => self.build_columns(),
+            Work::Verify | Work::CatchUp => self.advance_columns(),
+        };
+        schedule.has_failed = outcome.is_err();
+        if work == Work::Build || schedule.has_failed {
+            schedule.paused_until = now + BUILD_PAUSE;
+        }
+        let mut state = shared.state.lock();
+        state.was_missed &= state.latest.is_none();
+        outcome.map(|()| true)
+    }
+
+    /// Whether statements have to do without columns until [`Self::maintain_columns`] is called.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn wants_columns(&self) -> bool {
+        let published = self.published.read();
+        published.columns.was_missed() && !published.columns.shared.schedule.is_locked()
+    }
+
+    /// Tells a branch that a purge in an ancestor may have erased records under its columns.
+    #[doc(hidden)]
+    pub fn discard_columns(&self) {
+        self.published.write().columns.discard();
+    }
+
+    /// Makes the partition keep columns from now on.
+    pub(in crate::partition) fn request_columns(&self) {
+        if !self.published.read().columns.is_on() {
+            let mut published = self.published.write();
+            published.columns.switch_on();
+            if published.state.memories + published.state.edges > READER_RECORDS_MAX.get() as u64 {
+                published.columns.note_missed();
+            }
+        }
+    }
+
+    fn due_work(&self, schedule: &mut Schedule, now: Duration) -> Option<Work> {
+        let published = self.published.read();
+        let log = published.columns.log.as_ref()?;
+        schedule.seen.take_if(|it| it.0 != log.end());
+        let is_quiet = now >= schedule.seen.get_or_insert((log.end(), now)).1 + QUIET;
+        let is_paused = now < schedule.paused_until;
+        let mut state = published.columns.shared.state.lock();
+        // During a bulk load without readers, any work would soon be outdated.
+        let is_wanted = std::mem::take(&mut state.was_read) || state.was_missed;
+        if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
+            return None;
+        }
+        let records = (published.state.memories + published.state.edges) as usize;
+        let allowed = records / if is_quiet { QUIET_SHARE } else { BUSY_SHARE };
+        let built_at = (state.latest.as_ref().map(|it| it.base.built_at))
+            .or(state.stored.as_ref().map(|it| it.built_at));
+        if log.len() > allowed.clamp(CHANGES_MIN.get(), CHANGES_MAX)
+            || built_at.is_none_or(|at| at < published.purges.last && !is_paused)
+        {
+            return Some(Work::Build);
+        }
+        match &state.latest {
+            None => state.was_missed.then_some(Work::Verify),
+            Some(it) if it.delta.bytes > DELTA_BYTES_MAX && log.len() > 0 => Some(Work::Build),
+            Some(it) if log.end() - it.progress.position > CHANGES_MIN.get() => Some(Work::CatchUp),
+            Some(_) => {
+                state.was_missed = false;
+                None
+            }
+        }
+    }
+
+    fn advance_columns(&self) -> Result<(), StorageError> {
+        let index = self.published.read().columns.clone();
+        index.open_stored(usize::MAX);
+        if let Some(version) = index.latest() {
+            index.offer(&self.advance_to_now(&index, version)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the version as it is if its index has been discarded.
+    fn advance_to_now(
+        &self,
+        index: &ColumnIndex,
+        version: Arc<Version>,
+    ) -> Result<Arc<Version>, StorageError> {
+        let published = self.published.read();
+        let Some(log) = published.columns.log_for(index, &version).cloned() else {
+            return Ok(version);
+        };
+        let source = Source {
+            view: &self.view_of(&published),
+            attributes: &Arc::clone(&published.attributes),
+            health: &self.health,
+            overlay_changes: published.overlay.stats().deltas,
+        };
+        drop(published);
+        advance(version, &log, source)
+    }
+
+    fn build_columns(&self) -> Result<(), StorageError> {
+        let (index, view) = {
+            let published = self.published.read();
+            (published.columns.clone(), self.view_of(&published))
+        };
+        let Some(log) = &index.log else { return Ok(()) };
+        let base = build::build(&view, log.end())?;
+        // A reader builds a small base itself, so that is not worth a checkpoint.
+        let unsaved = if records(&view) > CHANGES_MIN.get() {
+            base.resident_bytes() / BYTES_PER_CHANGE
+        } else {
+            0
+        };
+        drop(view);
+        let version = self.advance_to_now(&index, Arc::new(Version::new(base)))?;
+        let mut published = self.published.write();
+        let Some(tail) = published
+            .columns
+            .log_for(&index, &version)
+            .map(|it| it.tail(log.end()))
+        else {
+            return Ok(());
+        };
+        let mut state = index.shared.state.lock();
+        state.is_inherited = false;
+        let replaced = (
+            published.columns.log.replace(tail),
+            state.latest.replace(version),
+            state.stored.take(),
+        );
+        // Freeing a large version takes long.
+        drop((state, published, replaced));
+        self.checkpoints.count(unsaved as u64);
+        Ok(())
+    }
+}
+
+impl ColumnIndex {
+    /// The change log, if it continues that of `earlier` and reaches back to the base of a version.
+    fn log_for(&self, earlier: &Self, version: &Version) -> Option<&super::ChangeLog> {
+        let continues = Arc::ptr_eq(&self.shared, &earlier.shared);
+        self.log
+            .as_ref()
+            .filter(|it| continues && it.start <= version.base.position)
+    }
+}

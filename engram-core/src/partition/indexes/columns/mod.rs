@@ -1,0 +1,284 @@
+//! The partition as a property graph in columns: what Cypher reads instead of records (ADR 0058).
+//!
+//! ```text
+//! records -> build -> base (immutable, in the checkpoint) --+
+//! commands -> log of changed keys -> catch_up -> delta -----+-> version -> view
+//! ```
+//!
+//! A command only logs the keys that it changes. The next reader reads those records from its own snapshot, and leaves
+//! the resulting version to the readers after it. A `job` builds a new base when the delta has grown. A partition that
+//! no statement reads has none of this.
+//!
+//! What must hold: a view answers as the records of its snapshot do. The numbers of vertices, edges and names differ
+//! between replicas, so they decide no order and never leave the node.
+
+mod base;
+mod build;
+mod catch_up;
+mod job;
+mod log;
+mod names;
+mod row;
+mod samples;
+mod saved;
+mod sparse;
+mod table;
+mod version;
+mod view;
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use self::base::StoredBase;
+use self::catch_up::Progress;
+use self::log::ChangeLog;
+pub use self::names::Name;
+pub use self::samples::EdgeSample;
+use self::version::Version;
+pub use self::view::ColumnView;
+use super::attributes::Attributes;
+use crate::checkpoint::{Health, scaled};
+use crate::history::Subject;
+use crate::partition::PartitionView;
+use crate::planted::Limit;
+use crate::storage::StorageError;
+
+/// A reader reads at most so many records to get its version, and verifies at most so many bytes. Beyond that it does
+/// without columns until the job has done the work.
+const READER_RECORDS_MAX: Limit = scaled(1 << 17, 48);
+const READER_BYTES_MAX: Limit = scaled(128 << 20, 8 << 10);
+/// Each command makes a reader read all edges of the overlay again. With more changes there, it does without columns.
+const OVERLAY_CHANGES_MAX: usize = 1 << 10;
+/// With a longer log the columns are dropped: writers have outrun the job.
+const LOG_MAX: Limit = scaled(2 << 20, 4 << 10);
+
+/// The columns of a partition at one moment.
+#[derive(Clone, Default)]
+pub struct ColumnIndex {
+    /// `None` until a statement reads the partition.
+    log: Option<ChangeLog>,
+    shared: Arc<Shared>,
+}
+
+/// What the readers of one change log share.
+#[derive(Default)]
+struct Shared {
+    state: Mutex<State>,
+    /// Held while a version is made, so that other readers go on from it instead of repeating the work.
+    advancing: Mutex<()>,
+    /// Held while the job runs.
+    schedule: Mutex<job::Schedule>,
+}
+
+#[derive(Clone, Default)]
+struct State {
+    latest: Option<Arc<Version>>,
+    /// After a start, the base is here until it is first used.
+    stored: Option<Arc<StoredBase>>,
+    /// Whether the base is that of the index from which this one was forked.
+    is_inherited: bool,
+    /// Whether a reader has come since the job last looked.
+    was_read: bool,
+    /// Whether a reader has had to do without columns since the job last ran.
+    was_missed: bool,
+}
+
+/// The snapshot that a version is to show.
+#[derive(Clone, Copy)]
+pub struct Source<'a> {
+    pub view: &'a PartitionView,
+    pub attributes: &'a Attributes,
+    pub health: &'a Health,
+    pub overlay_changes: usize,
+}
+
+/// The columns as a snapshot holds them. It keeps the version of its time, because later ones are of no use to it.
+#[derive(Default)]
+pub struct PinnedColumns {
+    index: ColumnIndex,
+    version: Option<Arc<Version>>,
+}
+
+impl ColumnIndex {
+    pub fn is_on(&self) -> bool {
+        self.log.is_some()
+    }
+
+    pub fn switch_on(&mut self) {
+        self.log.get_or_insert_default();
+    }
+
+    pub fn note(&mut self, subjects: impl IntoIterator<Item = Subject>) {
+        if let Some(log) = &mut self.log {
+            log.push(subjects.into_iter().collect());
+            if log.len() > LOG_MAX.get() {
+                self.discard();
+            }
+        }
+    }
+
+    /// To be called when records have changed that nobody can name. Columns that were in use are built again.
+    pub fn discard(&mut self) {
+        *self = Self {
+            log: self.is_on().then(ChangeLog::default),
+            shared: Arc::default(),
+        };
+    }
+
+    /// A copy that goes on by itself, for a branch, a past state or a checkpoint.
+    pub fn fork(&self) -> Self {
+        let state = self.shared.state.lock().clone();
+        let has_base = state.latest.is_some() || state.stored.is_some();
+        let state = Mutex::new(State {
+            is_inherited: has_base,
+            was_read: false,
+            was_missed: false,
+            ..state
+        });
+        Self {
+            log: self.log.clone().filter(|_| has_base),
+            shared: Arc::new(Shared {
+                state,
+                ..Shared::default()
+            }),
+        }
+    }
+
+    pub fn pin(&self) -> PinnedColumns {
+        PinnedColumns {
+            index: self.clone(),
+            version: self.latest(),
+        }
+    }
+
+    fn latest(&self) -> Option<Arc<Version>> {
+        self.shared.state.lock().latest.clone()
+    }
+
+    pub fn has_version(&self) -> bool {
+        self.shared.state.lock().latest.is_some()
+    }
+
+    pub fn is_inherited(&self) -> bool {
+        self.shared.state.lock().is_inherited
+    }
+
+    pub fn was_missed(&self) -> bool {
+        self.shared.state.lock().was_missed
+    }
+
+    pub fn note_missed(&self) {
+        self.shared.state.lock().was_missed = true;
+    }
+
+    /// The memory that a checkpoint would free.
+    pub fn resident_bytes(&self) -> usize {
+        self.latest().map_or(0, |it| it.base.resident_bytes())
+    }
+
+    /// Leaves a version to later readers, unless they have a better one.
+    fn offer(&self, version: &Arc<Version>) {
+        let mut state = self.shared.state.lock();
+        let is_outdated = |it: &Arc<Version>| {
+            Arc::ptr_eq(&it.base, &version.base)
+                && it.progress.position <= version.progress.position
+        };
+        if state.latest.as_ref().is_none_or(is_outdated) {
+            let replaced = (
+                state.latest.replace(Arc::clone(version)),
+                state.stored.take(),
+            );
+            drop(state);
+            drop(replaced);
+        }
+    }
+
+    /// Verifies the base of the checkpoint. A damaged one is dropped, and so built again.
+    fn open_stored(&self, bytes_max: usize) {
+        let stored = self.shared.state.lock().stored.clone();
+        if let Some(stored) = stored.filter(|it| it.bytes() <= bytes_max) {
+            match stored.open() {
+                Some(base) => self.offer(&Arc::new(Version::new(base))),
+                None => self.shared.state.lock().stored = None,
+            }
+        }
+    }
+}
+
+impl PinnedColumns {
+    /// Blocks. `None` if the reader has to do without columns for now.
+    pub fn view(
+        &self,
+        source: Source<'_>,
+        scope: Option<&str>,
+    ) -> Result<Option<ColumnView>, StorageError> {
+        let Some(log) = self
+            .index
+            .log
+            .as_ref()
+            .filter(|_| source.overlay_changes <= OVERLAY_CHANGES_MAX)
+        else {
+            return Ok(None);
+        };
+        let version = self.version_for_reader(log, source)?;
+        let mut state = self.index.shared.state.lock();
+        state.was_read = true;
+        state.was_missed |= version.is_none();
+        drop(state);
+        Ok(version.map(|it| ColumnView::new(it, source.view, scope)))
+    }
+
+    fn version_for_reader(
+        &self,
+        log: &ChangeLog,
+        source: Source<'_>,
+    ) -> Result<Option<Arc<Version>>, StorageError> {
+        let is_behind = self
+            .nearest(log)
+            .is_none_or(|it| it.progress.position < log.end());
+        let _advancing = is_behind.then(|| self.index.shared.advancing.lock());
+        self.index.open_stored(READER_BYTES_MAX.get());
+        let start = match self.nearest(log) {
+            Some(it) if log.end() - it.progress.position <= READER_RECORDS_MAX.get() => it,
+            _ if records(source.view) > READER_RECORDS_MAX.get() => return Ok(None),
+            _ => Arc::new(Version::new(build::build(source.view, log.end())?)),
+        };
+        let version = advance(start, log, source)?;
+        self.index.offer(&version);
+        Ok(Some(version))
+    }
+
+    /// The version from which the least of the log is left to read.
+    fn nearest(&self, log: &ChangeLog) -> Option<Arc<Version>> {
+        let fits = |it: &Arc<Version>| (log.start..=log.end()).contains(&it.progress.position);
+        (self.index.latest().filter(fits)).or_else(|| self.version.clone().filter(fits))
+    }
+}
+
+fn records(view: &PartitionView) -> usize {
+    (view.state.memories + view.state.edges) as usize
+}
+
+/// The version of a snapshot, from an earlier one.
+fn advance(
+    mut version: Arc<Version>,
+    log: &ChangeLog,
+    source: Source<'_>,
+) -> Result<Arc<Version>, StorageError> {
+    let progress = Progress::of(source, log.end());
+    // A damaged attribute index may have left out expired memories.
+    source.health.check()?;
+    let unlogged = version.progress.unlogged_changes(&progress);
+    let mut changed = Vec::from_iter(log.since(version.progress.position).chain(&unlogged));
+    if !changed.is_empty() {
+        changed.sort_unstable();
+        changed.dedup();
+        let version = Arc::make_mut(&mut version);
+        changed
+            .into_iter()
+            .try_for_each(|it| version.refresh(source.view, it))?;
+        version.progress = progress;
+    }
+    Ok(version)
+}

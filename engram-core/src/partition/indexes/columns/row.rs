@@ -1,0 +1,246 @@
+//! The labels and cells of one memory or edge, on their way into columns or as a change beside them.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+
+use super::names::{Name, Names, Namespace};
+use crate::checkpoint::scaled;
+use crate::edges::EdgeValue;
+use crate::keys;
+use crate::partition::records::StateRecord;
+use crate::planted::Limit;
+use crate::scope::split_id;
+use crate::types::{Decay, HashSlot, Memory, Relation, Unit, Value, Values};
+use crate::value::{Cell, Number, PropertiesRef, ValueRef, doubles, singles, tags};
+
+/// A larger value stays in its record.
+const CELL_BYTES_MAX: Limit = scaled(32 << 10, 200);
+
+/// The type of a cell. The numbers are stored in checkpoints.
+pub mod kind {
+    pub const INTEGER: u8 = 0;
+    pub const FLOAT: u8 = 1;
+    pub const BOOLEAN: u8 = 2;
+    pub const OMITTED: u8 = 3;
+    /// From here on, the payload is a position in a heap.
+    pub const TEXT: u8 = 4;
+    pub const ENCODED: u8 = 5;
+    /// The next two are flags on it.
+    pub const VECTOR: u8 = 8;
+    pub const DOUBLE: u8 = 1;
+    pub const PACKED: u8 = 2;
+}
+
+/// Appends bytes after their length, and returns the position.
+pub fn push_bytes(heap: &mut Vec<u8>, bytes: &[u8]) -> i64 {
+    let position = heap.len();
+    heap.extend_from_slice(&(bytes.len() as u16).to_le_bytes());
+    heap.extend_from_slice(bytes);
+    position as i64
+}
+
+#[inline(always)]
+pub fn bytes_at(heap: &[u8], position: i64) -> &[u8] {
+    let entry = &heap[position as usize..];
+    &entry[2..2 + usize::from(u16::from_le_bytes([entry[0], entry[1]]))]
+}
+
+#[inline(always)]
+pub fn cell(kind: u8, payload: i64, heap: &[u8]) -> Cell<'_> {
+    match kind {
+        kind::INTEGER => Cell::Integer(payload),
+        kind::FLOAT => Cell::Float(f64::from_bits(payload as u64)),
+        kind::BOOLEAN => Cell::Boolean(payload != 0),
+        kind::OMITTED => Cell::Omitted,
+        kind::TEXT => Cell::Text(bytes_at(heap, payload)),
+        kind::ENCODED => Cell::Encoded(bytes_at(heap, payload)),
+        _ => Cell::Vector {
+            bytes: bytes_at(heap, payload),
+            is_double: kind & kind::DOUBLE != 0,
+            is_packed: kind & kind::PACKED != 0,
+        },
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Entry {
+    pub key: Name,
+    pub kind: u8,
+    pub payload: i64,
+}
+
+#[derive(Clone, Default)]
+pub struct Row {
+    /// The numbers of [`Name::NODE`], the scope and the labels. An edge and a missing memory have none.
+    pub labels: Vec<u32>,
+    pub entries: Vec<Entry>,
+    pub heap: Vec<u8>,
+}
+
+/// An edge that has evidence.
+pub struct LiveEdge<'a> {
+    pub relation: &'a Relation,
+    pub target: &'a str,
+    pub value: &'a EdgeValue,
+    pub properties: &'a Values,
+}
+
+impl Row {
+    pub fn get(&self, key: Name) -> Cell<'_> {
+        let entry = self.entries.iter().find(|it| it.key == key);
+        entry.map_or(Cell::Null, |it| cell(it.kind, it.payload, &self.heap))
+    }
+
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>()
+            + size_of_val(&*self.labels)
+            + size_of_val(&*self.entries)
+            + self.heap.len()
+    }
+
+    fn clear(&mut self) {
+        self.labels.clear();
+        self.entries.clear();
+        self.heap.clear();
+    }
+
+    pub fn set_memory(&mut self, memory: &Memory, names: &mut Names) {
+        self.clear();
+        self.labels.push(Name::NODE.0);
+        let scope = split_id(memory.id.as_str()).0;
+        self.labels
+            .extend(scope.map(|it| names.intern(Namespace::Scope, it).0));
+        self.labels.extend(
+            memory
+                .labels
+                .iter()
+                .map(|it| names.intern(Namespace::Graph, it).0),
+        );
+        for (key, value) in PropertiesRef::new(&memory.properties, &memory.values).iter() {
+            self.push_value(names.intern(Namespace::Graph, key), value);
+        }
+        if !memory.content.is_empty() {
+            self.push_bytes(Name::CONTENT, kind::TEXT, memory.content.as_bytes());
+        }
+        if memory.confidence != Unit::ONE {
+            self.push_float(Name::CONFIDENCE, memory.confidence.to_decimal());
+        }
+        if let Some(Ok(millis)) = memory.expires_at_millis.map(i64::try_from) {
+            self.push(Name::EXPIRES_AT, kind::INTEGER, millis);
+        }
+    }
+
+    /// Returns the edge's type. `is_local` says that the partition has its target, which saves hashing the id.
+    pub fn set_edge(
+        &mut self,
+        edge: &LiveEdge<'_>,
+        is_local: bool,
+        state: &StateRecord,
+        names: &mut Names,
+    ) -> Name {
+        self.clear();
+        for (key, value) in edge.properties {
+            self.push_value(names.intern(Namespace::Graph, key), value.view());
+        }
+        let weight = edge.value.weight(&Decay::None, 0);
+        if weight != Unit::ONE {
+            self.push(Name::WEIGHT, kind::INTEGER, weight.bits() as i64);
+        }
+        if state.config.decay != Decay::None {
+            self.push(
+                Name::STAMP,
+                kind::INTEGER,
+                edge.value.newest.millis() as i64,
+            );
+        }
+        let slot = (!is_local).then(|| HashSlot::of(edge.target));
+        if let Some(slot) = slot.filter(|it| !state.slots.contains(*it)) {
+            self.push(Name::SLOT, kind::INTEGER, slot.0.into());
+        }
+        let (relation, type_name) = (edge.relation.as_str(), edge.relation.type_name());
+        if relation.len() != type_name.len() {
+            self.push(
+                Name::RELATION,
+                kind::INTEGER,
+                names.intern(Namespace::Graph, relation).0.into(),
+            );
+        }
+        names.intern(Namespace::Graph, type_name)
+    }
+
+    fn push(&mut self, key: Name, kind: u8, payload: i64) {
+        self.entries.push(Entry { key, kind, payload });
+    }
+
+    fn push_float(&mut self, key: Name, float: f64) {
+        self.push(key, kind::FLOAT, float.to_bits() as i64);
+    }
+
+    fn push_bytes(&mut self, key: Name, kind: u8, bytes: &[u8]) {
+        if bytes.len() > CELL_BYTES_MAX.get() {
+            return self.push(key, kind::OMITTED, 0);
+        }
+        let position = push_bytes(&mut self.heap, bytes);
+        self.push(key, kind, position);
+    }
+
+    fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
+        match value {
+            ValueRef::Null => {}
+            ValueRef::Boolean(it) => self.push(key, kind::BOOLEAN, it.into()),
+            ValueRef::Number(Number::Integer(it)) if let Ok(it) = i64::try_from(it) => {
+                self.push(key, kind::INTEGER, it)
+            }
+            ValueRef::Number(Number::Float(it)) => self.push_float(key, it),
+            ValueRef::Text(it) => self.push_bytes(key, kind::TEXT, it.as_bytes()),
+            _ => match packed_vector(value).or_else(|| listed_vector(value)) {
+                Some((flags, bytes)) => self.push_bytes(key, kind::VECTOR | flags, &bytes),
+                None => self.push_bytes(key, kind::ENCODED, &keys::encode(&value.to_value())),
+            },
+        }
+    }
+}
+
+/// The flags and the components of a valid value under [`tags::VECTOR`].
+fn packed_vector(value: ValueRef<'_>) -> Option<(u8, Vec<u8>)> {
+    let ValueRef::Object(fields) = value else {
+        return None;
+    };
+    let (tags::VECTOR, Value::Text(text)) = tags::of(fields)? else {
+        return None;
+    };
+    if let Some(text) = text.strip_prefix(tags::VECTOR_OF_SINGLES) {
+        let bytes = BASE64.decode(text).ok()?;
+        let is_valid = bytes.len() % size_of::<f32>() == 0 && singles(&bytes).all(f64::is_finite);
+        return is_valid.then_some((kind::PACKED, bytes));
+    }
+    let bytes = BASE64
+        .decode(text.strip_prefix(tags::VECTOR_OF_DOUBLES)?)
+        .ok()?;
+    let is_valid = bytes.len() % size_of::<f64>() == 0 && doubles(&bytes).all(f64::is_finite);
+    is_valid.then_some((kind::PACKED | kind::DOUBLE, bytes))
+}
+
+/// The flags and the components of a list of finite floats.
+fn listed_vector(value: ValueRef<'_>) -> Option<(u8, Vec<u8>)> {
+    let floats = value.members().map(|it| match it {
+        ValueRef::Number(Number::Float(float)) if float.is_finite() => Some(float),
+        _ => None,
+    });
+    let floats = floats
+        .collect::<Option<Vec<f64>>>()
+        .filter(|it| !it.is_empty())?;
+    Some(match floats.iter().all(|it| f64::from(*it as f32) == *it) {
+        true => (
+            0,
+            floats
+                .iter()
+                .flat_map(|it| (*it as f32).to_le_bytes())
+                .collect(),
+        ),
+        false => (
+            kind::DOUBLE,
+            floats.iter().flat_map(|it| it.to_le_bytes()).collect(),
+        ),
+    })
+}

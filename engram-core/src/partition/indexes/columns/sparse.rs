@@ -1,0 +1,54 @@
+//! A map by small numbers whose clones share all that they do not change.
+
+use std::sync::Arc;
+
+const FANOUT: usize = 32;
+
+type Node<T> = Option<Arc<[T; FANOUT]>>;
+
+/// A radix tree. Scans ask it for every row, and an absent key usually ends at the first level.
+#[derive(Clone)]
+pub struct Sparse<T>(Vec<Node<Node<Node<Option<T>>>>>);
+
+impl<T> Default for Sparse<T> {
+    fn default() -> Self {
+        Self(Vec::new())
+    }
+}
+
+#[inline(always)]
+fn path(key: u32) -> [usize; 4] {
+    let key = key as usize;
+    [
+        key / (FANOUT * FANOUT * FANOUT),
+        key / (FANOUT * FANOUT) % FANOUT,
+        key / FANOUT % FANOUT,
+        key % FANOUT,
+    ]
+}
+
+fn child<T: Clone + Default>(node: &mut Node<T>, at: usize) -> &mut T {
+    &mut Arc::make_mut(node.get_or_insert_default())[at]
+}
+
+impl<T: Clone> Sparse<T> {
+    #[inline(always)]
+    pub fn get(&self, key: u32) -> Option<&T> {
+        let [a, b, c, d] = path(key);
+        self.0.get(a)?.as_ref()?[b].as_ref()?[c].as_ref()?[d].as_ref()
+    }
+
+    pub fn entry(&mut self, key: u32) -> &mut Option<T> {
+        let [a, b, c, d] = path(key);
+        if a >= self.0.len() {
+            self.0.resize(a + 1, None);
+        }
+        child(child(child(&mut self.0[a], b), c), d)
+    }
+}
+
+impl<T: Clone + Default> Sparse<Arc<T>> {
+    pub fn edit(&mut self, key: u32) -> &mut T {
+        Arc::make_mut(self.entry(key).get_or_insert_default())
+    }
+}

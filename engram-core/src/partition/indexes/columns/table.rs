@@ -1,0 +1,255 @@
+//! The properties of all nodes, or of all edges, as one immutable column for each key.
+//!
+//! A column has a chunk for each 64 rows in which its key occurs. The chunk says which rows have a value, and holds each
+//! as its distance from the least, in as few bytes as the largest needs. For a text that value is a position in the
+//! column's heap, where frequent texts stand once.
+
+use bytemuck::{Pod, Zeroable};
+use rustc_hash::FxHashMap;
+
+use super::names::Name;
+use super::row::{Entry, Row, bytes_at, cell, kind, push_bytes};
+use crate::checkpoint::{Array, scaled};
+use crate::planted::Limit;
+use crate::value::Cell;
+
+pub const CHUNK_ROWS: u32 = u64::BITS;
+/// The kind of a chunk whose rows have several. A byte for each then precedes the payloads.
+const MIXED: u8 = u8::MAX;
+/// The short values of a column that are looked for in its heap before they are added.
+const DICTIONARY_MAX: usize = 1 << 12;
+const SHORT_BYTES_MAX: usize = 64;
+/// A table is built in memory. Long values beyond this total stay in their records.
+const LONG_VALUES_BYTES_MAX: Limit = scaled(512 << 20, 2_000);
+/// A column that has one in so many chunks gets the empty ones too, so that finding one takes no search.
+const DENSE_SHARE: usize = 4;
+
+#[derive(Clone, Copy, Default, Pod, Zeroable)]
+#[repr(C)]
+pub struct Chunk {
+    present: u64,
+    least: i64,
+    /// Where its payloads begin among those of the column.
+    offset: u64,
+    number: u32,
+    /// Bytes of a payload.
+    width: u8,
+    kind: u8,
+    padding: u16,
+}
+
+/// Where a column is in the arrays of its table.
+#[derive(Clone, Copy, Default, Pod, Zeroable)]
+#[repr(C)]
+pub struct Extent {
+    chunks: [u64; 2],
+    payloads: u64,
+    heap: u64,
+}
+
+pub struct Table {
+    /// By the number of the key.
+    pub extents: Array<Extent>,
+    pub chunks: Array<Chunk>,
+    /// Ends in padding, so that any payload can be loaded as eight bytes.
+    pub bytes: Array<u8>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Column<'a> {
+    chunks: &'a [Chunk],
+    first: u32,
+    payloads: &'a [u8],
+    heap: &'a [u8],
+}
+
+impl Table {
+    #[inline]
+    pub fn column(&self, key: Name) -> Column<'_> {
+        let extent = self.extents.get(key.index()).copied().unwrap_or_default();
+        let chunks = &self.chunks[extent.chunks[0] as usize..extent.chunks[1] as usize];
+        Column {
+            chunks,
+            first: chunks.first().map_or(0, |it| it.number),
+            payloads: &self.bytes[extent.payloads as usize..],
+            heap: &self.bytes[extent.heap as usize..],
+        }
+    }
+}
+
+impl<'a> Column<'a> {
+    #[inline(always)]
+    pub fn get(&self, row: u32) -> Cell<'a> {
+        let (number, bit) = (row / CHUNK_ROWS, 1_u64 << (row % CHUNK_ROWS));
+        let chunk = match self.chunks.get(number.wrapping_sub(self.first) as usize) {
+            Some(chunk) if chunk.number == number => Some(chunk),
+            _ => self.search(number),
+        };
+        let Some(chunk) = chunk.filter(|it| it.present & bit != 0) else {
+            return Cell::Null;
+        };
+        let rank = (chunk.present & (bit - 1)).count_ones() as usize;
+        let (mut kind, mut offset) = (chunk.kind, chunk.offset as usize);
+        if kind == MIXED {
+            kind = self.payloads[offset + rank];
+            offset += chunk.present.count_ones() as usize;
+        }
+        let word = self.payloads[offset + rank * usize::from(chunk.width)..].first_chunk();
+        let mask = !u64::MAX.unbounded_shl(u8::BITS * u32::from(chunk.width));
+        let distance = word.map_or(0, |it| u64::from_le_bytes(*it)) & mask;
+        cell(kind, chunk.least.wrapping_add_unsigned(distance), self.heap)
+    }
+
+    fn search(&self, number: u32) -> Option<&'a Chunk> {
+        let at = self.chunks.binary_search_by_key(&number, |it| it.number);
+        Some(&self.chunks[at.ok()?])
+    }
+}
+
+/// Takes rows in groups, whose places in the table are known only at the end. Rows ascend within a group.
+#[derive(Default)]
+pub struct TableBuilder {
+    columns: FxHashMap<Name, ColumnBuilder>,
+    /// By key and group.
+    open: FxHashMap<(Name, Name), OpenChunk>,
+    long_bytes: usize,
+}
+
+#[derive(Default)]
+struct ColumnBuilder {
+    /// Each is numbered within its group.
+    chunks: Vec<(Name, Chunk)>,
+    payloads: Vec<u8>,
+    heap: Vec<u8>,
+    dictionary: FxHashMap<Box<[u8]>, i64>,
+}
+
+#[derive(Default)]
+struct OpenChunk {
+    number: u32,
+    present: u64,
+    entries: Vec<Entry>,
+}
+
+impl TableBuilder {
+    pub fn push(&mut self, (group, number): (Name, u32), row: &Row) {
+        for mut entry in row.entries.iter().copied() {
+            let column = self.columns.entry(entry.key).or_default();
+            let open = self.open.entry((entry.key, group)).or_default();
+            if open.number != number / CHUNK_ROWS {
+                column.close(group, open);
+                open.number = number / CHUNK_ROWS;
+            }
+            let bit = 1 << (number % CHUNK_ROWS);
+            // Where both maps of a memory have a key, the first counts.
+            if open.present & bit != 0 {
+                continue;
+            }
+            if entry.kind >= kind::TEXT {
+                match column.store(bytes_at(&row.heap, entry.payload), &mut self.long_bytes) {
+                    Some(position) => entry.payload = position,
+                    None => (entry.kind, entry.payload) = (kind::OMITTED, 0),
+                }
+            }
+            open.present |= bit;
+            open.entries.push(entry);
+        }
+    }
+
+    /// `first_row` of a group is a multiple of [`CHUNK_ROWS`].
+    pub fn finish(mut self, first_row: &dyn Fn(Name) -> u32) -> Table {
+        for ((key, group), mut open) in self.open {
+            self.columns.entry(key).or_default().close(group, &mut open);
+        }
+        let keys = self.columns.keys().map(|it| it.index() + 1).max();
+        let mut extents = vec![Extent::default(); keys.unwrap_or(0)];
+        let size: usize = self
+            .columns
+            .values()
+            .map(|it| it.payloads.len() + it.heap.len())
+            .sum();
+        let (mut chunks, mut bytes) = (Vec::new(), Vec::with_capacity(size + size_of::<u64>()));
+        for (key, mut column) in self.columns {
+            let first = chunks.len();
+            column.append_chunks(first_row, &mut chunks);
+            extents[key.index()] = Extent {
+                chunks: [first as u64, chunks.len() as u64],
+                payloads: bytes.len() as u64,
+                heap: (bytes.len() + column.payloads.len()) as u64,
+            };
+            bytes.extend(column.payloads);
+            bytes.extend(column.heap);
+        }
+        bytes.extend([0; size_of::<u64>()]);
+        Table {
+            extents: extents.into(),
+            chunks: chunks.into(),
+            bytes: bytes.into(),
+        }
+    }
+}
+
+impl ColumnBuilder {
+    /// Returns the position in the heap, unless the table has no room.
+    fn store(&mut self, bytes: &[u8], long_bytes: &mut usize) -> Option<i64> {
+        if bytes.len() > SHORT_BYTES_MAX {
+            *long_bytes += bytes.len();
+            return (*long_bytes <= LONG_VALUES_BYTES_MAX.get())
+                .then(|| push_bytes(&mut self.heap, bytes));
+        }
+        if let Some(position) = self.dictionary.get(bytes) {
+            return Some(*position);
+        }
+        let position = push_bytes(&mut self.heap, bytes);
+        if self.dictionary.len() < DICTIONARY_MAX {
+            self.dictionary.insert(bytes.into(), position);
+        }
+        Some(position)
+    }
+
+    fn close(&mut self, group: Name, open: &mut OpenChunk) {
+        let payloads = || open.entries.iter().map(|it| it.payload);
+        let Some((least, most)) = payloads().min().zip(payloads().max()) else {
+            return;
+        };
+        let width = (u64::BITS - most.abs_diff(least).leading_zeros()).div_ceil(u8::BITS);
+        let mut chunk = Chunk {
+            present: std::mem::take(&mut open.present),
+            least,
+            offset: self.payloads.len() as u64,
+            number: open.number,
+            width: width as u8,
+            kind: open.entries[0].kind,
+            padding: 0,
+        };
+        if open.entries.iter().any(|it| it.kind != chunk.kind) {
+            chunk.kind = MIXED;
+            self.payloads.extend(open.entries.iter().map(|it| it.kind));
+        }
+        for entry in open.entries.drain(..) {
+            self.payloads
+                .extend_from_slice(&entry.payload.abs_diff(least).to_le_bytes()[..width as usize]);
+        }
+        self.chunks.push((group, chunk));
+    }
+
+    fn append_chunks(&mut self, first_row: &dyn Fn(Name) -> u32, all: &mut Vec<Chunk>) {
+        for (group, chunk) in &mut self.chunks {
+            chunk.number += first_row(*group) / CHUNK_ROWS;
+        }
+        self.chunks.sort_unstable_by_key(|it| it.1.number);
+        let [mut next, last] =
+            [self.chunks.first(), self.chunks.last()].map(|it| it.map_or(0, |it| it.1.number));
+        let is_dense = (last - next) as usize <= self.chunks.len() * DENSE_SHARE;
+        for (_, chunk) in &self.chunks {
+            if is_dense {
+                all.extend((next..chunk.number).map(|number| Chunk {
+                    number,
+                    ..Chunk::default()
+                }));
+            }
+            all.push(*chunk);
+            next = chunk.number + 1;
+        }
+    }
+}

@@ -1,0 +1,358 @@
+//! A version as one snapshot reads it: in its scope, and at its time.
+
+use std::sync::Arc;
+
+use super::names::{Name, Namespace};
+use super::row::Row;
+use super::samples::EdgeSample;
+use super::sparse::Sparse;
+use super::table::Column;
+use super::version::{Patched, Version};
+use crate::edges::decayed;
+use crate::partition::PartitionView;
+use crate::transaction::Heading;
+use crate::types::{Decay, EdgeKey, HashSlot, MemoryHash, Relation, Unit};
+use crate::value::Cell;
+
+/// The nodes and edges of a snapshot, by numbers that are valid for this view alone. Cheap to clone.
+///
+/// An empty list of types stands for all types. A list has no type twice.
+#[derive(Clone)]
+pub struct ColumnView {
+    version: Arc<Version>,
+    /// The label of the nodes that the view shows: its scope, or [`Name::NODE`].
+    shown: Name,
+    /// Whether it shows both ends of every edge.
+    shows_all_ends: bool,
+    decay: Decay,
+    now_millis: u64,
+}
+
+fn gather<'a>(
+    column: Column<'a>,
+    changed: &'a Sparse<Arc<Row>>,
+    rows: &[u32],
+    key: Name,
+) -> Vec<Cell<'a>> {
+    let mut cells = vec![Cell::Null; rows.len()];
+    for (cell, row) in cells.iter_mut().zip(rows) {
+        match changed.get(*row) {
+            Some(changed) => *cell = changed.get(key),
+            None => *cell = column.get(*row),
+        }
+    }
+    cells
+}
+
+impl ColumnView {
+    pub(super) fn new(version: Arc<Version>, view: &PartitionView, scope: Option<&str>) -> Self {
+        let shown = scope.map_or(Name::NODE, |it| {
+            version.base.names.read().find(Namespace::Scope, it)
+        });
+        let shows_all_nodes = version.members(shown).len() == version.members(Name::NODE).len();
+        Self {
+            shows_all_ends: shows_all_nodes && version.counts(Name::NODE).dangling == 0,
+            version,
+            shown,
+            decay: view.state.config.decay,
+            now_millis: view.now_millis,
+        }
+    }
+
+    /// The number of a label, a type or a key, whether or not the graph uses it.
+    pub fn name(&self, text: &str) -> Name {
+        self.version.name(text)
+    }
+
+    pub fn text(&self, name: Name) -> Arc<str> {
+        self.version.base.names.read().text(name)
+    }
+
+    /// The vertex of a node, or of any other end of an edge.
+    #[inline]
+    pub fn vertex(&self, hash: MemoryHash) -> Option<u32> {
+        self.version.vertex(hash)
+    }
+
+    /// The vertex of a node that the view shows.
+    pub fn node(&self, hash: MemoryHash) -> Option<u32> {
+        self.vertex(hash).filter(|it| self.shows(*it))
+    }
+
+    #[inline]
+    pub fn shows(&self, vertex: u32) -> bool {
+        self.version.has_label(vertex, self.shown)
+    }
+
+    #[inline]
+    pub fn hash(&self, vertex: u32) -> MemoryHash {
+        self.version.hash(vertex)
+    }
+
+    #[inline]
+    pub fn has_label(&self, vertex: u32, label: Name) -> bool {
+        self.version.has_label(vertex, label)
+    }
+
+    /// Whether every node of the partition has the label.
+    #[inline]
+    pub fn is_universal(&self, label: Name) -> bool {
+        self.version.members(label).len() == self.version.members(Name::NODE).len()
+    }
+
+    /// Sorts vertices by their hashes.
+    pub fn sort(&self, vertices: &mut [u32]) {
+        vertices.sort_by(|a, b| self.version.order(*a, *b));
+    }
+
+    /// The shortest list that has all shown nodes with these labels, and the labels that its members may lack.
+    fn narrowest(&self, labels: &[Name]) -> (Patched<'_>, Vec<Name>) {
+        let mut labels = Vec::from_iter(labels.iter().copied().chain([self.shown]));
+        labels.retain(|it| !self.is_universal(*it));
+        labels.sort_by_key(|it| std::cmp::Reverse(self.version.members(*it).len()));
+        (
+            self.version.members(labels.pop().unwrap_or(Name::NODE)),
+            labels,
+        )
+    }
+
+    pub fn count_nodes(&self, labels: &[Name]) -> usize {
+        match self.narrowest(labels) {
+            (members, others) if others.is_empty() => members.len(),
+            _ => self.nodes(labels, None, usize::MAX).len(),
+        }
+    }
+
+    /// The first `limit` nodes behind `after` that have all of the labels, in the order of their hashes.
+    pub fn nodes(&self, labels: &[Name], after: Option<MemoryHash>, limit: usize) -> Vec<u32> {
+        let (mut members, others) = self.narrowest(labels);
+        let behind = |list: &[u32]| {
+            after.map_or(0, |after| {
+                list.partition_point(|it| self.hash(*it) <= after)
+            })
+        };
+        members.narrow(&members.stored[behind(members.stored)..]);
+        let fits = |node: &u32| others.iter().all(|it| self.has_label(*node, *it));
+        let mut found = Vec::with_capacity(limit.min(members.len()));
+        for node in members.stored {
+            if found.len() == limit {
+                break;
+            }
+            match members.removed.split_first() {
+                Some((removed, rest)) if removed == node => members.removed = rest,
+                _ if fits(node) => found.push(*node),
+                _ => {}
+            }
+        }
+        let (stored, last) = (
+            found.len(),
+            found.last().copied().filter(|_| found.len() == limit),
+        );
+        let added = members.added[behind(members.added)..].iter().copied();
+        let added =
+            added.take_while(|it| last.is_none_or(|last| self.version.order(*it, last).is_lt()));
+        found.extend(added.filter(fits).take(limit));
+        if found.len() > stored {
+            self.sort(&mut found);
+            found.truncate(limit);
+        }
+        found
+    }
+
+    #[inline]
+    pub fn node_cell(&self, node: u32, key: Name) -> Cell<'_> {
+        match self.version.delta.nodes.get(node) {
+            Some(row) => row.get(key),
+            None => self.version.base.node_table.column(key).get(node),
+        }
+    }
+
+    pub fn node_cells(&self, nodes: &[u32], key: Name) -> Vec<Cell<'_>> {
+        gather(
+            self.version.base.node_table.column(key),
+            &self.version.delta.nodes,
+            nodes,
+            key,
+        )
+    }
+
+    #[inline]
+    pub fn edge_cell(&self, edge: u32, key: Name) -> Cell<'_> {
+        self.version.edge_cell(edge, key)
+    }
+
+    pub fn edge_cells(&self, edges: &[u32], key: Name) -> Vec<Cell<'_>> {
+        gather(
+            self.version.base.edge_table.column(key),
+            &self.version.delta.edges,
+            edges,
+            key,
+        )
+    }
+
+    /// After decay.
+    pub fn weight(&self, edge: u32) -> Unit {
+        let weight = self
+            .version
+            .edge_field(edge, Name::WEIGHT)
+            .and_then(Unit::from_bits);
+        let stamp = self
+            .version
+            .edge_field(edge, Name::STAMP)
+            .unwrap_or(self.now_millis);
+        decayed(
+            weight.unwrap_or(Unit::ONE),
+            &self.decay,
+            self.now_millis,
+            stamp,
+        )
+    }
+
+    /// The end that an edge leads to when it is followed with this heading.
+    #[inline]
+    pub fn other_end(&self, edge: u32, heading: Heading) -> u32 {
+        self.version.other_end(edge, heading)
+    }
+
+    #[inline]
+    pub fn kind(&self, edge: u32) -> Name {
+        self.version.kind(edge)
+    }
+
+    /// The edge's type, with its ordinal if it has one.
+    pub fn relation(&self, edge: u32) -> Name {
+        self.version.relation(edge)
+    }
+
+    /// The slot of the edge's target, if another partition has it.
+    pub fn remote_slot(&self, edge: u32) -> Option<HashSlot> {
+        self.version
+            .edge_field(edge, Name::SLOT)
+            .map(|it| HashSlot(it as u16))
+    }
+
+    pub fn edge_key(&self, edge: u32) -> Option<EdgeKey> {
+        let [from, to] = [Heading::In, Heading::Out].map(|it| self.hash(self.other_end(edge, it)));
+        Some(EdgeKey {
+            from,
+            to,
+            relation: Relation::new(&self.text(self.relation(edge)))?,
+        })
+    }
+
+    pub fn find_edge(&self, key: &EdgeKey) -> Option<u32> {
+        self.version.find_edge(key)
+    }
+
+    /// Appends the edges at a vertex, whatever has become of their other end. They come in the order of that end, then
+    /// of their relation.
+    #[inline(always)]
+    pub fn all_edges(
+        &self,
+        (vertex, heading): (u32, Heading),
+        types: &[Name],
+        found: &mut Vec<u32>,
+    ) {
+        let (version, start) = (&*self.version, found.len());
+        let edges = version.edges(vertex, heading);
+        if types.is_empty() {
+            edges.append_to(found);
+        }
+        for kind in types {
+            version.of_type(edges, *kind).append_to(found);
+        }
+        if types.len() != 1 || !edges.added.is_empty() {
+            self.sort_edges(&mut found[start..], heading);
+        }
+    }
+
+    fn sort_edges(&self, edges: &mut [u32], heading: Heading) {
+        edges.sort_by(|a, b| self.version.order_edges([*a, *b], heading));
+    }
+
+    /// As [`Self::all_edges`], but only the edges whose other end the view shows.
+    #[inline(always)]
+    pub fn edges(&self, from: (u32, Heading), types: &[Name], found: &mut Vec<u32>) {
+        let start = found.len();
+        self.all_edges(from, types, found);
+        if !self.shows_ends(types) {
+            found
+                .extract_if(start.., |it| !self.shows(self.other_end(*it, from.1)))
+                .for_each(drop);
+        }
+    }
+
+    /// Whether the view shows both ends of every edge of these types.
+    #[inline]
+    fn shows_ends(&self, types: &[Name]) -> bool {
+        self.shows_all_ends
+            || self.shown == Name::NODE
+                && !types.is_empty()
+                && types
+                    .iter()
+                    .all(|it| self.version.counts(*it).dangling == 0)
+    }
+
+    /// How many edges [`Self::edges`] finds, if that is known without visiting them.
+    #[inline]
+    pub fn degree(&self, (vertex, heading): (u32, Heading), types: &[Name]) -> Option<usize> {
+        let edges = self.version.edges(vertex, heading);
+        self.shows_ends(types).then(|| match types {
+            [] => edges.len(),
+            _ => types
+                .iter()
+                .map(|it| self.version.of_type(edges, *it).len())
+                .sum(),
+        })
+    }
+
+    /// At least the types of the edges at a vertex.
+    pub fn types_at(&self, (vertex, heading): (u32, Heading)) -> Vec<Name> {
+        self.version
+            .types_among(self.version.edges(vertex, heading))
+    }
+
+    /// Appends the edges from one vertex to another, in the order of their relation.
+    pub fn edges_between(&self, ends: [u32; 2], types: &[Name], found: &mut Vec<u32>) {
+        let start = found.len();
+        let any = if types.is_empty() {
+            self.types_at((ends[0], Heading::Out))
+        } else {
+            Vec::new()
+        };
+        for kind in types.iter().chain(&any) {
+            self.version.between(ends, *kind).append_to(found);
+        }
+        self.sort_edges(&mut found[start..], Heading::Out);
+    }
+
+    /// The edges between nodes that the view shows, if their number is known without visiting them.
+    pub fn count_edges(&self, types: &[Name]) -> Option<u64> {
+        let types = if types.is_empty() {
+            &[Name::NODE]
+        } else {
+            types
+        };
+        let counts = types.iter().map(|it| self.version.counts(*it));
+        self.is_universal(self.shown)
+            .then(|| counts.map(|it| u64::from(it.all - it.dangling)).sum())
+    }
+
+    /// The sample of a label's edges. `take` is called only if a change has touched the last one.
+    ///
+    /// # Errors
+    /// Those of `take`.
+    pub fn sample<E>(
+        &self,
+        (label, heading): (Option<Name>, Heading),
+        take: impl FnOnce() -> Result<EdgeSample, E>,
+    ) -> Result<Arc<EdgeSample>, E> {
+        let key = ([self.shown, label.unwrap_or(Name::NODE)], heading);
+        if let Some(sample) = self.version.samples.get(key) {
+            return Ok(sample);
+        }
+        let sample = Arc::new(take()?);
+        self.version.samples.keep(key, Arc::clone(&sample));
+        Ok(sample)
+    }
+}
