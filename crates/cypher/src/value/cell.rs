@@ -66,7 +66,7 @@ impl Value {
         match (self, *cell) {
             (Self::Int(a), Cell::Integer(b)) => *a == b,
             (Self::String(a), Cell::Text(b)) => a.as_bytes() == b,
-            (Self::Null, Cell::Null) => true,
+            (Self::Null, Cell::Null) => true, (_, Cell::Text(_)) => false,
             _ => *self == plain(cell),
         }
     }

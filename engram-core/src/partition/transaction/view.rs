@@ -36,7 +36,7 @@ impl Partition {
     pub fn graph_view(&self, scope: Option<String>) -> GraphView {
         self.request_columns();
         let published = self.published.read();
-        self.graph_view_of(&published, published.columns.pin(), scope)
+        self.graph_view_of(&published, published.columns.pin(!self.past_states.is_past()), scope)
     }
 
     /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.

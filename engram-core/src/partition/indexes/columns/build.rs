@@ -36,10 +36,11 @@ fn check_count(count: usize) -> Result<(), StorageError> {
 }
 
 /// Reads what the log has, with expired memories and without the overlay.
-pub fn build(view: &PartitionView, position: usize) -> Result<Base, StorageError> {
+/// A base is built in memory, so it takes at most `long_bytes` of long texts, lists and vectors.
+pub fn build(view: &PartitionView, position: usize, mut long_bytes: usize) -> Result<Base, StorageError> {
     let mut names = Names::default();
-    let nodes = read_nodes(view, &mut names)?;
-    let mut edges = read_edges(view, &nodes.hashes, &mut names)?;
+    let nodes = read_nodes(view, &mut names, &mut long_bytes)?;
+    let mut edges = read_edges(view, &nodes.hashes, &mut names, long_bytes)?;
     let padded = |ends: &[Vec<u32>; 2]| ends[0].len().next_multiple_of(CHUNK_ROWS as usize);
     let edge_count = edges.by_type.values().map(padded).sum();
     check_count(edge_count)?;
@@ -109,10 +110,10 @@ struct Nodes {
     table: Table,
 }
 
-fn read_nodes(view: &PartitionView, names: &mut Names) -> Result<Nodes, StorageError> {
+fn read_nodes(view: &PartitionView, names: &mut Names, long_bytes: &mut usize) -> Result<Nodes, StorageError> {
     let (mut hashes, mut label_set_of, mut label_sets) = (Vec::new(), Vec::new(), Vec::new());
     let (mut table, mut row, mut labels) = (TableBuilder::default(), Row::default(), 0);
-    let mut known = FxHashMap::<Vec<u32>, u32>::default();
+    table.long_bytes = *long_bytes; let mut known = FxHashMap::<Vec<u32>, u32>::default();
     let ranges = [keys::partition_records(view.partition)];
     read::visit(&*view.reader, Family::Memories, &ranges, |_, key, value| {
         let memory = MemoryRecord::decode(value)?.memory;
@@ -135,7 +136,7 @@ fn read_nodes(view: &PartitionView, names: &mut Names) -> Result<Nodes, StorageE
         labels += row.labels.len();
         check_count(labels)
     })?;
-    Ok(Nodes {
+    *long_bytes = table.long_bytes; Ok(Nodes {
         hashes: Hashes::new(hashes),
         label_set_of,
         label_sets,
@@ -181,10 +182,10 @@ impl Edges {
 fn read_edges(
     view: &PartitionView,
     nodes: &Hashes,
-    names: &mut Names,
+    names: &mut Names, long_bytes: usize,
 ) -> Result<Edges, StorageError> {
     let (mut edges, mut row) = (Edges::default(), Row::default());
-    let mut properties = PropertyCursor::new(view)?;
+    edges.table.long_bytes = long_bytes; let mut properties = PropertyCursor::new(view)?;
     read::visit_edges(
         &*view.reader,
         &[keys::all_edges(view.partition)],

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::version::Version;
-use super::{ColumnIndex, READER_RECORDS_MAX, Source, advance, build, records};
+use super::{ColumnIndex, READER_RECORDS_MAX, Source, advance, build};
 use crate::checkpoint::scaled;
 use crate::partition::Partition;
 use crate::planted::Limit;
@@ -22,6 +22,12 @@ const DELTA_BYTES_MAX: usize = 256 << 20;
 const QUIET: Duration = Duration::from_secs(1);
 /// The least time from one build to one that only removes purged data from memory, or that repeats a failed one.
 const BUILD_PAUSE: Duration = Duration::from_secs(60);
+/// Columns that no statement has read for so long are dropped instead of being built again.
+const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
+/// A larger base of a reader is replaced by one that is saved.
+const PROVISIONAL_BYTES_MAX: usize = 256 << 10;
+/// Adding a node moves those that were added before, so this bounds its cost.
+const NEW_NODES_MAX: u32 = 1 << 17;
 /// So many bytes of a new base count as one change towards the next checkpoint.
 const BYTES_PER_CHANGE: usize = 256;
 
@@ -29,7 +35,9 @@ const BYTES_PER_CHANGE: usize = 256;
 pub struct Schedule {
     /// The end of the change log, and when the job first saw it.
     seen: Option<(usize, Duration)>,
-    paused_until: Duration,
+    last_read: Option<Duration>,
+/// Set by a build or a failure. The pause begins when the job next looks.
+must_pause: bool, paused_until: Duration,
     has_failed: bool,
 }
 
@@ -37,16 +45,16 @@ pub struct Schedule {
 enum Work {
     Verify,
     CatchUp,
-    Build,
-}
+    Build, Drop, }
 
 impl Partition {
     /// Blocks. Does the work that the columns need, and returns whether there was any. `now` is any monotonic time.
+/// A new base takes at most `long_bytes` of long texts, lists and vectors.
     ///
     /// # Errors
     /// When storage cannot be read. Statements then read the records.
     #[doc(hidden)]
-    pub fn maintain_columns(&self, now: Duration) -> Result<bool, StorageError> {
+    pub fn maintain_columns(&self, now: Duration, long_bytes: usize) -> Result<bool, StorageError> {
         let shared = match &*self.published.read() {
             it if it.columns.is_on() && !it.dropped => Arc::clone(&it.columns.shared),
             _ => return Ok(false),
@@ -58,13 +66,11 @@ impl Partition {
             return Ok(false);
         };
         let outcome = match work {
-            Work::Build => self.build_columns(),
+            Work::Build => self.build_columns(long_bytes), Work::Drop => { self.discard_columns(); Ok(()) }
             Work::Verify | Work::CatchUp => self.advance_columns(),
         };
         schedule.has_failed = outcome.is_err();
-        if work == Work::Build || schedule.has_failed {
-            schedule.paused_until = now + BUILD_PAUSE;
-        }
+        schedule.must_pause = work == Work::Build || schedule.has_failed;
         let mut state = shared.state.lock();
         state.was_missed &= state.latest.is_none();
         outcome.map(|()| true)
@@ -78,10 +84,11 @@ impl Partition {
         published.columns.was_missed() && !published.columns.shared.schedule.is_locked()
     }
 
-    /// Tells a branch that a purge in an ancestor may have erased records under its columns.
+    /// Drops the columns until a statement needs them. A branch does so when a purge in an ancestor may have erased
+/// records under them.
     #[doc(hidden)]
     pub fn discard_columns(&self) {
-        self.published.write().columns.discard();
+        let discarded = std::mem::take(&mut self.published.write().columns); drop(discarded);
     }
 
     /// Makes the partition keep columns from now on.
@@ -100,11 +107,13 @@ impl Partition {
         let log = published.columns.log.as_ref()?;
         schedule.seen.take_if(|it| it.0 != log.end());
         let is_quiet = now >= schedule.seen.get_or_insert((log.end(), now)).1 + QUIET;
-        let is_paused = now < schedule.paused_until;
+        if std::mem::take(&mut schedule.must_pause) { schedule.paused_until = now + BUILD_PAUSE; }
+let is_paused = now < schedule.paused_until;
         let mut state = published.columns.shared.state.lock();
         // During a bulk load without readers, any work would soon be outdated.
         let is_wanted = std::mem::take(&mut state.was_read) || state.was_missed;
-        if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
+        if is_wanted { schedule.last_read = Some(now); }
+if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
             return None;
         }
         let records = (published.state.memories + published.state.edges) as usize;
@@ -114,11 +123,15 @@ impl Partition {
         if log.len() > allowed.clamp(CHANGES_MIN.get(), CHANGES_MAX)
             || built_at.is_none_or(|at| at < published.purges.last && !is_paused)
         {
-            return Some(Work::Build);
-        }
+            let is_used = schedule.last_read.is_some_and(|at| now < at + UNUSED_AFTER);
+ // A branch that nobody has read keeps what it shares with its parent.
+ let is_free = state.is_inherited && built_at >= Some(published.purges.last);
+ return if is_used { Some(Work::Build) } else { (!is_free).then_some(Work::Drop) }; }
+ let is_due = |it: &Version| log.len() > 0 && (it.delta.bytes > DELTA_BYTES_MAX || it.delta.new_vertex_count > NEW_NODES_MAX)
+   || state.is_provisional && !state.is_inherited && it.base.resident_bytes() > PROVISIONAL_BYTES_MAX;
         match &state.latest {
             None => state.was_missed.then_some(Work::Verify),
-            Some(it) if it.delta.bytes > DELTA_BYTES_MAX && log.len() > 0 => Some(Work::Build),
+            Some(_) if schedule.last_read.is_none() => None, Some(it) if is_due(it) => Some(Work::Build),
             Some(it) if log.end() - it.progress.position > CHANGES_MIN.get() => Some(Work::CatchUp),
             Some(_) => {
                 state.was_missed = false;
@@ -156,19 +169,14 @@ impl Partition {
         advance(version, &log, source)
     }
 
-    fn build_columns(&self) -> Result<(), StorageError> {
+    fn build_columns(&self, long_bytes: usize) -> Result<(), StorageError> {
         let (index, view) = {
             let published = self.published.read();
             (published.columns.clone(), self.view_of(&published))
         };
         let Some(log) = &index.log else { return Ok(()) };
-        let base = build::build(&view, log.end())?;
-        // A reader builds a small base itself, so that is not worth a checkpoint.
-        let unsaved = if records(&view) > CHANGES_MIN.get() {
-            base.resident_bytes() / BYTES_PER_CHANGE
-        } else {
-            0
-        };
+        let base = build::build(&view, log.end(), long_bytes)?;
+        let unsaved = base.resident_bytes() / BYTES_PER_CHANGE;
         drop(view);
         let version = self.advance_to_now(&index, Arc::new(Version::new(base)))?;
         let mut published = self.published.write();
@@ -180,7 +188,7 @@ impl Partition {
             return Ok(());
         };
         let mut state = index.shared.state.lock();
-        state.is_inherited = false;
+        (state.is_inherited, state.is_provisional) = (false, false);
         let replaced = (
             published.columns.log.replace(tail),
             state.latest.replace(version),

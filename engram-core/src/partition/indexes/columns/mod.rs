@@ -44,12 +44,15 @@ use crate::partition::PartitionView;
 use crate::planted::Limit;
 use crate::storage::StorageError;
 
-/// A reader reads at most so many records to get its version, and verifies at most so many bytes. Beyond that it does
-/// without columns until the job has done the work.
-const READER_RECORDS_MAX: Limit = scaled(1 << 17, 48);
+/// A reader builds a base of at most so many records, catches up on at most so many changes, and verifies at most so
+/// many bytes. Beyond that it does without columns until the job has done the work.
+const READER_RECORDS_MAX: Limit = scaled(8 << 10, 48);
+const READER_CHANGES_MAX: Limit = scaled(1 << 17, 48);
 const READER_BYTES_MAX: Limit = scaled(128 << 20, 8 << 10);
+/// The room for long values in a base that a reader builds.
+const READER_LONG_BYTES: Limit = scaled(8 << 20, 2_000);
 /// Each command makes a reader read all edges of the overlay again. With more changes there, it does without columns.
-const OVERLAY_CHANGES_MAX: usize = 1 << 10;
+const OVERLAY_CHANGES_MAX: usize = 4 << 10;
 /// With a longer log the columns are dropped: writers have outrun the job.
 const LOG_MAX: Limit = scaled(2 << 20, 4 << 10);
 
@@ -78,7 +81,9 @@ struct State {
     stored: Option<Arc<StoredBase>>,
     /// Whether the base is that of the index from which this one was forked.
     is_inherited: bool,
-    /// Whether a reader has come since the job last looked.
+    /// Whether a reader has built the base. No checkpoint is due for it, and it has little room for long values.
+ is_provisional: bool,
+/// Whether a reader has come since the job last looked.
     was_read: bool,
     /// Whether a reader has had to do without columns since the job last ran.
     was_missed: bool,
@@ -98,7 +103,8 @@ pub struct Source<'a> {
 pub struct PinnedColumns {
     index: ColumnIndex,
     version: Option<Arc<Version>>,
-}
+/// No job works for a past state, so its first reader catches up however far.
+has_job: bool, }
 
 impl ColumnIndex {
     pub fn is_on(&self) -> bool {
@@ -123,7 +129,7 @@ impl ColumnIndex {
         *self = Self {
             log: self.is_on().then(ChangeLog::default),
             shared: Arc::default(),
-        };
+        }; self.shared.state.lock().was_read = true;
     }
 
     /// A copy that goes on by itself, for a branch, a past state or a checkpoint.
@@ -145,8 +151,7 @@ impl ColumnIndex {
         }
     }
 
-    pub fn pin(&self) -> PinnedColumns {
-        PinnedColumns {
+    pub fn pin(&self, has_job: bool) -> PinnedColumns { PinnedColumns { has_job,
             index: self.clone(),
             version: self.latest(),
         }
@@ -237,13 +242,21 @@ impl PinnedColumns {
         let is_behind = self
             .nearest(log)
             .is_none_or(|it| it.progress.position < log.end());
-        let _advancing = is_behind.then(|| self.index.shared.advancing.lock());
-        self.index.open_stored(READER_BYTES_MAX.get());
-        let start = match self.nearest(log) {
-            Some(it) if log.end() - it.progress.position <= READER_RECORDS_MAX.get() => it,
-            _ if records(source.view) > READER_RECORDS_MAX.get() => return Ok(None),
-            _ => Arc::new(Version::new(build::build(source.view, log.end())?)),
-        };
+        let mut advancing = is_behind.then(|| self.index.shared.advancing.lock());
+ self.index.open_stored(if self.has_job { READER_BYTES_MAX.get() } else { usize::MAX });
+ let State { latest, stored, .. } = self.index.shared.state.lock().clone();
+ // A reader that a later one has overtaken works for itself alone.
+ let is_overtaken = latest.as_ref().is_some_and(|it| it.progress.position > log.end());
+ advancing.take_if(|_| is_overtaken);
+ let changes_max = if is_overtaken { READER_RECORDS_MAX } else { READER_CHANGES_MAX };
+ let start = match self.nearest(log) {
+  Some(it) if !self.has_job || log.end() - it.progress.position <= changes_max.get() => it,
+  _ if stored.is_some() || records(source.view) > READER_RECORDS_MAX.get() => return Ok(None),
+  _ => {
+   let base = build::build(source.view, log.end(), READER_LONG_BYTES.get())?;
+   self.index.shared.state.lock().is_provisional |= latest.is_none();
+   Arc::new(Version::new(base)) }
+ };
         let version = advance(start, log, source)?;
         self.index.offer(&version);
         Ok(Some(version))

@@ -9,8 +9,8 @@ use rustc_hash::FxHashMap;
 
 use super::names::Name;
 use super::row::{Entry, Row, bytes_at, cell, kind, push_bytes};
-use crate::checkpoint::{Array, scaled};
-use crate::planted::Limit;
+use crate::checkpoint::Array;
+
 use crate::value::Cell;
 
 pub const CHUNK_ROWS: u32 = u64::BITS;
@@ -19,8 +19,7 @@ const MIXED: u8 = u8::MAX;
 /// The short values of a column that are looked for in its heap before they are added.
 const DICTIONARY_MAX: usize = 1 << 12;
 const SHORT_BYTES_MAX: usize = 64;
-/// A table is built in memory. Long values beyond this total stay in their records.
-const LONG_VALUES_BYTES_MAX: Limit = scaled(512 << 20, 2_000);
+
 /// A column that has one in so many chunks gets the empty ones too, so that finding one takes no search.
 const DENSE_SHARE: usize = 4;
 
@@ -112,8 +111,8 @@ pub struct TableBuilder {
     columns: FxHashMap<Name, ColumnBuilder>,
     /// By key and group.
     open: FxHashMap<(Name, Name), OpenChunk>,
-    long_bytes: usize,
-}
+    /// The room that is left for long values. Further ones stay in their records.
+pub long_bytes: usize, }
 
 #[derive(Default)]
 struct ColumnBuilder {
@@ -193,9 +192,7 @@ impl ColumnBuilder {
     /// Returns the position in the heap, unless the table has no room.
     fn store(&mut self, bytes: &[u8], long_bytes: &mut usize) -> Option<i64> {
         if bytes.len() > SHORT_BYTES_MAX {
-            *long_bytes += bytes.len();
-            return (*long_bytes <= LONG_VALUES_BYTES_MAX.get())
-                .then(|| push_bytes(&mut self.heap, bytes));
+            *long_bytes = long_bytes.checked_sub(bytes.len())?; return Some(push_bytes(&mut self.heap, bytes));
         }
         if let Some(position) = self.dictionary.get(bytes) {
             return Some(*position);

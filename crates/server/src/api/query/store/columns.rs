@@ -5,7 +5,7 @@
 
 use std::cell::{Ref, RefCell};
 
-use engram_core::keys::decode;
+
 use engram_core::partition::{ColumnView, Name};
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::Heading;
@@ -20,7 +20,7 @@ use super::caches::{
 };
 use super::observed::Read;
 use super::relationships::headings;
-use crate::api::memories::cypher_values::from_stored;
+
 
 /// The columns whose positions are the handles of a transaction.
 pub struct Direct {
@@ -43,14 +43,6 @@ impl Direct {
     }
 }
 
-/// `None` if only the record has the value.
-#[inline]
-fn value_of(cell: Cell<'_>) -> Option<Value> {
-    match cell {
-        Cell::Encoded(bytes) => decode(bytes).ok().map(from_stored),
-        _ => Value::from_cell(cell),
-    }
-}
 
 /// The value of a key that a node has no stored property under.
 fn node_field(view: &ColumnView, node: u32, key: Token) -> Cell<'_> {
@@ -119,14 +111,14 @@ impl EngineStore {
         self.observe_read(Read::Node(node));
         let read = |view: &ColumnView, vertex, name| match view.node_cell(vertex, name) {
             Cell::Null if key == ID_TOKEN => self.indexed_element_id(node).map(Value::from),
-            Cell::Null => value_of(node_field(view, vertex, key)),
+            Cell::Null => self.decoded.borrow_mut().value_of(node_field(view, vertex, key)),
             // A scope sees other ids in the marks of a document.
             Cell::Encoded(_)
                 if **self.handles.borrow().name(key) == *PROPERTY && self.scope().is_some() =>
             {
                 None
             }
-            cell => value_of(cell),
+            cell => self.decoded.borrow_mut().value_of(cell),
         };
         if let Some(direct) = &self.direct {
             return Ok(read(&direct.view, node.0 as u32, self.name_in(direct, key)));
@@ -151,8 +143,8 @@ impl EngineStore {
     ) -> Result<Option<Value>> {
         self.observe_read(Read::Relationship(relationship));
         let read = |view: &ColumnView, edge, name| match view.edge_cell(edge, name) {
-            Cell::Null => value_of(edge_field(view, edge, key)),
-            cell => value_of(cell),
+            Cell::Null => self.decoded.borrow_mut().value_of(edge_field(view, edge, key)),
+            cell => self.decoded.borrow_mut().value_of(cell),
         };
         if let Some(direct) = &self.direct {
             return Ok(read(

@@ -5,7 +5,7 @@
 mod by_value;
 mod caches;
 mod columns;
-mod estimates;
+mod decoded; mod estimates;
 mod lookups;
 mod nodes;
 mod observed;
@@ -27,6 +27,7 @@ use engram_cypher::store::{
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 
+use self::decoded::Decoded;
 use self::caches::{Caches, Handles};
 use self::columns::Direct;
 use self::observed::Observed;
@@ -59,7 +60,7 @@ pub struct EngineStore {
     pub link: Link,
     snapshot: RefCell<Snapshot>,
     direct: Option<Direct>,
-    has_begun: bool,
+    decoded: RefCell<Decoded>, has_begun: bool,
     handles: RefCell<Handles>,
     caches: RefCell<Caches>,
     /// `None` in a transaction that cannot write.
@@ -74,7 +75,7 @@ impl EngineStore {
             link,
             snapshot: RefCell::new(snapshot),
             direct: None,
-            has_begun: false,
+            decoded: RefCell::default(), has_begun: false,
             handles: RefCell::default(),
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
@@ -124,7 +125,7 @@ impl EngineStore {
     }
 
     /// Between the statements of a transaction.
-    pub fn rest(&self) {
+    pub fn rest(&self) { self.decoded.take();
         let mut caches = self.caches.borrow_mut();
         caches.trim(RESTING_CACHE_BYTES);
         (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
@@ -154,7 +155,7 @@ impl EngineStore {
     }
 
     pub fn forget_reads(&self) {
-        self.caches.take();
+        self.caches.take(); self.decoded.take();
         self.handles.borrow_mut().forget_labels();
         self.observed.iter().for_each(|it| drop(it.take()));
     }
