@@ -6,6 +6,7 @@ mod basics;
 mod cache;
 mod checkpoints;
 mod codes;
+mod columns;
 mod converge;
 mod device_sync;
 mod filters;

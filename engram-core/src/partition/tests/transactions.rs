@@ -284,7 +284,7 @@ fn lookups_find_the_same_whatever_the_index_holds() {
 }
 
 #[test]
-fn arrays_and_records_show_the_same_edges() {
+fn columns_and_records_show_the_same_edges() {
     let mut driven = pair();
     let Op::Associate(mut parallel) = associate("a", "b", 1.0) else {
         unreachable!()
@@ -308,16 +308,16 @@ fn arrays_and_records_show_the_same_edges() {
                 heading,
                 types: vec!["r".into()],
             };
-            let GraphAnswer::Neighbors(lists) = ask(driven, &question) else {
+            let stored = driven.partition.record_view().answer(&question).unwrap();
+            assert_eq!(ask(driven, &question), stored);
+            let GraphAnswer::Neighbors(lists) = stored else {
                 panic!("no neighbours");
             };
             Vec::from_iter(lists.iter().map(Vec::len))
         })
     };
     assert_eq!(degrees(&driven), [[2, 1, 1], [1, 3, 0]]);
-    let built = driven.partition.graph_job().unwrap().build().unwrap();
-    driven.partition.commit_graph(built);
-    assert_eq!(degrees(&driven), [[2, 1, 1], [1, 3, 0]]);
+    assert!(driven.partition.graph_job().is_none());
     driven.op(dissociate("a", "b", driven.partition.context()));
     assert_eq!(degrees(&driven), [[0, 1, 1], [1, 1, 0]]);
 }

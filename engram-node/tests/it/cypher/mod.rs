@@ -4,6 +4,7 @@ mod batches;
 mod both_sides;
 mod client;
 mod cluster;
+mod columns;
 mod commands;
 mod constraints;
 mod copies;

@@ -131,7 +131,7 @@ async fn shows(space: &SpaceClient, expected: &Edges) {
     }
 }
 
-/// The first read has the arrays built, so the later ones meet both them and the changes since.
+/// The first read has the columns built, so the later ones meet both them and the changes since.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn patterns_match_the_associations_of_each_state() {
     let node = Node::open().await;

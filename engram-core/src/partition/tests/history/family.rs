@@ -14,7 +14,7 @@ use crate::history::{
 };
 use crate::partition::{ChangeQuery, Parents, Partition, PartitionOptions, Verify};
 use crate::storage::{Batch, Durability, MemoryStorage, Storage};
-use crate::types::{ClientId, Hlc, PartitionId, Sequence, SlotRange};
+use crate::types::{ClientId, Decay, Hlc, PartitionId, Sequence, SlotRange, SpaceConfig};
 
 pub const MERGER: ClientId = ClientId([5; 16]);
 
@@ -28,9 +28,13 @@ pub struct Family {
 
 impl Family {
     pub fn new() -> Self {
+        Self::with(Decay::None, SlotRange::ALL)
+    }
+
+    pub fn with(decay: Decay, slots: SlotRange) -> Self {
         let (storage, mut batch): (Arc<dyn Storage>, _) =
             (Arc::new(MemoryStorage::new()), Batch::new());
-        let shape = (config(), SlotRange::ALL);
+        let shape = (SpaceConfig { decay, ..config() }, slots);
         let root =
             Partition::create_with_history(Arc::clone(&storage), P, shape, Hlc(0), &mut batch);
         storage.write(batch, Durability::Sync).expect("writes");
@@ -87,8 +91,12 @@ impl Family {
             PartitionId(P.0 + self.partitions.len() as u64),
             Batch::new(),
         );
+        let decay = self.get(parent).view().state.config.decay;
         let (shape, stamp) = (
-            (config(), Fork::new((parent, at), pin)),
+            (
+                SpaceConfig { decay, ..config() },
+                Fork::new((parent, at), pin),
+            ),
             Hlc::from_millis(self.millis()),
         );
         let branch = self.get(parent).create_branch(id, shape, stamp, &mut batch);

@@ -1,0 +1,407 @@
+//! Statements that read columns in batches answer as they do row by row, and a commit validates what they have read.
+
+use engram_client::{SpaceClient, types as v1};
+use rand::prelude::*;
+use serde_json::{Value, json};
+
+use super::support::{Ask, Node, table};
+use crate::rig::LIMIT;
+
+/// More than a batch, and than the first page of a scan.
+const NODES: usize = 700;
+const SCOPED_NODES: usize = 60;
+
+/// Values for the number `i`. Batches compute on all of the first kind, and leave the second to the evaluator.
+const PLAIN: &str = "[1, 1.0, 0, -0.0, 2.5, -7, 9007199254740993, 9007199254740992.0, 'a', '', true, false, null][i % 13]";
+const ANY: &str = "[1, 'a', null, [1, 2], [0.5], date('2024-02-29'), 0.0 / 0.0, -1.0 / 0.0, {x: 1.5}, 2.0, []][i % 11]";
+
+/// A grammar of statements. Each `#name` stands for one of its choices, and uses only rules below its own.
+const RULES: &[(&str, &[&str])] = &[
+    (
+        "#statement",
+        &[
+            "#match #result",
+            "#match WHERE #condition #result",
+            "#match WITH * WHERE #condition #result",
+        ],
+    ),
+    (
+        "#match",
+        &[
+            "MATCH (a#label) WITH a, a AS b, a AS r",
+            "MATCH (a#label)#hop(b#label)",
+            "MATCH (a#label)#hop(b)",
+            "MATCH (a {n: 0})-[r]-(b#label)",
+            "MATCH (a#label)#hop(b {g: 2})",
+            "MATCH (a {g: 3})-[:S]-()#hop(b#label)",
+            "MATCH (a:A)-[r:S]->(b)-[:R|S]-(a)",
+            "MATCH (a:B)-[r:S]->(b)-[:R|S]->()-[:R|HUB]->(a)",
+            "MATCH (a#label) OPTIONAL MATCH (a)#hop(b#label)",
+            "MATCH (a:B) OPTIONAL MATCH (a)-[r:S]->()-[:R|S]->(b:A)",
+        ],
+    ),
+    (
+        "#result",
+        &[
+            "RETURN #value AS x, #value AS y",
+            "RETURN a, r, #risky AS x LIMIT #limit",
+            "RETURN DISTINCT #value AS x",
+            "RETURN #value AS x, count(*)",
+            "RETURN #aggregate AS x, #aggregate AS y",
+            "RETURN #value AS x, b.g, #aggregate AS y",
+            "RETURN a.n, b.n ORDER BY #value #order LIMIT #limit",
+            "RETURN b.n, #value AS x ORDER BY a.g #order, x #order SKIP 2 LIMIT #limit",
+            "WITH a, #value AS x, #number AS y WHERE y > 1 RETURN a.n, x, y LIMIT #limit",
+        ],
+    ),
+    (
+        "#counter",
+        &[
+            "MATCH (#label)#hop(#label) RETURN count(*)",
+            "MATCH ()-[r#types]->() RETURN count(r)",
+            "MATCH (a#label)#hop() RETURN a.plain, count(*)",
+            "MATCH (a#label) OPTIONAL MATCH (a)#hop() RETURN a.g, count(*)",
+            "MATCH ()-[:R]->(a#label)-[:S]-() RETURN count(*)",
+        ],
+    ),
+    (
+        "#aggregate",
+        &[
+            "count(*)",
+            "count(DISTINCT b)",
+            "count(DISTINCT r)",
+            "count(#value)",
+            "count(DISTINCT #value)",
+            "sum(#number)",
+            "sum(#risky)",
+            "avg(DISTINCT #number)",
+            "min(#value)",
+            "max(#value)",
+            "collect(DISTINCT #value)",
+        ],
+    ),
+    (
+        "#condition",
+        &[
+            "#test",
+            "#test AND #test",
+            "#test OR #test",
+            "NOT (#test XOR #test)",
+        ],
+    ),
+    (
+        "#test",
+        &[
+            "#value #compare #value",
+            "#number #compare 2",
+            "#risky #compare 1",
+            "a.plain #compare 1.0",
+            "20 < a.n <= 24",
+            "b.g IN [1, 2.0, null]",
+            "#value IS NULL",
+            "#value IS NOT NULL",
+            "b.text STARTS WITH 'é1'",
+            "a._content ENDS WITH '2'",
+            "b.plain CONTAINS 'a'",
+            "b:A",
+            "a <> b",
+        ],
+    ),
+    (
+        "#value",
+        &[
+            "#number",
+            "#number",
+            "a.plain",
+            "b.plain",
+            "r.plain",
+            "b.mixed",
+            "r.mixed",
+            "a.text",
+            "a.v",
+            "b._id",
+            "b._content",
+            "b._expires_at",
+            "a.unused",
+            "coalesce(b.plain, a.g)",
+        ],
+    ),
+    // These fail for some rows.
+    (
+        "#risky",
+        &[
+            "100 / (a.n - 333)",
+            "7 % b.g",
+            "b.n * 13300000000000000",
+            "a.plain - 1",
+            "#number",
+        ],
+    ),
+    (
+        "#number",
+        &[
+            "a.n",
+            "b.g",
+            "r.g",
+            "r._weight",
+            "b._confidence",
+            "a.n % 7 - b.g * 0.5",
+            "vector.similarity.cosine(b.v, [1.0, 0.3])",
+            "vector.similarity.euclidean([2, 1], a.v)",
+        ],
+    ),
+    ("#hop", &["-[r#types]->", "<-[r#types]-", "-[r#types]-"]),
+    ("#types", &["", ":R", ":S", ":S|R", ":S|Unused|S"]),
+    ("#label", &["", "", ":All", ":A", ":B", ":A:B"]),
+    ("#compare", &["=", "<>", "<", "<=", ">", ">="]),
+    ("#order", &["ASC", "DESC"]),
+    ("#limit", &["1", "5", "40"]),
+];
+
+fn generate(rule: &str, random: &mut StdRng) -> String {
+    let mut text = rule.to_owned();
+    for &(name, choices) in RULES {
+        while text.contains(name) {
+            text = text.replacen(name, choices.choose(random).unwrap(), 1);
+        }
+    }
+    text
+}
+
+/// Runs `change` for each number `i` of a list and its node `a`.
+async fn for_each(space: &SpaceClient, numbers: &str, change: &str) {
+    space
+        .run(&format!(
+            "UNWIND {numbers} AS i MATCH (a {{_id: 'm' + i}}) {change}"
+        ))
+        .await;
+}
+
+/// Adds the nodes with these numbers. `R` leads to three hubs, `S` has loops and parallels, and `HUB` leaves node 0.
+async fn add(space: &SpaceClient, numbers: &str, size: usize) {
+    let values = format!("g: [0, 1, 2, 3, 4, 2.0, null][i % 7], plain: {PLAIN}, mixed: {ANY}");
+    let create = format!(
+        "UNWIND {numbers} AS i
+         CREATE (:All {{_id: 'm' + i, n: i, text: 'é' + (i % 23), v: [[1.0, i / 10.0], [0.5, 2.0], null][i % 3], {values}}})"
+    );
+    space.run(&create).await;
+    let edge = |other: &str, pattern: &str| {
+        format!(
+            "MATCH (b {{_id: 'm' + ({other})}}) CREATE {pattern} SET r += {{{values}}}, r._weight = i % 5 / 4.0"
+        )
+    };
+    let (square, out) = (format!("i * i % {size}"), "(a)-[r:S]->(b)");
+    for (every, change) in [
+        (2, "SET a:A, a._content = 'word' + (i % 9)".to_owned()),
+        (5, "SET a:B, a._confidence = 0.3".to_owned()),
+        (4, edge("i % 3", "(a)-[r:R]->(b)")),
+        (3, edge(&square, out)),
+        (10, edge(&square, out)),
+        (1, "MATCH (b {_id: 'm0'}) CREATE (b)-[:HUB]->(a)".to_owned()),
+    ] {
+        for_each(
+            space,
+            &format!("[k IN {numbers} WHERE k % {every} = 0]"),
+            &change,
+        )
+        .await;
+    }
+}
+
+async fn change(space: &SpaceClient, size: usize, random: &mut StdRng) {
+    let mut some = || format!("range({}, {size} - 1, 47)", random.random_range(1..47));
+    for change in [
+        "SET a.plain = a.g, a.g = i % 4, a:B REMOVE a:A, a.text",
+        "CALL db.create.setNodeVectorProperty(a, 'v', [0.25, 1.0 + i])",
+        "MATCH (a)-[r]-() SET r.plain = 'new', r._weight = 0.1 REMOVE r.g",
+        "MATCH (a)-[r]->() DELETE r",
+        "CREATE (a)-[:S {g: 1}]->(a)",
+    ] {
+        for_each(space, &some(), change).await;
+    }
+    let replaced = some();
+    for_each(space, &replaced, "DETACH DELETE a").await;
+    add(space, &format!("tail({replaced})"), size).await;
+}
+
+/// The rows with their tags, or the error. The statement begins at the same position in each mode.
+async fn answer(asked: &impl Ask, mode: &str, text: &str) -> Result<Value, [String; 2]> {
+    let text = format!("{mode:7}\n{text}");
+    match Box::pin(asked.ask(text.as_str().into())).await {
+        Ok(response) => Ok(table(&response, v1::Value::to_json)),
+        Err(error) => Err([error.code, error.message]),
+    }
+}
+
+/// Returns how many statements had rows. `pack` has the same graph, and no columns.
+async fn compare(
+    space: &SpaceClient,
+    pack: Option<&SpaceClient>,
+    count: usize,
+    random: &mut StdRng,
+) -> usize {
+    let mut with_rows = 0;
+    for number in 0..count {
+        let text = generate(
+            if number % 5 == 4 {
+                "#counter"
+            } else {
+                "#statement"
+            },
+            random,
+        );
+        let expected = answer(space, "PROFILE", &text).await;
+        assert_eq!(
+            answer(space, "", &text).await,
+            expected,
+            "in batches: {text}"
+        );
+        let transaction = space.begin().await.unwrap();
+        assert_eq!(
+            answer(&transaction, "", &text).await,
+            expected,
+            "in a transaction: {text}"
+        );
+        transaction.rollback().await.unwrap();
+        if let Some(pack) = pack {
+            assert_eq!(answer(pack, "", &text).await, expected, "in a pack: {text}");
+        }
+        match expected {
+            Ok(rows) => with_rows += usize::from(rows != json!([])),
+            // Only a row may fail. The statement must be valid.
+            Err(_) => drop(space.run(&format!("EXPLAIN {text}")).await),
+        }
+    }
+    with_rows
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
+    let factor = std::env::var("ENGRAM_CASES_FACTOR").ok();
+    for seed in 0..factor.and_then(|it| it.parse().ok()).unwrap_or(1_u64) {
+        let (node, random) = (Node::open().await, &mut StdRng::seed_from_u64(seed));
+        let whole = node.create("s").await;
+        add(&whole, &format!("range(0, {NODES} - 1)"), NODES).await;
+        add(
+            &whole.scope("small"),
+            &format!("range(0, {SCOPED_NODES} - 1)"),
+            SCOPED_NODES,
+        )
+        .await;
+        whole.create_branch("idea").await.unwrap();
+        let (scope, branch) = (
+            whole.scope("small"),
+            node.with_deadline(LIMIT).space("s@idea"),
+        );
+        let (mut asked, mut with_rows) = (0, 0);
+        for round in 0..2 {
+            for (place, space, size, count) in [
+                ("space", &whole, NODES, 20),
+                ("scope", &scope, SCOPED_NODES, 50),
+                ("branch", &branch, NODES, 10),
+            ] {
+                println!("seed {seed}, round {round}, {place}");
+                change(space, size, random).await;
+                if round > 0 {
+                    // This leaves edges without a target, so degrees no longer come from counters.
+                    space.forget("m1").await.unwrap();
+                }
+                with_rows += Box::pin(compare(space, None, count, random)).await;
+                asked += count;
+            }
+        }
+        assert!(with_rows > asked / 2, "{with_rows} of {asked}");
+
+        let path = node.db.at("s.pack");
+        node.command(&format!("pack s {}", path.display()));
+        let opened = engram_node::open_pack(&path).await.unwrap();
+        let pack = opened.with_deadline(LIMIT).space("s");
+        Box::pin(compare(&whole, Some(&pack), 10, random)).await;
+        Box::pin(compare(&scope, Some(&pack.scope("small")), 30, random)).await;
+        node.close().await;
+    }
+}
+
+const NEW_EDGE: &str = "MATCH (a:A {n: 30}), (b:B {n: 31}) CREATE (a)-[:R]->(b)";
+
+/// A read, and writes that each change what it has read. They run in this order on one graph.
+const READS: &[(&str, &[&str])] = &[
+    (
+        "MATCH (a:A) RETURN count(a)",
+        &["CREATE (:A)", "MATCH (a:A {n: 1}) REMOVE a:A"],
+    ),
+    (
+        "MATCH (a:A) RETURN sum(a.x)",
+        &["MATCH (a:A {n: 30}) SET a.x = 1"],
+    ),
+    (
+        "MATCH (a:A) WHERE a.n % 100 = 99 RETURN a.n",
+        &["MATCH (a:A {n: 2}) SET a.n = 99"],
+    ),
+    (
+        "MATCH (a:A) WHERE 10 <= a.n < 13 RETURN count(*)",
+        &["MATCH (a:A {n: 11}) REMOVE a:A", "CREATE (:A {n: 12})"],
+    ),
+    (
+        "MATCH (b:B) RETURN b.n ORDER BY b.n LIMIT 1",
+        &["MATCH (b:B {n: 39}) SET b.n = -1"],
+    ),
+    (
+        "MATCH ()-[r:R]->() RETURN count(r)",
+        &[
+            NEW_EDGE,
+            "CREATE ()-[:R]->()",
+            "MATCH (:A {n: 3})-[r]->() DELETE r",
+        ],
+    ),
+    (
+        "MATCH (a:A)-[:R]-() RETURN a.n, count(*)",
+        &[NEW_EDGE, "MATCH (b:B {n: 4}) DETACH DELETE b"],
+    ),
+    (
+        "MATCH (:A)-[:R]->(:B) RETURN count(*)",
+        &["MATCH (b:B {n: 5}) REMOVE b:B"],
+    ),
+    (
+        "MATCH (:A)-[r:R]->() RETURN sum(r.x), min(r._weight)",
+        &[
+            "MATCH (:A {n: 6})-[r]->() SET r.x = 1",
+            "MATCH (:A {n: 6})-[r]->() SET r._weight = 0.5",
+        ],
+    ),
+    (
+        "MATCH (a:A) OPTIONAL MATCH (a)-[:NEW]->(b) RETURN b.n",
+        &["MATCH (a:A {n: 7}) CREATE (a)-[:NEW]->()"],
+    ),
+    (
+        "MATCH (a:A)-[:R]->(b)-[:R]->(a) RETURN a.n",
+        &["MATCH (a:A {n: 8})-->(b) CREATE (b)-[:R]->(a)"],
+    ),
+];
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_read_through_batches_or_counters_conflicts_only_with_a_change_of_it() {
+    let node = Node::open().await;
+    let (space, mut wrong) = (node.create("s").await, Vec::new());
+    space
+        .run("UNWIND range(1, 40) AS n CREATE (:A {n: n})-[:R]->(:B {n: n})")
+        .await;
+    space.run("CREATE (:Other {x: 0})").await;
+    let unrelated = "MATCH (o:Other) SET o.x = o.x + 1 CREATE (o)-[:OTHER]->(o)";
+    for (read, related) in READS {
+        let related = related.iter().map(|it| (*it, Some("TRANSACTION_CONFLICT")));
+        for (write, expected) in related.chain([(unrelated, None)]) {
+            // A statement that writes uses no batches, so the read is one of its own.
+            let transaction = space.begin().await.unwrap();
+            transaction.run(read).await;
+            transaction.run("CREATE (:Found)").await;
+            space.run(write).await;
+            let code = transaction.commit().await.err().map(|it| it.code);
+            if code.as_deref() != expected {
+                wrong.push(format!("{read}, then {write}: {code:?}"));
+            }
+        }
+    }
+    assert_eq!(wrong, [""; 0]);
+    node.close().await;
+}
