@@ -156,7 +156,10 @@ fn make_arrays(shared: &Shared, partition: &Partition) -> bool {
 
 /// Blocks. Returns whether the columns of a partition needed any work.
 fn maintain_columns(shared: &Shared, partition: &Partition) -> bool {
-    let outcome = partition.maintain_columns(shared.seams.clock.monotonic());
+    let outcome = partition.maintain_columns(
+        shared.seams.clock.monotonic(),
+        shared.long_column_bytes.load(Ordering::Relaxed),
+    );
     outcome.unwrap_or_else(|error| {
         tracing::error!(partition = %partition.id(), %error, "cannot build the columns");
         false

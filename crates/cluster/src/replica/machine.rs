@@ -193,7 +193,8 @@ impl DataMachine {
             _ => &[],
         });
         let mut purged = Vec::from_iter(ops.filter_map(|(_, op)| match op {
-            Op::Forget(forget) if forget.purge => Some(forget.id.hash()), Op::Detach(detach) if detach.purge => detach.targets.first().copied(),
+            Op::Forget(forget) if forget.purge => Some(forget.id.hash()),
+            Op::Detach(detach) if detach.purge => detach.targets.first().copied(),
             _ => None,
         }));
         for command in commands {

@@ -31,7 +31,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use engram_core::command::OverlayDelta;
@@ -66,6 +66,11 @@ use crate::consensus::{Machine, MachineError, MachineFactory};
 pub use crate::routing::Purging; // The path of 0.1.
 use crate::seams::Seams;
 use crate::staging::{self, Staging};
+
+/// The long texts, lists and vectors that the columns of one partition hold: at most so many bytes, and this share of the
+/// memory for data. A build holds them twice.
+const LONG_COLUMN_BYTES_MAX: usize = 1 << 30;
+const LONG_COLUMN_SHARE: u64 = 8;
 
 /// The record of the bound of stamps.
 const STAMP: &str = "stamp";
@@ -108,6 +113,8 @@ struct Shared {
     started: Duration,
     has_applied: AtomicBool,
     has_linked: AtomicBool,
+    /// See [`Replicas::set_data_bytes`].
+    long_column_bytes: AtomicUsize,
     cleared: Cleared,
     abandoned: Abandoned,
     findings: Findings,
@@ -148,6 +155,7 @@ impl Replicas {
             work: Arc::default(),
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
+            long_column_bytes: AtomicUsize::new(LONG_COLUMN_BYTES_MAX),
             cleared: Cleared::default(),
             abandoned: Abandoned::default(),
             findings: Findings::default(),
@@ -389,6 +397,15 @@ impl Replicas {
     #[must_use]
     pub fn resident_bytes(&self) -> u64 {
         self.shared.resident_bytes()
+    }
+
+    /// Tells the replicas how much memory the node has for data, which bounds the long values in their columns.
+    #[doc(hidden)]
+    pub fn set_data_bytes(&self, bytes: u64) {
+        let share = (bytes / LONG_COLUMN_SHARE).min(LONG_COLUMN_BYTES_MAX as u64);
+        self.shared
+            .long_column_bytes
+            .store(share as usize, Ordering::Relaxed);
     }
 
     /// Has the system keep the files of the open vector indexes in memory, if they have at most so many bytes.

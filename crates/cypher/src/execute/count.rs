@@ -218,6 +218,9 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
     }
 
     fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
+        if self.count.keys.is_empty() && self.count.branches.is_empty() {
+            return self.add(0, std::mem::take(batch).len as i64);
+        }
         let Some(rows) = executor.rows_by_degrees(&self.count.branches, batch) else {
             return Ok(());
         };

@@ -8,7 +8,7 @@ use crate::store::{Neighbor, Store};
 use crate::value::{NodeId, Path, RelationshipId, Value};
 
 /// From this many relationships on, an expansion considers an index lookup of its other end.
-const HUB_DEGREE_MIN: usize = 64;
+pub(super) const HUB_DEGREE_MIN: usize = 64;
 /// Checking one node of that lookup costs about as much as testing this many neighbours.
 const NEIGHBORS_PER_CANDIDATE: usize = 4;
 /// The table of hubs starts anew when it has this many.

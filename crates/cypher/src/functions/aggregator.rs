@@ -148,18 +148,25 @@ impl Aggregator {
                     it.max(*best)
                 };
             }
-            (Cell::Text(_), _, Some(seen))
+            _ => return self.add_other_cell(cell, entities),
+        }
+        self.count += 1;
+        Ok(0)
+    }
+
+    #[inline(never)]
+    fn add_other_cell(&mut self, cell: &Cell<'_>, entities: &dyn EntityOrder) -> Result<usize> {
+        match (cell, &self.seen) {
+            (Cell::Text(_), Some(seen))
                 if seen
                     .others
                     .find(group_hash(cell), |it| it.is_equivalent(cell))
                     .is_some() =>
             {
-                return Ok(0);
+                Ok(0)
             }
-            _ => return self.add(&[plain(cell)], entities),
+            _ => self.add(&[plain(cell)], entities),
         }
-        self.count += 1;
-        Ok(0)
     }
 
     fn accumulate(

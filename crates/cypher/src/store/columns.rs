@@ -42,6 +42,16 @@ pub trait Columns {
         found: &mut Expansion,
     ) -> usize;
 
+    /// As [`Self::expand`], but only from each of the first nodes to the one at the same position among the second.
+    fn expand_into(
+        &self,
+        nodes: [&[u32]; 2],
+        first: usize,
+        way: Way<'_>,
+        enough: usize,
+        found: &mut Expansion,
+    ) -> usize;
+
     /// For each node, how many relationships lead to nodes with all of `labels`. `None` if they must be visited for that.
     fn degrees(&self, nodes: &[u32], way: Way<'_>, labels: &[Token]) -> Option<Vec<u32>>;
 

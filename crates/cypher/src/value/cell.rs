@@ -54,6 +54,11 @@ impl Value {
         })
     }
 
+    #[inline(never)]
+    fn equals_plain(&self, cell: &Cell<'_>) -> bool {
+        *self == plain(cell)
+    }
+
     /// Equivalent values have the same hash, which is also that of their cell.
     #[inline]
     pub(crate) fn group_hash(&self) -> u64 {
@@ -66,8 +71,10 @@ impl Value {
         match (self, *cell) {
             (Self::Int(a), Cell::Integer(b)) => *a == b,
             (Self::String(a), Cell::Text(b)) => a.as_bytes() == b,
-            (Self::Null, Cell::Null) => true, (_, Cell::Text(_)) => false,
-            _ => *self == plain(cell),
+            (Self::Null, Cell::Null) => true,
+            (_, Cell::Text(_)) => false,
+            (Self::Node(a), Cell::Node(b)) => a.0 == b,
+            _ => self.equals_plain(cell),
         }
     }
 }

@@ -29,6 +29,10 @@ struct Kept {
 }
 
 impl PastStates {
+    pub fn clear(&self) {
+        self.kept.lock().clear();
+    }
+
     pub fn is_past(&self) -> bool {
         self.origin.is_some()
     }

@@ -27,7 +27,7 @@ use crate::scope::split_id;
 use crate::storage::{
     self, Batch, Durability, Order, Reader, Records, Storage, StorageError, Tables,
 };
-use crate::transaction::{Commit, EdgeEdit, Heading, Lookup, Premises, ValueTest};
+use crate::transaction::{Commit, EdgeEdit, Heading, Lookup, Observation, Premises, ValueTest};
 use crate::types::{
     ActorId, Decay, EdgeKey, HashSlot, MemoryHash, PartitionId, Relation, SlotRange, Unit, Value,
     Values, set_property,
@@ -174,6 +174,21 @@ impl Views {
         let columns = self.tested.columns().unwrap()?;
         assert!(self.records.columns().unwrap().is_none());
         let hashes = find(&self.records, Lookup::default());
+        // Each replica repeats the reads of a commit on its records.
+        let reads = hashes.windows(2).take(12).flat_map(|it| {
+            [
+                Observation::Version(it[0]),
+                Observation::Exists(it[0]),
+                Observation::Between(it[0], it[1]),
+                Observation::Edges(it[0], Heading::Out, Vec::new()),
+                Observation::Edges(it[0], Heading::In, Vec::new()),
+            ]
+        });
+        let reads = GraphQuestion::Observe(reads.collect());
+        assert_eq!(
+            self.tested.answer(&reads).unwrap(),
+            self.records.answer(&reads).unwrap()
+        );
         let question = GraphQuestion::Nodes {
             memories: hashes.clone(),
             with_embeddings: false,
@@ -346,7 +361,7 @@ fn check_node_cells(columns: &ColumnView, nodes: &Nodes) {
 fn with_columns(partition: &Partition) -> Views {
     if partition.graph_view(None).columns().unwrap().is_none() {
         assert!(partition.wants_columns());
-        assert!(partition.maintain_columns(Duration::ZERO).unwrap());
+        assert!(partition.maintain_columns(Duration::ZERO, 2_000).unwrap());
     }
     let views = Views::of(partition, None);
     assert!(views.tested.columns().unwrap().is_some());
@@ -553,7 +568,7 @@ impl World {
             }
             8..11 => {
                 partition
-                    .maintain_columns(Duration::from_secs(10 * step))
+                    .maintain_columns(Duration::from_secs(10 * step), 2_000)
                     .unwrap();
             }
             11..14 => family.run_jobs(),
@@ -758,7 +773,7 @@ fn a_purged_value_is_in_no_checkpoint_file() {
     assert!(
         family
             .get(P)
-            .maintain_columns(Duration::from_secs(3_600))
+            .maintain_columns(Duration::from_secs(3_600), 2_000)
             .unwrap()
     );
     family.run_jobs();
@@ -784,7 +799,7 @@ fn damaged_columns_are_built_again() {
             driven.partition.graph_view(None).columns(),
             Ok(Some(_))
         ));
-        let outcome = driven.partition.maintain_columns(Duration::ZERO);
+        let outcome = driven.partition.maintain_columns(Duration::ZERO, 2_000);
         if driven.partition.has_damaged_index() {
             driven.reopen_checkpointed(Verify::AtOnce);
         } else {

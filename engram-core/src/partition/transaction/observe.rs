@@ -1,16 +1,19 @@
 //! The digest of a read. A transaction takes it of its snapshot, and each replica again when it applies the commit.
 //!
-//! What must hold: it is a function of the log. Folding, overlays, the arrays and the limits of the attribute index do
+//! What must hold: it is a function of the log. Folding, overlays, the columns and the limits of the attribute index do
 //! not change it.
 
 use serde::Serialize;
 
 use super::GraphView;
 use crate::keys;
+use crate::partition::indexes::columns::Name;
 use crate::partition::records::{digest, read};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Observation, Premises};
+use crate::types::MemoryHash;
+use crate::value::Cell;
 
 pub(super) fn digest_of(value: &impl Serialize) -> u128 {
     digest::of_record(&[], &keys::encode(value), &[])
@@ -21,10 +24,9 @@ impl GraphView {
     pub(super) fn observe(&self, observation: &Observation) -> Result<u128, StorageError> {
         let view = &self.view;
         Ok(match observation {
-            Observation::Exists(memory) => view.unexpired(*memory)?.is_some().into(),
+            Observation::Exists(memory) => self.version_of(*memory)?.is_some().into(),
             Observation::Version(memory) => {
-                let record = view.unexpired(*memory)?;
-                record.map_or(0, |it| u128::from(it.memory.version.0) + 1)
+                self.version_of(*memory)?.map_or(0, |it| u128::from(it) + 1)
             }
             Observation::Lookup(lookup) => {
                 let hashes = self.rows(lookup)?.into_iter();
@@ -45,6 +47,17 @@ impl GraphView {
                 digest_of(&(sums, view.properties_of(key)?))
             }
         })
+    }
+
+    fn version_of(&self, memory: MemoryHash) -> Result<Option<u64>, StorageError> {
+        // The columns lack the memories that hold schemas.
+        match self
+            .columns()?
+            .and_then(|it| Some(it.node_cell(it.node(memory)?, Name::VERSION)))
+        {
+            Some(Cell::Integer(version)) => Ok(Some(version as u64)),
+            _ => Ok(self.view.unexpired(memory)?.map(|it| it.memory.version.0)),
+        }
     }
 
     /// Whether this state would answer a transaction's reads as its snapshot did.

@@ -253,7 +253,7 @@ impl GraphView {
             }
             GraphQuestion::Records(after) => self.records(after.as_ref())?,
             GraphQuestion::Observe(observations) => {
-                let logged = self.logged(self.view.now_millis);
+                let logged = self.logged_with_columns();
                 let digests = observations.iter().map(|it| logged.observe(it));
                 GraphAnswer::Digests(digests.collect::<Result<_, _>>()?)
             }
@@ -294,10 +294,12 @@ impl GraphView {
     }
 
     fn edge(&self, key: &EdgeKey) -> Result<GraphEdge, StorageError> {
+        let weight = match self.columns()? {
+            Some(columns) => columns.find_edge(key).map(|it| columns.weight(it)),
+            None => self.live_edge(key)?.map(|(_, weight)| weight),
+        };
         Ok(GraphEdge {
-            weight: self
-                .live_edge(key)?
-                .map_or(Unit::ZERO, |(_, weight)| weight),
+            weight: weight.unwrap_or(Unit::ZERO),
             properties: self.view.properties_of(key)?,
         })
     }

@@ -36,7 +36,11 @@ impl Partition {
     pub fn graph_view(&self, scope: Option<String>) -> GraphView {
         self.request_columns();
         let published = self.published.read();
-        self.graph_view_of(&published, published.columns.pin(!self.past_states.is_past()), scope)
+        self.graph_view_of(
+            &published,
+            published.columns.pin(!self.past_states.is_past()),
+            scope,
+        )
     }
 
     /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.
@@ -81,6 +85,17 @@ impl GraphView {
             scope: None,
             changes: Arc::clone(&self.changes),
             hidden: OnceLock::new(),
+        }
+    }
+
+    /// As [`Self::logged`] at this view's time, but with its columns if they show nothing beside the log.
+    pub(super) fn logged_with_columns(&self) -> Self {
+        let columns = self.columns.get().filter(|_| self.overlay_changes == 0);
+        Self {
+            columns: columns
+                .map(|it| it.unscoped(&self.view).into())
+                .unwrap_or_default(),
+            ..self.logged(self.view.now_millis)
         }
     }
 

@@ -156,6 +156,10 @@ impl<'a: 'v, 'v> Executor<'a> {
                     .map(|(node, has)| (*node != NO_HANDLE).then_some(*has))
                     .collect()
             }
+            Expr::Comparison(first, rest) if let [(op, Expr::Constant(right))] = &rest[..] => {
+                let right = right.cell()?;
+                comparisons(&self.cells(first, batch)?, *op, |_| right)
+            }
             Expr::Comparison(first, rest) => {
                 let (mut left, mut truths) = (self.cells(first, batch)?, None);
                 for (op, operand) in rest {
@@ -163,7 +167,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                     truths = Some(combined(
                         truths,
                         LogicalOp::And,
-                        comparisons(&left, *op, &right),
+                        comparisons(&left, *op, |at| right[at]),
                     ));
                     left = right;
                 }
@@ -215,18 +219,28 @@ fn arithmetic(left: &Cell<'_>, op: ArithmeticOp, right: &Cell<'_>) -> Option<Cel
         .owned_cell()
 }
 
-fn comparisons(left: &[Cell<'_>], op: ComparisonOp, right: &[Cell<'_>]) -> Truths {
+fn comparisons<'v>(
+    left: &[Cell<'v>],
+    op: ComparisonOp,
+    right: impl Fn(usize) -> Cell<'v>,
+) -> Truths {
     // What the operator says if the left side is less, equal or greater.
     let answers = [-1_i64, 0, 1].map(|it| compare(&it.into(), op, &0_i64.into()));
-    let truths = left
-        .iter()
-        .zip(right)
-        .map(|(a, b)| match (order_alike(a, b), a, b) {
+    let mut truths = vec![None; left.len()];
+    for (at, (truth, a)) in truths.iter_mut().zip(left).enumerate() {
+        let b = right(at);
+        *truth = match (order_alike(a, &b), a, b) {
             (Some(order), ..) => answers[(order as isize - Ordering::Less as isize) as usize],
             (None, Cell::Null, _) | (None, _, Cell::Null) => None,
-            _ => compare(&plain(a), op, &plain(b)),
-        });
-    truths.collect()
+            _ => compare_values(a, op, b),
+        };
+    }
+    truths
+}
+
+#[inline(never)]
+fn compare_values(left: &Cell<'_>, op: ComparisonOp, right: Cell<'_>) -> Option<bool> {
+    compare(&plain(left), op, &plain(&right))
 }
 
 fn combined(left: Option<Truths>, op: LogicalOp, mut right: Truths) -> Truths {

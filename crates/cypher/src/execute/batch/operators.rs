@@ -2,6 +2,7 @@
 
 use super::{BATCH_ROWS, Batch, BatchSink, Column, positions};
 use crate::error::Result;
+use crate::execute::expand::HUB_DEGREE_MIN;
 use crate::execute::{Executor, Flow, proceed};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Hop, Op, Operator, Scan, Target};
@@ -71,20 +72,45 @@ impl<'a: 'v, 'v> Executor<'a> {
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         let (mut next, mut found, mut held) = (0, Expansion::default(), self.budget.reserve());
+        let (Some(columns), Some(nodes)) = (self.columns, batch.nodes(hop.from)) else {
+            unreachable!("`has_batches` admits only expansions from a column")
+        };
+        let way = Way {
+            direction: hop.direction,
+            types: &hop.types,
+        };
+        // The rows at which the other end may be looked up instead.
+        let hubs = match seek.map(|_| columns.degrees(nodes, way, &[])) {
+            None => Vec::new(),
+            Some(Some(degrees)) => {
+                positions(degrees.iter().map(|it| *it as usize >= HUB_DEGREE_MIN))
+            }
+            Some(None) => (0..batch.len as u32).collect(),
+        };
         while next < batch.len {
             found.origins.clear();
             found.relationships.clear();
             found.nodes.clear();
-            next = match (self.columns, batch.nodes(hop.from), hop.to, seek) {
-                (Some(columns), Some(nodes), Target::Bind(_), None) => {
-                    let way = Way {
-                        direction: hop.direction,
-                        types: &hop.types,
-                    };
-                    columns.expand(nodes, next, way, *size, &mut found)
-                }
-                _ => self.expand_rows((hop, seek), (batch, next), *size, &mut found)?,
-            };
+            while next < batch.len && found.nodes.len() < *size {
+                let hub = hubs
+                    .get(hubs.partition_point(|it| (*it as usize) < next))
+                    .map_or(batch.len, |it| *it as usize);
+                next = match hop.to {
+                    _ if next == hub => {
+                        batch.load(next, &mut self.row);
+                        self.expand_row((hop, seek), next, &mut found)?;
+                        next + 1
+                    }
+                    Target::Bind(_) => columns.expand(&nodes[..hub], next, way, *size, &mut found),
+                    Target::Check(slot) => columns.expand_into(
+                        [&nodes[..hub], batch.nodes(slot).unwrap_or_default()],
+                        next,
+                        way,
+                        *size,
+                        &mut found,
+                    ),
+                };
+            }
             held.cover(found.nodes.len().saturating_sub(BATCH_ROWS) * NEIGHBOR_BYTES)?;
             let mut start = 0;
             while start < found.nodes.len() {
@@ -102,26 +128,22 @@ impl<'a: 'v, 'v> Executor<'a> {
         Ok(Flow::Continue)
     }
 
-    /// As `Columns::expand`, for an expansion that depends on more of a row than its start.
-    fn expand_rows(
+    /// Expands the current row, which has this position in its batch.
+    fn expand_row(
         &mut self,
         (hop, seek): (&Hop, Option<&Scan>),
-        (batch, mut next): (&Batch<'v>, usize),
-        enough: usize,
+        at: usize,
         found: &mut Expansion,
-    ) -> Result<usize> {
-        let mut neighbors = Vec::new();
-        while next < batch.len && found.nodes.len() < enough {
-            batch.load(next, &mut self.row);
-            self.find_neighbors(hop, seek, &mut neighbors)?;
-            for neighbor in &neighbors {
-                found.origins.push(next as u32);
-                found.relationships.push(neighbor.relationship.0 as u32);
-                found.nodes.push(neighbor.node.0 as u32);
-            }
-            next += 1;
+    ) -> Result<()> {
+        let mut neighbors = self.spare_neighbors.pop().unwrap_or_default();
+        self.find_neighbors(hop, seek, &mut neighbors)?;
+        for neighbor in neighbors.drain(..) {
+            found.origins.push(at as u32);
+            found.relationships.push(neighbor.relationship.0 as u32);
+            found.nodes.push(neighbor.node.0 as u32);
         }
-        Ok(next)
+        self.spare_neighbors.push(neighbors);
+        Ok(())
     }
 
     fn filter_batch(

@@ -19,6 +19,7 @@ impl Room {
     pub fn new(budget: MemoryBudget, replicas: Arc<Replicas>) -> Self {
         if let Some(bytes) = budget.data_bytes() {
             metrics::gauge!("engram_memory_data_budget_bytes").set(bytes as f64);
+            replicas.set_data_bytes(bytes);
         }
         Self {
             budget,

@@ -14,7 +14,9 @@ use crate::types::Value;
 use crate::value::{ValueRef, tags, top_level_keys};
 
 /// Testing the labels of one row costs about as much as so many rows of a compiled filter.
-const ROWS_PER_TESTED_ROW: usize = if cfg!(test) { 2 } else { 128 };
+const ROWS_PER_TESTED_ROW: usize = if cfg!(test) { 2 } else { 32 };
+/// From so many rows on, their labels are tested in one pass over each label.
+const MERGED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
 
 /// The rows that have one key of an index, as the index holds them.
 fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<&'a [Row]> {
@@ -122,7 +124,7 @@ impl Attributes {
             Some((path, ValueTest::Between(low, high)))
                 if let Some(mut rows) = self.few_between(path, [low, high]) =>
             {
-                rows.retain(fits);
+                self.retain_members(&mut rows, lookup);
                 return Ok((rows, Vec::new()));
             }
             Some((_, ValueTest::Between(..) | ValueTest::Exists)) => {
@@ -132,7 +134,7 @@ impl Attributes {
             }
         };
         let mut rows = self.rows_with(lookup, path, values);
-        rows.retain(fits);
+        self.retain_members(&mut rows, lookup);
         let mut undecided = self.unindexed_at(path, values);
         undecided.retain(|row| rows.binary_search(row).is_err() && fits(row));
         Ok((rows, undecided))
@@ -152,6 +154,26 @@ impl Attributes {
         rows.retain(|row| shared.binary_search(row).is_err());
         rows.sort_unstable();
         rows
+    }
+
+    /// Keeps those of the ascending rows that are in the lookup's scope and have its labels.
+    fn retain_members(&self, rows: &mut Vec<Row>, lookup: &Lookup) {
+        let scope = lookup.scope.iter().map(|it| (&self.scopes, it.as_str()));
+        for (index, name) in scope.chain(lookup.labels.iter().map(|it| (&self.labels, it.as_str())))
+        {
+            if rows.len() < MERGED_ROWS_MIN {
+                rows.retain(|row| index.contains(name, *row));
+                continue;
+            }
+            // The rows of one key ascend too, so no further text needs to be compared.
+            let runs = index.rows(index.before(name), index.after(name));
+            let mut runs = runs.peekable();
+            rows.retain(|row| {
+                while runs.next_if(|run| run.last() < Some(row)).is_some() {}
+                runs.peek()
+                    .is_some_and(|run| run.binary_search(row).is_ok())
+            });
+        }
     }
 
     /// Ascending: the rows with a number in a range, if the index has all of them, and a compiled filter would cost more.

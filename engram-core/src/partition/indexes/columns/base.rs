@@ -19,6 +19,7 @@ use crate::types::{MemoryHash, Sequence};
 /// No vertex and no edge has this number.
 pub const NOWHERE: u32 = u32::MAX;
 const ARRAYS: usize = 23;
+pub const WINDOW: usize = if cfg!(test) { 4 } else { 16 };
 
 pub struct Base {
     /// The arrays hold nothing that was removed up to this command.
@@ -119,6 +120,24 @@ impl Lists {
             Some([start, end, ..]) => &self.items[*start as usize..*end as usize],
             _ => &[],
         }
+    }
+
+    /// The items of a short, ascending list that lie in a range: a window that begins with them, and their count.
+    ///
+    /// Lists differ in length, so a loop over one mispredicts its end. A whole window takes a few vector instructions.
+    #[inline(always)]
+    pub fn window(&self, owner: u32, range: &Range<u32>) -> Option<(&[u32; WINDOW], usize)> {
+        let [start, end] = *self.starts.get(owner as usize..)?.first_chunk()?;
+        let len = Some(end - start).filter(|it| *it as usize <= WINDOW)?;
+        let items: &[u32; 2 * WINDOW] = self.items.get(start as usize..)?.first_chunk()?;
+        // Numbers of a base have 31 bits, and vector instructions compare signed ones.
+        let below = |bound: u32| {
+            let is_below =
+                |at: usize| ((at as i32) < len as i32) & ((items[at] as i32) < bound as i32);
+            (0..WINDOW).fold(0_u32, |count, at| count.wrapping_add(is_below(at).into())) as usize
+        };
+        let first = below(range.start);
+        Some((items[first..].first_chunk()?, below(range.end) - first))
     }
 }
 

@@ -36,8 +36,9 @@ pub struct Schedule {
     /// The end of the change log, and when the job first saw it.
     seen: Option<(usize, Duration)>,
     last_read: Option<Duration>,
-/// Set by a build or a failure. The pause begins when the job next looks.
-must_pause: bool, paused_until: Duration,
+    /// Set by a build or a failure. The pause begins when the job next looks.
+    must_pause: bool,
+    paused_until: Duration,
     has_failed: bool,
 }
 
@@ -45,11 +46,13 @@ must_pause: bool, paused_until: Duration,
 enum Work {
     Verify,
     CatchUp,
-    Build, Drop, }
+    Build,
+    Drop,
+}
 
 impl Partition {
     /// Blocks. Does the work that the columns need, and returns whether there was any. `now` is any monotonic time.
-/// A new base takes at most `long_bytes` of long texts, lists and vectors.
+    /// A new base takes at most `long_bytes` of long texts, lists and vectors.
     ///
     /// # Errors
     /// When storage cannot be read. Statements then read the records.
@@ -66,7 +69,11 @@ impl Partition {
             return Ok(false);
         };
         let outcome = match work {
-            Work::Build => self.build_columns(long_bytes), Work::Drop => { self.discard_columns(); Ok(()) }
+            Work::Build => self.build_columns(long_bytes),
+            Work::Drop => {
+                self.discard_columns();
+                Ok(())
+            }
             Work::Verify | Work::CatchUp => self.advance_columns(),
         };
         schedule.has_failed = outcome.is_err();
@@ -85,10 +92,12 @@ impl Partition {
     }
 
     /// Drops the columns until a statement needs them. A branch does so when a purge in an ancestor may have erased
-/// records under them.
+    /// records under them.
     #[doc(hidden)]
     pub fn discard_columns(&self) {
-        let discarded = std::mem::take(&mut self.published.write().columns); drop(discarded);
+        let discarded = std::mem::take(&mut self.published.write().columns);
+        drop(discarded);
+        self.past_states.clear();
     }
 
     /// Makes the partition keep columns from now on.
@@ -107,13 +116,17 @@ impl Partition {
         let log = published.columns.log.as_ref()?;
         schedule.seen.take_if(|it| it.0 != log.end());
         let is_quiet = now >= schedule.seen.get_or_insert((log.end(), now)).1 + QUIET;
-        if std::mem::take(&mut schedule.must_pause) { schedule.paused_until = now + BUILD_PAUSE; }
-let is_paused = now < schedule.paused_until;
+        if std::mem::take(&mut schedule.must_pause) {
+            schedule.paused_until = now + BUILD_PAUSE;
+        }
+        let is_paused = now < schedule.paused_until;
         let mut state = published.columns.shared.state.lock();
         // During a bulk load without readers, any work would soon be outdated.
         let is_wanted = std::mem::take(&mut state.was_read) || state.was_missed;
-        if is_wanted { schedule.last_read = Some(now); }
-if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
+        if is_wanted {
+            schedule.last_read = Some(now);
+        }
+        if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
             return None;
         }
         let records = (published.state.memories + published.state.edges) as usize;
@@ -124,14 +137,25 @@ if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
             || built_at.is_none_or(|at| at < published.purges.last && !is_paused)
         {
             let is_used = schedule.last_read.is_some_and(|at| now < at + UNUSED_AFTER);
- // A branch that nobody has read keeps what it shares with its parent.
- let is_free = state.is_inherited && built_at >= Some(published.purges.last);
- return if is_used { Some(Work::Build) } else { (!is_free).then_some(Work::Drop) }; }
- let is_due = |it: &Version| log.len() > 0 && (it.delta.bytes > DELTA_BYTES_MAX || it.delta.new_vertex_count > NEW_NODES_MAX)
-   || state.is_provisional && !state.is_inherited && it.base.resident_bytes() > PROVISIONAL_BYTES_MAX;
+            // A branch that nobody has read keeps what it shares with its parent.
+            let is_free = state.is_inherited && built_at >= Some(published.purges.last);
+            return if is_used {
+                Some(Work::Build)
+            } else {
+                (!is_free).then_some(Work::Drop)
+            };
+        }
+        let is_due = |it: &Version| {
+            log.len() > 0
+                && (it.delta.bytes > DELTA_BYTES_MAX || it.delta.new_vertex_count > NEW_NODES_MAX)
+                || state.is_provisional
+                    && !state.is_inherited
+                    && it.base.resident_bytes() > PROVISIONAL_BYTES_MAX
+        };
         match &state.latest {
             None => state.was_missed.then_some(Work::Verify),
-            Some(_) if schedule.last_read.is_none() => None, Some(it) if is_due(it) => Some(Work::Build),
+            Some(_) if schedule.last_read.is_none() => None,
+            Some(it) if is_due(it) => Some(Work::Build),
             Some(it) if log.end() - it.progress.position > CHANGES_MIN.get() => Some(Work::CatchUp),
             Some(_) => {
                 state.was_missed = false;

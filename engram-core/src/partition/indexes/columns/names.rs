@@ -23,7 +23,9 @@ impl Name {
     pub(super) const RELATION: Self = Self(6);
     /// The hash slot of a target in another partition.
     pub(super) const SLOT: Self = Self(7);
-    const RESERVED: usize = 8;
+    /// A memory's version.
+    pub(in crate::partition) const VERSION: Self = Self(8);
+    const RESERVED: usize = 9;
     /// Stands for any name that the graph does not use.
     pub(super) const UNUSED: Self = Self(u32::MAX);
 

@@ -119,6 +119,7 @@ impl Row {
         for (key, value) in PropertiesRef::new(&memory.properties, &memory.values).iter() {
             self.push_value(names.intern(Namespace::Graph, key), value);
         }
+        self.push(Name::VERSION, kind::INTEGER, memory.version.0 as i64);
         if !memory.content.is_empty() {
             self.push_bytes(Name::CONTENT, kind::TEXT, memory.content.as_bytes());
         }

@@ -38,6 +38,14 @@ impl<T: Clone> Sparse<T> {
         self.0.get(a)?.as_ref()?[b].as_ref()?[c].as_ref()?[d].as_ref()
     }
 
+    /// Whether it may have one of the 64 keys that differ from this one only in their last bits.
+    #[inline(always)]
+    pub fn has_any_near(&self, key: u32) -> bool {
+        let [a, b, c, _] = path(key);
+        let leaves = self.0.get(a).and_then(|it| it.as_ref()?[b].as_ref());
+        leaves.is_some_and(|it| it[c].is_some() || it[c ^ 1].is_some())
+    }
+
     pub fn entry(&mut self, key: u32) -> &mut Option<T> {
         let [a, b, c, d] = path(key);
         if a >= self.0.len() {

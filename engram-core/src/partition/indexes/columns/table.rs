@@ -7,6 +7,7 @@
 use bytemuck::{Pod, Zeroable};
 use rustc_hash::FxHashMap;
 
+use super::base::NOWHERE;
 use super::names::Name;
 use super::row::{Entry, Row, bytes_at, cell, kind, push_bytes};
 use crate::checkpoint::Array;
@@ -77,18 +78,58 @@ impl Table {
 }
 
 impl<'a> Column<'a> {
-    #[inline(always)]
+    #[inline]
     pub fn get(&self, row: u32) -> Cell<'a> {
-        let (number, bit) = (row / CHUNK_ROWS, 1_u64 << (row % CHUNK_ROWS));
-        let chunk = match self.chunks.get(number.wrapping_sub(self.first) as usize) {
+        self.chunk_of(row)
+            .map_or(Cell::Null, |chunk| self.cell(chunk, chunk.kind, row))
+    }
+
+    /// Reads rows that are all in one chunk into cells that are null so far.
+    #[inline(always)]
+    pub fn read_chunk(&self, rows: &[u32], cells: &mut [Cell<'a>]) {
+        let Some(chunk) = self.chunk_of(rows[0]) else {
+            return;
+        };
+        // The usual kinds get loops of their own.
+        match (rows, chunk.kind) {
+            ([row], kind) => cells[0] = self.cell(chunk, kind, *row),
+            (_, kind::INTEGER) => self.read_rows::<{ kind::INTEGER }>(chunk, rows, cells),
+            (_, kind::FLOAT) => self.read_rows::<{ kind::FLOAT }>(chunk, rows, cells),
+            (_, kind::TEXT) => self.read_rows::<{ kind::TEXT }>(chunk, rows, cells),
+            (_, kind) => cells
+                .iter_mut()
+                .zip(rows)
+                .for_each(|(cell, row)| *cell = self.cell(chunk, kind, *row)),
+        }
+    }
+
+    #[inline(always)]
+    fn read_rows<const KIND: u8>(self, chunk: &Chunk, rows: &[u32], cells: &mut [Cell<'a>]) {
+        let chunk = *chunk;
+        for (cell, row) in cells.iter_mut().zip(rows) {
+            *cell = self.cell(&chunk, KIND, *row);
+        }
+    }
+
+    #[inline(always)]
+    fn chunk_of(&self, row: u32) -> Option<&'a Chunk> {
+        let number = row / CHUNK_ROWS;
+        match self.chunks.get(number.wrapping_sub(self.first) as usize) {
             Some(chunk) if chunk.number == number => Some(chunk),
+            _ if row == NOWHERE => None,
             _ => self.search(number),
-        };
-        let Some(chunk) = chunk.filter(|it| it.present & bit != 0) else {
+        }
+    }
+
+    /// `kind` is that of the chunk.
+    #[inline(always)]
+    fn cell(&self, chunk: &Chunk, mut kind: u8, row: u32) -> Cell<'a> {
+        let bit = 1_u64 << (row % CHUNK_ROWS);
+        if chunk.present & bit == 0 {
             return Cell::Null;
-        };
+        }
         let rank = (chunk.present & (bit - 1)).count_ones() as usize;
-        let (mut kind, mut offset) = (chunk.kind, chunk.offset as usize);
+        let mut offset = chunk.offset as usize;
         if kind == MIXED {
             kind = self.payloads[offset + rank];
             offset += chunk.present.count_ones() as usize;
@@ -112,7 +153,8 @@ pub struct TableBuilder {
     /// By key and group.
     open: FxHashMap<(Name, Name), OpenChunk>,
     /// The room that is left for long values. Further ones stay in their records.
-pub long_bytes: usize, }
+    pub long_bytes: usize,
+}
 
 #[derive(Default)]
 struct ColumnBuilder {
@@ -192,7 +234,8 @@ impl ColumnBuilder {
     /// Returns the position in the heap, unless the table has no room.
     fn store(&mut self, bytes: &[u8], long_bytes: &mut usize) -> Option<i64> {
         if bytes.len() > SHORT_BYTES_MAX {
-            *long_bytes = long_bytes.checked_sub(bytes.len())?; return Some(push_bytes(&mut self.heap, bytes));
+            *long_bytes = long_bytes.checked_sub(bytes.len())?;
+            return Some(push_bytes(&mut self.heap, bytes));
         }
         if let Some(position) = self.dictionary.get(bytes) {
             return Some(*position);

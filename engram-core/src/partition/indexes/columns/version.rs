@@ -7,7 +7,7 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::base::{Base, EdgeCounts, NOWHERE, label_set};
+use super::base::{Base, EdgeCounts, NOWHERE, WINDOW, label_set};
 use super::catch_up::Progress;
 use super::names::{Name, Namespace};
 use super::row::Row;
@@ -17,9 +17,6 @@ use super::table::CHUNK_ROWS;
 use crate::transaction::Heading;
 use crate::types::{EdgeKey, MemoryHash};
 use crate::value::Cell;
-
-/// A shorter list is counted through, which takes no branch, and a longer one is bisected.
-const SHORT_LIST_MAX: usize = 16;
 
 /// Cloning it copies a few pointers for each 32,768 vertices or edges.
 #[derive(Clone)]
@@ -96,14 +93,15 @@ impl<'a> Patched<'a> {
             found.extend_from_slice(&self.stored[..at]);
             self.stored = &self.stored[at + 1..];
         }
-        // Most lists are too short to pay for a call of `memcpy`.
-        self.stored
-            .iter()
-            .chain(self.added)
-            .for_each(|it| found.push(*it));
+        for list in [self.stored, self.added] {
+            if !list.is_empty() {
+                found.extend_from_slice(list);
+            }
+        }
     }
 
     /// Narrows it to a part of its stored list.
+    #[inline]
     pub fn narrow(&mut self, stored: &'a [u32]) {
         let range = stored
             .first()
@@ -116,16 +114,13 @@ impl<'a> Patched<'a> {
 /// The items of an ascending list that lie in a range.
 #[inline(always)]
 fn within(list: &[u32], range: Range<u32>) -> &[u32] {
-    if list.len() > SHORT_LIST_MAX {
-        return &list[list.partition_point(|it| *it < range.start)
-            ..list.partition_point(|it| *it < range.end)];
+    match list {
+        [first, .., last] if range.contains(first) && range.contains(last) => list,
+        _ => {
+            &list[list.partition_point(|it| *it < range.start)
+                ..list.partition_point(|it| *it < range.end)]
+        }
     }
-    let (mut start, mut end) = (0_usize, 0_usize);
-    for item in list {
-        start += usize::from(*item < range.start);
-        end += usize::from(*item < range.end);
-    }
-    &list[start..end]
 }
 
 /// The items of a sorted list that `compare` calls equal.
@@ -186,12 +181,17 @@ impl Version {
     }
 
     /// Compares two vertices by their hashes.
-    #[inline]
+    #[inline(always)]
     pub fn order(&self, a: u32, b: u32) -> Ordering {
         match a.max(b) < self.base.nodes.len() {
             true => a.cmp(&b),
-            false => self.hash(a).cmp(&self.hash(b)),
+            false => self.order_hashes(a, b),
         }
+    }
+
+    #[inline(never)]
+    fn order_hashes(&self, a: u32, b: u32) -> Ordering {
+        self.hash(a).cmp(&self.hash(b))
     }
 
     #[inline(always)]
@@ -279,14 +279,34 @@ impl Version {
         )
     }
 
-    #[inline(always)]
-    pub fn of_type<'a>(&self, mut edges: Patched<'a>, kind: Name) -> Patched<'a> {
+    fn of_type<'a>(&self, mut edges: Patched<'a>, kind: Name) -> Patched<'a> {
         edges.stored = within(edges.stored, self.base.edges_of(kind));
         if !edges.added.is_empty() || !edges.removed.is_empty() {
             edges.narrow(edges.stored);
             edges.added = equal_range(edges.added, |it| self.kind(it).cmp(&kind));
         }
         edges
+    }
+
+    /// As [`Lists::window`](super::base::Lists::window), for the edges of a vertex at which none has changed.
+    #[inline(always)]
+    pub fn window(
+        &self,
+        (vertex, heading): (u32, Heading),
+        edges: &Range<u32>,
+    ) -> Option<(&[u32; WINDOW], usize)> {
+        match self.delta.adjacency[heading as usize].get(vertex) {
+            Some(_) => None,
+            None => self.base.adjacency[heading as usize].window(vertex, edges),
+        }
+    }
+
+    #[inline(always)]
+    pub fn typed_edges(&self, from: (u32, Heading), kind: Name) -> Patched<'_> {
+        match self.window(from, &self.base.edges_of(kind)) {
+            Some((window, len)) => Patched::new(&window[..len], None),
+            None => self.of_type(self.edges(from.0, from.1), kind),
+        }
     }
 
     /// The types that may occur among the edges of a vertex, each once.
@@ -306,10 +326,20 @@ impl Version {
     /// The edges of a type from one vertex to another.
     #[inline]
     pub fn between(&self, [source, target]: [u32; 2], kind: Name) -> Patched<'_> {
-        let mut edges = self.of_type(self.edges(source, Heading::Out), kind);
+        let mut edges = self.typed_edges((source, Heading::Out), kind);
         let compare = |edge| self.order(self.other_end(edge, Heading::Out), target);
-        edges.narrow(equal_range(edges.stored, compare));
-        edges.added = equal_range(edges.added, compare);
+        // The stored edges of one source and type have consecutive numbers.
+        let targets = &self.base.ends[1][edges.stored.first().map_or(0, |it| *it as usize)..]
+            [..edges.stored.len()];
+        let first = targets.partition_point(|it| self.order(*it, target).is_lt());
+        let len = match targets.get(first) == Some(&target) {
+            true => targets[first..].partition_point(|it| *it == target),
+            false => 0,
+        };
+        edges.narrow(&edges.stored[first..first + len]);
+        if !edges.added.is_empty() {
+            edges.added = equal_range(edges.added, compare);
+        }
         edges
     }
 

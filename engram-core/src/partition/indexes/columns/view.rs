@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
+use super::base::WINDOW;
 use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::EdgeSample;
 use super::sparse::Sparse;
-use super::table::Column;
+use super::table::{CHUNK_ROWS, Column};
 use super::version::{Patched, Version};
 use crate::edges::decayed;
 use crate::partition::PartitionView;
@@ -34,11 +35,17 @@ fn gather<'a>(
     rows: &[u32],
     key: Name,
 ) -> Vec<Cell<'a>> {
-    let mut cells = vec![Cell::Null; rows.len()];
-    for (cell, row) in cells.iter_mut().zip(rows) {
-        match changed.get(*row) {
-            Some(changed) => *cell = changed.get(key),
-            None => *cell = column.get(*row),
+    let (mut cells, mut start) = (vec![Cell::Null; rows.len()], 0);
+    for run in rows.chunk_by(|a, b| a / CHUNK_ROWS == b / CHUNK_ROWS) {
+        let cells = &mut cells[start..];
+        start += run.len();
+        column.read_chunk(run, cells);
+        if changed.has_any_near(run[0]) {
+            for (cell, row) in cells.iter_mut().zip(run) {
+                if let Some(changed) = changed.get(*row) {
+                    *cell = changed.get(key);
+                }
+            }
         }
     }
     cells
@@ -57,6 +64,11 @@ impl ColumnView {
             decay: view.state.config.decay,
             now_millis: view.now_millis,
         }
+    }
+
+    /// The same version without a scope.
+    pub(in crate::partition) fn unscoped(&self, view: &PartitionView) -> Self {
+        Self::new(Arc::clone(&self.version), view, None)
     }
 
     /// The number of a label, a type or a key, whether or not the graph uses it.
@@ -89,7 +101,7 @@ impl ColumnView {
         self.version.hash(vertex)
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn has_label(&self, vertex: u32, label: Name) -> bool {
         self.version.has_label(vertex, label)
     }
@@ -134,16 +146,18 @@ impl ColumnView {
         members.narrow(&members.stored[behind(members.stored)..]);
         let fits = |node: &u32| others.iter().all(|it| self.has_label(*node, *it));
         let mut found = Vec::with_capacity(limit.min(members.len()));
-        for node in members.stored {
-            if found.len() == limit {
-                break;
-            }
-            match members.removed.split_first() {
-                Some((removed, rest)) if removed == node => members.removed = rest,
-                _ if fits(node) => found.push(*node),
-                _ => {}
+        let mut rest = members.stored;
+        while found.len() < limit && !rest.is_empty() {
+            let (mut part, start) = (members, found.len());
+            part.added = &[];
+            part.narrow(&rest[..rest.len().min(limit)]);
+            rest = &rest[part.stored.len()..];
+            part.append_to(&mut found);
+            if !others.is_empty() {
+                found.extract_if(start.., |it| !fits(it)).for_each(drop);
             }
         }
+        found.truncate(limit);
         let (stored, last) = (
             found.len(),
             found.last().copied().filter(|_| found.len() == limit),
@@ -209,7 +223,7 @@ impl ColumnView {
     }
 
     /// The end that an edge leads to when it is followed with this heading.
-    #[inline]
+    #[inline(always)]
     pub fn other_end(&self, edge: u32, heading: Heading) -> u32 {
         self.version.other_end(edge, heading)
     }
@@ -246,7 +260,6 @@ impl ColumnView {
 
     /// Appends the edges at a vertex, whatever has become of their other end. They come in the order of that end, then
     /// of their relation.
-    #[inline(always)]
     pub fn all_edges(
         &self,
         (vertex, heading): (u32, Heading),
@@ -254,14 +267,16 @@ impl ColumnView {
         found: &mut Vec<u32>,
     ) {
         let (version, start) = (&*self.version, found.len());
-        let edges = version.edges(vertex, heading);
+        let mut is_sorted = types.len() == 1;
         if types.is_empty() {
-            edges.append_to(found);
+            version.edges(vertex, heading).append_to(found);
         }
         for kind in types {
-            version.of_type(edges, *kind).append_to(found);
+            let edges = version.typed_edges((vertex, heading), *kind);
+            edges.append_to(found);
+            is_sorted &= edges.added.is_empty();
         }
-        if types.len() != 1 || !edges.added.is_empty() {
+        if !is_sorted {
             self.sort_edges(&mut found[start..], heading);
         }
     }
@@ -271,7 +286,6 @@ impl ColumnView {
     }
 
     /// As [`Self::all_edges`], but only the edges whose other end the view shows.
-    #[inline(always)]
     pub fn edges(&self, from: (u32, Heading), types: &[Name], found: &mut Vec<u32>) {
         let start = found.len();
         self.all_edges(from, types, found);
@@ -294,16 +308,52 @@ impl ColumnView {
     }
 
     /// How many edges [`Self::edges`] finds, if that is known without visiting them.
-    #[inline]
-    pub fn degree(&self, (vertex, heading): (u32, Heading), types: &[Name]) -> Option<usize> {
-        let edges = self.version.edges(vertex, heading);
-        self.shows_ends(types).then(|| match types {
-            [] => edges.len(),
-            _ => types
-                .iter()
-                .map(|it| self.version.of_type(edges, *it).len())
-                .sum(),
-        })
+    #[inline(always)]
+    pub fn degree(&self, from: (u32, Heading), types: &[Name]) -> Option<usize> {
+        if !self.shows_ends(types) {
+            return None;
+        }
+        let mut degree = if types.is_empty() {
+            self.version.edges(from.0, from.1).len()
+        } else {
+            0
+        };
+        for kind in types {
+            degree += self.version.typed_edges(from, *kind).len();
+        }
+        Some(degree)
+    }
+
+    /// As [`Self::edges`] for `vertices[next..]`, until it has found `enough`. For each edge, `origins` gets the position
+    /// of its vertex. Returns the position of the first vertex that is left.
+    pub fn expand(
+        &self,
+        (vertices, mut next): (&[u32], usize),
+        (heading, types): (Heading, &[Name]),
+        enough: usize,
+        [origins, found]: [&mut Vec<u32>; 2],
+    ) -> usize {
+        let range = match types {
+            [only] if self.shows_ends(types) => Some(self.version.base.edges_of(*only)),
+            _ => None,
+        };
+        while next < vertices.len() && found.len() < enough {
+            let from = (vertices[next], heading);
+            if let Some(range) = &range
+                && let Some((window, len)) = self.version.window(from, range)
+            {
+                let end = found.len() + len;
+                found.extend_from_slice(window);
+                found.truncate(end);
+                origins.extend_from_slice(&[next as u32; WINDOW]);
+                origins.truncate(end);
+            } else {
+                self.edges(from, types, found);
+                origins.resize(found.len(), next as u32);
+            }
+            next += 1;
+        }
+        next
     }
 
     /// At least the types of the edges at a vertex.
@@ -323,7 +373,9 @@ impl ColumnView {
         for kind in types.iter().chain(&any) {
             self.version.between(ends, *kind).append_to(found);
         }
-        self.sort_edges(&mut found[start..], Heading::Out);
+        if found.len() > start + 1 {
+            self.sort_edges(&mut found[start..], Heading::Out);
+        }
     }
 
     /// The edges between nodes that the view shows, if their number is known without visiting them.

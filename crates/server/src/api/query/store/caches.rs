@@ -1,9 +1,10 @@
 //! The handles of a transaction, which last as long as it does, and what it has read, which it can read again.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use engram_core::partition::{ColumnView, Name};
-use engram_core::transaction::Heading;
+use engram_core::transaction::{Heading, Lookup};
 use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
@@ -390,6 +391,8 @@ pub struct Caches {
     /// By type: whether its relationships are looked up in an index.
     pub is_large: FxHashMap<Token, bool>,
     pub samples: FxHashMap<(Option<Token>, Heading), Arc<Sample>>,
+    /// The lookups that were last counted.
+    pub counts: VecDeque<(Lookup, u64)>,
     pub schema: Option<Arc<Schema>>,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,
@@ -403,7 +406,7 @@ pub struct Caches {
 impl Caches {
     /// Drops what is not counted in `bytes`, or would slow later statements.
     pub fn end_statement(&mut self) {
-        (self.by_value, self.floods) = Default::default();
+        (self.by_value, self.floods, self.counts) = Default::default();
         if self.type_lists.len() > TYPE_LISTS_KEPT {
             self.type_lists.clear();
             self.trim(0);

@@ -5,7 +5,6 @@
 
 use std::cell::{Ref, RefCell};
 
-
 use engram_core::partition::{ColumnView, Name};
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::Heading;
@@ -20,7 +19,6 @@ use super::caches::{
 };
 use super::observed::Read;
 use super::relationships::headings;
-
 
 /// The columns whose positions are the handles of a transaction.
 pub struct Direct {
@@ -42,7 +40,6 @@ impl Direct {
         }
     }
 }
-
 
 /// The value of a key that a node has no stored property under.
 fn node_field(view: &ColumnView, node: u32, key: Token) -> Cell<'_> {
@@ -111,7 +108,10 @@ impl EngineStore {
         self.observe_read(Read::Node(node));
         let read = |view: &ColumnView, vertex, name| match view.node_cell(vertex, name) {
             Cell::Null if key == ID_TOKEN => self.indexed_element_id(node).map(Value::from),
-            Cell::Null => self.decoded.borrow_mut().value_of(node_field(view, vertex, key)),
+            Cell::Null => self
+                .decoded
+                .borrow_mut()
+                .value_of(node_field(view, vertex, key)),
             // A scope sees other ids in the marks of a document.
             Cell::Encoded(_)
                 if **self.handles.borrow().name(key) == *PROPERTY && self.scope().is_some() =>
@@ -143,7 +143,10 @@ impl EngineStore {
     ) -> Result<Option<Value>> {
         self.observe_read(Read::Relationship(relationship));
         let read = |view: &ColumnView, edge, name| match view.edge_cell(edge, name) {
-            Cell::Null => self.decoded.borrow_mut().value_of(edge_field(view, edge, key)),
+            Cell::Null => self
+                .decoded
+                .borrow_mut()
+                .value_of(edge_field(view, edge, key)),
             cell => self.decoded.borrow_mut().value_of(cell),
         };
         if let Some(direct) = &self.direct {
@@ -274,6 +277,19 @@ impl Columns for EngineStore {
     ) -> usize {
         let (view, types) = (&self.lent().view, self.types_in(self.lent(), way.types));
         let (edges, is_observing) = (&mut found.relationships, self.is_observing());
+        if let ([heading], false) = (headings(way.direction), is_observing) {
+            next = view.expand(
+                (nodes, next),
+                (*heading, &types),
+                enough,
+                [&mut found.origins, edges],
+            );
+            let new = edges[found.nodes.len()..].iter();
+            found
+                .nodes
+                .extend(new.map(|it| view.other_end(*it, *heading)));
+            return next;
+        }
         while next < nodes.len() && edges.len() < enough {
             let node = nodes[next];
             for (turn, &heading) in headings(way.direction).iter().enumerate() {
@@ -295,6 +311,40 @@ impl Columns for EngineStore {
                     found.origins.push(next as u32);
                     found.nodes.push(view.other_end(*edge, heading));
                 }
+            }
+            next += 1;
+        }
+        next
+    }
+
+    fn expand_into(
+        &self,
+        [nodes, others]: [&[u32]; 2],
+        mut next: usize,
+        way: Way<'_>,
+        enough: usize,
+        found: &mut Expansion,
+    ) -> usize {
+        let (view, types) = (&self.lent().view, self.types_in(self.lent(), way.types));
+        while next < nodes.len() && found.nodes.len() < enough {
+            let (node, other) = (nodes[next], others[next]);
+            let turns = if node.max(other) == NO_HANDLE {
+                0
+            } else {
+                1 + usize::from(node != other)
+            };
+            for heading in headings(way.direction).iter().take(turns) {
+                let ends = if *heading == Heading::Out {
+                    [node, other]
+                } else {
+                    [other, node]
+                };
+                self.observe_read(Read::Between(ends.map(|it| NodeId(it.into()))));
+                view.edges_between(ends, &types, &mut found.relationships);
+            }
+            for _ in found.nodes.len()..found.relationships.len() {
+                found.origins.push(next as u32);
+                found.nodes.push(other);
             }
             next += 1;
         }

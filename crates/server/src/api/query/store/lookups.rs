@@ -20,6 +20,7 @@ use crate::api::memories::cypher_values::plain_scalar;
 const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
 const COLUMN_PAGE_NODES: usize = 4 << 10;
+const COUNTS_KEPT: usize = 16;
 
 fn end_of(bound: &Bound<Value>) -> Option<Stored> {
     match bound {
@@ -97,7 +98,15 @@ impl EngineStore {
     }
 
     pub(super) fn count(&self, lookup: Lookup) -> Result<u64> {
-        self.sum(&GraphQuestion::Count(lookup))
+        // An expansion asks again at each hub, and a common value is costly to count.
+        if let Some((_, count)) = self.caches.borrow().counts.iter().find(|it| it.0 == lookup) {
+            return Ok(*count);
+        }
+        let count = self.sum(&GraphQuestion::Count(lookup.clone()))?;
+        let counts = &mut self.caches.borrow_mut().counts;
+        counts.truncate(COUNTS_KEPT - 1);
+        counts.push_front((lookup, count));
+        Ok(count)
     }
 
     fn sum(&self, question: &GraphQuestion) -> Result<u64> {

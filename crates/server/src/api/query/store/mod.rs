@@ -5,7 +5,8 @@
 mod by_value;
 mod caches;
 mod columns;
-mod decoded; mod estimates;
+mod decoded;
+mod estimates;
 mod lookups;
 mod nodes;
 mod observed;
@@ -27,9 +28,9 @@ use engram_cypher::store::{
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 
-use self::decoded::Decoded;
 use self::caches::{Caches, Handles};
 use self::columns::Direct;
+use self::decoded::Decoded;
 use self::observed::Observed;
 pub use self::regions::Region;
 pub use self::warm::WarmCaches;
@@ -60,7 +61,8 @@ pub struct EngineStore {
     pub link: Link,
     snapshot: RefCell<Snapshot>,
     direct: Option<Direct>,
-    decoded: RefCell<Decoded>, has_begun: bool,
+    decoded: RefCell<Decoded>,
+    has_begun: bool,
     handles: RefCell<Handles>,
     caches: RefCell<Caches>,
     /// `None` in a transaction that cannot write.
@@ -75,7 +77,8 @@ impl EngineStore {
             link,
             snapshot: RefCell::new(snapshot),
             direct: None,
-            decoded: RefCell::default(), has_begun: false,
+            decoded: RefCell::default(),
+            has_begun: false,
             handles: RefCell::default(),
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
@@ -125,9 +128,11 @@ impl EngineStore {
     }
 
     /// Between the statements of a transaction.
-    pub fn rest(&self) { self.decoded.take();
+    pub fn rest(&self) {
+        self.decoded.take();
         let mut caches = self.caches.borrow_mut();
         caches.trim(RESTING_CACHE_BYTES);
+        caches.counts.clear();
         (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
     }
 
@@ -155,7 +160,8 @@ impl EngineStore {
     }
 
     pub fn forget_reads(&self) {
-        self.caches.take(); self.decoded.take();
+        self.caches.take();
+        self.decoded.take();
         self.handles.borrow_mut().forget_labels();
         self.observed.iter().for_each(|it| drop(it.take()));
     }

@@ -34,7 +34,8 @@ pub enum Read {
 
 #[derive(Default)]
 pub struct Observed {
-    by_handle: Vec<Read>, known_by_handle: FxHashSet<Read>,
+    by_handle: Vec<Read>,
+    known_by_handle: FxHashSet<Read>,
     /// The labels that an observed lookup has shown on a node. Testing one is no further read.
     found_labels: FxHashSet<(NodeId, Token)>,
     /// The labels of which all nodes were looked up.
@@ -71,7 +72,8 @@ impl Observed {
     }
 
     fn add_read(&mut self, read: Read, edges: usize) {
-        if !self.is_full() && self.known_by_handle.insert(read) { self.by_handle.push(read);
+        if !self.is_full() && self.known_by_handle.insert(read) {
+            self.by_handle.push(read);
             self.grow(MEMORY_READ_BYTES + edges * EDGE_WORK_BYTES);
         }
     }
