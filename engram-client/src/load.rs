@@ -3,6 +3,8 @@
 //! One stream to one node. It is not taken up again when it breaks: the same rows under the same id
 //! are, as a new load, which fills what the first one has not.
 
+mod direct;
+
 use std::time::Duration;
 
 use engram_proto::v1::bulk_load_progress::Phase;
@@ -40,6 +42,10 @@ impl SpaceClient {
     /// See [`Error`]: when no node takes it. That the space is not empty is said to the first
     /// [`BulkLoad::send`] that hears of it.
     pub async fn bulk_load(&self, id: [u8; 16]) -> Result<BulkLoad, Error> {
+        self.begin_load(&id).await
+    }
+
+    async fn begin_load(&self, id: &[u8]) -> Result<BulkLoad, Error> {
         let deadline = Deadline::after(self.client.settings.deadline);
         let mut attempt = 0;
         loop {
@@ -66,7 +72,7 @@ impl SpaceClient {
 
     async fn open_load(
         &self,
-        id: [u8; 16],
+        id: &[u8],
         target: &Target,
         deadline: Deadline,
     ) -> Result<BulkLoad, Error> {
@@ -108,15 +114,7 @@ impl BulkLoad {
         memories: Vec<v1::Memory>,
         edges: Vec<v1::ImportEdge>,
     ) -> Result<(), Error> {
-        let part = v1::BulkLoadPart {
-            memories,
-            edges,
-            ..Default::default()
-        };
-        self.push(part).await.map_err(|error| Error {
-            outcome: Outcome::NotApplied,
-            ..error
-        })
+        self.send_with(memories, edges, &[]).await
     }
 
     /// What the node said last.

@@ -27,6 +27,16 @@ impl Properties {
         properties
     }
 
+    /// The properties of a new edge.
+    pub fn written(sequence: Sequence, values: Values) -> Self {
+        let entries = values.into_iter();
+        Self(
+            entries
+                .map(|(key, value)| (key, (sequence, value)))
+                .collect(),
+        )
+    }
+
     pub fn is_inherited(&self) -> bool {
         self.0.values().all(|(written, _)| *written == Sequence(0))
     }

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use super::arena::Arena;
-use super::names::Names;
-use super::rows::{Bucket, EdgeRow, InRow, MemoryRow};
+use super::names::{Handle, Names};
+use super::rows::{Bucket, EdgeRow, InRow, MemoryRow, PropertyRow};
 use super::{Loader, rows};
 use crate::command::{Load, LoadId};
+use crate::partition::ENTRIES_PER_RECORD;
 use crate::storage::{Storage, StorageError, TableRef};
-use crate::types::{Hlc, PartitionId, Relation};
+use crate::types::{ClientId, Hlc, PartitionId, Relation};
 
 /// Runs with fewer rows are joined with the next, so that a small load has few tables.
 const JOB_ROWS_MIN: usize = 1 << 18;
@@ -30,18 +31,37 @@ pub(super) struct Shared {
     /// The place in it of each number.
     pub relation_places: Vec<u32>,
     pub records: Arena,
+    /// Present if the load is recorded in history.
+    pub writer: Option<ClientId>,
+    /// The ids of the memories, sorted by handle. Empty unless the load is recorded.
+    pub memories: Vec<Handle>,
 }
 
 enum Work {
     Memories(Vec<MemoryRow>),
     Edges(Vec<EdgeRow>),
     EdgesIn(Vec<InRow>),
+    Properties(Vec<PropertyRow>),
+}
+
+impl Work {
+    /// The positions that it may take in the change log, in whole records. Unused ones stay empty.
+    fn log_positions(&self) -> usize {
+        let rows = match self {
+            Self::Memories(rows) => rows.len(),
+            Self::Edges(rows) => rows.len(),
+            Self::EdgesIn(_) | Self::Properties(_) => 0,
+        };
+        rows.next_multiple_of(ENTRIES_PER_RECORD.get())
+    }
 }
 
 /// One run of keys. Jobs can run at once, on any threads.
 pub struct LoadJob {
     shared: Arc<Shared>,
     work: Work,
+    /// The position of its first entry in the change log.
+    log_start: usize,
 }
 
 /// What came of a job.
@@ -73,7 +93,15 @@ impl SealedLoad {
         let (relations, relation_places) = loader.relations.in_order();
         let mut names = loader.names;
         names.seal();
+        let mut memories = Vec::new();
+        if loader.writer.is_some() {
+            let rows = loader.buckets.iter().flat_map(|it| &it.memories);
+            memories.extend(rows.map(|row| row.name));
+            memories.sort_unstable();
+        }
         let shared = Arc::new(Shared {
+            writer: loader.writer,
+            memories,
             partition: loader.partition,
             stamp: loader.stamp,
             names,
@@ -82,17 +110,28 @@ impl SealedLoad {
             records: loader.records,
         });
         let mut buckets: [Bucket; rows::BUCKETS] = loader.buckets;
+        // Watchers see the memories before the edges that join them.
+        let memories = buckets
+            .iter_mut()
+            .map(|it| std::mem::take(&mut it.memories));
+        let mut work = joined(memories, Work::Memories);
         let edges = buckets.iter_mut().map(|it| std::mem::take(&mut it.edges));
-        let mut work = joined(edges, Work::Edges);
+        work.append(&mut joined(edges, Work::Edges));
         let edges_in = buckets
             .iter_mut()
             .map(|it| std::mem::take(&mut it.edges_in));
         work.append(&mut joined(edges_in, Work::EdgesIn));
-        let memories = buckets.into_iter().map(|it| it.memories);
-        work.append(&mut joined(memories, Work::Memories));
-        let jobs = work.into_iter().map(|work| LoadJob {
-            shared: Arc::clone(&shared),
-            work,
+        let properties = buckets.into_iter().map(|it| it.properties);
+        work.append(&mut joined(properties, Work::Properties));
+        let mut log_end = 0;
+        let jobs = work.into_iter().map(|work| {
+            let log_start = log_end;
+            log_end += work.log_positions();
+            LoadJob {
+                shared: Arc::clone(&shared),
+                work,
+                log_start,
+            }
         });
         let jobs: Vec<LoadJob> = jobs.collect();
         let count = jobs.len();
@@ -140,14 +179,15 @@ impl LoadJob {
     /// Writes the tables: seconds of work.
     ///
     /// # Errors
-    /// When storage fails. Tables that were written before stay.
+    /// When storage fails, or rows of one memory or edge cannot be combined. Tables that were written before stay.
     ///
     /// # Durability
     /// The tables are on disk when this returns.
     pub fn run(self, storage: &dyn Storage) -> Result<LoadPart, StorageError> {
         match self.work {
-            Work::Memories(rows) => self.shared.write_memories(storage, rows),
-            Work::Edges(rows) => self.shared.write_edges(storage, rows),
+            Work::Memories(rows) => self.shared.write_memories(storage, rows, self.log_start),
+            Work::Edges(rows) => self.shared.write_edges(storage, rows, self.log_start),
+            Work::Properties(rows) => self.shared.write_properties(storage, rows),
             Work::EdgesIn(rows) => self.shared.write_edges_in(storage, rows),
         }
     }

@@ -7,11 +7,13 @@
 //! The node that loads a partition pushes rows, seals, runs the jobs on as many threads as it has and
 //! proposes their sum. What must hold: the tables hold exactly the records, and the sum the digests,
 //! that `RestoreMemory` and `RestoreEdge` of the same rows would leave at [`LOAD_SEQUENCE`]. A memory
-//! that comes twice is as it came last; evidence for one edge adds up.
+//! that comes twice is as it came last; evidence for one edge adds up, and its properties merge.
 
 mod arena;
+mod history;
 mod jobs;
 mod names;
+mod properties;
 mod relations;
 mod rows;
 mod runs;
@@ -19,11 +21,12 @@ mod runs;
 use self::arena::Arena;
 use self::names::{Handle, Names};
 use self::relations::Relations;
-use self::rows::{BUCKETS, Bucket, EdgeRow, InRow, MemoryRow, bucket};
+use self::rows::{BUCKETS, Bucket, EdgeRow, InRow, MemoryRow, PropertyRow, bucket};
 use crate::command::{Expected, Remember};
 use crate::partition;
 use crate::types::{
-    HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, SlotRange, Unit,
+    ClientId, HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, SlotRange,
+    Unit, Values,
 };
 
 pub use crate::partition::transfer::load::LOAD_SEQUENCE;
@@ -64,11 +67,14 @@ pub struct Loader {
     bytes_max: usize,
     names: Names,
     relations: Relations,
-    /// Encoded memories.
+    /// Present if the load is recorded in history.
+    writer: Option<ClientId>,
+    /// Encoded memories and edge properties.
     records: Arena,
     buckets: [Bucket; BUCKETS],
     memory_rows: usize,
     edge_rows: usize,
+    property_rows: usize,
 }
 
 impl Loader {
@@ -86,7 +92,17 @@ impl Loader {
             buckets: std::array::from_fn(|_| Bucket::default()),
             memory_rows: 0,
             edge_rows: 0,
+            property_rows: 0,
+            writer: None,
         }
+    }
+
+    /// Records the load in history as one write by `writer` (ADR 0059). Every replica must run 0.4.
+    /// A job then fails if a memory comes twice, because history would lack its earlier version.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn recorded(self, writer: Option<ClientId>) -> Self {
+        Self { writer, ..self }
     }
 
     /// Takes a memory, in the place of an earlier one with its id, and the edges that it carries.
@@ -139,6 +155,15 @@ impl Loader {
     /// # Errors
     /// See [`LoadRefusal`]; nothing was taken.
     pub fn edge(&mut self, edge: LoadEdge<'_>) -> Result<(), LoadRefusal> {
+        self.edge_with(edge, Values::new())
+    }
+
+    /// As [`Self::edge`], with properties that the caller has checked. Every replica must run 0.4.
+    ///
+    /// # Errors
+    /// See [`LoadRefusal`]; nothing was taken.
+    #[doc(hidden)]
+    pub fn edge_with(&mut self, edge: LoadEdge<'_>, values: Values) -> Result<(), LoadRefusal> {
         MemoryId::check(edge.from)?;
         MemoryId::check(edge.to)?;
         self.check_owner(edge.from)?;
@@ -155,6 +180,12 @@ impl Loader {
         let row = InRow { from, to, relation };
         self.buckets[bucket(to_hash)].edges_in.push(row);
         self.edge_rows += 1;
+        if !values.is_empty() {
+            let record = self.records.push(&properties::encode(values));
+            let row = PropertyRow { edge: row, record };
+            self.buckets[bucket(from_hash)].properties.push(row);
+            self.property_rows += 1;
+        }
         Ok(())
     }
 
@@ -166,6 +197,7 @@ impl Loader {
             + self.records.bytes()
             + self.memory_rows * size_of::<MemoryRow>()
             + self.edge_rows * (size_of::<EdgeRow>() + size_of::<InRow>())
+            + self.property_rows * size_of::<PropertyRow>()
     }
 
     /// Ends the rows, and hands them out as work.

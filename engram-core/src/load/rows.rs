@@ -40,6 +40,13 @@ pub struct InRow {
     pub relation: u32,
 }
 
+/// The encoded properties of one observation. The later of two has the later place.
+#[derive(Clone, Copy)]
+pub struct PropertyRow {
+    pub edge: InRow,
+    pub record: Place,
+}
+
 const WC_IS_ONE: u32 = 1 << 31;
 const C_IS_ONE: u32 = 1 << 30;
 const _: () = assert!(RELATIONS_MAX <= C_IS_ONE);
@@ -84,6 +91,8 @@ pub struct Bucket {
     pub memories: Vec<MemoryRow>,
     /// By the source.
     pub edges: Vec<EdgeRow>,
+    /// By the source.
+    pub properties: Vec<PropertyRow>,
     /// By the target.
     pub edges_in: Vec<InRow>,
 }

@@ -11,21 +11,23 @@ use super::names::{Handle, Names};
 use super::rows::{EdgeRow, InRow, MemoryRow};
 use crate::command::EvidenceSums;
 use crate::edges::{self, EdgeState, FoldMark};
+use crate::history::Subject;
 use crate::keys;
 use crate::limits::TABLE_BYTES_MAX;
 use crate::partition;
 use crate::planted;
 use crate::storage::{Family, Storage, StorageError, TableRef};
+use crate::types::EdgeKey;
 
 /// An id in the order of hashes.
 #[derive(Clone, Copy)]
-struct Ranked {
+pub struct Ranked {
     first_bits: u64,
-    name: Handle,
+    pub name: Handle,
 }
 
 impl Ranked {
-    fn new(names: &Names, name: Handle) -> Self {
+    pub fn new(names: &Names, name: Handle) -> Self {
         let [a, b, c, d, e, f, g, h, ..] = names.get(name).hash.0;
         Self {
             first_bits: u64::from_be_bytes([a, b, c, d, e, f, g, h]),
@@ -43,28 +45,28 @@ impl Ranked {
 }
 
 /// An edge by the two ids in the order of their keys, then the place of its relation.
-struct RankedEdge<T> {
-    first: Ranked,
-    second: Ranked,
-    relation: u32,
-    row: T,
+pub struct RankedEdge<T> {
+    pub first: Ranked,
+    pub second: Ranked,
+    pub relation: u32,
+    pub row: T,
 }
 
 impl<T> RankedEdge<T> {
-    fn cmp(&self, other: &Self, names: &Names) -> Ordering {
+    pub fn cmp(&self, other: &Self, names: &Names) -> Ordering {
         let first = self.first.cmp(&other.first, names);
         let ids = first.then_with(|| self.second.cmp(&other.second, names));
         ids.then_with(|| self.relation.cmp(&other.relation))
     }
 
-    fn is_same_edge(&self, other: &Self) -> bool {
+    pub fn is_same_edge(&self, other: &Self) -> bool {
         let key = |edge: &Self| (edge.first.name, edge.second.name, edge.relation);
         key(self) == key(other)
     }
 }
 
 /// Writes one record for each row into as many tables as they need. `encode` replaces the last key and value.
-fn write<T>(
+pub fn write<T>(
     storage: &dyn Storage,
     family: Family,
     rows: impl Iterator<Item = T>,
@@ -89,11 +91,29 @@ fn write<T>(
     Ok(tables)
 }
 
+/// The error for rows that only the log can store faithfully.
+pub fn unfit(reason: impl std::fmt::Display) -> StorageError {
+    StorageError::Table {
+        what: "the rows of a load".into(),
+        reason: reason.to_string(),
+    }
+}
+
 impl Shared {
+    /// The key of an edge that is ranked by its source.
+    pub fn key_of<T>(&self, edge: &RankedEdge<T>) -> EdgeKey {
+        EdgeKey {
+            from: self.names.get(edge.first.name).hash,
+            to: self.names.get(edge.second.name).hash,
+            relation: self.relations[edge.relation as usize].clone(),
+        }
+    }
+
     pub fn write_memories(
         &self,
         storage: &dyn Storage,
         rows: Vec<MemoryRow>,
+        log_start: usize,
     ) -> Result<LoadPart, StorageError> {
         let names = &self.names;
         let ranked = |row: MemoryRow| (Ranked::new(names, row.name), row);
@@ -103,26 +123,36 @@ impl Shared {
             a.cmp(b, names)
                 .then_with(|| b_row.record.cmp(&a_row.record))
         });
+        let given = rows.len();
         rows.dedup_by_key(|(_, row)| row.name);
+        if self.writer.is_some() && rows.len() < given {
+            return Err(unfit("a memory comes twice"));
+        }
         let (run, mut memory_digest) = (rows.iter().map(|(_, row)| row), 0_u128);
         let tables = write(storage, Family::Memories, run, |row, key, value| {
             *key = keys::memory(self.partition, names.get(row.name).hash);
             value.clear();
             value.extend_from_slice(self.records.get(row.record));
-            memory_digest = memory_digest.wrapping_add(partition::memory_digest(key, value));
+            memory_digest = memory_digest.wrapping_add(partition::record_digest(key, value));
         })?;
-        Ok(LoadPart {
+        let mut part = LoadPart {
             tables,
             memories: rows.len() as u64,
             memory_digest,
             ..LoadPart::default()
-        })
+        };
+        let subjects = rows
+            .iter()
+            .map(|(_, row)| Subject::Memory(names.get(row.name).hash));
+        self.write_log(storage, subjects, log_start, &mut part)?;
+        Ok(part)
     }
 
     pub fn write_edges(
         &self,
         storage: &dyn Storage,
         rows: Vec<EdgeRow>,
+        log_start: usize,
     ) -> Result<LoadPart, StorageError> {
         let names = &self.names;
         let ranked = |row: EdgeRow| RankedEdge {
@@ -150,12 +180,17 @@ impl Shared {
             edge_digest = edge_digest.wrapping_add(digest);
             count += 1;
         })?;
-        Ok(LoadPart {
+        let mut part = LoadPart {
             tables,
             edges: count,
             edge_digest,
             ..LoadPart::default()
-        })
+        };
+        rows.dedup_by(|a, b| a.is_same_edge(b));
+        let subjects = rows.iter().map(|edge| Subject::Edge(self.key_of(edge)));
+        self.write_log(storage, subjects, log_start, &mut part)?;
+        self.write_undos(storage, &rows, &mut part)?;
+        Ok(part)
     }
 
     /// All that the rows of one edge say of it.

@@ -234,7 +234,7 @@ impl Partition {
             }
             PartitionCommand::Fold { frontier, edges } => step.fold(frontier, edges)?,
             PartitionCommand::Mark { mark: id } => mark = Some(*id),
-            PartitionCommand::Load(load) => outcomes.push((0, self.take_load(&mut step, load))),
+            PartitionCommand::Load(load) => outcomes.push((0, self.take_load(&mut step, load)?)),
             PartitionCommand::Renew => applier.renew(&mut step),
             PartitionCommand::Reembed(command) => {
                 if !step.follow_reembed(command)? {
@@ -306,8 +306,7 @@ impl Partition {
         let state = keys::encode(&*last.state);
         batch.put(Family::Metadata, keys::state(self.id), state);
         let mut loaded = None;
-        if let Some(loading) = &last.changes.load {
-            self.ingest(loading)?;
+        if last.changes.load.is_some() {
             loaded = Some(Attributes::read(&*self.storage, self.id)?);
             durability = Durability::Sync;
         }

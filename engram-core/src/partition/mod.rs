@@ -63,6 +63,7 @@ pub use history::{
     AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergeGrowth,
     MergedSide, PlanPage, RestorePin,
 };
+pub(crate) use history::{loaded_changes, loaded_undo};
 #[doc(hidden)]
 pub use indexes::columns::{ColumnView, EdgeSample, Name};
 pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};
@@ -85,6 +86,7 @@ pub use reads::view::{
     PartitionView, ReadError,
 };
 pub use records::ConflictRecord;
+pub(crate) use records::history::ENTRIES_PER_RECORD;
 pub use records::requests::RequestBounds;
 pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
@@ -95,7 +97,7 @@ pub use transaction::{
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
-pub(crate) use transfer::load::{loaded_memory, memory_digest};
+pub(crate) use transfer::load::{loaded_memory, record_digest};
 pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 
 use self::checkpoint::Checkpoints;

@@ -762,11 +762,19 @@ async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress,
         };
         std::iter::repeat_n(observed, times)
     };
-    let mut loading = to.bulk_load(load.id).await?;
+    // Half of the loads stand in for an import. Any call may be a repetition, since two can run at once.
+    let mut loading = match load.id[0].is_multiple_of(2) {
+        true => to.bulk_load(load.id).await?,
+        false => to.direct_import(load.id, 1).await?,
+    };
     // In several parts, and edges before the memories that they join.
     for edges in load.edges.chunks(PART_ROWS) {
+        let properties = edges
+            .iter()
+            .flat_map(|it| super::load::properties(edge(it).len()));
+        let properties = Vec::from_iter(properties);
         let edges = edges.iter().flat_map(edge).collect();
-        loading.send(Vec::new(), edges).await?;
+        loading.send_with(Vec::new(), edges, &properties).await?;
     }
     for memories in load.memories.chunks(PART_ROWS) {
         let memories = memories.iter().map(memory).collect();
@@ -841,7 +849,10 @@ fn edge_seen(edge: &v1::Edge) -> EdgeSeen {
         edge: EdgeName {
             from: edge.from.clone(),
             to: edge.to.clone(),
-            relation: edge.relation.clone(),
+            relation: match super::load::is_outdated(edge) {
+                false => edge.relation.clone(),
+                true => format!("{} with outdated properties", edge.relation),
+            },
         },
         weight: units(weight),
         evidence: units(evidence),

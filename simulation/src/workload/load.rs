@@ -5,6 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_client::types as v1;
+use engram_core::types::{Value, Values};
 use rand::RngExt as _;
 
 use super::{Actor, ONE, Remember, Task, request_of};
@@ -24,6 +26,19 @@ const DROPPED: f64 = 0.7;
 /// pauses.
 const LATER_MAX: Duration = Duration::from_millis(300);
 const GUESTS: usize = 4;
+/// The property in which each observation of a loaded edge says whether it is the last.
+const IS_LAST: &str = "is_last_of_load";
+
+/// The properties of the observations of one edge.
+pub(super) fn properties(observations: usize) -> impl Iterator<Item = Values> {
+    (1..=observations)
+        .map(move |n| [(IS_LAST.to_owned(), Value::Boolean(n == observations))].into())
+}
+
+/// Whether a load has kept properties that a later row replaced.
+pub(super) fn is_outdated(edge: &v1::Edge) -> bool {
+    edge.properties.get(IS_LAST) == Some(&serde_json::Value::Bool(false).into())
+}
 
 fn name(actor: &Actor, life: u32) -> String {
     format!("loaded-{}-{life}", actor.number.0)

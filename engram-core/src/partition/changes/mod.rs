@@ -28,7 +28,6 @@ use crate::command::PartitionCommand;
 use crate::edges::{EdgeRecord, Properties};
 use crate::history::{EdgeImage, Origin, Subject};
 use crate::index::VectorId;
-use crate::storage::TableRef;
 use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, MemoryHash, MemoryId, OverlayDot};
 
 #[derive(Default)]
@@ -84,10 +83,9 @@ pub struct ChangedEdge {
     pub has_lost_evidence: bool,
 }
 
-/// A load on its way into the store.
+/// A load whose records are in the store, but not visible yet.
 pub struct Loading {
     pub record: LoadRecord,
-    pub tables: Vec<TableRef>,
 }
 
 impl ChangeSet {

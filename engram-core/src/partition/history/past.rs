@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::loaded::{BEFORE_LOAD, is_before_load};
 use super::tables::{self, Layer, Named, Names};
 use crate::edges::{EdgeRecord, EdgeState, Properties};
 use crate::history::EdgeImage;
@@ -30,6 +31,16 @@ pub fn parse_undo(key: &[u8]) -> Result<(Vec<u8>, Sequence), StorageError> {
 }
 
 impl Past {
+    /// The state from which changes are undone: the current one, or the empty one before a later load.
+    fn starting_state(&self) -> Result<Sequence, StorageError> {
+        Ok(
+            match is_before_load(&*self.reader, self.partition, self.at)? {
+                true => BEFORE_LOAD,
+                false => LATEST,
+            },
+        )
+    }
+
     /// The value that a current record had, if no undo record says otherwise. Edges are reduced to
     /// their sums, which folding does not change.
     fn unchanged(&self, table: Table, value: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
@@ -83,17 +94,25 @@ impl Past {
         {
             return Ok(Some(value));
         }
-        let range = table.undos(self.partition, name, self.at, LATEST);
+        let until = self.starting_state()?;
+        let range = table.undos(self.partition, name, self.at, until);
         let first = read::range(&*self.reader, Family::Edges, &range).next();
         match first.transpose()? {
             Some((_, undo)) => self.undone(table, &undo),
-            None if table == Table::Memories => Ok(None),
+            None if table == Table::Memories || until == BEFORE_LOAD => Ok(None),
             None => current(),
         }
     }
 
     pub fn layer(&self, table: Table, names: Names<'_>) -> Layer<'_> {
-        let current = tables::stored(&*self.reader, self.partition, table, names);
+        let until = match self.starting_state() {
+            Ok(until) => until,
+            Err(error) => return Box::new(std::iter::once(Err(error))),
+        };
+        let current: Layer<'_> = match until == LATEST {
+            true => tables::stored(&*self.reader, self.partition, table, names),
+            false => Box::new(std::iter::empty()),
+        };
         let current = current.map(move |named| {
             let (name, value) = named?;
             Ok((
@@ -123,7 +142,7 @@ impl Past {
                     Ok(undo) => undo,
                     Err(error) => return Some(Err(error)),
                 };
-                if sequence > self.at && last_undone.as_ref() != Some(&name) {
+                if sequence > self.at && sequence <= until && last_undone.as_ref() != Some(&name) {
                     last_undone = Some(name.clone());
                     current.next_if(
                         |stored: &Named| matches!(stored, Ok((stored, _)) if *stored == name),

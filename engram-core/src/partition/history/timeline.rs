@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use super::branch::Lineage;
+use super::loaded::BEFORE_LOAD;
 use super::past::{LATEST, Past, decode, parse_undo};
 use crate::history::{EdgeImage, HistoryError, MemoryImage, Origin, Position, Subject};
 use crate::keys;
 use crate::keys::history::Table;
+use crate::load::LOAD_SEQUENCE;
 use crate::partition::reads::view::PartitionView;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings,
@@ -135,6 +137,27 @@ impl Timeline {
         after: Sequence,
         until: Sequence,
     ) -> impl Iterator<Item = Result<(Sequence, EdgeUndo), StorageError>> + use<'_> {
+        let through_load = self.spans_load(after, until).then(|| {
+            let earlier = (after < BEFORE_LOAD).then(|| self.stored_undos(key, after, BEFORE_LOAD));
+            earlier
+                .into_iter()
+                .flatten()
+                .chain(self.undo_of_load(key).transpose())
+        });
+        let rest = match through_load.is_some() {
+            true => self.stored_undos(key, LOAD_SEQUENCE, until),
+            false => self.stored_undos(key, after, until),
+        };
+        through_load.into_iter().flatten().chain(rest)
+    }
+
+    /// As [`Self::edge_undos`], without the record that is derived for a load.
+    pub(super) fn stored_undos(
+        &self,
+        key: &EdgeKey,
+        after: Sequence,
+        until: Sequence,
+    ) -> impl Iterator<Item = Result<(Sequence, EdgeUndo), StorageError>> + use<'_> {
         let name = keys::history::edge_name(key);
         let range = Table::Edges.undos(self.partition, &name, after, until);
         read::range(&*self.reader, Family::Edges, &range).map(|record| {
@@ -159,7 +182,15 @@ impl Timeline {
         let range = table.undos(self.partition, &name, after, until);
         let mut undos = read::reversed(&*self.reader, Family::Edges, &range);
         let last = undos.next().transpose()?;
-        last.map(|(key, _)| Ok(parse_undo(&key)?.1)).transpose()
+        let last = last.map(|(key, _)| parse_undo(&key)).transpose()?;
+        let last = last.map(|(_, sequence)| sequence);
+        if let Subject::Edge(key) = subject
+            && self.spans_load(last.unwrap_or(after), until)
+            && self.undo_of_load(key)?.is_some()
+        {
+            return Ok(Some(LOAD_SEQUENCE));
+        }
+        Ok(last)
     }
 
     /// The first record of the change log that belongs to this command or a later one.

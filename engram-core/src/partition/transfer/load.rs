@@ -8,6 +8,7 @@
 use crate::command::{Load, LoadId, OpOutcome, Rejection};
 use crate::keys::{self, KeyRange};
 use crate::partition::changes::Loading;
+use crate::partition::history::delete_loaded_history;
 use crate::partition::records::{LoadRecord, MemoryRecord, StateRecord, digest, read};
 use crate::partition::writes::step::Step;
 use crate::partition::{Partition, Published};
@@ -46,17 +47,18 @@ pub(crate) fn loaded_memory(memory: Memory) -> Vec<u8> {
     .encode()
 }
 
-/// What such a record gives to the memory digest.
-pub(crate) fn memory_digest(key: &[u8], record: &[u8]) -> u128 {
+/// The share in a digest of a loaded record other than an edge.
+pub(crate) fn record_digest(key: &[u8], record: &[u8]) -> u128 {
     digest::of_record(key, record, &[])
 }
 
 /// Where the records of a load go.
-fn ranges(id: PartitionId) -> [(Family, KeyRange); 3] {
+fn ranges(id: PartitionId) -> [(Family, KeyRange); 4] {
     [
         (Family::Memories, keys::partition_records(id)),
         (Family::Edges, keys::all_edges(id)),
         (Family::Edges, keys::all_reverse_edges(id)),
+        (Family::Edges, keys::all_edge_properties(id)),
     ]
 }
 
@@ -100,8 +102,12 @@ impl Partition {
         self.published.read().load_state()
     }
 
-    /// Puts a load into the step, unless the partition began with it or with anything else.
-    pub(in crate::partition) fn take_load(&self, step: &mut Step<'_>, load: &Load) -> OpOutcome {
+    /// Puts a load into the store and the step, unless the partition began with it or with anything else.
+    pub(in crate::partition) fn take_load(
+        &self,
+        step: &mut Step<'_>,
+        load: &Load,
+    ) -> Result<OpOutcome, StorageError> {
         let Load {
             id,
             memories,
@@ -116,22 +122,26 @@ impl Partition {
                 edges,
             } if known == id => {
                 if !planted!("load-taken-twice") {
-                    return OpOutcome::Loaded { memories, edges };
+                    return Ok(OpOutcome::Loaded { memories, edges });
                 }
                 true
             }
             LoadState::Loaded { .. } | LoadState::Used => planted!("load-over-writes"),
         };
         if !takes {
-            return OpOutcome::Rejected(Rejection::NotFresh);
+            return Ok(OpOutcome::Rejected(Rejection::NotFresh));
         }
+        self.ingest(load)?;
+        // Only a cluster of 0.4 makes tables with history, so this needs no check of the release.
+        let is_recorded = step.count_loaded_history(&*self.storage)?;
+        let digest_before = match is_recorded {
+            true => step.state.memory_digest,
+            false => step.history.settings.digest(),
+        };
         let sequence = step.sequence().max(LOAD_SEQUENCE);
         step.state = StateRecord {
             sequence,
-            // It holds the settings of history, and nothing else yet.
-            memory_digest: load
-                .memory_digest
-                .wrapping_add(step.history.settings.digest()),
+            memory_digest: load.memory_digest.wrapping_add(digest_before),
             edge_digest: load.edge_digest,
             memories,
             edges,
@@ -140,7 +150,9 @@ impl Partition {
             ..step.state.clone()
         };
         step.log.sequence = sequence;
-        step.restart_history();
+        if !is_recorded {
+            step.restart_history();
+        }
         let record = LoadRecord {
             id,
             memories,
@@ -148,9 +160,8 @@ impl Partition {
         };
         let key = keys::loaded(self.id);
         step.batch.put(Family::Metadata, key, keys::encode(&record));
-        let tables = load.tables.clone();
-        step.changes.load = Some(Loading { record, tables });
-        OpOutcome::Loaded { memories, edges }
+        step.changes.load = Some(Loading { record });
+        Ok(OpOutcome::Loaded { memories, edges })
     }
 
     /// Brings the records of a load into the store. That takes seconds, in which readers go on with the
@@ -158,7 +169,7 @@ impl Partition {
     ///
     /// # Durability
     /// On disk when this returns, with all that the log did to the partition before.
-    pub(in crate::partition) fn ingest(&self, load: &Loading) -> Result<(), StorageError> {
+    fn ingest(&self, load: &Load) -> Result<(), StorageError> {
         let state = {
             let mut published = self.published.write();
             published.frozen = Some(self.storage.view());
@@ -182,6 +193,7 @@ impl Partition {
                 batch.delete_range(family, range.start, range.end);
             }
         }
+        delete_loaded_history(&*self.storage, self.id, &mut batch)?;
         if batch.is_empty() {
             return Ok(());
         }

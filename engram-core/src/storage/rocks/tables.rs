@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use rocksdb::{IngestExternalFileOptions, SstFileWriter};
+use rocksdb::{DBCompressionType, IngestExternalFileOptions, SstFileWriter};
 
 use super::{RocksStorage, Shared, family_options};
 use crate::storage::{
@@ -21,6 +21,10 @@ use crate::storage::{
 pub const DIRECTORY: &str = "tables";
 const FINISHED: &str = "sst";
 const UNFINISHED: &str = "part";
+/// The fastest level that still codes entropy, which is what shrinks records between their hashes.
+const ZSTD_LEVEL: i32 = 1;
+/// RocksDB's default, which only zlib reads.
+const WINDOW_BITS: i32 = -14;
 
 /// Where the files are, and the names of those that are not finished.
 pub struct TableFiles {
@@ -156,7 +160,10 @@ impl Tables for RocksStorage {
         self.shared.check_in_place()?;
         let unfinished = self.shared.tables.unfinished();
         let path = unfinished.0.as_path();
-        let options = family_options(family, self.shared.sizes, &self.shared.cache);
+        let mut options = family_options(family, self.shared.sizes, &self.shared.cache);
+        // These tables are written once and kept long, unlike those of a flush.
+        options.set_compression_type(DBCompressionType::Zstd);
+        options.set_compression_options(WINDOW_BITS, ZSTD_LEVEL, 0, 0);
         let mut sink = Sink {
             writer: SstFileWriter::create(&options),
             path,

@@ -8,7 +8,7 @@
 
 use engram_client::types as v1;
 use engram_types::model::Values;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 
 use super::load::{OnError, Rows};
 use crate::formats::error::{LoadError, io_error};
@@ -141,6 +141,28 @@ impl Batch {
         self.refused.sort_by_key(|refused| refused.origin.line);
     }
 
+    /// Keeps the memories whose id is wanted, and the associations whose source is. Returns how many it dropped.
+    pub fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) -> u64 {
+        let all = std::mem::take(self);
+        (self.is_last, self.refused) = (all.is_last, all.refused);
+        let memories = all.memories.into_iter().zip(&all.times);
+        let memories = memories.map(|(memory, times)| Item::Memory(memory, *times));
+        let edges = all.edges.into_iter().zip(all.properties).zip(&all.times);
+        let edges = edges.map(|((edge, values), times)| Item::Edge(edge, values, *times));
+        for (position, item) in memories.chain(edges).enumerate() {
+            let home = match &item {
+                Item::Memory(memory, _) => &memory.id,
+                Item::Edge(edge, ..) => &edge.from,
+            };
+            if is_wanted(home)
+                && let Some(origin) = all.origins.get(position)
+            {
+                self.add(item, origin.line, &origin.text);
+            }
+        }
+        (all.origins.len() - self.origins.len()) as u64
+    }
+
     /// Drops the associations and rejections that come after the first rejection.
     pub fn stop_at_first_refusal(&mut self) {
         self.refused.truncate(1);
@@ -165,9 +187,17 @@ impl Batch {
 pub(super) struct Batches {
     file: String,
     receiver: mpsc::Receiver<Result<Batch, LoadError>>,
+    /// Closes when the thread ends.
+    ended: oneshot::Receiver<()>,
 }
 
 impl Batches {
+    /// Stops the thread and waits for it, so that the file can be read again.
+    pub async fn close(self) {
+        drop(self.receiver);
+        let _closed = self.ended.await;
+    }
+
     /// Must not be called after the last batch.
     pub async fn next(&mut self) -> Result<Batch, LoadError> {
         let stopped = "internal error: the reader stopped before the end of the file";
@@ -202,13 +232,19 @@ impl Parser {
     pub fn start(self, source: Source, seams: &Seams) -> Batches {
         let (sender, receiver) = mpsc::channel(AHEAD_MAX);
         let file = source.name.clone();
+        let (running, ended) = oneshot::channel();
         seams.tasks.spawn_blocking(Box::new(move || {
+            let _running = running;
             if let Err(error) = self.all(source, &sender) {
                 // Who went away does not want to know.
                 drop(sender.blocking_send(Err(error)));
             }
         }));
-        Batches { file, receiver }
+        Batches {
+            file,
+            receiver,
+            ended,
+        }
     }
 
     fn all(

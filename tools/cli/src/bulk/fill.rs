@@ -121,14 +121,14 @@ impl Loader {
 }
 
 /// The node's phase, with a bar of its own.
-struct Stage {
+pub(super) struct Stage {
     progress: Progress,
     phase: Phase,
     bar: ProgressBar,
 }
 
 impl Stage {
-    fn new(progress: Progress) -> Self {
+    pub fn new(progress: Progress) -> Self {
         Self {
             progress,
             phase: Phase::Reading,
@@ -136,7 +136,7 @@ impl Stage {
         }
     }
 
-    fn show(&mut self, progress: &BulkLoadProgress) {
+    pub fn show(&mut self, progress: &BulkLoadProgress) {
         if progress.phase() != self.phase {
             self.phase = progress.phase();
             self.bar.finish();

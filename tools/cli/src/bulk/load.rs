@@ -12,6 +12,7 @@ use engram_client::{BatchReport, BulkLoad, Importer, Outcome, Records, SpaceClie
 use indicatif::ProgressBar;
 
 use super::batches::{Batch, Batches, Origin, Origins, Parser, Refused};
+use super::direct::Way;
 use super::edge_writes::{Replaced, writes};
 use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
 use super::gaps::Gaps;
@@ -77,6 +78,7 @@ pub(crate) struct Rules {
     pub embedding_model: String,
     /// The space embeds the memories that bring no embedding.
     pub has_embedder: bool,
+    pub way: Way,
 }
 
 /// What an import noticed beyond its counts.
@@ -278,6 +280,7 @@ impl Loader {
         let mut totals = Totals {
             ends: Ends::new(rule, bulk.is_none().then(|| self.space.clone())),
             bulk,
+            way: &rules.way,
             findings: Findings::default(),
             replaced: rules.replace.then(Replaced::default),
             stored: 0,
@@ -307,7 +310,7 @@ impl Loader {
                 embeddings: self.embeddings,
                 model: rules.embedding_model.clone(),
                 embeds: rules.has_embedder && !rules.keep_times,
-                is_bulk: totals.bulk.is_some(),
+                is_bulk: totals.bulk.is_some() && rules.way != Way::Direct,
                 on_error: self.on_error,
             };
             let run = Run::new(self, rules, what, &mut source, &mut totals)?;
@@ -329,6 +332,7 @@ struct Totals<'a> {
     ends: Ends,
     /// Takes the records in place of the log.
     bulk: Option<&'a mut BulkLoad>,
+    way: &'a Way,
     findings: Findings,
     replaced: Option<Replaced>,
     stored: u64,
@@ -403,8 +407,11 @@ impl<'a, 'b> Run<'a, 'b> {
     }
 
     /// Sends all batches and waits for their answers.
-    async fn through(mut self, batches: Batches) -> Result<(), LoadError> {
-        let sent = self.send_all(batches).await;
+    async fn through(mut self, mut batches: Batches) -> Result<(), LoadError> {
+        let sent = self.send_all(&mut batches).await;
+        if *self.totals.way == Way::Direct {
+            batches.close().await;
+        }
         // The importer drops the reports that arrive just before an error.
         let unreported = self.importer.stored() - self.reported;
         let stored = self.totals.stored + self.totals.findings.ends_created + unreported;
@@ -416,7 +423,7 @@ impl<'a, 'b> Run<'a, 'b> {
         self.finish()
     }
 
-    async fn send_all(&mut self, mut batches: Batches) -> Result<(), LoadError> {
+    async fn send_all(&mut self, batches: &mut Batches) -> Result<(), LoadError> {
         loop {
             let batch = match batches.next().await {
                 Ok(batch) => batch,
@@ -458,6 +465,9 @@ impl<'a, 'b> Run<'a, 'b> {
             self.bar.inc(1);
             self.reject(refused)?;
         }
+        let loaded_before = self.totals.way.drop_loaded(&mut batch);
+        self.totals.stored += loaded_before;
+        self.bar.inc(loaded_before);
         if batch.origins.is_empty() && self.timed.is_none() {
             return Ok(());
         }
@@ -471,11 +481,18 @@ impl<'a, 'b> Run<'a, 'b> {
         };
         if self.stopped.is_none() {
             self.totals.ends.add(ids);
-            load.send(batch.memories, batch.edges).await?;
+            load.send_with(batch.memories, batch.edges, &batch.properties)
+                .await?;
+            self.totals.stored += batch.origins.len() as u64;
             self.bar.inc(batch.origins.len() as u64);
-            // The lines to come are as long as those that were.
+            // The lines to come are as long as those that were. A direct import has counted them.
             let done = self.bar.position();
-            let all = done as f64 * self.bytes as f64 / self.bytes_read.max(1) as f64;
+            let all = match self.totals.way {
+                Way::Direct => 0.0,
+                Way::Usual | Way::Only(_) => {
+                    done as f64 * self.bytes as f64 / self.bytes_read.max(1) as f64
+                }
+            };
             self.bar
                 .set_length(done.max(self.lines.unwrap_or(0)).max(all as u64));
         }

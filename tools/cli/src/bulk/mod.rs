@@ -4,6 +4,7 @@
 
 mod batches;
 pub mod colocate;
+mod direct;
 pub(super) mod duplicates;
 mod edge_writes;
 pub(super) mod ends;

@@ -17,7 +17,7 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
     let (rows, dimension, mapping) = (mapping.rows, mapping.dimension, Arc::new(mapping));
     let conversion = Conversion {
         dimension,
-        open: Box::new(move || {
+        open: Arc::new(move || {
             let mapping = Arc::clone(&mapping);
             Ok(Box::new((table.rows)()?.flat_map(move |row| match row {
                 Ok(row) => records(&mapping, row).into_iter().map(Ok).collect(),

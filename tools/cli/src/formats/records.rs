@@ -36,10 +36,11 @@ impl Record<'_> {
 type Converted = Box<dyn Iterator<Item = io::Result<Record<'static>>>>;
 
 /// The records of a file that is not JSON.
+#[derive(Clone)]
 pub(crate) struct Conversion {
     /// Of its first embedding; 0 if it has none, and `None` if it has a column for them but no rows.
     pub dimension: Option<u32>,
-    pub open: Box<dyn Fn() -> io::Result<Converted> + Send + Sync>,
+    pub open: std::sync::Arc<dyn Fn() -> io::Result<Converted> + Send + Sync>,
 }
 
 /// A label for all memories, or a relation for the associations that name none.

@@ -182,6 +182,26 @@ impl Source {
         }
     }
 
+    /// A second source of the same records, unless it is a pipe. The two share a file position, so only
+    /// one may be read at a time.
+    pub(crate) fn duplicate(&self) -> Option<Self> {
+        let data = match &self.data {
+            Data::Static(bytes) => Data::Static(bytes),
+            Data::File { file, start } => Data::File {
+                file: file.try_clone().ok()?,
+                start: *start,
+            },
+            Data::Pipe(_) => return None,
+            Data::Converted(conversion) => Data::Converted(conversion.clone()),
+        };
+        Some(Self {
+            name: self.name.clone(),
+            data,
+            tag: self.tag.clone(),
+            ..*self
+        })
+    }
+
     pub(crate) fn is_known_empty(&self) -> bool {
         self.records == Some(0)
     }

@@ -59,7 +59,9 @@ pub(in crate::api) fn edge_write(write: v1::EdgeWrite) -> Result<Op, InputError>
     }))
 }
 
-pub(super) fn edge_properties(given: HashMap<String, v1::Value>) -> Result<Values, InputError> {
+pub(in crate::api) fn edge_properties(
+    given: HashMap<String, v1::Value>,
+) -> Result<Values, InputError> {
     let properties = values_from_api(given)?;
     input::check_values(&properties)?;
     check_properties(&properties)?;

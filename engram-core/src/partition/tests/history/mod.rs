@@ -3,6 +3,7 @@
 mod cached;
 pub mod family;
 mod feed;
+mod loads;
 mod merges;
 mod model;
 mod purges;

@@ -164,6 +164,7 @@ pub async fn run(
         replace: args.replace,
         embedding_model: space.embedding_model,
         has_embedder: !space.embedder.is_empty(),
+        ..Rules::default()
     };
     let loader = Loader {
         space: client.space(&args.space),
@@ -181,7 +182,8 @@ pub async fn run(
         let (filled, findings) = filling.await?;
         (Counts::of_bulk_load(&filled), findings)
     } else {
-        let (loaded, findings) = loader.load_all(inputs.all, &rules, &mut rejects).await?;
+        let importing = loader.import(inputs.all, &rules, &described.partitions, &mut rejects);
+        let (loaded, findings) = Box::pin(importing).await?;
         (Counts::of_import(kinds, &loaded, &findings), findings)
     };
     // Records with timestamps, and those of a bulk load, are indexed in the background.

@@ -10,13 +10,13 @@
 //! Metrics: `engram_bulk_loads`, `engram_bulk_load_rows_total`, `engram_bulk_load_bytes`.
 
 mod fill;
+mod mode;
 mod rows;
 mod told;
 
 use engram_core::command::{LoadId, Rejection};
 use engram_core::storage::StorageError;
-use engram_core::types::Sequence;
-use engram_proto::convert::fixed;
+use engram_core::types::{Release, Sequence};
 use engram_proto::peer::load_state::State;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
@@ -28,6 +28,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
 use self::fill::Filling;
+use self::mode::{Mode, declined};
 use self::rows::{Rows, Table};
 use self::told::Told;
 use super::MemoriesRoom;
@@ -35,6 +36,7 @@ use crate::api::Answers;
 use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::reads::Reading;
+use crate::api::base::status;
 use crate::api::base::token::{Freshness, Positions};
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 
@@ -46,6 +48,8 @@ const ANSWERS_WAITING_MAX: usize = 4;
 const TABLES_AT_ONCE: usize = 2;
 /// How long the partitions may take to say whether they are empty.
 const LOOK_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
+/// The failure by which an importer knows that a partition has taken none of its rows.
+const NOT_FRESH: &str = "NOT_FRESH";
 
 impl MemoriesRoom {
     pub(crate) fn bulk_load_stream(
@@ -78,7 +82,7 @@ impl MemoriesRoom {
     ) -> Result<v1::BulkLoadProgress, Status> {
         let refuse = |failure: Failure| self.status(&failure);
         // Only the first part says whether the caller may load, so nothing is held before it.
-        let first = parts.try_next().await?.unwrap_or_default();
+        let mut first = parts.try_next().await?.unwrap_or_default();
         let _place = self.place().await.map_err(refuse)?;
         let _load = self.state.loads.try_acquire().map_err(|_| {
             refuse(Failure::Busy {
@@ -88,46 +92,72 @@ impl MemoriesRoom {
         })?;
         let _measured = Measured(&self.inner.room);
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
-        let Begun { space, id, places } = begun;
-        let rows = self
-            .take_rows(&space, &places, first, &mut parts, told)
-            .await?;
-        let tables = self.write_tables(id, rows, told).await.map_err(refuse)?;
+        // From here on, the field holds properties.
+        first.load.clear();
+        let rows = self.take_rows(&begun, first, &mut parts, told).await?;
+        let is_import = begun.mode.is_import();
+        let tables = match self.write_tables(begun.id, rows, told).await {
+            Err(failure) if is_import => Err(declined(failure)),
+            written => written,
+        };
+        // Without a change log, a load would start the history of its partition again.
+        let is_idle = |table: &Table| is_import && table.load.tables.is_empty();
+        let (idle, tables): (Vec<_>, Vec<_>) =
+            tables.map_err(refuse)?.into_iter().partition(is_idle);
         let filling = Filling::new(self, told, tables);
-        let filled = filling.run().await;
+        let mut filled = filling.run().await;
+        filled.extend(idle.iter().map(|it| (it.place, Ok(Counts::default()))));
         // A partition with a constraint is not empty, but the rows may bring one along.
-        if filled.iter().all(|(_, result)| result.is_ok()) {
-            let checked = self.check_stayed_unique(&space, self.router().deadline(LOOK_WAIT));
+        if !is_import && filled.iter().all(|(_, result)| result.is_ok()) {
+            let checked = self.check_stayed_unique(&begun.space, self.router().deadline(LOOK_WAIT));
             checked.await.map_err(refuse)?;
         }
-        self.load_result(&places, filled, told).map_err(refuse)
+        self.load_result(&begun, filled, told).map_err(refuse)
     }
 
     /// Looks whether the space can be loaded, before its rows are read.
     async fn begin_load(&self, first: &v1::BulkLoadPart, told: &Told) -> Result<Begun, Failure> {
-        let id = fixed("the load's id", &first.load).map_err(InputError::Decode)?;
-        let id = LoadId(id);
+        let (id, mode) = Mode::parse(&first.load)?;
         let deadline = self.router().deadline(LOOK_WAIT);
         let space = self.space(&first.space, deadline).await?;
         if space.embedder().is_some() {
             return Err(InputError::BulkLoadWithEmbedder.into());
         }
+        if mode.is_import() {
+            self.require_release(Release::FOURTH, "a direct import")?;
+            // An import analyses texts and repairs documents, and a quota admits it batch by batch.
+            if space.text.is_some() || self.has_quota(&space) {
+                return Err(declined("the space has keywords or a quota"));
+            }
+        }
         let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
         let states = space.partitions.iter().map(|place| async move {
             let read = self.ask(reading, *place, StatusQuery::default()).await?;
             let load = read.answer.load.unwrap_or_default();
-            Place::of(*place, id, (load, read.position.sequence))
+            let place = Place::of(*place, id, (load, read.position.sequence));
+            match place.is_used && mode != Mode::RepeatedImport {
+                true => Err(Failure::from(Rejection::NotFresh)),
+                false => Ok(place),
+            }
         });
         let places = try_join_all(states).await?;
         told.enter(Phase::Reading, 0);
-        Ok(Begun { space, id, places })
+        if mode.is_import() {
+            // The importer waits for this before it reads its files.
+            told.send();
+        }
+        Ok(Begun {
+            space,
+            id,
+            mode,
+            places,
+        })
     }
 
     /// All rows, each with the loader of its partition.
     async fn take_rows(
         &self,
-        space: &SpaceRecord,
-        places: &[Place],
+        begun: &Begun,
         first: v1::BulkLoadPart,
         parts: &mut Answers<v1::BulkLoadPart>,
         told: &Told,
@@ -137,8 +167,7 @@ impl MemoriesRoom {
         let stamp = self.router().here().next_stamp().await;
         let stamp = stamp.map_err(|error| refuse(Failure::Disk(error.to_string())))?;
         let mut rows = Rows::new(
-            space,
-            places,
+            begun,
             (stamp, self.router().map().release),
             std::sync::Arc::clone(&self.inner.room),
         );
@@ -199,14 +228,18 @@ impl MemoriesRoom {
         Ok(tables)
     }
 
-    /// What became of each partition; a failure when none is filled.
+    /// What became of each partition; a failure when a plain bulk load has filled none.
     fn load_result(
         &self,
-        places: &[Place],
+        begun: &Begun,
         filled: Vec<(PartitionRecord, Result<Counts, Failure>)>,
         told: &Told,
     ) -> Result<v1::BulkLoadProgress, Failure> {
-        let before = places.iter().filter_map(|place| {
+        let is_import = begun.mode.is_import();
+        let before = begun.places.iter().filter_map(|place| {
+            if place.is_used {
+                return Some((place.record, Err(Rejection::NotFresh.into())));
+            }
             let counts = place.loaded?;
             Some((place.record, Ok(counts)))
         });
@@ -220,7 +253,10 @@ impl MemoriesRoom {
                     positions.join(&Positions::written(place.id, counts.sequence));
                     (counts, String::new())
                 }
-                Err(failure) if none => return Err(failure),
+                Err(failure) if none && !is_import => return Err(failure),
+                Err(failure) if is_import && status::code(&failure) == NOT_FRESH => {
+                    (Counts::default(), NOT_FRESH.to_owned())
+                }
                 Err(failure) => (Counts::default(), failure.to_string()),
             };
             partitions.push(v1::BulkLoadedPartition {
@@ -247,6 +283,7 @@ impl Drop for Measured<'_> {
 struct Begun {
     space: SpaceRecord,
     id: LoadId,
+    mode: Mode,
     places: Vec<Place>,
 }
 
@@ -264,26 +301,26 @@ struct Counts {
 struct Place {
     record: PartitionRecord,
     loaded: Option<Counts>,
+    /// Something other than this load has written to it.
+    is_used: bool,
 }
 
 impl Place {
     /// `state` is that of the partition at a sequence.
-    fn of(
-        record: PartitionRecord,
-        id: LoadId,
-        (state, sequence): (LoadState, Sequence),
-    ) -> Result<Self, Failure> {
+    fn of(record: PartitionRecord, id: LoadId, (state, sequence): (LoadState, Sequence)) -> Self {
+        let is_fresh = matches!(state.state, Some(State::Fresh(_)));
         let loaded = match state.state {
-            Some(State::Fresh(_)) => None,
             Some(State::Loaded(loaded)) if loaded.id[..] == id.0 => Some(Counts {
                 memories: loaded.memories,
                 edges: loaded.edges,
                 sequence,
             }),
-            Some(State::Loaded(_)) | None => {
-                return Err(Rejection::NotFresh.into());
-            }
+            Some(State::Fresh(_) | State::Loaded(_)) | None => None,
         };
-        Ok(Self { record, loaded })
+        Self {
+            record,
+            loaded,
+            is_used: !is_fresh && loaded.is_none(),
+        }
     }
 }

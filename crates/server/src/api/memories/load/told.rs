@@ -69,10 +69,15 @@ impl Told {
                 () = self.answers.closed() => return,
                 () = seams.clock.sleep(PERIOD) => {}
             }
-            let progress = self.progress.lock().clone();
-            // Whoever does not read for seconds has enough to read.
-            drop(self.answers.try_send(Ok(progress)));
+            self.send();
         }
+    }
+
+    /// Sends the progress now.
+    pub fn send(&self) {
+        let progress = self.progress.lock().clone();
+        // Whoever does not read for seconds has enough to read.
+        drop(self.answers.try_send(Ok(progress)));
     }
 
     pub async fn end(&self, ended: Result<BulkLoadProgress, Status>) {

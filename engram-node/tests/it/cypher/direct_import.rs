@@ -1,0 +1,109 @@
+//! A large first import is loaded directly, and leaves what the log would.
+
+use std::fmt::Write as _;
+
+use engram_core::load::LOAD_SEQUENCE;
+use serde_json::{Value, json};
+
+use crate::shell::Shell;
+
+/// With four edges each, enough for a direct import.
+const NODES: usize = 10_000;
+const FILES: &str = "nodes.csv LINKS=links.csv --require-ends";
+/// Drops the header and the times of a diff.
+const TIMELESS: &str = "sed -E '1d; s/_millis.: ?[0-9]+//g'";
+const COUNT: &str = "MATCH ()-[r]->() RETURN count(r)";
+
+/// The edges include a repeated one and one that is rejected.
+fn with_files(last_node: &str) -> Shell {
+    let mut nodes = String::from(":ID,:LABEL,score:LONG\n");
+    let mut links = String::from(":START_ID,:END_ID,strength:LONG,reason:STRING\n");
+    for n in 0..NODES {
+        writeln!(nodes, "n{n},Kind{},{n}", n % 3).unwrap();
+        for step in 1..=4 {
+            writeln!(links, "n{n},n{},{n},r{step}", (n + step) % NODES).unwrap();
+        }
+    }
+    let shell = Shell::offline();
+    shell.write("nodes.csv", nodes + last_node);
+    shell.write("links.csv", links + "n0,n1,-1,\nn0,absent,1,r\n");
+    shell
+}
+
+/// The summary without its timings, and the report.
+fn import(shell: &Shell, space: &str) -> (Value, String) {
+    let mut summary = shell.json(
+        1,
+        &format!("engram import {space} {FILES} --report rejected"),
+    );
+    let fields = summary.as_object_mut().unwrap();
+    fields.retain(|key, _| key != "space" && !key.ends_with("seconds"));
+    (summary, shell.run("cat rejected").1)
+}
+
+fn rows(shell: &Shell, space: &str, text: &str) -> Value {
+    shell.json(0, &format!("engram query {space} '{text}'"))["rows"].take()
+}
+
+/// Writes a memory, whose version shows whether a load came before it.
+fn was_direct(shell: &Shell, space: &str) -> bool {
+    let written = shell.json(0, &format!("engram remember {space} text --id probe"));
+    written["version"].as_u64().unwrap() > LOAD_SEQUENCE.0
+}
+
+fn equals_an_ordinary_import(partitions: u32) {
+    let shell = with_files("");
+    for space in ["direct", "logged"] {
+        shell.json(
+            0,
+            &format!("engram space create {space} --partitions {partitions}"),
+        );
+    }
+    // A space with a tag takes no load.
+    shell.json(0, "engram tag create logged empty");
+    let before = shell.run("sleep 2; date -u +%FT%TZ; sleep 1").1;
+    assert_eq!(import(&shell, "direct"), import(&shell, "logged"));
+    for text in [
+        "MATCH (n) RETURN labels(n)[0] AS kind, count(*), sum(n.score) ORDER BY kind",
+        "MATCH (a)-[r]->(b) RETURN r.reason AS why, count(*), sum(r.strength * b.score - a.score) ORDER BY why",
+        "MATCH ({score: 0})-[r]-(b) RETURN b.score AS score, type(r), properties(r) ORDER BY score",
+    ] {
+        assert_eq!(rows(&shell, "direct", text), rows(&shell, "logged", text));
+    }
+    assert!(was_direct(&shell, "direct") && !was_direct(&shell, "logged"));
+    shell.json(0, "engram verify direct --deep");
+
+    shell.json(
+        0,
+        &format!("engram space alter direct --partitions {}", partitions + 1),
+    );
+    let past = format!("direct:{}", before.trim());
+    assert_eq!(rows(&shell, &past, COUNT), json!([[0]]));
+    let differences = |sides: &str| {
+        shell
+            .run(&format!("engram diff {sides} -o json | {TIMELESS} | sort"))
+            .1
+    };
+    let found = differences(&format!("{past} direct"));
+    assert!(found.lines().count() > 5 * NODES);
+    assert!(found == differences("logged:empty logged"));
+}
+
+#[test]
+fn it_equals_an_ordinary_import_on_one_partition() {
+    equals_an_ordinary_import(1);
+}
+
+#[test]
+fn it_equals_an_ordinary_import_on_three_partitions() {
+    equals_an_ordinary_import(3);
+}
+
+#[test]
+fn a_late_refusal_falls_back_and_reports_each_line_once() {
+    let shell = with_files("n0,Again,0\n");
+    shell.json(0, "engram space create s --partitions 1");
+    assert_eq!(import(&shell, "s").1.lines().count(), 1);
+    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
+    assert!(!was_direct(&shell, "s"));
+}
