@@ -44,6 +44,9 @@ use super::{
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// The prefix is a partition id and a tag. The crate has no setter for this option.
 const INSERT_HINT_BY_TABLE: &str = "memtable_insert_with_hint_prefix_extractor=capped:9";
+/// Without a delay (in seconds), RocksDB rewrites each ingested table at once, only to zero its sequence numbers.
+/// That doubles the disk of a load. Purges and [`reclaim`] force their own compactions.
+const DELAYED_REWRITES: &str = "bottommost_file_compaction_delay=86400";
 /// Room in a write batch around the key and the value of an operation.
 const OP_FRAME_BYTES: usize = 12;
 /// Room in a write batch for its header and its sync stamp.
@@ -266,6 +269,10 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
     table.set_pin_top_level_index_and_filter(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
+    if matches!(family, Family::Memories | Family::Edges) {
+        let parsed = options.get_options_from_string(DELAYED_REWRITES);
+        options = parsed.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
+    }
     if family == Family::Edges {
         // A command writes each table of a partition in key order, so an insert can start at the last one.
         let hinted = options.get_options_from_string(INSERT_HINT_BY_TABLE);
