@@ -283,6 +283,11 @@ pub const REGISTRY: &[Bug] = &[
         "loaded edges against the rows: an edge weighs less than was observed",
     ),
     bug(
+        "load-keeps-first-properties",
+        "of several observations of one edge in a direct import, only the first sets properties",
+        "loaded edges against the rows: an edge has properties that a later row replaced",
+    ),
+    bug(
         "load-over-writes",
         "a partition that somebody has written to takes a bulk load all the same",
         "acknowledged writes, scrubs: what was written is replaced, or is there and not counted",
