@@ -119,6 +119,7 @@ LONG_PLANTED := $(LONG) -p engram-simulation -p engram-types --features planted
 test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, spreads whose nodes die, index topology, 100 nodes
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- edges:: spread::tests::push spread::tests::partial
 	@ENGRAM_CASES_FACTOR=$${ENGRAM_REPLICA_CASES_FACTOR:-500} $(LONG) -p engram-core --no-default-features -- partition::tests::converge
+	@ENGRAM_CASES_FACTOR=$${ENGRAM_CASES_FACTOR:-50} $(LONG) -p engram-core --no-default-features -- partition::tests::columns
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::
 	@$(if $(ENGRAM_DATA),$(LONG) -p engram-core --no-default-features -- --ignored recall_on_wordnet,echo "SKIPPED recall_on_wordnet: it needs ENGRAM_DATA")
 	@$(LONG_PLANTED) -- --ignored

@@ -235,11 +235,7 @@ impl Blocks<'_> {
     }
 
     fn table(&mut self) -> Option<Table> {
-        Some(Table {
-            extents: self.array()?,
-            chunks: self.array()?,
-            bytes: self.array()?,
-        })
+        Some(Table::new(self.array()?, self.array()?, self.array()?))
     }
 }
 

@@ -53,7 +53,8 @@ pub struct Table {
     pub chunks: Array<Chunk>,
     /// Ends in padding, so that any payload can be loaded as eight bytes.
     pub bytes: Array<u8>,
-}
+/// The keys of properties that have a column.
+pub keys: Vec<Name>, }
 
 #[derive(Clone, Copy)]
 pub struct Column<'a> {
@@ -63,7 +64,11 @@ pub struct Column<'a> {
     heap: &'a [u8],
 }
 
-impl Table {
+impl Table { pub fn new(extents: Array<Extent>, chunks: Array<Chunk>, bytes: Array<u8>) -> Self {
+ let used = (0..).map(Name).zip(extents.iter()).filter(|(key, it)| !key.is_reserved() && it.chunks[0] < it.chunks[1]);
+ Self { keys: used.map(|it| it.0).collect(), extents, chunks, bytes } }
+
+
     #[inline]
     pub fn column(&self, key: Name) -> Column<'_> {
         let extent = self.extents.get(key.index()).copied().unwrap_or_default();
@@ -222,11 +227,7 @@ impl TableBuilder {
             bytes.extend(column.heap);
         }
         bytes.extend([0; size_of::<u64>()]);
-        Table {
-            extents: extents.into(),
-            chunks: chunks.into(),
-            bytes: bytes.into(),
-        }
+        Table::new(extents.into(), chunks.into(), bytes.into())
     }
 }
 

@@ -7,13 +7,16 @@ use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::EdgeSample;
 use super::sparse::Sparse;
-use super::table::{CHUNK_ROWS, Column};
+use super::table::{CHUNK_ROWS, Column, Table};
 use super::version::{Patched, Version};
 use crate::edges::decayed;
 use crate::partition::PartitionView;
 use crate::transaction::Heading;
 use crate::types::{Decay, EdgeKey, HashSlot, MemoryHash, Relation, Unit};
 use crate::value::Cell;
+
+/// With more keys than this, looking for a row in each column costs more than reading its record.
+const PROBED_KEYS_MAX: usize = 128;
 
 /// The nodes and edges of a snapshot, by numbers that are valid for this view alone. Cheap to clone.
 ///
@@ -49,6 +52,15 @@ fn gather<'a>(
         }
     }
     cells
+}
+
+fn properties<'a>(table: &'a Table, changed: &'a Sparse<Arc<Row>>, row: u32) -> Option<Vec<(Name, Cell<'a>)>> {
+ let mut cells: Vec<_> = match changed.get(row) {
+  Some(row) if row.entries.len() <= PROBED_KEYS_MAX => row.entries.iter().map(|it| (it.key, row.get(it.key))).collect(),
+  None if table.keys.len() <= PROBED_KEYS_MAX => table.keys.iter().map(|key| (*key, table.column(*key).get(row))).collect(),
+  _ => return None, };
+ cells.retain(|(key, cell)| !key.is_reserved() && !matches!(cell, Cell::Null));
+ Some(cells)
 }
 
 impl ColumnView {
@@ -204,7 +216,19 @@ impl ColumnView {
         )
     }
 
-    /// After decay.
+    /// In alphabetical order.
+pub fn labels(&self, node: u32) -> Vec<Name> {
+ let (labels, names) = (self.version.labels(node).iter(), self.version.base.names.read());
+ labels.map(|it| Name(*it)).filter(|it| names.is_of_graph(*it)).collect()
+}
+
+/// In no order. `None` if the record is the cheaper way.
+pub fn node_properties(&self, node: u32) -> Option<Vec<(Name, Cell<'_>)>> { properties(&self.version.base.node_table, &self.version.delta.nodes, node) }
+
+/// As [`Self::node_properties`].
+pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> { properties(&self.version.base.edge_table, &self.version.delta.edges, edge) }
+
+/// After decay.
     pub fn weight(&self, edge: u32) -> Unit {
         let weight = self
             .version

@@ -41,7 +41,7 @@ pub fn is_node_field(key: Token) -> bool {
 pub struct Handles {
     /// If set, handles are positions in it, and the tables of nodes and relationships below stay empty.
     pub positions: Option<ColumnView>,
-    tokens_of_types: FxHashMap<Name, Token>,
+    tokens_of_names: FxHashMap<Name, Token>,
     names: Vec<Arc<str>>,
     tokens: FxHashMap<Arc<str>, Token>,
     name_bytes: usize,
@@ -81,7 +81,7 @@ impl Default for Handles {
     fn default() -> Self {
         let mut handles = Self {
             positions: None,
-            tokens_of_types: FxHashMap::default(),
+            tokens_of_names: FxHashMap::default(),
             names: Vec::new(),
             tokens: FxHashMap::default(),
             name_bytes: 0,
@@ -124,19 +124,19 @@ impl Handles {
         token
     }
 
-    /// The token of a type in `positions`.
-    pub fn token_of(&mut self, kind: Name) -> Token {
-        if let Some(token) = self.tokens_of_types.get(&kind) {
+    /// The token of a name in `positions`.
+    pub fn token_of(&mut self, name: Name) -> Token {
+        if let Some(token) = self.tokens_of_names.get(&name) {
             return *token;
         }
         let token = self.token(
             &self
                 .positions
                 .as_ref()
-                .map(|it| it.text(kind))
+                .map(|it| it.text(name))
                 .unwrap_or_default(),
         );
-        self.tokens_of_types.insert(kind, token);
+        self.tokens_of_names.insert(name, token);
         token
     }
 

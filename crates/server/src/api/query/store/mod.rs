@@ -31,7 +31,7 @@ use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value
 use self::caches::{Caches, Handles};
 use self::columns::Direct;
 use self::decoded::Decoded;
-use self::observed::Observed;
+use self::observed::{Observed, Read};
 pub use self::regions::Region;
 pub use self::warm::WarmCaches;
 use self::warm::{Key, Warm};
@@ -305,7 +305,7 @@ impl Store for EngineStore {
     }
 
     fn labels(&self, node: NodeId) -> Result<Vec<Token>> {
-        Ok(self.record(node)?.labels.clone())
+        (self.direct_labels(node)).map_or_else(|| Ok(self.record(node)?.labels.clone()), Ok)
     }
 
     fn property(&self, node: NodeId, key: Token) -> Result<Value> {
@@ -313,7 +313,7 @@ impl Store for EngineStore {
     }
 
     fn properties(&self, node: NodeId) -> Result<Vec<(Token, Value)>> {
-        Ok(self.record(node)?.properties.without_fields())
+        (self.direct_properties(Read::Node(node))).map_or_else(|| Ok(self.record(node)?.properties.without_fields()), Ok)
     }
 
     fn element_id(&self, node: NodeId) -> Result<Arc<str>> {
@@ -377,7 +377,7 @@ impl Store for EngineStore {
     }
 
     fn relationship_properties(&self, relationship: RelationshipId) -> Result<Vec<(Token, Value)>> {
-        Ok(self.edge_record(relationship)?.properties.without_fields())
+        (self.direct_properties(Read::Relationship(relationship))).map_or_else(|| Ok(self.edge_record(relationship)?.properties.without_fields()), Ok)
     }
 
     fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>> {

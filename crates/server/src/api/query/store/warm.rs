@@ -1,4 +1,6 @@
 //! What finished statements have read. Later ones that only read go on with it, as long as the space is unchanged.
+//!
+//! It serves only statements whose handles are not positions in columns: on several partitions, another node or a pack.
 
 use std::time::Duration;
 
