@@ -2,6 +2,7 @@
 
 use std::fmt::Write as _;
 
+use engram_core::limits::EDGE_PROPERTIES_MAX;
 use engram_core::load::LOAD_SEQUENCE;
 use serde_json::{Value, json};
 
@@ -100,10 +101,31 @@ fn it_equals_an_ordinary_import_on_three_partitions() {
 }
 
 #[test]
-fn a_late_refusal_falls_back_and_reports_each_line_once() {
+fn a_repeated_memory_falls_back_before_any_table_is_written() {
     let shell = with_files("n0,Again,0\n");
     shell.json(0, "engram space create s --partitions 1");
     assert_eq!(import(&shell, "s").1.lines().count(), 1);
+    assert_eq!(shell.run("find . -path '*/tables/*.sst'").1, "");
+    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
+    assert!(!was_direct(&shell, "s"));
+}
+
+#[test]
+fn a_late_refusal_falls_back_and_reports_each_line_once() {
+    let shell = with_files("");
+    // Too many only together with those that the edge has from the other file.
+    let keys = String::from_iter((0..EDGE_PROPERTIES_MAX).map(|n| format!(",p{n}")));
+    let values = ",1".repeat(EDGE_PROPERTIES_MAX);
+    shell.write(
+        "more.csv",
+        format!(":START_ID,:END_ID{keys}\nn0,n1{values}\n"),
+    );
+    shell.json(0, "engram space create s --partitions 1");
+    shell.json(
+        1,
+        &format!("engram import s {FILES} LINKS=more.csv --report rejected"),
+    );
+    assert_eq!(shell.run("cat rejected").1.lines().count(), 2);
     assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
     assert!(!was_direct(&shell, "s"));
 }

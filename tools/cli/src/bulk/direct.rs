@@ -10,6 +10,7 @@ use engram_client::{Outcome, types as v1};
 use engram_types::model::HashSlot;
 
 use super::batches::Batch;
+use super::ends::{Ends, id_key};
 use super::fill::Stage;
 use super::load::{Findings, Input, Loaded, Loader, OnError, Rules};
 use super::rejects::Rejects;
@@ -36,9 +37,11 @@ pub(crate) enum Way {
 }
 
 impl Way {
-    /// Drops the records that are stored already, and returns their number.
-    pub(super) fn drop_loaded(&self, batch: &mut Batch) -> u64 {
+    /// Drops the records that are stored already, and returns their number. `ends` learns of all
+    /// memories, as in the direct pass.
+    pub(super) fn drop_loaded(&self, batch: &mut Batch, ends: &mut Ends) -> u64 {
         let Self::Only(ranges) = self else { return 0 };
+        ends.add(batch.memories.iter().map(|it| id_key(&it.id)));
         batch.retain(|id| {
             let slot = u32::from(HashSlot::of(id).0);
             ranges.iter().any(|range| range.contains(&slot))
@@ -61,6 +64,15 @@ enum Failed {
 
 fn declined(reason: impl std::fmt::Display) -> Failed {
     Failed::Declined(reason.to_string())
+}
+
+/// Only the loader's own refusal is certain. A proxy's timeout or a stream that just ends also counts as
+/// "not applied" in the client, however far the load is.
+fn after_last_row(code: &str, reason: String) -> Failed {
+    match code {
+        NOT_FRESH => Failed::Declined(reason),
+        _ => Failed::Unknown(reason),
+    }
 }
 
 impl Loader {
@@ -167,13 +179,7 @@ impl Loader {
         let (mut loaded, findings) = sent.map_err(declined)?;
         let (started, mut stage) = (self.seams.clock.monotonic(), Stage::new(self.progress));
         let finished = load.finish(|progress| stage.show(progress)).await;
-        // A node that shuts down may say "not applied" without knowing how far the load is.
-        let done = finished.map_err(|error| {
-            match error.outcome == Outcome::NotApplied && !error.retryable {
-                true => declined(error),
-                false => Failed::Unknown(error.to_string()),
-            }
-        })?;
+        let done = finished.map_err(|error| after_last_row(&error.code, error.to_string()))?;
         let time = self.seams.clock.monotonic() - started;
         match loaded.edges {
             0 => loaded.memories_time += time,
@@ -236,7 +242,29 @@ fn incomplete(cause: &str) -> LoadError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::bulk::ends::EndsRule;
     use crate::formats::record::Times;
+
+    #[test]
+    fn after_the_last_row_only_a_refusal_by_the_loader_falls_back() {
+        let falls_back = |code| matches!(after_last_row(code, String::new()), Failed::Declined(_));
+        let codes = [NOT_FRESH, "PROTOCOL", "DEADLINE_EXCEEDED"];
+        assert_eq!(codes.map(falls_back), [true, false, false]);
+    }
+
+    #[test]
+    fn the_second_pass_knows_the_memories_that_it_drops() {
+        let (mut batch, mut ends) = (Batch::default(), Ends::new(EndsRule::Reject, None));
+        batch.memories.push(v1::Memory {
+            id: "a".into(),
+            ..Default::default()
+        });
+        batch.times.push(Times::NONE);
+        batch.origins.push(1, "a");
+        assert_eq!(Way::Only(Vec::new()).drop_loaded(&mut batch, &mut ends), 1);
+        assert!(!ends.add_new(&[id_key("a")]));
+        assert!(ends.add_new(&[id_key("b")]));
+    }
 
     #[test]
     fn only_a_certain_refusal_sends_a_partition_through_the_log() {
@@ -275,8 +303,9 @@ mod tests {
             batch.origins.push(line, from);
         }
         let slot = u32::from(HashSlot::of("b").0);
+        let mut ends = Ends::new(EndsRule::Ignore, None);
         assert_eq!(
-            Way::Only(vec![0..0, slot..slot + 1]).drop_loaded(&mut batch),
+            Way::Only(vec![0..0, slot..slot + 1]).drop_loaded(&mut batch, &mut ends),
             2
         );
         assert_eq!((batch.edges.len(), batch.properties.len()), (1, 1));

@@ -74,6 +74,11 @@ impl Ends {
         }
     }
 
+    /// As [`Self::add`], under any rule. Stops and returns false at a memory that is known already.
+    pub fn add_new(&mut self, ids: &[IdKey]) -> bool {
+        ids.iter().all(|id| self.existing.insert(*id))
+    }
+
     /// Empty memories for the ends that are not known to exist. They count as existing from now on.
     pub fn take_unknown(&mut self, edges: &[v1::ImportEdge]) -> Vec<v1::Memory> {
         let unknown = self.unknown(edges);

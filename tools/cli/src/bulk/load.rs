@@ -277,8 +277,11 @@ impl Loader {
         } else {
             EndsRule::Ignore
         };
+        // A second pass must reject what the direct one did, whatever others have written since. Otherwise
+        // it would count a line as stored that neither pass has sent.
+        let asks_space = bulk.is_none() && rules.way == Way::Usual;
         let mut totals = Totals {
-            ends: Ends::new(rule, bulk.is_none().then(|| self.space.clone())),
+            ends: Ends::new(rule, asks_space.then(|| self.space.clone())),
             bulk,
             way: &rules.way,
             findings: Findings::default(),
@@ -465,7 +468,8 @@ impl<'a, 'b> Run<'a, 'b> {
             self.bar.inc(1);
             self.reject(refused)?;
         }
-        let loaded_before = self.totals.way.drop_loaded(&mut batch);
+        let way = self.totals.way;
+        let loaded_before = way.drop_loaded(&mut batch, &mut self.totals.ends);
         self.totals.stored += loaded_before;
         self.bar.inc(loaded_before);
         if batch.origins.is_empty() && self.timed.is_none() {
@@ -480,7 +484,13 @@ impl<'a, 'b> Run<'a, 'b> {
             return self.send_to_log(batch, ids).await;
         };
         if self.stopped.is_none() {
-            self.totals.ends.add(ids);
+            if *way != Way::Direct {
+                self.totals.ends.add(ids);
+            } else if !self.totals.ends.add_new(&ids) {
+                // The node would notice only at the end, and leave unused tables on its disk.
+                let error = std::io::Error::other("a memory comes twice");
+                return Err(io_error(&self.file)(error));
+            }
             load.send_with(batch.memories, batch.edges, &batch.properties)
                 .await?;
             self.totals.stored += batch.origins.len() as u64;

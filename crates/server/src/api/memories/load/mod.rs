@@ -94,8 +94,12 @@ impl MemoriesRoom {
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
         // From here on, the field holds properties.
         first.load.clear();
-        let rows = self.take_rows(&begun, first, &mut parts, told).await?;
         let is_import = begun.mode.is_import();
+        let rows = match self.take_rows(&begun, first, &mut parts, told).await {
+            // The importer may have sent its last row, and then trusts no other error. The message could quote a row.
+            Err(status) if is_import => return Err(refuse(declined(status.code()))),
+            taken => taken?,
+        };
         let tables = match self.write_tables(begun.id, rows, told).await {
             Err(failure) if is_import => Err(declined(failure)),
             written => written,
