@@ -31,6 +31,8 @@ pub(super) struct Shared {
     /// The place in it of each number.
     pub relation_places: Vec<u32>,
     pub records: Arena,
+    /// The memories in `records` have another time than `stamp`.
+    pub is_redated: bool,
     /// Present if the load is recorded in history.
     pub writer: Option<ClientId>,
     /// The ids of the memories, sorted by handle. Empty unless the load is recorded.
@@ -103,7 +105,8 @@ impl SealedLoad {
             writer: loader.writer,
             memories,
             partition: loader.partition,
-            stamp: loader.stamp,
+            stamp: loader.final_stamp.unwrap_or(loader.stamp),
+            is_redated: loader.final_stamp.is_some(),
             names,
             relations,
             relation_places,

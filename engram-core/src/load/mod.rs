@@ -69,6 +69,8 @@ pub struct Loader {
     relations: Relations,
     /// Present if the load is recorded in history.
     writer: Option<ClientId>,
+    /// Takes the place of `stamp`, with which the memories are encoded.
+    final_stamp: Option<Hlc>,
     /// Encoded memories and edge properties.
     records: Arena,
     buckets: [Bucket; BUCKETS],
@@ -94,6 +96,7 @@ impl Loader {
             edge_rows: 0,
             property_rows: 0,
             writer: None,
+            final_stamp: None,
         }
     }
 
@@ -103,6 +106,12 @@ impl Loader {
     #[must_use]
     pub fn recorded(self, writer: Option<ClientId>) -> Self {
         Self { writer, ..self }
+    }
+
+    /// Gives all rows another time, including those that were taken already.
+    #[doc(hidden)]
+    pub fn redate(&mut self, stamp: Hlc) {
+        self.final_stamp = Some(stamp);
     }
 
     /// Takes a memory, in the place of an earlier one with its id, and the edges that it carries.

@@ -129,12 +129,17 @@ impl Shared {
             return Err(unfit("a memory comes twice"));
         }
         let (run, mut memory_digest) = (rows.iter().map(|(_, row)| row), 0_u128);
+        let mut redated = Ok(());
         let tables = write(storage, Family::Memories, run, |row, key, value| {
             *key = keys::memory(self.partition, names.get(row.name).hash);
             value.clear();
             value.extend_from_slice(self.records.get(row.record));
+            if self.is_redated && redated.is_ok() {
+                redated = partition::redate_memory(value, self.stamp);
+            }
             memory_digest = memory_digest.wrapping_add(partition::record_digest(key, value));
         })?;
+        redated?;
         let mut part = LoadPart {
             tables,
             memories: rows.len() as u64,

@@ -15,7 +15,7 @@ use crate::partition::{Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError};
-use crate::types::{Memory, PartitionId, Sequence};
+use crate::types::{Hlc, Memory, PartitionId, Sequence};
 
 /// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
 /// above all that marks alone could bring a partition to, so that no context of an earlier state covers
@@ -45,6 +45,14 @@ pub(crate) fn loaded_memory(memory: Memory) -> Vec<u8> {
         text: None,
     }
     .encode()
+}
+
+/// Changes the times in such a record.
+pub(crate) fn redate_memory(record: &mut Vec<u8>, stamp: Hlc) -> Result<(), StorageError> {
+    let mut memory = MemoryRecord::decode(record)?.memory;
+    (memory.created, memory.updated) = (stamp, stamp);
+    *record = loaded_memory(memory);
+    Ok(())
 }
 
 /// The share in a digest of a loaded record other than an edge.

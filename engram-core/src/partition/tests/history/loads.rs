@@ -51,7 +51,7 @@ fn rows() -> Vec<Op> {
 }
 
 fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
-    let loader = Loader::new(P, SlotRange::ALL, Hlc::from_millis(1_001), usize::MAX);
+    let loader = Loader::new(P, SlotRange::ALL, Hlc::from_millis(500), usize::MAX);
     let mut loader = loader.recorded(Some(CLIENT));
     for row in rows {
         if let Op::PutEdge(put) = row {
@@ -67,6 +67,7 @@ fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
             loader.memory(memory).expect("is valid");
         }
     }
+    loader.redate(Hlc::from_millis(1_001));
     let mut sealed = loader.seal();
     let parts = sealed.jobs().into_iter().map(|it| it.run(&*family.storage));
     let parts = parts.collect::<Result<_, _>>()?;
@@ -181,6 +182,13 @@ fn feed_past_and_diffs_are_those_of_a_write() {
         edit(family);
         family.move_away();
     });
+}
+
+#[test]
+fn a_load_is_dated_after_its_last_row() {
+    let family = load(Family::new());
+    let at = |millis| family.get(P).sequence_at(millis).expect("is kept");
+    assert_eq!([at(1_000), at(1_001)], [CREATED, LOAD_SEQUENCE]);
 }
 
 #[test]

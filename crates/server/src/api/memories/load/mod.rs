@@ -100,7 +100,7 @@ impl MemoriesRoom {
             Err(status) if is_import => return Err(refuse(declined(status.code()))),
             taken => taken?,
         };
-        let tables = match self.write_tables(begun.id, rows, told).await {
+        let tables = match self.write_tables(&begun, rows, told).await {
             Err(failure) if is_import => Err(declined(failure)),
             written => written,
         };
@@ -198,14 +198,23 @@ impl MemoriesRoom {
     /// The tables of each partition that is not filled yet, one partition after the other.
     async fn write_tables(
         &self,
-        id: LoadId,
+        begun: &Begun,
         rows: Rows,
         told: &Told,
     ) -> Result<Vec<Table>, Failure> {
         let seams = self.router().seams();
         let staging = &self.inner.staging;
         let mut tables = Vec::new();
-        for (place, loader) in rows.into_loaders() {
+        let mut now = None;
+        if begun.mode.is_import() {
+            // History should not show the rows at a time when they were still being read.
+            let stamp = self.router().here().next_stamp().await;
+            now = Some(stamp.map_err(|error| Failure::Disk(error.to_string()))?);
+        }
+        for (place, mut loader) in rows.into_loaders() {
+            if let Some(now) = now {
+                loader.redate(now);
+            }
             let mut sealed = seams.blocking(move || loader.seal()).await;
             let jobs = sealed.jobs();
             told.enter(Phase::Writing, jobs.len() as u64);
@@ -222,7 +231,7 @@ impl MemoriesRoom {
             let parts = parts.into_iter().collect::<Result<Vec<_>, StorageError>>();
             let parts = parts.map_err(|error| Failure::Disk(error.to_string()))?;
             let (_pinned, parts) = parts.into_iter().unzip();
-            let load = sealed.finish(id, parts);
+            let load = sealed.finish(begun.id, parts);
             tables.push(Table {
                 place,
                 load,
