@@ -12,9 +12,9 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::load::{OnError, Rows};
 use crate::formats::error::{LoadError, io_error};
-use crate::formats::jsonl::{BadLine, Embeddings, MemoryLine, bad};
-use crate::formats::record::{EdgeRecord, MemoryRecord, Times, read};
-use crate::formats::records::{Kind, Record};
+use crate::formats::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, bad};
+use crate::formats::record::{EdgeRecord, MemoryRecord, Times, edge_values, read};
+use crate::formats::records::{Kind, Plain, Record};
 use crate::formats::source::Source;
 use engram_seams::Seams;
 
@@ -291,7 +291,9 @@ impl Parser {
         batch.is_source_empty = false;
         batch.bytes += text.len();
         let read = match line.problem {
-            None => self.item(text, row).map_err(|bad| (bad.code, bad.reason)),
+            None => self
+                .item(text, line.plain, row)
+                .map_err(|bad| (bad.code, bad.reason)),
             Some(reason) => Err(("MALFORMED_LINE", reason)),
         };
         match read {
@@ -307,16 +309,38 @@ impl Parser {
         }
     }
 
-    fn item(&self, line: &str, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
-        match self.kind {
-            Kind::Memories => self.memory(read(line)?, row),
-            Kind::Edges => self.edge(read(line)?),
+    fn item(
+        &self,
+        text: &str,
+        plain: Option<Plain>,
+        row: Option<Vec<f32>>,
+    ) -> Result<Item, BadLine> {
+        match (self.kind, plain) {
+            (Kind::Memories, Some(Plain::Memory(line))) => self.memory(line, Times::NONE, row),
+            (Kind::Edges, Some(Plain::Edge(line, given))) => {
+                self.edge(line, edge_values(given)?, Times::NONE)
+            }
+            (Kind::Memories, _) => {
+                let record: MemoryRecord = read(text)?;
+                let times = record.times();
+                self.memory(MemoryLine::try_from(record)?, times, row)
+            }
+            (Kind::Edges, _) => {
+                let record: EdgeRecord = read(text)?;
+                let times = record.times();
+                let (line, properties) = record.into_parts()?;
+                self.edge(line, properties, times)
+            }
         }
     }
 
-    fn memory(&self, record: MemoryRecord, row: Option<Vec<f32>>) -> Result<Item, BadLine> {
-        let times = record.times();
-        let memory = MemoryLine::try_from(record)?.into_memory(row, self.embeddings)?;
+    fn memory(
+        &self,
+        line: MemoryLine,
+        times: Times,
+        row: Option<Vec<f32>>,
+    ) -> Result<Item, BadLine> {
+        let memory = line.into_memory(row, self.embeddings)?;
         let (model, actual) = (&self.model, &memory.embedding_model);
         let differs = !model.is_empty() && !actual.is_empty() && actual != model;
         if differs && !memory.embedding.is_empty() {
@@ -326,9 +350,7 @@ impl Parser {
         Ok(Item::Memory(memory, times))
     }
 
-    fn edge(&self, record: EdgeRecord) -> Result<Item, BadLine> {
-        let times = record.times();
-        let (line, properties) = record.into_parts()?;
+    fn edge(&self, line: EdgeLine, properties: Values, times: Times) -> Result<Item, BadLine> {
         let edge = line.into_edge()?;
         if self.is_bulk && !properties.is_empty() {
             return Err(bad(

@@ -1,14 +1,16 @@
 //! The second pass over a table: rows become JSON records.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::header::Role;
+use super::jsonl::{EdgeLine, MemoryLine};
 use super::mapping::{Field, Mapping};
 use super::notation::{Amount, Notation, date};
-use super::records::{Conversion, Kind, Record};
+use super::records::{Conversion, Kind, Plain, Record};
 use super::source::Source;
 use super::table::{Cell, Row, Table};
 use super::values::{self, is_missing, literal, members, shown, typed};
@@ -19,9 +21,12 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
         dimension,
         open: Arc::new(move || {
             let mapping = Arc::clone(&mapping);
-            Ok(Box::new((table.rows)()?.flat_map(move |row| match row {
-                Ok(row) => records(&mapping, row).into_iter().map(Ok).collect(),
-                Err(error) => vec![Err(error)],
+            Ok(Box::new((table.rows)()?.flat_map(move |row| {
+                let (first, second) = match row.map(|row| records(&mapping, row)) {
+                    Ok((first, second)) => (Ok(first), second.map(Ok)),
+                    Err(error) => (Err(error), None),
+                };
+                std::iter::once(first).chain(second)
             })))
         }),
     };
@@ -31,11 +36,11 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
 #[derive(Default, Serialize)]
 struct Draft {
     #[serde(flatten)]
-    fields: Map<String, Value>,
+    fields: BTreeMap<&'static str, Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     labels: Vec<String>,
-    #[serde(skip_serializing_if = "Map::is_empty")]
-    properties: Map<String, Value>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    properties: BTreeMap<String, Value>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     embedding: Vec<f32>,
     #[serde(skip)]
@@ -46,7 +51,7 @@ struct Draft {
 }
 
 /// One record, or two for an undirected edge.
-fn records(mapping: &Mapping, row: Row) -> Vec<Record<'static>> {
+fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'static>>) {
     let mut draft = Draft {
         is_undirected: mapping.is_undirected || row.is_undirected,
         ..Draft::default()
@@ -69,6 +74,7 @@ fn records(mapping: &Mapping, row: Row) -> Vec<Record<'static>> {
         number: row.line,
         text: text.into(),
         problem,
+        plain: None,
     };
     if problem.is_some() {
         let text = if row.raw.is_empty() {
@@ -76,13 +82,14 @@ fn records(mapping: &Mapping, row: Row) -> Vec<Record<'static>> {
         } else {
             row.raw
         };
-        return vec![record(text, problem)];
+        return (record(text, problem), None);
     }
-    let mut records = vec![record(draft.json(), None)];
-    if draft.is_undirected && draft.reverse() {
-        records.push(record(draft.json(), None));
+    let mut first = record(draft.json(), None);
+    if draft.is_undirected {
+        return (first, draft.reverse().then(|| record(draft.json(), None)));
     }
-    records
+    first.plain = draft.into_plain(mapping.kind);
+    (first, None)
 }
 
 impl Draft {
@@ -90,8 +97,36 @@ impl Draft {
         serde_json::to_string(self).unwrap_or_default()
     }
 
+    /// `None` unless it has only texts, labels and scalar properties, which JSON carries unchanged.
+    fn into_plain(mut self, kind: Kind) -> Option<Plain> {
+        let is_scalar = |it: &Value| it.is_string() || it.is_number() || it.is_boolean();
+        if !self.embedding.is_empty() || !self.properties.values().all(is_scalar) {
+            return None;
+        }
+        let mut take = |role: Role| self.fields.remove(role.key()).map(text);
+        let plain = match kind {
+            Kind::Memories => Plain::Memory(MemoryLine {
+                id: take(Role::Id)?,
+                content: take(Role::Content).unwrap_or_default(),
+                labels: self.labels,
+                properties: self.properties,
+                ..MemoryLine::default()
+            }),
+            Kind::Edges => {
+                let line = EdgeLine {
+                    from: take(Role::From)?,
+                    to: take(Role::To)?,
+                    relation: take(Role::Relation)?,
+                    ..EdgeLine::default()
+                };
+                Plain::Edge(line, self.properties)
+            }
+        };
+        self.fields.is_empty().then_some(plain)
+    }
+
     fn set(&mut self, role: Role, value: Option<impl Into<Value>>) {
-        (self.fields).extend(value.map(|value| (role.key().to_owned(), value.into())));
+        (self.fields).extend(value.map(|value| (role.key(), value.into())));
     }
 
     /// Escapes the separator, so that `a:b` and `c` give another id than `a` and `b:c`.
@@ -152,10 +187,10 @@ impl Draft {
             Role::Id | Role::From | Role::To => {
                 let id = id(value)?;
                 self.keep(field, &id)?;
-                let prefix = field.column.id_space.as_ref().map(|it| format!("{it}:"));
-                match field.part {
-                    Some(place) => self.parts.push((place, role, id)),
-                    None => self.set(role, Some(prefix.unwrap_or_default() + &id)),
+                match (field.part, field.column.id_space.as_deref()) {
+                    (Some(place), _) => self.parts.push((place, role, id)),
+                    (None, Some(space)) => self.set(role, Some([space, ":", id.as_str()].concat())),
+                    (None, None) => self.set(role, Some(id)),
                 }
             }
             Role::Content | Role::EmbeddingModel | Role::Relation => {
@@ -285,4 +320,52 @@ fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
         .into_iter()
         .map(|it| read(&it).map(Option::unwrap_or_default));
     items.collect::<Result<Value, _>>().map(Some)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::formats::record::{EdgeRecord, edge_values, read};
+
+    fn draft(roles: &[Role], property: Value) -> Draft {
+        let mut draft = Draft::default();
+        for role in roles {
+            draft.set(*role, Some(role.key()));
+        }
+        draft.properties.insert("key".to_owned(), property);
+        draft
+    }
+
+    #[test]
+    fn a_plain_record_equals_its_parsed_text() {
+        let scalars = json!(["NaN \"\n", true, i64::MIN, u64::MAX, 3.0, 0.1, 1e20, 5e-324]);
+        for value in scalars.as_array().expect("is a list") {
+            let mut memory = draft(&[Role::Id, Role::Content], value.clone());
+            memory.labels.push("Label".to_owned());
+            let parsed: MemoryLine = read(&memory.json()).expect("parses");
+            let plain = memory.into_plain(Kind::Memories);
+            assert!(matches!(plain, Some(Plain::Memory(line)) if line == parsed));
+
+            let edge = draft(&[Role::From, Role::To, Role::Relation], value.clone());
+            let parsed: EdgeRecord = read(&edge.json()).expect("parses");
+            let Some(Plain::Edge(line, given)) = edge.into_plain(Kind::Edges) else {
+                panic!("{value} is not plain");
+            };
+            assert_eq!(edge_values(given).map(|it| (line, it)), parsed.into_parts());
+        }
+    }
+
+    #[test]
+    fn other_records_are_left_to_the_parser() {
+        for other in [
+            draft(&[Role::Id], Value::Null),
+            draft(&[Role::Id], json!([1])),
+            draft(&[Role::Id, Role::Updated], json!(1)),
+            draft(&[Role::Content], json!(1)),
+        ] {
+            assert!(other.into_plain(Kind::Memories).is_none());
+        }
+    }
 }

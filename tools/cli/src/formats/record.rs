@@ -175,8 +175,7 @@ impl EdgeRecord {
     /// The association and its properties, which are checked as the server would.
     pub(crate) fn into_parts(self) -> Result<(EdgeLine, Values), BadLine> {
         let given = parse_properties(self.properties, self.updated_millis.is_some())?;
-        let properties = checked_values(given)?;
-        check_properties(&properties).map_err(|error| bad(code_of(&error), error))?;
+        let properties = edge_values(given)?;
         let line = EdgeLine {
             from: self.from,
             to: self.to,
@@ -186,6 +185,13 @@ impl EdgeRecord {
         };
         Ok((line, properties))
     }
+}
+
+/// The properties of an association, checked as the server would.
+pub(crate) fn edge_values(given: BTreeMap<String, serde_json::Value>) -> Result<Values, BadLine> {
+    let properties = checked_values(given)?;
+    check_properties(&properties).map_err(|error| bad(code_of(&error), error))?;
+    Ok(properties)
 }
 
 impl TryFrom<EdgeRecord> for EdgeLine {

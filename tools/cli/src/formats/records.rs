@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 
 use super::decode::Reader;
+use super::jsonl::{EdgeLine, MemoryLine};
 use super::lines::Lines;
 use super::record::read;
 
@@ -24,6 +25,14 @@ pub(crate) struct Record<'a> {
     /// JSON, or with a problem whatever identifies the record in the report.
     pub text: Cow<'a, str>,
     pub problem: Option<String>,
+    /// What `text` parses to, if that is known without parsing.
+    pub plain: Option<Plain>,
+}
+
+/// A record without timestamps, not yet checked.
+pub(crate) enum Plain {
+    Memory(MemoryLine),
+    Edge(EdgeLine, BTreeMap<String, serde_json::Value>),
 }
 
 impl Record<'_> {
@@ -64,6 +73,7 @@ impl Records<'_> {
                 number: line.number,
                 text: tagged.map_or(Cow::Borrowed(text), Cow::Owned),
                 problem: line.text.err().map(|error| error.to_string()),
+                plain: None,
             }
         }))
     }

@@ -39,7 +39,8 @@ pub(super) fn is_missing(text: &str) -> bool {
     let words = [
         "", "na", "n/a", "#n/a", "<na>", "nan", "null", "none", "\\n",
     ];
-    words.iter().any(|it| text.trim().eq_ignore_ascii_case(it))
+    let text = text.trim();
+    words.iter().any(|it| text.eq_ignore_ascii_case(it))
 }
 
 /// Digits that would change if they were stored as a number, such as `007` or `+4930`.
@@ -51,12 +52,16 @@ pub(super) fn is_code(text: &str) -> bool {
 }
 
 pub(super) fn boolean(text: &str) -> Option<bool> {
-    let is = |word| text.trim().eq_ignore_ascii_case(word);
+    let text = text.trim();
+    let is = |word| text.eq_ignore_ascii_case(word);
     (is("true") || is("false")).then(|| is("true"))
 }
 
 /// `None` also for an integer beyond 64 bits, which would be rounded.
 pub(super) fn number(text: &str, decimal: Decimal) -> Option<Number> {
+    if let Ok(integer) = text.parse::<i64>() {
+        return Some(integer.into());
+    }
     let text = text.trim();
     let unsigned = text.strip_prefix(['-', '\u{2212}', '+']).unwrap_or(text);
     if !unsigned.starts_with(|it: char| it.is_ascii_digit() || it == decimal.mark()) {
@@ -257,6 +262,8 @@ mod tests {
     fn numbers_follow_their_decimal_mark() {
         for (text, point, comma) in [
             ("12", json!(12), json!(12)),
+            ("+007", json!(7), json!(7)),
+            ("-0", json!(0), json!(0)),
             ("\u{2212}1.5", json!(-1.5), json!(null)),
             ("0,125", json!(null), json!(0.125)),
             ("1,234", json!(1234), json!(1.234)),

@@ -103,7 +103,7 @@ struct Reader {
 
 fn unpadded(cell: &str) -> &str {
     // Fixed-width exports pad with NUL, DOS ends a file with Ctrl-Z, and `cat` leaves marks inside.
-    cell.trim_matches(|it: char| it.is_whitespace() || "\0\x1a\u{feff}".contains(it))
+    cell.trim_matches(|it: char| it.is_whitespace() || matches!(it, '\0' | '\x1a' | '\u{feff}'))
 }
 
 impl Reader {
@@ -159,8 +159,8 @@ impl Reader {
     fn row(&self, line: Line) -> Row {
         let cells = line
             .cells
-            .iter()
-            .map(|(text, is_quoted)| self.cell(text, *is_quoted));
+            .into_iter()
+            .map(|(text, is_quoted)| self.cell(text, is_quoted));
         let mut cells: Vec<Cell> = cells.collect();
         let width = match self.dialect.shape {
             Shape::Header => self.headings.len(),
@@ -196,11 +196,12 @@ impl Reader {
         }
     }
 
-    fn cell(&self, text: &str, is_quoted: bool) -> Cell {
+    fn cell(&self, text: String, is_quoted: bool) -> Cell {
         let text = match (self.is_exported, is_quoted || self.dialect.keeps_spaces) {
-            (true, _) => unescape(text),
-            (false, true) if !text.trim().is_empty() => text.to_owned(),
-            (false, _) => unpadded(text).to_owned(),
+            (true, _) => unescape(&text),
+            (false, true) if !text.trim().is_empty() => text,
+            (false, _) if unpadded(&text).len() == text.len() => text,
+            (false, _) => unpadded(&text).to_owned(),
         };
         match text.is_empty() {
             true => Cell::Empty,
