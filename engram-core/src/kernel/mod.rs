@@ -18,6 +18,7 @@ pub(crate) mod nibbles;
 mod portable;
 mod row;
 mod rows;
+pub(crate) mod window;
 #[cfg(target_arch = "x86_64")]
 mod x86;
 

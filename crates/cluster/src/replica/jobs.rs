@@ -166,6 +166,16 @@ fn maintain_columns(shared: &Shared, partition: &Partition) -> bool {
     })
 }
 
+/// Blocks until the columns are ready that statements have asked for.
+pub(super) fn finish_columns(shared: &Shared) {
+    for (_, partition) in shared.all() {
+        if partition.await_columns() && !maintain_columns(shared, &partition) {
+            // A worker has just taken the job.
+            let _ = partition.await_columns();
+        }
+    }
+}
+
 /// Sets the gauge of a partition's arrays, if it has any.
 pub fn report_arrays(partition: &Partition) {
     if let Some(bytes) = partition.graph_arrays().map(|arrays| arrays.bytes()) {

@@ -390,7 +390,15 @@ impl Replicas {
     /// Writes the checkpoints that will make the next start quicker.
     pub async fn save_indexes(&self) {
         let shared = Arc::clone(&self.shared);
-        self.shared.seams.blocking(move || shared.save_all()).await;
+        self.shared
+            .seams
+            .blocking(move || {
+                shared.save_all();
+                // A command in local mode ends before the columns that it has asked for. Unsaved, each would build them again.
+                jobs::finish_columns(&shared);
+                shared.save_all();
+            })
+            .await;
     }
 
     /// Memory of all indexes that is not backed by checkpoint files, as it was a moment ago.

@@ -8,7 +8,7 @@ use super::split::recount;
 use super::timeline::Timeline;
 use crate::history::{Origin, Subject};
 use crate::keys::{self, history::Table};
-use crate::load::LOAD_SEQUENCE;
+use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::history::{EdgeUndo, Entry, LogRecord};
 use crate::partition::records::read;
 use crate::partition::writes::step::Step;

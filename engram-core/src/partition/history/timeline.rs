@@ -8,8 +8,8 @@ use super::past::{LATEST, Past, decode, parse_undo};
 use crate::history::{EdgeImage, HistoryError, MemoryImage, Origin, Position, Subject};
 use crate::keys;
 use crate::keys::history::Table;
-use crate::load::LOAD_SEQUENCE;
 use crate::partition::reads::view::PartitionView;
+use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings,
 };

@@ -19,6 +19,11 @@ use crate::types::{
     ClientId, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, Sequence, SlotRange, SpaceConfig,
 };
 
+/// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
+/// above all that marks alone could bring a partition to, so that no context of an earlier state covers
+/// what was loaded.
+pub const LOAD_SEQUENCE: Sequence = Sequence(1 << 27);
+
 /// What is always there, rewritten by every command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StateRecord {

@@ -770,12 +770,13 @@ fn a_purged_value_is_in_no_checkpoint_file() {
     assert_eq!(held(&family)[..3], [false; 3]);
 
     assert_eq!(with_columns(family.get(P)).check(), Some(99));
-    assert!(
-        family
+    let is_built = |seconds| {
+        (family
             .get(P)
-            .maintain_columns(Duration::from_secs(3_600), 2_000)
-            .unwrap()
-    );
+            .maintain_columns(Duration::from_secs(seconds), 2_000))
+        .unwrap()
+    };
+    assert_eq!([1, 30, 61].map(is_built), [false, false, true]);
     family.run_jobs();
     assert_eq!(held(&family), [false, false, false, true]);
 }

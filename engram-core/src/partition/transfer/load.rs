@@ -9,18 +9,14 @@ use crate::command::{Load, LoadId, OpOutcome, Rejection};
 use crate::keys::{self, KeyRange};
 use crate::partition::changes::Loading;
 use crate::partition::history::delete_loaded_history;
+pub use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::{LoadRecord, MemoryRecord, StateRecord, digest, read};
 use crate::partition::writes::step::Step;
 use crate::partition::{Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError};
-use crate::types::{Hlc, Memory, PartitionId, Sequence};
-
-/// The sequence of everything that is loaded, and of the partition once it has taken a load. It is
-/// above all that marks alone could bring a partition to, so that no context of an earlier state covers
-/// what was loaded.
-pub const LOAD_SEQUENCE: Sequence = Sequence(1 << 27);
+use crate::types::{Hlc, Memory, PartitionId};
 
 /// Whether a partition takes a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -405,3 +405,22 @@ async fn a_read_through_batches_or_counters_conflicts_only_with_a_change_of_it()
     assert_eq!(wrong, [""; 0]);
     node.close().await;
 }
+
+#[test]
+fn a_short_command_saves_the_columns_that_it_has_asked_for() {
+    let shell = crate::shell::Shell::offline();
+    let lines =
+        (0..20_000).map(|n| format!("{{\"id\": \"n{n}\", \"content\": \"content number {n}\"}}\n"));
+    shell.write("nodes.jsonl", String::from_iter(lines));
+    shell.json(0, "engram space create s --partitions 1");
+    shell.json(0, "engram import s nodes.jsonl");
+    let is_saved = || {
+        !shell
+            .run("grep -rl --include '*.segment' 'content number 77' .")
+            .1
+            .is_empty()
+    };
+    assert!(!is_saved());
+    shell.json(0, "engram query s 'RETURN 1'");
+    assert!(is_saved());
+}

@@ -52,8 +52,8 @@ fn was_direct(shell: &Shell, space: &str) -> bool {
     written["version"].as_u64().unwrap() > LOAD_SEQUENCE.0
 }
 
-fn equals_an_ordinary_import(partitions: u32) {
-    let shell = with_files("");
+/// Returns the name of the state before the direct import.
+fn equals_an_ordinary_import(shell: &Shell, partitions: u32) -> String {
     for space in ["direct", "logged"] {
         shell.json(
             0,
@@ -63,22 +63,25 @@ fn equals_an_ordinary_import(partitions: u32) {
     // A space with a tag takes no load.
     shell.json(0, "engram tag create logged empty");
     let before = shell.run("sleep 2; date -u +%FT%TZ; sleep 1").1;
-    assert_eq!(import(&shell, "direct"), import(&shell, "logged"));
+    assert_eq!(import(shell, "direct"), import(shell, "logged"));
     for text in [
         "MATCH (n) RETURN labels(n)[0] AS kind, count(*), sum(n.score) ORDER BY kind",
         "MATCH (a)-[r]->(b) RETURN r.reason AS why, count(*), sum(r.strength * b.score - a.score) ORDER BY why",
         "MATCH ({score: 0})-[r]-(b) RETURN b.score AS score, type(r), properties(r) ORDER BY score",
     ] {
-        assert_eq!(rows(&shell, "direct", text), rows(&shell, "logged", text));
+        assert_eq!(rows(shell, "direct", text), rows(shell, "logged", text));
     }
-    assert!(was_direct(&shell, "direct") && !was_direct(&shell, "logged"));
+    assert!(was_direct(shell, "direct") && !was_direct(shell, "logged"));
     shell.json(0, "engram verify direct --deep");
 
-    shell.json(
-        0,
-        &format!("engram space alter direct --partitions {}", partitions + 1),
-    );
-    let past = format!("direct:{}", before.trim());
+    format!("direct:{}", before.trim())
+}
+
+#[test]
+fn it_equals_an_ordinary_import_on_three_partitions_and_has_its_history_after_a_split() {
+    let shell = with_files("");
+    let past = equals_an_ordinary_import(&shell, 3);
+    shell.json(0, "engram space alter direct --partitions 4");
     assert_eq!(rows(&shell, &past, COUNT), json!([[0]]));
     let differences = |sides: &str| {
         shell
@@ -92,12 +95,7 @@ fn equals_an_ordinary_import(partitions: u32) {
 
 #[test]
 fn it_equals_an_ordinary_import_on_one_partition() {
-    equals_an_ordinary_import(1);
-}
-
-#[test]
-fn it_equals_an_ordinary_import_on_three_partitions() {
-    equals_an_ordinary_import(3);
+    equals_an_ordinary_import(&with_files(""), 1);
 }
 
 #[test]

@@ -14,12 +14,12 @@ use super::names::{Name, Names};
 use super::table::Table;
 use crate::by_hash::{buckets_of, find_in_buckets};
 use crate::checkpoint::{Array, Block, Reader, Writer};
+use crate::kernel::window::{WINDOW, count_below};
 use crate::types::{MemoryHash, Sequence};
 
 /// No vertex and no edge has this number.
 pub const NOWHERE: u32 = u32::MAX;
 const ARRAYS: usize = 23;
-pub const WINDOW: usize = if cfg!(test) { 4 } else { 16 };
 
 pub struct Base {
     /// The arrays hold nothing that was removed up to this command.
@@ -130,14 +130,12 @@ impl Lists {
         let [start, end] = *self.starts.get(owner as usize..)?.first_chunk()?;
         let len = Some(end - start).filter(|it| *it as usize <= WINDOW)?;
         let items: &[u32; 2 * WINDOW] = self.items.get(start as usize..)?.first_chunk()?;
-        // Numbers of a base have 31 bits, and vector instructions compare signed ones.
-        let below = |bound: u32| {
-            let is_below =
-                |at: usize| ((at as i32) < len as i32) & ((items[at] as i32) < bound as i32);
-            (0..WINDOW).fold(0_u32, |count, at| count.wrapping_add(is_below(at).into())) as usize
-        };
-        let first = below(range.start);
-        Some((items[first..].first_chunk()?, below(range.end) - first))
+        let window = items.first_chunk()?;
+        let first = count_below(window, len as usize, range.start);
+        Some((
+            items[first..].first_chunk()?,
+            count_below(window, len as usize, range.end) - first,
+        ))
     }
 }
 

@@ -21,15 +21,15 @@ use crate::transaction::SCHEMA_LABEL;
 use crate::types::{MemoryHash, Values};
 
 /// Vertices, edges and labels on nodes that a base can number. The upper half of the numbers is left to changes.
-const NUMBERS_MAX: usize = 1 << 31;
+const COLUMN_ROWS_MAX: usize = 1 << 31;
 
 fn check_count(count: usize) -> Result<(), StorageError> {
-    match count < NUMBERS_MAX {
+    match count < COLUMN_ROWS_MAX {
         true => Ok(()),
         false => Err(StorageError::Read {
             family: "the columns",
             reason: format!(
-                "they hold at most {NUMBERS_MAX} nodes, labels or edges; split the partition"
+                "they hold at most {COLUMN_ROWS_MAX} nodes, labels or edges; split the partition"
             ),
         }),
     }
@@ -37,7 +37,11 @@ fn check_count(count: usize) -> Result<(), StorageError> {
 
 /// Reads what the log has, with expired memories and without the overlay.
 /// A base is built in memory, so it takes at most `long_bytes` of long texts, lists and vectors.
-pub fn build(view: &PartitionView, position: usize, mut long_bytes: usize) -> Result<Base, StorageError> {
+pub fn build(
+    view: &PartitionView,
+    position: usize,
+    mut long_bytes: usize,
+) -> Result<Base, StorageError> {
     let mut names = Names::default();
     let nodes = read_nodes(view, &mut names, &mut long_bytes)?;
     let mut edges = read_edges(view, &nodes.hashes, &mut names, long_bytes)?;
@@ -110,10 +114,15 @@ struct Nodes {
     table: Table,
 }
 
-fn read_nodes(view: &PartitionView, names: &mut Names, long_bytes: &mut usize) -> Result<Nodes, StorageError> {
+fn read_nodes(
+    view: &PartitionView,
+    names: &mut Names,
+    long_bytes: &mut usize,
+) -> Result<Nodes, StorageError> {
     let (mut hashes, mut label_set_of, mut label_sets) = (Vec::new(), Vec::new(), Vec::new());
     let (mut table, mut row, mut labels) = (TableBuilder::default(), Row::default(), 0);
-    table.long_bytes = *long_bytes; let mut known = FxHashMap::<Vec<u32>, u32>::default();
+    table.long_bytes = *long_bytes;
+    let mut known = FxHashMap::<Vec<u32>, u32>::default();
     let ranges = [keys::partition_records(view.partition)];
     read::visit(&*view.reader, Family::Memories, &ranges, |_, key, value| {
         let memory = MemoryRecord::decode(value)?.memory;
@@ -136,7 +145,8 @@ fn read_nodes(view: &PartitionView, names: &mut Names, long_bytes: &mut usize) -
         labels += row.labels.len();
         check_count(labels)
     })?;
-    *long_bytes = table.long_bytes; Ok(Nodes {
+    *long_bytes = table.long_bytes;
+    Ok(Nodes {
         hashes: Hashes::new(hashes),
         label_set_of,
         label_sets,
@@ -182,10 +192,12 @@ impl Edges {
 fn read_edges(
     view: &PartitionView,
     nodes: &Hashes,
-    names: &mut Names, long_bytes: usize,
+    names: &mut Names,
+    long_bytes: usize,
 ) -> Result<Edges, StorageError> {
     let (mut edges, mut row) = (Edges::default(), Row::default());
-    edges.table.long_bytes = long_bytes; let mut properties = PropertyCursor::new(view)?;
+    edges.table.long_bytes = long_bytes;
+    let mut properties = PropertyCursor::new(view)?;
     read::visit_edges(
         &*view.reader,
         &[keys::all_edges(view.partition)],

@@ -11,12 +11,12 @@ use crate::planted::Limit;
 use crate::storage::StorageError;
 
 /// Fewer changes are left to the readers.
-const CHANGES_MIN: Limit = scaled(4 << 10, 16);
+const DELTA_CHANGES_MIN: Limit = scaled(4 << 10, 16);
 /// A new base is due after one change for so many records: while writes go on, and once they have paused.
 const BUSY_SHARE: usize = 3;
 const QUIET_SHARE: usize = 16;
 /// It is also due with so many changes, or with a delta of this size.
-const CHANGES_MAX: usize = 1 << 20;
+const DELTA_CHANGES_MAX: usize = 1 << 20;
 const DELTA_BYTES_MAX: usize = 256 << 20;
 /// Writes have paused when there was none for so long.
 const QUIET: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
 /// A larger base of a reader is replaced by one that is saved.
 const PROVISIONAL_BYTES_MAX: usize = 256 << 10;
 /// Adding a node moves those that were added before, so this bounds its cost.
-const NEW_NODES_MAX: u32 = 1 << 17;
+const DELTA_NODES_MAX: u32 = 1 << 17;
 /// So many bytes of a new base count as one change towards the next checkpoint.
 const BYTES_PER_CHANGE: usize = 256;
 
@@ -83,6 +83,15 @@ impl Partition {
         outcome.map(|()| true)
     }
 
+    /// Blocks until a running [`Self::maintain_columns`] has ended. Returns whether statements still wait for a call of it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn await_columns(&self) -> bool {
+        let shared = Arc::clone(&self.published.read().columns.shared);
+        drop(shared.schedule.lock());
+        shared.state.lock().was_missed
+    }
+
     /// Whether statements have to do without columns until [`Self::maintain_columns`] is called.
     #[doc(hidden)]
     #[must_use]
@@ -133,7 +142,7 @@ impl Partition {
         let allowed = records / if is_quiet { QUIET_SHARE } else { BUSY_SHARE };
         let built_at = (state.latest.as_ref().map(|it| it.base.built_at))
             .or(state.stored.as_ref().map(|it| it.built_at));
-        if log.len() > allowed.clamp(CHANGES_MIN.get(), CHANGES_MAX)
+        if log.len() > allowed.clamp(DELTA_CHANGES_MIN.get(), DELTA_CHANGES_MAX)
             || built_at.is_none_or(|at| at < published.purges.last && !is_paused)
         {
             let is_used = schedule.last_read.is_some_and(|at| now < at + UNUSED_AFTER);
@@ -147,7 +156,7 @@ impl Partition {
         }
         let is_due = |it: &Version| {
             log.len() > 0
-                && (it.delta.bytes > DELTA_BYTES_MAX || it.delta.new_vertex_count > NEW_NODES_MAX)
+                && (it.delta.bytes > DELTA_BYTES_MAX || it.delta.new_vertex_count > DELTA_NODES_MAX)
                 || state.is_provisional
                     && !state.is_inherited
                     && it.base.resident_bytes() > PROVISIONAL_BYTES_MAX
@@ -156,7 +165,9 @@ impl Partition {
             None => state.was_missed.then_some(Work::Verify),
             Some(_) if schedule.last_read.is_none() => None,
             Some(it) if is_due(it) => Some(Work::Build),
-            Some(it) if log.end() - it.progress.position > CHANGES_MIN.get() => Some(Work::CatchUp),
+            Some(it) if log.end() - it.progress.position > DELTA_CHANGES_MIN.get() => {
+                Some(Work::CatchUp)
+            }
             Some(_) => {
                 state.was_missed = false;
                 None

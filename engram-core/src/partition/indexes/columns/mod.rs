@@ -54,7 +54,7 @@ const READER_LONG_BYTES: Limit = scaled(8 << 20, 2_000);
 /// Each command makes a reader read all edges of the overlay again. With more changes there, it does without columns.
 const OVERLAY_CHANGES_MAX: usize = 4 << 10;
 /// With a longer log the columns are dropped: writers have outrun the job.
-const LOG_MAX: Limit = scaled(2 << 20, 4 << 10);
+const CHANGE_LOG_MAX: Limit = scaled(2 << 20, 4 << 10);
 
 /// The columns of a partition at one moment.
 #[derive(Clone, Default)]
@@ -82,8 +82,8 @@ struct State {
     /// Whether the base is that of the index from which this one was forked.
     is_inherited: bool,
     /// Whether a reader has built the base. No checkpoint is due for it, and it has little room for long values.
- is_provisional: bool,
-/// Whether a reader has come since the job last looked.
+    is_provisional: bool,
+    /// Whether a reader has come since the job last looked.
     was_read: bool,
     /// Whether a reader has had to do without columns since the job last ran.
     was_missed: bool,
@@ -103,8 +103,9 @@ pub struct Source<'a> {
 pub struct PinnedColumns {
     index: ColumnIndex,
     version: Option<Arc<Version>>,
-/// No job works for a past state, so its first reader catches up however far.
-has_job: bool, }
+    /// No job works for a past state, so its first reader catches up however far.
+    has_job: bool,
+}
 
 impl ColumnIndex {
     pub fn is_on(&self) -> bool {
@@ -118,7 +119,7 @@ impl ColumnIndex {
     pub fn note(&mut self, subjects: impl IntoIterator<Item = Subject>) {
         if let Some(log) = &mut self.log {
             log.push(subjects.into_iter().collect());
-            if log.len() > LOG_MAX.get() {
+            if log.len() > CHANGE_LOG_MAX.get() {
                 self.discard();
             }
         }
@@ -129,7 +130,8 @@ impl ColumnIndex {
         *self = Self {
             log: self.is_on().then(ChangeLog::default),
             shared: Arc::default(),
-        }; self.shared.state.lock().was_read = true;
+        };
+        self.shared.state.lock().was_read = true;
     }
 
     /// A copy that goes on by itself, for a branch, a past state or a checkpoint.
@@ -151,7 +153,9 @@ impl ColumnIndex {
         }
     }
 
-    pub fn pin(&self, has_job: bool) -> PinnedColumns { PinnedColumns { has_job,
+    pub fn pin(&self, has_job: bool) -> PinnedColumns {
+        PinnedColumns {
+            has_job,
             index: self.clone(),
             version: self.latest(),
         }
@@ -243,20 +247,35 @@ impl PinnedColumns {
             .nearest(log)
             .is_none_or(|it| it.progress.position < log.end());
         let mut advancing = is_behind.then(|| self.index.shared.advancing.lock());
- self.index.open_stored(if self.has_job { READER_BYTES_MAX.get() } else { usize::MAX });
- let State { latest, stored, .. } = self.index.shared.state.lock().clone();
- // A reader that a later one has overtaken works for itself alone.
- let is_overtaken = latest.as_ref().is_some_and(|it| it.progress.position > log.end());
- advancing.take_if(|_| is_overtaken);
- let changes_max = if is_overtaken { READER_RECORDS_MAX } else { READER_CHANGES_MAX };
- let start = match self.nearest(log) {
-  Some(it) if !self.has_job || log.end() - it.progress.position <= changes_max.get() => it,
-  _ if stored.is_some() || records(source.view) > READER_RECORDS_MAX.get() => return Ok(None),
-  _ => {
-   let base = build::build(source.view, log.end(), READER_LONG_BYTES.get())?;
-   self.index.shared.state.lock().is_provisional |= latest.is_none();
-   Arc::new(Version::new(base)) }
- };
+        self.index.open_stored(if self.has_job {
+            READER_BYTES_MAX.get()
+        } else {
+            usize::MAX
+        });
+        let State { latest, stored, .. } = self.index.shared.state.lock().clone();
+        // A reader that a later one has overtaken works for itself alone.
+        let is_overtaken = latest
+            .as_ref()
+            .is_some_and(|it| it.progress.position > log.end());
+        advancing.take_if(|_| is_overtaken);
+        let changes_max = if is_overtaken {
+            READER_RECORDS_MAX
+        } else {
+            READER_CHANGES_MAX
+        };
+        let start = match self.nearest(log) {
+            Some(it) if !self.has_job || log.end() - it.progress.position <= changes_max.get() => {
+                it
+            }
+            _ if stored.is_some() || records(source.view) > READER_RECORDS_MAX.get() => {
+                return Ok(None);
+            }
+            _ => {
+                let base = build::build(source.view, log.end(), READER_LONG_BYTES.get())?;
+                self.index.shared.state.lock().is_provisional |= latest.is_none();
+                Arc::new(Version::new(base))
+            }
+        };
         let version = advance(start, log, source)?;
         self.index.offer(&version);
         Ok(Some(version))

@@ -29,9 +29,11 @@ impl Name {
     /// Stands for any name that the graph does not use.
     pub(super) const UNUSED: Self = Self(u32::MAX);
 
-    pub(super) fn is_reserved(self) -> bool { self.index() < Self::RESERVED }
+    pub(super) fn is_reserved(self) -> bool {
+        self.index() < Self::RESERVED
+    }
 
-#[inline]
+    #[inline]
     pub(super) fn index(self) -> usize {
         self.0 as usize
     }
@@ -74,9 +76,14 @@ impl Names {
     }
 
     /// Whether it is neither reserved nor a scope.
-pub fn is_of_graph(&self, name: Name) -> bool { matches!(self.texts.get(name.index().wrapping_sub(Name::RESERVED)), Some((Namespace::Graph, _))) }
+    pub fn is_of_graph(&self, name: Name) -> bool {
+        matches!(
+            self.texts.get(name.index().wrapping_sub(Name::RESERVED)),
+            Some((Namespace::Graph, _))
+        )
+    }
 
-/// A reserved name has no text.
+    /// A reserved name has no text.
     pub fn text(&self, name: Name) -> Arc<str> {
         let entry = self.texts.get(name.index().wrapping_sub(Name::RESERVED));
         entry.map(|it| Arc::clone(&it.1)).unwrap_or_default()

@@ -53,8 +53,9 @@ pub struct Table {
     pub chunks: Array<Chunk>,
     /// Ends in padding, so that any payload can be loaded as eight bytes.
     pub bytes: Array<u8>,
-/// The keys of properties that have a column.
-pub keys: Vec<Name>, }
+    /// The keys of properties that have a column.
+    pub keys: Vec<Name>,
+}
 
 #[derive(Clone, Copy)]
 pub struct Column<'a> {
@@ -64,10 +65,19 @@ pub struct Column<'a> {
     heap: &'a [u8],
 }
 
-impl Table { pub fn new(extents: Array<Extent>, chunks: Array<Chunk>, bytes: Array<u8>) -> Self {
- let used = (0..).map(Name).zip(extents.iter()).filter(|(key, it)| !key.is_reserved() && it.chunks[0] < it.chunks[1]);
- Self { keys: used.map(|it| it.0).collect(), extents, chunks, bytes } }
-
+impl Table {
+    pub fn new(extents: Array<Extent>, chunks: Array<Chunk>, bytes: Array<u8>) -> Self {
+        let used = (0..)
+            .map(Name)
+            .zip(extents.iter())
+            .filter(|(key, it)| !key.is_reserved() && it.chunks[0] < it.chunks[1]);
+        Self {
+            keys: used.map(|it| it.0).collect(),
+            extents,
+            chunks,
+            bytes,
+        }
+    }
 
     #[inline]
     pub fn column(&self, key: Name) -> Column<'_> {

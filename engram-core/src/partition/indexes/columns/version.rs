@@ -7,13 +7,14 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::base::{Base, EdgeCounts, NOWHERE, WINDOW, label_set};
+use super::base::{Base, EdgeCounts, NOWHERE, label_set};
 use super::catch_up::Progress;
 use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::Samples;
 use super::sparse::Sparse;
 use super::table::CHUNK_ROWS;
+use crate::kernel::window::WINDOW;
 use crate::transaction::Heading;
 use crate::types::{EdgeKey, MemoryHash};
 use crate::value::Cell;

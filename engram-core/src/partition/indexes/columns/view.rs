@@ -1,8 +1,8 @@
 //! A version as one snapshot reads it: in its scope, and at its time.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use super::base::WINDOW;
 use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::EdgeSample;
@@ -10,6 +10,7 @@ use super::sparse::Sparse;
 use super::table::{CHUNK_ROWS, Column, Table};
 use super::version::{Patched, Version};
 use crate::edges::decayed;
+use crate::kernel::window::WINDOW;
 use crate::partition::PartitionView;
 use crate::transaction::Heading;
 use crate::types::{Decay, EdgeKey, HashSlot, MemoryHash, Relation, Unit};
@@ -54,13 +55,26 @@ fn gather<'a>(
     cells
 }
 
-fn properties<'a>(table: &'a Table, changed: &'a Sparse<Arc<Row>>, row: u32) -> Option<Vec<(Name, Cell<'a>)>> {
- let mut cells: Vec<_> = match changed.get(row) {
-  Some(row) if row.entries.len() <= PROBED_KEYS_MAX => row.entries.iter().map(|it| (it.key, row.get(it.key))).collect(),
-  None if table.keys.len() <= PROBED_KEYS_MAX => table.keys.iter().map(|key| (*key, table.column(*key).get(row))).collect(),
-  _ => return None, };
- cells.retain(|(key, cell)| !key.is_reserved() && !matches!(cell, Cell::Null));
- Some(cells)
+fn properties<'a>(
+    table: &'a Table,
+    changed: &'a Sparse<Arc<Row>>,
+    row: u32,
+) -> Option<Vec<(Name, Cell<'a>)>> {
+    let mut cells: Vec<_> = match changed.get(row) {
+        Some(row) if row.entries.len() <= PROBED_KEYS_MAX => row
+            .entries
+            .iter()
+            .map(|it| (it.key, row.get(it.key)))
+            .collect(),
+        None if table.keys.len() <= PROBED_KEYS_MAX => table
+            .keys
+            .iter()
+            .map(|key| (*key, table.column(*key).get(row)))
+            .collect(),
+        _ => return None,
+    };
+    cells.retain(|(key, cell)| !key.is_reserved() && !matches!(cell, Cell::Null));
+    Some(cells)
 }
 
 impl ColumnView {
@@ -217,18 +231,36 @@ impl ColumnView {
     }
 
     /// In alphabetical order.
-pub fn labels(&self, node: u32) -> Vec<Name> {
- let (labels, names) = (self.version.labels(node).iter(), self.version.base.names.read());
- labels.map(|it| Name(*it)).filter(|it| names.is_of_graph(*it)).collect()
-}
+    pub fn labels(&self, node: u32) -> Vec<Name> {
+        let (labels, names) = (
+            self.version.labels(node).iter(),
+            self.version.base.names.read(),
+        );
+        labels
+            .map(|it| Name(*it))
+            .filter(|it| names.is_of_graph(*it))
+            .collect()
+    }
 
-/// In no order. `None` if the record is the cheaper way.
-pub fn node_properties(&self, node: u32) -> Option<Vec<(Name, Cell<'_>)>> { properties(&self.version.base.node_table, &self.version.delta.nodes, node) }
+    /// In no order. `None` if the record is the cheaper way.
+    pub fn node_properties(&self, node: u32) -> Option<Vec<(Name, Cell<'_>)>> {
+        properties(
+            &self.version.base.node_table,
+            &self.version.delta.nodes,
+            node,
+        )
+    }
 
-/// As [`Self::node_properties`].
-pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> { properties(&self.version.base.edge_table, &self.version.delta.edges, edge) }
+    /// As [`Self::node_properties`].
+    pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> {
+        properties(
+            &self.version.base.edge_table,
+            &self.version.delta.edges,
+            edge,
+        )
+    }
 
-/// After decay.
+    /// After decay.
     pub fn weight(&self, edge: u32) -> Unit {
         let weight = self
             .version
@@ -332,7 +364,6 @@ pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> { prop
     }
 
     /// How many edges [`Self::edges`] finds, if that is known without visiting them.
-    #[inline(always)]
     pub fn degree(&self, from: (u32, Heading), types: &[Name]) -> Option<usize> {
         if !self.shows_ends(types) {
             return None;
@@ -348,6 +379,29 @@ pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> { prop
         Some(degree)
     }
 
+    /// As [`Self::degree`], for each vertex.
+    pub fn degrees(&self, vertices: &[u32], heading: Heading, types: &[Name]) -> Option<Vec<u32>> {
+        let (range, mut degrees) = (self.plain_range(types), vec![0; vertices.len()]);
+        for (degree, vertex) in degrees.iter_mut().zip(vertices) {
+            *degree = if let Some(range) = &range
+                && let Some((_, len)) = self.version.window((*vertex, heading), range)
+            {
+                len as u32
+            } else {
+                self.degree((*vertex, heading), types)? as u32
+            };
+        }
+        Some(degrees)
+    }
+
+    /// The stored edges of a single type, if the view shows all their ends.
+    fn plain_range(&self, types: &[Name]) -> Option<Range<u32>> {
+        match types {
+            [only] if self.shows_ends(types) => Some(self.version.base.edges_of(*only)),
+            _ => None,
+        }
+    }
+
     /// As [`Self::edges`] for `vertices[next..]`, until it has found `enough`. For each edge, `origins` gets the position
     /// of its vertex. Returns the position of the first vertex that is left.
     pub fn expand(
@@ -357,10 +411,7 @@ pub fn edge_properties(&self, edge: u32) -> Option<Vec<(Name, Cell<'_>)>> { prop
         enough: usize,
         [origins, found]: [&mut Vec<u32>; 2],
     ) -> usize {
-        let range = match types {
-            [only] if self.shows_ends(types) => Some(self.version.base.edges_of(*only)),
-            _ => None,
-        };
+        let range = self.plain_range(types);
         while next < vertices.len() && found.len() < enough {
             let from = (vertices[next], heading);
             if let Some(range) = &range

@@ -20,6 +20,7 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Code graph", &["tools/code/"]),
     ("Converting documents", &["tools/documents/"]),
     ("Cypher", &["cypher/", "/api/query/"]),
+    ("Columns", &["/indexes/columns/"]),
     ("Packs", &["crates/pack/"]),
     ("Rust client", &["engram-client/"]),
     ("Embedding", &["embed/", "/embedding", "/reembed"]),

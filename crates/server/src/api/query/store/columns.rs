@@ -160,34 +160,48 @@ impl EngineStore {
     }
 
     /// A scope sees other ids in the marks of a document than are stored.
-fn is_translated(&self, key: Token) -> bool { **self.handles.borrow().name(key) == *PROPERTY && self.scope().is_some() }
+    fn is_translated(&self, key: Token) -> bool {
+        **self.handles.borrow().name(key) == *PROPERTY && self.scope().is_some()
+    }
 
-pub(super) fn direct_labels(&self, node: NodeId) -> Option<Vec<Token>> {
- let labels = self.direct.as_ref()?.view.labels(node.0 as u32);
- self.observe_read(Read::Node(node));
- Some(labels.into_iter().map(|it| self.handles.borrow_mut().token_of(it)).collect())
-}
+    pub(super) fn direct_labels(&self, node: NodeId) -> Option<Vec<Token>> {
+        let labels = self.direct.as_ref()?.view.labels(node.0 as u32);
+        self.observe_read(Read::Node(node));
+        Some(
+            labels
+                .into_iter()
+                .map(|it| self.handles.borrow_mut().token_of(it))
+                .collect(),
+        )
+    }
 
-/// The properties of a node or a relationship, in the order of their keys. `None` if its record has to be read.
-pub(super) fn direct_properties(&self, entity: Read) -> Option<Vec<(Token, Value)>> {
- let view = &self.direct.as_ref()?.view;
- let (cells, is_field): (_, fn(Token) -> bool) = match entity {
-  Read::Node(it) => (view.node_properties(it.0 as u32)?, is_node_field),
-  Read::Relationship(it) => (view.edge_properties(it.0 as u32)?, |key| key == WEIGHT_TOKEN),
-  Read::Edges(..) | Read::Between(_) => return None, };
- let mut properties = Vec::with_capacity(cells.len());
- for (name, cell) in cells {
-  let key = self.handles.borrow_mut().token_of(name);
-  let value = self.decoded.borrow_mut().value_of(cell).filter(|_| !self.is_translated(key))?;
-  properties.extend((!is_field(key)).then_some((key, value)));
- }
- let handles = self.handles.borrow();
- properties.sort_unstable_by_key(|it| handles.name(it.0));
- self.observe_read(entity);
- Some(properties)
-}
+    /// The properties of a node or a relationship, in the order of their keys. `None` if its record has to be read.
+    pub(super) fn direct_properties(&self, entity: Read) -> Option<Vec<(Token, Value)>> {
+        let view = &self.direct.as_ref()?.view;
+        let (cells, is_field): (_, fn(Token) -> bool) = match entity {
+            Read::Node(it) => (view.node_properties(it.0 as u32)?, is_node_field),
+            Read::Relationship(it) => (view.edge_properties(it.0 as u32)?, |key| {
+                key == WEIGHT_TOKEN
+            }),
+            Read::Edges(..) | Read::Between(_) => return None,
+        };
+        let mut properties = Vec::with_capacity(cells.len());
+        for (name, cell) in cells {
+            let key = self.handles.borrow_mut().token_of(name);
+            let value = self
+                .decoded
+                .borrow_mut()
+                .value_of(cell)
+                .filter(|_| !self.is_translated(key))?;
+            properties.extend((!is_field(key)).then_some((key, value)));
+        }
+        let handles = self.handles.borrow();
+        properties.sort_unstable_by_key(|it| handles.name(it.0));
+        self.observe_read(entity);
+        Some(properties)
+    }
 
-/// Appends the relationships of a node, or only those whose other end is `other`.
+    /// Appends the relationships of a node, or only those whose other end is `other`.
     pub(super) fn direct_neighbors(
         &self,
         direct: &Direct,
@@ -379,6 +393,9 @@ impl Columns for EngineStore {
             return None;
         }
         let (view, types) = (&self.lent().view, self.types_in(self.lent(), way.types));
+        if let ([heading], false) = (headings(way.direction), self.is_observing()) {
+            return view.degrees(nodes, *heading, &types);
+        }
         let (mut degrees, mut loops) = (vec![0; nodes.len()], Vec::new());
         for (total, &node) in degrees
             .iter_mut()
