@@ -26,6 +26,11 @@ pub(super) const FIRST_LINK_DELAY: Duration = Duration::from_secs(1);
 /// Slots that a worker links before it looks at all partitions again.
 const SLOTS_PER_TURN: planted::Limit<u32> = planted::limit(WINDOW_SLOTS_MAX, 1);
 
+/// A node that stops finishes the columns of partitions with at most so many records, which takes seconds, and begins
+/// none after this time.
+const FINISHED_RECORDS: u64 = 4 << 20;
+const FINISHING_TIME: Duration = Duration::from_secs(5);
+
 pub fn start(shared: &Arc<Shared>) {
     for _ in 0..shared.hands.steady() {
         shared
@@ -168,8 +173,14 @@ fn maintain_columns(shared: &Shared, partition: &Partition) -> bool {
 
 /// Blocks until the columns are ready that statements have asked for.
 pub(super) fn finish_columns(shared: &Shared) {
+    let deadline = shared.seams.clock.monotonic() + FINISHING_TIME;
     for (_, partition) in shared.all() {
-        if partition.await_columns() && !maintain_columns(shared, &partition) {
+        let size = partition.summary();
+        if size.memories + size.edges <= FINISHED_RECORDS
+            && shared.seams.clock.monotonic() < deadline
+            && partition.await_columns()
+            && !maintain_columns(shared, &partition)
+        {
             // A worker has just taken the job.
             let _ = partition.await_columns();
         }

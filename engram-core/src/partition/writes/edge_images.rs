@@ -1,10 +1,10 @@
 //! Edges as history and sync know them: sums of evidence, with properties.
 
-use crate::keys;
 use super::step::Step;
 use crate::command::EvidenceSums;
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::EdgeImage;
+use crate::keys;
 use crate::partition::changes::ChangedEdge;
 use crate::partition::records::read;
 use crate::storage::StorageError;
@@ -15,7 +15,7 @@ impl Step<'_> {
     pub fn changed_edge(&mut self, key: &EdgeKey) -> Result<ChangedEdge, StorageError> {
         let before = self.edge_before(key)?;
         let touched = &self.changes.edges[key];
-        
+
         let has_lost = (touched.before().zip(touched.now()))
             .is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
         Ok(ChangedEdge {
@@ -34,11 +34,22 @@ impl Step<'_> {
     fn edge_before(&mut self, key: &EdgeKey) -> Result<Option<EdgeImage>, StorageError> {
         self.load_edge(key)?;
         let stored = self.changes.edges[key].before();
- let Some((evidence, to)) = stored.and_then(|it| Some((it.state.value().sums()?, it.to.clone()))) else { return Ok(None) };
- let properties = match self.changes.edge_properties.get(key) {
-  Some(touched) => touched.before().cloned(),
-  None => read::edge_properties(self.reader, &keys::edge_properties(self.partition, key))?, };
- Ok(Some(EdgeImage { to, evidence, properties: properties.unwrap_or_default().into_values() }))
+        let Some((evidence, to)) =
+            stored.and_then(|it| Some((it.state.value().sums()?, it.to.clone())))
+        else {
+            return Ok(None);
+        };
+        let properties = match self.changes.edge_properties.get(key) {
+            Some(touched) => touched.before().cloned(),
+            None => {
+                read::edge_properties(self.reader, &keys::edge_properties(self.partition, key))?
+            }
+        };
+        Ok(Some(EdgeImage {
+            to,
+            evidence,
+            properties: properties.unwrap_or_default().into_values(),
+        }))
     }
 
     fn edge_after(&self, key: &EdgeKey, before: Option<&EdgeImage>) -> Option<EdgeImage> {

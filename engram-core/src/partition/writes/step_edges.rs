@@ -395,7 +395,8 @@ impl Step<'_> {
                 Some(record) => {
                     self.batch.put(Family::Edges, forward, record.encode());
                     // A branch inherits the reverse key, which a purge in its parent erases while a removal waits here.
-                    let is_revived = self.history.settings.fork.is_some()
+                    let is_revived = self.release >= Release::FOURTH
+                        && self.history.settings.fork.is_some()
                         && touched.before().is_some_and(|it| !has_evidence(&it.state));
                     if !touched.existed() || is_revived {
                         self.batch.put(Family::Edges, reverse, keys::encode(&()));

@@ -114,9 +114,10 @@ impl<'v> Batch<'v> {
     pub fn load(&self, at: usize, row: &mut [Value]) {
         for (slot, column) in &self.columns {
             match column.cell(at) {
-// A text that repeats stays one value, which tables hold and count once.
-cell @ Cell::Text(_) if row[*slot].is_equivalent(&cell) => {}
-cell => row[*slot] = plain(&cell), }
+                // A text that repeats stays one value, which tables hold and count once.
+                cell @ Cell::Text(_) if row[*slot].is_equivalent(&cell) => {}
+                cell => row[*slot] = plain(&cell),
+            }
         }
     }
 }

@@ -83,13 +83,19 @@ impl Partition {
         outcome.map(|()| true)
     }
 
-    /// Blocks until a running [`Self::maintain_columns`] has ended. Returns whether statements still wait for a call of it.
+    /// Blocks while the job builds a first base that a statement has missed. Returns whether that has yet to be built.
     #[doc(hidden)]
     #[must_use]
     pub fn await_columns(&self) -> bool {
         let shared = Arc::clone(&self.published.read().columns.shared);
-        drop(shared.schedule.lock());
-        shared.state.lock().was_missed
+        let is_awaited = || {
+            let state = shared.state.lock();
+            state.was_missed && state.stored.is_none()
+        };
+        if is_awaited() {
+            drop(shared.schedule.lock());
+        }
+        is_awaited()
     }
 
     /// Whether statements have to do without columns until [`Self::maintain_columns`] is called.

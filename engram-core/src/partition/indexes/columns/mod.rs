@@ -48,12 +48,12 @@ use crate::storage::StorageError;
 /// many bytes. Beyond that it does without columns until the job has done the work.
 const READER_RECORDS_MAX: Limit = scaled(8 << 10, 48);
 const READER_CHANGES_MAX: Limit = scaled(1 << 17, 48);
-const READER_BYTES_MAX: Limit = scaled(128 << 20, 8 << 10);
+const READER_BYTES_MAX: Limit = scaled(512 << 20, 8 << 10);
 /// The room for long values in a base that a reader builds.
 const READER_LONG_BYTES: Limit = scaled(8 << 20, 2_000);
 /// Each command makes a reader read all edges of the overlay again. With more changes there, it does without columns.
 const OVERLAY_CHANGES_MAX: usize = 4 << 10;
-/// With a longer log the columns are dropped: writers have outrun the job.
+/// With a longer log the columns are dropped until the next statement: writers have outrun the job.
 const CHANGE_LOG_MAX: Limit = scaled(2 << 20, 4 << 10);
 
 /// The columns of a partition at one moment.
@@ -120,7 +120,7 @@ impl ColumnIndex {
         if let Some(log) = &mut self.log {
             log.push(subjects.into_iter().collect());
             if log.len() > CHANGE_LOG_MAX.get() {
-                self.discard();
+                *self = Self::default();
             }
         }
     }

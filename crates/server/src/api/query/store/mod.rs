@@ -313,7 +313,8 @@ impl Store for EngineStore {
     }
 
     fn properties(&self, node: NodeId) -> Result<Vec<(Token, Value)>> {
-        (self.direct_properties(Read::Node(node))).map_or_else(|| Ok(self.record(node)?.properties.without_fields()), Ok)
+        (self.direct_properties(Read::Node(node)))
+            .map_or_else(|| Ok(self.record(node)?.properties.without_fields()), Ok)
     }
 
     fn element_id(&self, node: NodeId) -> Result<Arc<str>> {
@@ -377,7 +378,10 @@ impl Store for EngineStore {
     }
 
     fn relationship_properties(&self, relationship: RelationshipId) -> Result<Vec<(Token, Value)>> {
-        (self.direct_properties(Read::Relationship(relationship))).map_or_else(|| Ok(self.edge_record(relationship)?.properties.without_fields()), Ok)
+        (self.direct_properties(Read::Relationship(relationship))).map_or_else(
+            || Ok(self.edge_record(relationship)?.properties.without_fields()),
+            Ok,
+        )
     }
 
     fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>> {

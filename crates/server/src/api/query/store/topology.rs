@@ -5,9 +5,9 @@ use engram_cypher::store::{Projection, Topology, gather_topology};
 use engram_cypher::{NodeId, Result};
 use rustc_hash::FxHashMap;
 
-use super::columns::Direct;
 use super::EngineStore;
 use super::caches::WEIGHT_TOKEN;
+use super::columns::Direct;
 
 /// A node's share of the arrays and of the table of numbers.
 const NODE_BYTES: usize = 56;
@@ -29,8 +29,10 @@ impl EngineStore {
         }
         let mut topology = Topology::default();
         topology.nodes = self.projected_nodes(projection, progress)?;
-        if let Some(direct) = &self.direct { return self.add_direct_edges(direct, topology, projection, progress); }
-let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
+        if let Some(direct) = &self.direct {
+            return self.add_direct_edges(direct, topology, projection, progress);
+        }
+        let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
         let hashes = topology.nodes.iter().map(|it| handles.place(*it).1);
         let numbers = FxHashMap::from_iter(hashes.map(|it| u128::from_le_bytes(it.0)).zip(0_u32..));
         let types = handles.names(&projection.types);
@@ -54,25 +56,38 @@ let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
         Ok(topology)
     }
 
-    fn add_direct_edges(&self, direct: &Direct, mut topology: Topology, projection: &Projection, progress: Progress<'_>) -> Result<Topology> {
- let numbers = FxHashMap::from_iter(topology.nodes.iter().map(|it| it.0 as u32).zip(0_u32..));
- let mut types = Vec::from_iter(projection.types.iter().map(|it| self.name_in(direct, *it)));
- types.sort_unstable(); types.dedup();
- let (view, mut edges) = (&direct.view, Vec::new());
- topology.offsets.push(0);
- for node in &topology.nodes {
-  let before = topology.targets.len();
-  view.all_edges((node.0 as u32, Heading::Out), &types, &mut edges);
-  self.observe_edges((*node, Heading::Out), &projection.types, edges.len());
-  for edge in edges.drain(..) { if let Some(target) = numbers.get(&view.other_end(edge, Heading::Out)) {
-   topology.targets.push(*target); (topology.weights).extend(projection.weight.map(|_| view.weight(edge).to_decimal())); } }
-  topology.offsets.push(topology.targets.len());
-  progress((topology.targets.len() - before) * EDGE_BYTES)?;
- }
- Ok(topology)
-}
+    fn add_direct_edges(
+        &self,
+        direct: &Direct,
+        mut topology: Topology,
+        projection: &Projection,
+        progress: Progress<'_>,
+    ) -> Result<Topology> {
+        let numbers =
+            FxHashMap::from_iter(topology.nodes.iter().map(|it| it.0 as u32).zip(0_u32..));
+        let mut types = Vec::from_iter(projection.types.iter().map(|it| self.name_in(direct, *it)));
+        types.sort_unstable();
+        types.dedup();
+        let (view, mut edges) = (&direct.view, Vec::new());
+        topology.offsets.push(0);
+        for node in &topology.nodes {
+            let before = topology.targets.len();
+            view.all_edges((node.0 as u32, Heading::Out), &types, &mut edges);
+            self.observe_edges((*node, Heading::Out), &projection.types, edges.len());
+            for edge in edges.drain(..) {
+                if let Some(target) = numbers.get(&view.other_end(edge, Heading::Out)) {
+                    topology.targets.push(*target);
+                    (topology.weights)
+                        .extend(projection.weight.map(|_| view.weight(edge).to_decimal()));
+                }
+            }
+            topology.offsets.push(topology.targets.len());
+            progress((topology.targets.len() - before) * EDGE_BYTES)?;
+        }
+        Ok(topology)
+    }
 
-fn projected_nodes(
+    fn projected_nodes(
         &self,
         projection: &Projection,
         progress: Progress<'_>,
