@@ -51,7 +51,7 @@ enum Work {
 }
 
 impl Partition {
-    /// Blocks. Does the work that the columns need, and returns whether there was any. `now` is any monotonic time.
+    /// Blocks. Does the work that the columns need, and returns whether there was any. `now` never goes back.
     /// A new base takes at most `long_bytes` of long texts, lists and vectors.
     ///
     /// # Errors
