@@ -111,7 +111,9 @@ def loaded(graph: Graph, prefix: Path, directory: Path) -> Iterator[Server]:
         space, clock = client.select_graph("live"), partial(processor_seconds, pid)
 
         def load() -> None:
-            command = [*LOADER, "live", f"--server-url=redis://{HOST}:{port}", *READING.split()]
+            # A batch of a large graph outlasts the client's default timeout.
+            url = f"redis://{HOST}:{port}?socket_timeout=600"
+            command = [*LOADER, "live", f"--server-url={url}", *READING.split()]
             subprocess.run(command + files, env=environment, check=True, stdout=subprocess.DEVNULL)
             for label, key in graph.indexes:
                 space.create_node_range_index(label, key)
