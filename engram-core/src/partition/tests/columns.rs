@@ -29,8 +29,8 @@ use crate::storage::{
 };
 use crate::transaction::{Commit, EdgeEdit, Heading, Lookup, Observation, Premises, ValueTest};
 use crate::types::{
-    ActorId, Decay, EdgeKey, HashSlot, MemoryHash, PartitionId, Relation, SlotRange, Unit, Value,
-    Values, set_property,
+    ActorId, Decay, EdgeKey, HashSlot, MemoryHash, PartitionId, Relation, Release, SlotRange, Unit,
+    Value, Values, set_property,
 };
 use crate::value::{Cell, doubles, singles};
 
@@ -536,6 +536,7 @@ impl World {
     fn step(&mut self, step: u64, target: PartitionId) {
         let (random, family) = (&mut self.random, &mut self.family);
         let partition = Arc::clone(family.get(target));
+        partition.set_release(Release::FOURTH);
         let (from, to, relation) = self.edges.choose(random).unwrap().clone();
         match random.random_range(0..30) {
             0..3 => {

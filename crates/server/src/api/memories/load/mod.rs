@@ -100,7 +100,7 @@ impl MemoriesRoom {
             Err(status) if is_import => return Err(refuse(declined(status.code()))),
             taken => taken?,
         };
-        let tables = match self.write_tables(&begun, rows, told).await {
+        let tables = match Box::pin(self.write_tables(&begun, rows, told)).await {
             Err(failure) if is_import => Err(declined(failure)),
             written => written,
         };
