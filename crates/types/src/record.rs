@@ -43,14 +43,44 @@ pub fn encode<T: Serialize>(record: &T) -> Vec<u8> {
 /// As [`encode`], under a later version of the record's format.
 #[doc(hidden)]
 pub fn encode_as<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(RECORD_BYTES_USUAL);
+    let mut bytes = Vec::with_capacity(if size_of::<T>() == 0 {
+        1
+    } else {
+        RECORD_BYTES_USUAL
+    });
     bytes.push(version);
-    let encoded = postcard::to_extend(record, bytes);
+    let encoded = postcard::serialize_with_flavor(record, Appending(bytes));
     assert!(
         encoded.is_ok(),
         "a record of plain data encodes into a growing buffer"
     );
     encoded.unwrap_or_default()
+}
+
+/// postcard's own way to extend a vector goes through an iterator for each byte.
+struct Appending(Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Appending {
+    type Output = Vec<u8>;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match bytes {
+            [byte] => self.0.push(*byte),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Vec<u8>> {
+        Ok(self.0)
+    }
 }
 
 /// The record of these bytes.

@@ -12,6 +12,7 @@
 
 mod properties;
 mod record;
+mod sorted_map;
 mod state;
 mod value;
 

@@ -4,16 +4,15 @@
 //! removal deletes the keys whose write it has seen, as it deletes that write's contribution:
 //! properties never outlive the evidence of their edge.
 
-use std::collections::BTreeMap;
-
 use serde::{Deserialize, Serialize};
 
 use super::SOURCE;
+use super::sorted_map::SortedMap;
 use crate::types::{EdgeContext, Sequence, Value, Values};
 
 /// Each value with the sequence of the command that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Properties(BTreeMap<String, (Sequence, Value)>);
+pub(crate) struct Properties(SortedMap<String, (Sequence, Value)>);
 
 impl Properties {
     pub fn is_empty(&self) -> bool {
@@ -52,7 +51,9 @@ impl Properties {
         self.0
             .retain(|key, (_, value)| values.get(key) == Some(value));
         for (key, value) in values {
-            (self.0.entry(key.clone())).or_insert_with(|| (sequence, value.clone()));
+            if !self.0.contains_key(key) {
+                self.0.insert(key.clone(), (sequence, value.clone()));
+            }
         }
     }
 
@@ -63,6 +64,10 @@ impl Properties {
 
     pub fn has_source(&self, source: &str) -> bool {
         matches!(self.0.get(SOURCE), Some((_, Value::Text(text))) if text == source)
+    }
+
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&String, &Value)> {
+        self.0.iter().map(|(key, (_, value))| (key, value))
     }
 
     pub fn into_values(self) -> Values {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use super::sorted_map::SortedMap;
 use crate::command::{EdgeChange, EvidenceSums, OverlayDelta};
 use crate::planted;
 use crate::types::{Dot, EdgeContext, Hlc, PartitionId, RequestId, Sequence, Unit};
@@ -97,7 +98,7 @@ const INHERITED: FoldMark = FoldMark {
 /// What the state keeps of one edge. Equal states have equal encodings, whatever led to them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EdgeState {
-    pub(super) contributions: BTreeMap<Dot, Contribution>,
+    pub(super) contributions: SortedMap<Dot, Contribution>,
     /// Removals whose context the log's context does not cover yet: what they cover may still
     /// come.
     pub(super) removals: BTreeMap<Dot, Removal>,
@@ -167,9 +168,9 @@ impl EdgeState {
         }
         let conflict = self.retry_meets_base(dot, &contribution);
         if planted!("edges-averaged")
-            && let Some(mut newest) = self.contributions.last_entry()
+            && let Some(newest) = self.contributions.last_mut()
         {
-            newest.get_mut().absorb(&contribution);
+            newest.absorb(&contribution);
         } else {
             self.contributions.insert(dot, contribution);
         }
@@ -299,7 +300,7 @@ impl EdgeState {
         // What one side has seen and no longer holds was removed or folded there.
         self.contributions
             .retain(|dot, _| other.contributions.contains_key(dot) || !other_context.covers(dot));
-        for (dot, contribution) in &other.contributions {
+        for (dot, contribution) in other.contributions.iter() {
             if !context.covers(dot) {
                 self.contributions.insert(*dot, *contribution);
             }

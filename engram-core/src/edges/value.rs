@@ -1,8 +1,9 @@
 //! What an edge is worth to a reader: log state joined with the overlay, then one division.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::EdgeValue;
+use super::sorted_map::SortedMap;
 use super::state::{Base, Contribution, EdgeState, contribution_of};
 use crate::command::{EdgeChange, EvidenceSums, OverlayDelta};
 use crate::types::{Dot, EdgeContext};
@@ -26,7 +27,7 @@ pub fn visible(
 ) -> EdgeValue {
     let log_base = log.and_then(EdgeState::base);
     if overlay.is_empty() {
-        let empty = BTreeMap::new();
+        let empty = SortedMap::default();
         return count_once(
             log.map_or(&empty, |log| &log.contributions).values(),
             log_base,

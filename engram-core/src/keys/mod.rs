@@ -365,6 +365,7 @@ fn put_pair(
     relation: &str,
 ) {
     key.clear();
+    key.reserve(size_of::<PartitionId>() + 1 + size_of_val(&pair) + relation.len());
     key.extend_from_slice(&partition.0.to_be_bytes());
     key.push(tag);
     pair.iter().for_each(|hash| key.extend_from_slice(&hash.0));

@@ -62,9 +62,15 @@ impl Sequence {
 }
 
 /// A memory's id: the caller's UTF-8 string of 1 to 512 bytes.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+#[serde(try_from = "String")]
 pub struct MemoryId(Box<str>);
+
+impl Serialize for MemoryId {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(&self.0)
+    }
+}
 
 /// Why a string is no memory id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
