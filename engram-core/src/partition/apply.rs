@@ -340,8 +340,12 @@ impl Partition {
         for done in &run {
             self.show(done, &mut published, crew);
         }
+        let columns = last.changes.is_commit.then(|| published.columns.clone());
         // Readers need not wait while the records are freed.
         drop(published);
+        if let (Some(columns), [only]) = (columns, &mut run[..]) {
+            columns.follow(std::mem::take(&mut only.changes), &only.state);
+        }
         Ok(run.into_iter().map(|done| done.applied).collect())
     }
 
@@ -595,7 +599,8 @@ fn apply_write(
     }
     let mut outcomes = Vec::with_capacity(write.ops.len());
     let mut applied_any = false;
-    for (index, op) in &write.ops {
+    for (position, (index, op)) in write.ops.iter().enumerate() {
+        step.read_ahead(&write.ops, position);
         let again = write.retried && planted!("retry-applied-twice");
         let outcome = match known.record.outcome(*index) {
             Some(outcome) if !again => outcome.clone(),

@@ -101,6 +101,22 @@ impl Reader for Draft<'_> {
         }
     }
 
+    fn get_sorted(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let mut values = self.under.get_sorted(family, keys)?;
+        for (key, value) in keys.iter().zip(&mut values) {
+            match self.changes[family as usize].get(key) {
+                Some(changed) => value.clone_from(changed),
+                None if self.is_emptied(family, key) => *value = None,
+                None => {}
+            }
+        }
+        Ok(values)
+    }
+
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         let under = self.under.scan(family, start, end, order);
         if start >= end {
@@ -212,6 +228,9 @@ mod tests {
                 for order in [Order::Ascending, Order::Descending] {
                     prop_assert_eq!(records(&draft, range, order), records(&stepwise, range, order));
                 }
+                let keys = Vec::from_iter((0..12_u8).map(|it| vec![it]));
+                let read = |reader: &dyn Reader| reader.get_sorted(Family::Edges, &keys).expect("reads");
+                prop_assert_eq!(read(&draft), read(&stepwise));
                 for key in 0..12_u8 {
                     let read = |reader: &dyn Reader| reader.get(Family::Edges, &[key]).expect("reads");
                     prop_assert_eq!(read(&draft), read(&stepwise));

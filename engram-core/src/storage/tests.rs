@@ -114,6 +114,12 @@ fn check_against_model(storage: &dyn Storage, batches: &[Vec<BatchOp>], start: &
             expected
         );
         check_visit(view.as_ref(), &model);
+        let keys = Vec::from_iter((0..48).map(|it| vec![it / 12, it % 12]));
+        let values = Vec::from_iter(keys.iter().map(|it| model.get(it).cloned()));
+        assert_eq!(
+            view.get_sorted(Family::Edges, &keys).expect("readable"),
+            values
+        );
         for (key, value) in &model {
             assert_eq!(
                 view.get(Family::Edges, key).expect("readable").as_ref(),

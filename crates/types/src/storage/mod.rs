@@ -120,6 +120,19 @@ pub trait Reader: Send + Sync {
         None
     }
 
+    /// The values of ascending keys. Faster than a lookup of each where the store can batch them.
+    ///
+    /// # Errors
+    /// As [`Self::get`].
+    #[doc(hidden)]
+    fn get_sorted(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        keys.iter().map(|key| self.get(family, key)).collect()
+    }
+
     /// All records with `start <= key < end`.
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a>;
 

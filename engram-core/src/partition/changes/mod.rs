@@ -35,6 +35,8 @@ pub struct ChangeSet {
     pub stamp: Hlc,
     pub writer: ClientId,
     pub origin: Origin,
+    /// The command commits a transaction.
+    pub is_commit: bool,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
@@ -77,9 +79,9 @@ pub struct IndexChanges {
 }
 
 /// An edge as readers see it before and after a command.
-pub struct ChangedEdge {
-    pub before: Option<EdgeImage>,
-    pub after: Option<EdgeImage>,
+pub struct ChangedEdge<I = EdgeImage> {
+    pub before: Option<I>,
+    pub after: Option<I>,
     pub has_lost_evidence: bool,
 }
 
@@ -101,8 +103,10 @@ impl ChangeSet {
     /// Frees the old records, and those that were only read, which would otherwise stay until the command's run ends.
     pub fn shrink(&mut self) {
         self.memories.retain(|_, it| it.shrink());
-        self.edges.retain(|_, it| it.shrink());
-        self.edge_properties.retain(|_, it| it.shrink());
+        // The columns take an edge of a commit from both of its records.
+        self.edges.retain(|_, it| it.shrink() || self.is_commit);
+        self.edge_properties
+            .retain(|_, it| it.shrink() || self.is_commit);
     }
 
     /// The memories that are changed, or whose history is erased.
@@ -125,13 +129,15 @@ impl ChangeSet {
             Subject::Edge(key) => Some(key),
             Subject::Memory(_) => None,
         });
-        let keys = changed_keys(&self.edges).chain(changed_keys(&self.edge_properties));
+        let keys = self.changed_edge_keys();
         let mut edges = BTreeMap::from_iter(keys.chain(purged).map(|key| (key.clone(), None)));
         if let Some(write) = command.write().filter(|_| !edges.is_empty()) {
             let ids = write
                 .ops
                 .iter()
                 .filter_map(|(_, op)| op.memory_or_slot().ok());
+            let mut last = None;
+            let ids = ids.filter(|id| last.replace(*id) != Some(*id));
             self.sources.extend(ids.map(|id| (id.hash(), id.clone())));
         } else if let PartitionCommand::Adopt { deltas } = command {
             for delta in deltas {
@@ -155,10 +161,6 @@ impl ChangeSet {
         self.memories.get(&hash)?.now()
     }
 
-    pub fn edge_now(&self, key: &EdgeKey) -> Option<&EdgeRecord> {
-        self.edges.get(key)?.now()
-    }
-
     pub fn creates(&self, hash: MemoryHash) -> bool {
         (self.memories.get(&hash)).is_some_and(|it| !it.existed() && it.now().is_some())
     }
@@ -171,12 +173,20 @@ impl ChangeSet {
         self.purged_memories.contains_key(&hash)
     }
 
+    /// Ascending: the edges whose evidence or properties change.
+    fn changed_edge_keys(&self) -> impl Iterator<Item = &EdgeKey> {
+        let mut edges = changed_keys(&self.edges).peekable();
+        let mut properties = changed_keys(&self.edge_properties).peekable();
+        std::iter::from_fn(move || {
+            let next = *edges.peek().into_iter().chain(properties.peek()).min()?;
+            edges.next_if_eq(&next).or(properties.next_if_eq(&next))
+        })
+    }
+
     /// The memories and edges whose records change.
     pub fn subjects(&self) -> impl Iterator<Item = Subject> {
         let memories = self.memories.iter().filter(|(_, it)| it.is_changed());
-        let others = changed_keys(&self.edge_properties)
-            .filter(|key| !self.edges.get(key).is_some_and(Touched::is_changed));
-        let edges = changed_keys(&self.edges).chain(others).cloned();
+        let edges = self.changed_edge_keys().cloned();
         (memories.map(|(hash, _)| Subject::Memory(*hash))).chain(edges.map(Subject::Edge))
     }
 

@@ -40,6 +40,10 @@ impl<T> Touched<T> {
         self.now.as_ref()
     }
 
+    pub fn into_now(self) -> Option<T> {
+        self.now
+    }
+
     pub fn set(&mut self, record: Option<T>) {
         let old = std::mem::replace(&mut self.now, record);
         if self.existed && self.replaced.is_none() {

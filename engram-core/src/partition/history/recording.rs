@@ -6,7 +6,6 @@ use crate::command::PartitionCommand;
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::changes::ChangedEdge;
 use crate::partition::records::digest;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
@@ -84,7 +83,7 @@ impl Step<'_> {
             }
         }
         entries.append(&mut self.changes.merge_conflicts);
-        self.append_to_log(&entries);
+        self.append_to_log(entries);
         Ok(())
     }
 
@@ -135,34 +134,30 @@ impl Step<'_> {
         let (partition, sequence) = (self.partition, self.sequence());
         let is_purged = self.changes.purges(key.from)
             || self.changes.purged.contains(&Subject::Edge(key.clone()));
+        let mut is_removed = false;
         if !is_purged {
-            let ChangedEdge {
-                before,
-                after,
-                has_lost_evidence,
-            } = self.changed_edge(key)?;
-            undo.is_reset = has_lost_evidence;
-            if before == after && !(undo.is_reset && before.is_some()) {
+            undo.from = self.source_id(key.from)?;
+            let change = self.borrow_changed_edge(key)?;
+            undo.is_reset = change.has_lost_evidence;
+            if change.before == change.after && !(undo.is_reset && change.before.is_some()) {
                 return Ok(false);
             }
-            if after.is_none() {
-                let name = keys::history::reverse_edge_name(key);
-                self.put_history(
-                    Table::ReverseEdges.undo(partition, &name, sequence),
-                    keys::encode(&()),
-                );
-            }
-            (undo.from, undo.before, undo.is_purge) = (self.source_id(key.from)?, before, false);
+            (undo.before, undo.is_purge, is_removed) =
+                (change.before, false, change.after.is_none());
         }
-        let name = keys::history::edge_name(key);
-        self.put_history(
-            Table::Edges.undo(partition, &name, sequence),
-            keys::encode(&undo),
-        );
+        let (name, undo) = (keys::history::edge_name(key), keys::encode(&{ undo }));
+        self.put_history(Table::Edges.undo(partition, &name, sequence), undo);
+        if is_removed {
+            let name = keys::history::reverse_edge_name(key);
+            self.put_history(
+                Table::ReverseEdges.undo(partition, &name, sequence),
+                keys::encode(&()),
+            );
+        }
         Ok(true)
     }
 
-    fn append_to_log(&mut self, entries: &[Entry]) {
+    fn append_to_log(&mut self, entries: Vec<Entry>) {
         if entries.is_empty() {
             return;
         }
@@ -172,13 +167,13 @@ impl Step<'_> {
         totals.newest_millis = millis;
         totals.oldest.get_or_insert((sequence, millis));
         totals.changes += entries.len() as u64;
-        let indexes = (0..).step_by(ENTRIES_PER_RECORD.get());
-        for (index, entries) in indexes.zip(entries.chunks(ENTRIES_PER_RECORD.get())) {
+        let mut entries = entries.into_iter();
+        for index in (0..entries.len() as u32).step_by(ENTRIES_PER_RECORD.get()) {
             let record = LogRecord {
                 millis,
                 writer: self.changes.writer,
                 origin: self.changes.origin,
-                entries: entries.to_vec(),
+                entries: entries.by_ref().take(ENTRIES_PER_RECORD.get()).collect(),
             };
             let key = keys::history::log(self.partition, sequence, index);
             self.put_history(key, keys::encode(&record));

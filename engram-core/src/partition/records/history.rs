@@ -124,9 +124,9 @@ impl MemoryUndo {
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-pub struct EdgeUndo {
+pub struct EdgeUndo<I = EdgeImage> {
     pub from: Option<MemoryId>,
-    pub before: Option<EdgeImage>,
+    pub before: Option<I>,
     /// The command removed evidence.
     pub is_reset: bool,
     pub is_purge: bool,

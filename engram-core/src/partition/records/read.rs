@@ -211,7 +211,12 @@ pub fn edge_properties(
     reader: &dyn Reader,
     key: &[u8],
 ) -> Result<Option<Properties>, StorageError> {
-    record(reader, Family::Edges, key, "the properties of an edge")
+    let bytes = reader.get(Family::Edges, key)?;
+    bytes.map(|bytes| decode_properties(&bytes)).transpose()
+}
+
+pub fn decode_properties(bytes: &[u8]) -> Result<Properties, StorageError> {
+    keys::decode(bytes).map_err(|error| error.at("the properties of an edge"))
 }
 
 /// An edge with its properties, as a reader's current state has it.

@@ -374,8 +374,17 @@ fn edit_edge(
     key: EdgeKey,
     edit: EdgeEdit,
 ) -> OpOutcome {
+    commit(family, partition, vec![(key, edit)], Vec::new())
+}
+
+fn commit(
+    family: &mut Family,
+    partition: PartitionId,
+    edges: Vec<(EdgeKey, EdgeEdit)>,
+    ops: Vec<Op>,
+) -> OpOutcome {
     family.clock += 1;
-    let PartitionCommand::Write(write) = write(family.clock, Vec::new()) else {
+    let PartitionCommand::Write(write) = write(family.clock, ops) else {
         unreachable!("it writes")
     };
     let premises = Premises {
@@ -384,7 +393,7 @@ fn edit_edge(
     };
     let commit = Commit {
         premises,
-        edges: vec![(key, edit)],
+        edges,
         write,
     };
     family
@@ -582,7 +591,12 @@ impl World {
             _ => {
                 let count = *[1, 1, 3, 8, 70].choose(random).unwrap();
                 let ops = Vec::from_iter((0..count).map(|_| self.op(&partition)));
-                self.family.write(target, ops);
+                if step.is_multiple_of(2) {
+                    self.family.write(target, ops);
+                } else {
+                    partition.graph_view(None).columns().unwrap();
+                    commit(&mut self.family, target, Vec::new(), ops);
+                }
             }
         }
     }
@@ -727,6 +741,33 @@ fn a_start_uses_the_saved_base_and_reads_only_what_has_changed() {
         "{reads:?}"
     );
     assert_eq!(views.check(), Some(201));
+}
+
+#[test]
+fn a_commit_reads_only_its_edges_and_leaves_the_next_reader_nothing_to_read() {
+    let mut ops = star(40);
+    ops.extend((1..40).map(|it| associate(&name(it), "m0", 1.0)));
+    let mut family = saved(ops);
+    let reads = reopen_counted(&mut family);
+    with_columns(family.get(P));
+    let edits = (1..40).map(|it| {
+        let edit = match it % 2 {
+            0 => EdgeEdit::Remove,
+            _ => EdgeEdit::Properties(entry("number", Value::Integer(it.into()))),
+        };
+        (EdgeKey::of(&id(&name(it)), &id("m0"), &relation("r")), edit)
+    });
+    reads.store(0, Ordering::Relaxed);
+    let new = vec![Op::Remember(remember("new", None))];
+    assert_eq!(
+        commit(&mut family, P, edits.collect(), new),
+        OpOutcome::DONE
+    );
+    assert!(reads.load(Ordering::Relaxed) < 2 * 39 + 10, "{reads:?}");
+    reads.store(0, Ordering::Relaxed);
+    assert!(family.get(P).graph_view(None).columns().unwrap().is_some());
+    assert_eq!(reads.load(Ordering::Relaxed), 0);
+    assert_eq!(Views::of(family.get(P), None).check(), Some(41));
 }
 
 #[test]

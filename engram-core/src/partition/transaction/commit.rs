@@ -1,8 +1,10 @@
 //! Applies the commit of a transaction: all of its changes, or none.
 
+use super::GraphView;
 use crate::command::{OpOutcome, Rejection};
 use crate::partition::records::requests::{Admission, TableChange};
 use crate::partition::writes::apply_op::apply_op;
+use crate::partition::writes::read_ahead::OPS_AHEAD;
 use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition};
 use crate::storage::StorageError;
@@ -33,10 +35,13 @@ impl Partition {
             return unchanged(step, OpOutcome::ModelChanging);
         }
         let mut outcome = OpOutcome::CONFLICT;
-        if (self.record_view()).satisfies(&commit.premises)? {
+        let before = self.record_view();
+        if before.satisfies(&commit.premises)? {
             let mut trial = step.again(applier);
             outcome = trial.apply_changes(commit)?;
             if outcome == OpOutcome::DONE {
+                trial.name_sources(commit, &before);
+                trial.changes.is_commit = true;
                 *step = trial;
             }
         }
@@ -52,14 +57,18 @@ impl Partition {
 impl Step<'_> {
     /// Any outcome but [`OpOutcome::DONE`] leaves a step that must be discarded.
     fn apply_changes(&mut self, commit: &Commit) -> Result<OpOutcome, StorageError> {
-        for (key, edit) in &commit.edges {
-            match edit {
-                EdgeEdit::Remove => self.clear_edge(key)?,
-                EdgeEdit::Properties(values) if self.replace_properties(key, values)? => {}
-                EdgeEdit::Properties(_) => return Ok(OpOutcome::CONFLICT),
+        for edits in commit.edges.chunks(OPS_AHEAD.get()) {
+            self.read_edges_ahead(edits.iter().map(|it| &it.0));
+            for (key, edit) in edits {
+                match edit {
+                    EdgeEdit::Remove => self.clear_edge(key)?,
+                    EdgeEdit::Properties(values) if self.replace_properties(key, values)? => {}
+                    EdgeEdit::Properties(_) => return Ok(OpOutcome::CONFLICT),
+                }
             }
         }
-        for (index, op) in &commit.write.ops {
+        for (position, (index, op)) in commit.write.ops.iter().enumerate() {
+            self.read_ahead(&commit.write.ops, position);
             match apply_op(self, &commit.write, *index, op)? {
                 // It has expired since it was read.
                 OpOutcome::NoSuchMemory => return Ok(OpOutcome::CONFLICT),
@@ -70,6 +79,24 @@ impl Step<'_> {
         Ok(OpOutcome::DONE)
     }
 
+    /// Takes the ids that history needs from the attribute index, which saves reading each source's record. That is not
+    /// safe where a parent or sync can remove a source meanwhile.
+    fn name_sources(&mut self, commit: &Commit, before: &GraphView) {
+        let history = &self.history;
+        if !history.settings.is_on || history.settings.fork.is_some() || history.has_sync_role {
+            return;
+        }
+        let sources = commit
+            .edges
+            .chunk_by(|a, b| a.0.from == b.0.from)
+            .map(|it| it[0].0.from);
+        let unread = sources.filter(|it| !self.changes.memories.contains_key(it));
+        let mut named = unread.filter_map(|it| Some((it, before.id(it)?))).collect();
+        if before.check().is_ok() {
+            self.changes.sources.append(&mut named);
+        }
+    }
+
     /// False if the log has no such edge. New values count as written with the newest evidence, so that a removal of all
     /// evidence removes them.
     pub(in crate::partition) fn replace_properties(
@@ -77,8 +104,7 @@ impl Step<'_> {
         key: &EdgeKey,
         values: &Values,
     ) -> Result<bool, StorageError> {
-        self.load_edge(key)?;
-        let record = self.changes.edge_now(key);
+        let record = self.load_edge(key)?.now();
         let Some(state) = record.map(|it| &it.state).filter(|it| it.value().is_live()) else {
             return Ok(false);
         };

@@ -12,7 +12,7 @@ use crate::partition::records::{digest, read};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Observation, Premises};
-use crate::types::MemoryHash;
+use crate::types::{EdgeKey, MemoryHash, Values};
 use crate::value::Cell;
 
 pub(super) fn digest_of(value: &impl Serialize) -> u128 {
@@ -20,6 +20,14 @@ pub(super) fn digest_of(value: &impl Serialize) -> u128 {
 }
 
 impl GraphView {
+    /// The properties of ascending edges, in their stored form.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn edge_properties(&self, edges: &[&EdgeKey]) -> Result<Vec<Values>, StorageError> {
+        self.view.properties_of_all(edges)
+    }
+
     /// Of a view from [`Self::logged`].
     pub(super) fn observe(&self, observation: &Observation) -> Result<u128, StorageError> {
         let view = &self.view;

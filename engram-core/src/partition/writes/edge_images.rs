@@ -1,67 +1,102 @@
 //! Edges as history and sync know them: sums of evidence, with properties.
 
+use std::borrow::Cow;
+
+use serde::{Serialize, Serializer};
+
 use super::step::Step;
 use crate::command::EvidenceSums;
 use crate::edges::{EdgeRecord, EdgeState, FoldMark, Properties};
 use crate::history::EdgeImage;
 use crate::keys;
-use crate::partition::changes::ChangedEdge;
+use crate::partition::changes::{ChangedEdge, Touched};
 use crate::partition::records::read;
 use crate::storage::StorageError;
 use crate::types::{EdgeKey, MemoryId, Values};
 
+/// An [`EdgeImage`] that borrows from the command's records, and has the same encoding.
+#[derive(Serialize)]
+pub struct ImageRef<'a> {
+    to: &'a MemoryId,
+    evidence: EvidenceSums,
+    #[serde(serialize_with = "serialize_values")]
+    properties: Cow<'a, Properties>,
+}
+
+fn serialize_values<S: Serializer>(properties: &Properties, to: S) -> Result<S::Ok, S::Error> {
+    to.collect_map(properties.iter())
+}
+
+impl<'a> ImageRef<'a> {
+    fn of(record: Option<&'a EdgeRecord>, properties: Option<&'a Properties>) -> Option<Self> {
+        Some(Self {
+            evidence: record?.state.value().sums()?,
+            to: &record?.to,
+            properties: properties.map(Cow::Borrowed).unwrap_or_default(),
+        })
+    }
+
+    fn into_image(self) -> EdgeImage {
+        EdgeImage {
+            to: self.to.clone(),
+            evidence: self.evidence,
+            properties: self.properties.into_owned().into_values(),
+        }
+    }
+}
+
+impl PartialEq for ImageRef<'_> {
+    fn eq(&self, other: &Self) -> bool {
+        (self.to, self.evidence) == (other.to, other.evidence)
+            && self.properties.iter().eq(other.properties.iter())
+    }
+}
+
 impl Step<'_> {
     /// What the command has done to an edge so far.
     pub fn changed_edge(&mut self, key: &EdgeKey) -> Result<ChangedEdge, StorageError> {
-        let before = self.edge_before(key)?;
-        let touched = &self.changes.edges[key];
-
-        let has_lost = (touched.before().zip(touched.now()))
-            .is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
+        let change = self.borrow_changed_edge(key)?;
         Ok(ChangedEdge {
-            after: self.edge_after(key, before.as_ref()),
-            before,
-            has_lost_evidence: has_lost || self.changes.resets.contains(key),
+            before: change.before.map(ImageRef::into_image),
+            after: change.after.map(ImageRef::into_image),
+            has_lost_evidence: change.has_lost_evidence,
         })
     }
 
     /// The edge as the command has left it so far.
     pub fn edge(&mut self, key: &EdgeKey) -> Result<Option<EdgeImage>, StorageError> {
-        let before = self.edge_before(key)?;
-        Ok(self.edge_after(key, before.as_ref()))
+        Ok(self
+            .borrow_changed_edge(key)?
+            .after
+            .map(ImageRef::into_image))
     }
 
-    fn edge_before(&mut self, key: &EdgeKey) -> Result<Option<EdgeImage>, StorageError> {
+    pub fn borrow_changed_edge(
+        &mut self,
+        key: &EdgeKey,
+    ) -> Result<ChangedEdge<ImageRef<'_>>, StorageError> {
         self.load_edge(key)?;
-        let stored = self.changes.edges[key].before();
-        let Some((evidence, to)) =
-            stored.and_then(|it| Some((it.state.value().sums()?, it.to.clone())))
-        else {
-            return Ok(None);
-        };
-        let properties = match self.changes.edge_properties.get(key) {
-            Some(touched) => touched.before().cloned(),
-            None => {
+        let (edge, properties) = (
+            &self.changes.edges[key],
+            self.changes.edge_properties.get(key),
+        );
+        let mut before = ImageRef::of(edge.before(), properties.and_then(Touched::before));
+        let mut after = ImageRef::of(edge.now(), properties.and_then(Touched::now));
+        if properties.is_none()
+            && before.is_some()
+            && let Some(stored) =
                 read::edge_properties(self.reader, &keys::edge_properties(self.partition, key))?
+        {
+            for image in before.iter_mut().chain(&mut after) {
+                image.properties = Cow::Owned(stored.clone());
             }
-        };
-        Ok(Some(EdgeImage {
-            to,
-            evidence,
-            properties: properties.unwrap_or_default().into_values(),
-        }))
-    }
-
-    fn edge_after(&self, key: &EdgeKey, before: Option<&EdgeImage>) -> Option<EdgeImage> {
-        let record = self.changes.edge_now(key)?;
-        let properties = match self.changes.edge_properties.get(key) {
-            Some(touched) => touched.now().cloned().map(Properties::into_values),
-            None => before.map(|before| before.properties.clone()),
-        };
-        Some(EdgeImage {
-            evidence: record.state.value().sums()?,
-            to: record.to.clone(),
-            properties: properties.unwrap_or_default(),
+        }
+        let has_lost = (edge.before().zip(edge.now()))
+            .is_some_and(|(stored, now)| now.state.has_lost_any_of(&stored.state));
+        Ok(ChangedEdge {
+            before,
+            after,
+            has_lost_evidence: has_lost || self.changes.resets.contains(key),
         })
     }
 

@@ -24,12 +24,6 @@ fn digest_of_encoded(key: &[u8], record: &Properties, encoded: &[u8]) -> u128 {
 }
 
 impl Step<'_> {
-    /// The properties of an edge as this command has left them so far.
-    pub fn properties(&mut self, edge: &EdgeKey) -> Result<Properties, StorageError> {
-        let touched = self.touch_properties(edge)?;
-        Ok(touched.now().cloned().unwrap_or_default())
-    }
-
     pub fn change_properties(
         &mut self,
         edge: &EdgeKey,
@@ -54,7 +48,7 @@ impl Step<'_> {
         self.change_properties(edge, |properties| properties.remove_seen(context))
     }
 
-    fn touch_properties(
+    pub(super) fn touch_properties(
         &mut self,
         edge: &EdgeKey,
     ) -> Result<&mut Touched<Properties>, StorageError> {
@@ -64,12 +58,12 @@ impl Step<'_> {
             Entry::Vacant(vacant) => vacant,
         };
         let key = keys::edge_properties(self.partition, edge);
-        let found = |record: Properties| {
-            let digest = digest_of(&key, &record);
-            Touched::found(record, digest)
+        let Some(stored) = self.edges_ahead.get(self.reader, &key)? else {
+            return Ok(vacant.insert(Touched::absent()));
         };
-        Ok(vacant
-            .insert(read::edge_properties(self.reader, &key)?.map_or_else(Touched::absent, found)))
+        let record = read::decode_properties(&stored)?;
+        let digest = digest_of_encoded(&key, &record, &stored);
+        Ok(vacant.insert(Touched::found(record, digest)))
     }
 
     pub fn write_edge_properties(&mut self) {
@@ -108,12 +102,34 @@ impl PartitionView {
         edge: &EdgeKey,
     ) -> Result<Values, StorageError> {
         let key = keys::edge_properties(self.partition, edge);
-        let mut properties = read::edge_properties(&*self.reader, &key)?.unwrap_or_default();
+        Ok(self.visible_properties(edge, read::edge_properties(&*self.reader, &key)?))
+    }
+
+    /// As [`Self::properties_of`], for ascending edges.
+    pub(in crate::partition) fn properties_of_all(
+        &self,
+        edges: &[&EdgeKey],
+    ) -> Result<Vec<Values>, StorageError> {
+        let keys = Vec::from_iter(
+            edges
+                .iter()
+                .map(|it| keys::edge_properties(self.partition, it)),
+        );
+        let stored = self.reader.get_sorted(Family::Edges, &keys)?;
+        let all = edges.iter().zip(stored).map(|(edge, bytes)| {
+            let logged = bytes.map(|it| read::decode_properties(&it)).transpose()?;
+            Ok(self.visible_properties(edge, logged))
+        });
+        all.collect()
+    }
+
+    fn visible_properties(&self, edge: &EdgeKey, logged: Option<Properties>) -> Values {
+        let mut properties = logged.unwrap_or_default();
         for delta in self.overlay.of_edge(edge) {
             if let EdgeChange::Remove { context } = &delta.change {
                 properties.remove_seen(context);
             }
         }
-        Ok(properties.into_values())
+        properties.into_values()
     }
 }

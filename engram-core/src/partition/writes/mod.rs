@@ -3,6 +3,7 @@
 pub(super) mod apply_op;
 mod edge_images;
 pub(super) mod edge_properties;
+pub(super) mod read_ahead;
 mod replace_edges;
 pub(super) mod step;
 pub(super) mod step_edges;

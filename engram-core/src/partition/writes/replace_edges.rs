@@ -12,7 +12,7 @@ use crate::command::{
     Detach, Op, OpOutcome, OverlayDelta, PartitionCommand, PutEdge, Rejection, ReplaceEdges,
     RestoreEdge, Write,
 };
-use crate::edges::{Properties, SOURCE, check_properties};
+use crate::edges::{SOURCE, check_properties};
 use crate::limits::EDGES_PER_DETACH_MAX;
 use crate::partition::Partition;
 use crate::partition::overlay::delta_bytes;
@@ -34,9 +34,12 @@ impl Step<'_> {
         if put.replace {
             self.clear_edge(&key)?;
         } else {
-            let mut merged = self.properties(&key)?.into_values();
-            merged.extend(put.properties.clone());
-            if check_properties(&merged).is_err() {
+            let merged = self.touch_properties(&key)?.now().map(|stored| {
+                let mut merged = stored.clone().into_values();
+                merged.extend(put.properties.clone());
+                merged
+            });
+            if check_properties(merged.as_ref().unwrap_or(&put.properties)).is_err() {
                 return Ok(Ok(OpOutcome::OverLimit));
             }
         }
@@ -51,23 +54,29 @@ impl Step<'_> {
             source,
             edges,
         } = replace;
-        for (edge, _) in edges {
-            if self.collides(from, edge)? {
+        let from = from.hash();
+        let keys = Vec::from_iter(edges.iter().map(|(edge, _)| EdgeKey {
+            from,
+            to: edge.to.hash(),
+            relation: edge.relation.clone(),
+        }));
+        self.read_edges_ahead(keys.iter());
+        for (key, (edge, _)) in keys.iter().zip(edges) {
+            if self.collides_at(key, &edge.to)? {
                 return Ok(Err(Rejection::HashCollision));
             }
         }
         let mut removed = BTreeSet::new();
-        for key in self.out_edges(from.hash())? {
-            if self.properties(&key)?.has_source(source) {
+        for key in self.out_edges(from)? {
+            if (self.touch_properties(&key)?.now()).is_some_and(|it| it.has_source(source)) {
                 self.clear_edge(&key)?;
                 removed.insert(key);
             }
         }
         let mut skipped = Vec::new();
         let provenance = Values::from([(SOURCE.to_owned(), Value::Text(source.clone()))]);
-        for (position, (edge, properties)) in (0..).zip(edges) {
-            let key = EdgeKey::of(from, &edge.to, &edge.relation);
-            if self.is_live(&key)? || self.contribute(from, edge, evidence)?.is_err() {
+        for ((position, (edge, properties)), key) in (0..).zip(edges).zip(keys) {
+            if self.is_live(&key)? || self.contribute_at(&key, edge, evidence)?.is_err() {
                 skipped.push(position);
                 continue;
             }
@@ -135,15 +144,19 @@ impl Step<'_> {
     }
 
     fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
-        self.load_edge(key)?;
-        let record = self.changes.edge_now(key);
+        let record = self.load_edge(key)?.now();
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }
 
     pub fn clear_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
-        self.load_edge(key)?;
-        self.change_found(key, |state| state.clear());
-        self.change_properties(key, |properties| *properties = Properties::default())
+        let touched = self.load_edge(key)?;
+        if let Some(mut record) = touched.now().cloned()
+            && record.state.clear().changed
+        {
+            touched.set(Some(record));
+        }
+        self.touch_properties(key)?.set(None);
+        Ok(())
     }
 
     fn set_properties(&mut self, key: &EdgeKey, values: &Values) -> Result<(), StorageError> {

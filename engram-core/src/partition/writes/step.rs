@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::apply_op::replace_vector;
+use super::read_ahead::ReadAhead;
 use crate::history::MemoryImage;
 use crate::index::{Crew, VectorId, gather};
 use crate::keys;
@@ -51,6 +52,8 @@ pub struct Step<'a> {
     pub reembed: Arc<ReembedRecord>,
     /// What folding made undecidable for this command, in its order.
     pub conflicts: Vec<ConflictRecord>,
+    pub(super) memories_ahead: ReadAhead,
+    pub(super) edges_ahead: ReadAhead,
     edge_changes: u32,
     analyser: BatchAnalyser,
 }
@@ -87,6 +90,8 @@ impl<'a> Step<'a> {
             purges: PurgeRecord::default(),
             reembed: Arc::clone(&applier.reembed),
             conflicts: Vec::new(),
+            memories_ahead: ReadAhead::new(Family::Memories),
+            edges_ahead: ReadAhead::new(Family::Edges),
             edge_changes: 0,
             analyser: BatchAnalyser::default(),
         }
@@ -127,7 +132,7 @@ impl<'a> Step<'a> {
 
     fn load_memory(&mut self, hash: MemoryHash) -> Result<Touched<MemoryRecord>, StorageError> {
         let key = keys::memory(self.partition, hash);
-        let Some(bytes) = self.reader.get(Family::Memories, &key)? else {
+        let Some(bytes) = self.memories_ahead.get(self.reader, &key)? else {
             return Ok(Touched::absent());
         };
         let record = MemoryRecord::decode(&bytes)?;

@@ -1,5 +1,7 @@
 //! What one command does to edges (ADR 0003).
 
+use std::collections::btree_map::Entry;
+
 use super::step::{Step, count, replace};
 use crate::command::{
     Associate, Dissociate, EdgeChange, Forget, OutEdge, OverlayDelta, Rejection, RestoreEdge, Write,
@@ -270,10 +272,7 @@ impl Step<'_> {
         to: &MemoryId,
         change: impl FnOnce(&mut EdgeState) -> Effect,
     ) -> Changed {
-        self.load_edge(key)?;
-        let Some(touched) = self.changes.edges.get_mut(key) else {
-            return Ok(Ok(()));
-        };
+        let touched = self.load_edge(key)?;
         if touched.now().is_some_and(|record| record.to != *to) {
             return Ok(Err(Rejection::HashCollision));
         }
@@ -323,22 +322,21 @@ impl Step<'_> {
     }
 
     pub fn collides_at(&mut self, key: &EdgeKey, to: &MemoryId) -> Result<bool, StorageError> {
-        self.load_edge(key)?;
-        let found = self.changes.edge_now(key);
+        let found = self.load_edge(key)?.now();
         Ok(found.is_some_and(|record| record.to != *to))
     }
 
-    pub fn load_edge(&mut self, key: &EdgeKey) -> Result<(), StorageError> {
-        if self.changes.edges.contains_key(key) {
-            return Ok(());
-        }
-        let found = read::edge(self.reader, self.partition, key)?;
-        let touched = found.map_or_else(Touched::absent, |record| {
+    pub fn load_edge(&mut self, key: &EdgeKey) -> Result<&mut Touched<EdgeRecord>, StorageError> {
+        let vacant = match self.changes.edges.entry(key.clone()) {
+            Entry::Occupied(touched) => return Ok(touched.into_mut()),
+            Entry::Vacant(vacant) => vacant,
+        };
+        let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
+        let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
+        Ok(vacant.insert(found.map_or_else(Touched::absent, |record| {
             let digest = edges::digest(key, &record.state);
             Touched::found(record, digest)
-        });
-        self.changes.edges.insert(key.clone(), touched);
-        Ok(())
+        })))
     }
 
     /// Edges out of a memory that storage holds or this command has touched.

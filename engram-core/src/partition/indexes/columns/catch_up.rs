@@ -9,12 +9,14 @@ use super::Source;
 use super::names::Name;
 use super::row::{LiveEdge, Row};
 use super::version::{NewEdge, Patch, Version, bucket};
+use crate::edges::EdgeValue;
 use crate::history::Subject;
 use crate::partition::PartitionView;
 use crate::partition::overlay::OverlayView;
+use crate::partition::records::{MemoryRecord, StateRecord};
 use crate::storage::StorageError;
 use crate::transaction::{Heading, SCHEMA_LABEL};
-use crate::types::{EdgeKey, MemoryHash, Sequence};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Values};
 
 const HEADINGS: [Heading; 2] = [Heading::Out, Heading::In];
 /// About what a change takes in the trees and patches of a delta, beside its row.
@@ -24,6 +26,7 @@ const CHANGE_BYTES: usize = 256;
 #[derive(Clone)]
 pub struct Progress {
     pub position: usize,
+    /// Ascending.
     expired: Arc<[MemoryHash]>,
     /// `None` if it is empty. Any command may change what its entries mean.
     overlay: Option<(OverlayView, Sequence)>,
@@ -42,14 +45,25 @@ impl Progress {
         let Source {
             view, attributes, ..
         } = source;
+        let mut expired = Vec::from_iter(
+            attributes
+                .expired(view.now_millis)
+                .map(|row| attributes.hash(row)),
+        );
+        expired.sort_unstable();
         Self {
             position,
-            expired: attributes
-                .expired(view.now_millis)
-                .map(|row| attributes.hash(row))
-                .collect(),
+            expired: expired.into(),
             overlay: (source.overlay_changes > 0).then(|| (view.overlay.clone(), view.sequence())),
         }
+    }
+
+    pub fn has_overlay(&self) -> bool {
+        self.overlay.is_some()
+    }
+
+    pub fn has_expired(&self, memory: MemoryHash) -> bool {
+        self.expired.binary_search(&memory).is_ok()
     }
 
     /// The subjects outside the change log that may differ between two states.
@@ -96,23 +110,25 @@ impl Patch {
 impl Version {
     pub fn refresh(&mut self, view: &PartitionView, subject: &Subject) -> Result<(), StorageError> {
         match subject {
-            Subject::Memory(hash) => self.refresh_memory(view, *hash),
-            Subject::Edge(key) => self.refresh_edge(view, key),
+            Subject::Memory(hash) => self.set_memory(*hash, view.unexpired(*hash)?.as_ref()),
+            Subject::Edge(key) => match view.live_edge(key)? {
+                Some((target, value)) => self.set_edge(
+                    key,
+                    (&target, &value),
+                    &view.properties_of(key)?,
+                    &view.state,
+                ),
+                None => self.remove_edge(key),
+            },
         }
+        Ok(())
     }
 
-    fn refresh_memory(
-        &mut self,
-        view: &PartitionView,
-        hash: MemoryHash,
-    ) -> Result<(), StorageError> {
+    pub fn set_memory(&mut self, hash: MemoryHash, record: Option<&MemoryRecord>) {
         let mut row = Row::default();
-        match view
-            .unexpired(hash)?
-            .filter(|it| !it.memory.labels.contains(SCHEMA_LABEL))
-        {
+        match record.filter(|it| !it.memory.labels.contains(SCHEMA_LABEL)) {
             Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
-            None if self.vertex(hash).is_none() => return Ok(()),
+            None if self.vertex(hash).is_none() => return,
             None => {}
         }
         let vertex = self.vertex_or_new(hash);
@@ -122,7 +138,6 @@ impl Version {
         self.delta.bytes += CHANGE_BYTES + row.bytes();
         let replaced = self.delta.nodes.entry(vertex).replace(Arc::new(row));
         self.delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
-        Ok(())
     }
 
     fn vertex_or_new(&mut self, hash: MemoryHash) -> u32 {
@@ -187,24 +202,30 @@ impl Version {
         }
     }
 
-    fn refresh_edge(&mut self, view: &PartitionView, key: &EdgeKey) -> Result<(), StorageError> {
+    pub fn remove_edge(&mut self, key: &EdgeKey) {
+        if let Some(edge) = self.find_edge(key) {
+            self.link(edge, false);
+            self.delta.bytes += CHANGE_BYTES;
+        }
+    }
+
+    pub fn set_edge(
+        &mut self,
+        key: &EdgeKey,
+        (target, value): (&MemoryId, &EdgeValue),
+        properties: &Values,
+        state: &StateRecord,
+    ) {
         let known = self.find_edge(key);
-        let Some((target, value)) = view.live_edge(key)? else {
-            if let Some(edge) = known {
-                self.link(edge, false);
-                self.delta.bytes += CHANGE_BYTES;
-            }
-            return Ok(());
-        };
         let live = LiveEdge {
             relation: &key.relation,
             target: target.as_str(),
-            value: &value,
-            properties: &view.properties_of(key)?,
+            value,
+            properties,
         };
         let ends = [key.from, key.to].map(|it| self.vertex_or_new(it));
         let (mut row, is_local) = (Row::default(), self.has_label(ends[1], Name::NODE));
-        let kind = row.set_edge(&live, is_local, &view.state, &mut self.base.names.write());
+        let kind = row.set_edge(&live, is_local, state, &mut self.base.names.write());
         let delta = &mut self.delta;
         let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
         delta.bytes += CHANGE_BYTES + row.bytes();
@@ -215,7 +236,6 @@ impl Version {
             delta.new_edge_count += 1;
             self.link(edge, true);
         }
-        Ok(())
     }
 
     /// Adds an edge to the lists of its ends, or removes it from them.

@@ -15,6 +15,7 @@
 mod base;
 mod build;
 mod catch_up;
+mod follow;
 mod job;
 mod log;
 mod names;

@@ -1,0 +1,98 @@
+//! Reads the records of a command's next operations in one sorted batch, which costs the store less than a lookup each.
+//!
+//! What must hold: it changes no outcome. A record counts as read only once an operation asks for it.
+
+use super::step::Step;
+use crate::checkpoint::scaled;
+use crate::command::Op;
+use crate::keys;
+use crate::planted::Limit;
+use crate::storage::{Family, Reader, StorageError};
+use crate::types::EdgeKey;
+
+/// The operations whose records are read together.
+pub const OPS_AHEAD: Limit = scaled(256, 3);
+/// Fewer records are left to their operations.
+const KEYS_MIN: Limit = scaled(8, 2);
+
+/// Records of one family.
+pub struct ReadAhead {
+    family: Family,
+    /// Ascending.
+    keys: Vec<Vec<u8>>,
+    /// `None` once it has been taken.
+    values: Vec<Option<Option<Vec<u8>>>>,
+}
+
+impl ReadAhead {
+    pub fn new(family: Family) -> Self {
+        Self {
+            family,
+            keys: Vec::new(),
+            values: Vec::new(),
+        }
+    }
+
+    /// An error is left to the operation that needs the record.
+    fn fill(&mut self, reader: &dyn Reader, mut keys: Vec<Vec<u8>>) {
+        keys.sort_unstable();
+        keys.dedup();
+        if keys.len() >= KEYS_MIN.get()
+            && let Ok(values) = reader.get_sorted(self.family, &keys)
+        {
+            (self.keys, self.values) = (keys, values.into_iter().map(Some).collect());
+        }
+    }
+
+    pub fn get(
+        &mut self,
+        reader: &dyn Reader,
+        key: &[u8],
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let at = self.keys.binary_search_by(|it| it[..].cmp(key)).ok();
+        let known = at.and_then(|at| self.values[at].take());
+        known.map_or_else(|| reader.get(self.family, key), Ok)
+    }
+}
+
+impl Step<'_> {
+    /// To be called before the operation at each position.
+    pub fn read_ahead(&mut self, ops: &[(u32, Op)], position: usize) {
+        if ops.len() < KEYS_MIN.get() || !position.is_multiple_of(OPS_AHEAD.get()) {
+            return;
+        }
+        let (partition, mut memories, mut edges) = (self.partition, Vec::new(), Vec::new());
+        let mut with_properties = Vec::new();
+        for (_, op) in ops[position..].iter().take(OPS_AHEAD.get()) {
+            match op {
+                Op::Associate(it) => {
+                    edges.push(keys::edge(
+                        partition,
+                        &EdgeKey::of(&it.from, &it.to, &it.relation),
+                    ));
+                }
+                Op::PutEdge(it) => {
+                    with_properties.push(EdgeKey::of(&it.from, &it.edge.to, &it.edge.relation));
+                }
+                Op::Update(it) => memories.push(keys::memory(partition, it.id.hash())),
+                _ => memories.extend(op.memory().map(|it| keys::memory(partition, it.id.hash()))),
+            }
+        }
+        edges.extend(with_properties.iter().flat_map(|it| self.keys_of(it)));
+        self.memories_ahead.fill(self.reader, memories);
+        self.edges_ahead.fill(self.reader, edges);
+    }
+
+    /// Reads edges with their properties.
+    pub fn read_edges_ahead<'k>(&mut self, edges: impl Iterator<Item = &'k EdgeKey>) {
+        let keys = edges.flat_map(|it| self.keys_of(it)).collect();
+        self.edges_ahead.fill(self.reader, keys);
+    }
+
+    fn keys_of(&self, edge: &EdgeKey) -> [Vec<u8>; 2] {
+        [
+            keys::edge(self.partition, edge),
+            keys::edge_properties(self.partition, edge),
+        ]
+    }
+}
