@@ -199,6 +199,15 @@ pub trait Store {
 
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64>;
 
+    /// Both ids, for a store that derives one from the other.
+    #[doc(hidden)]
+    fn relationship_identity(&self, relationship: RelationshipId) -> Result<Identity> {
+        Ok(Identity {
+            element_id: self.relationship_element_id(relationship)?,
+            id: self.relationship_id(relationship)?,
+        })
+    }
+
     /// The same graph for reading in batches, if the store has it in columns.
     #[doc(hidden)]
     fn columns(&self) -> Option<&dyn Columns> {

@@ -44,6 +44,10 @@ pub struct NodeChange {
     pub labels: Vec<Arc<str>>,
     /// All properties, and the fields that were written, except `_id`. Only a field that was removed is null.
     pub properties: BTreeMap<Arc<str>, Value>,
+    /// For each property that was written, the stored value, or null. `None` if the node is new, or if a label or a
+    /// field was written.
+    #[doc(hidden)]
+    pub replaced: Option<Vec<(Arc<str>, Value)>>,
 }
 
 #[derive(Clone, Debug)]

@@ -27,7 +27,14 @@ impl Graph<'_> {
                 (true, false) => &mut changes.created_nodes,
                 (false, false) => &mut changes.changed_nodes,
             };
+            let replaced = record.replaced.as_ref().map(|entries| {
+                let entries = entries
+                    .iter()
+                    .map(|(key, it)| Ok((self.name(*key)?, it.clone())));
+                entries.collect::<Result<_>>()
+            });
             list.push(NodeChange {
+                replaced: replaced.transpose()?,
                 identity,
                 labels: self.names(&record.labels)?,
                 properties: self.exported_properties(record, self.id_field())?,

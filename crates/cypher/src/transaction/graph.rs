@@ -217,13 +217,14 @@ impl<'a> Graph<'a> {
     }
 
     pub fn identity(&self, entity: Entity) -> Result<Identity> {
-        let (element_id, id) = match entity {
-            Entity::Node(node) => (self.element_id(node)?, self.id(node)?),
-            Entity::Relationship(it) => {
-                (self.relationship_element_id(it)?, self.relationship_id(it)?)
-            }
-        };
-        Ok(Identity { element_id, id })
+        match (self.created_identity(entity), entity) {
+            (Some(identity), _) => Ok(identity.clone()),
+            (None, Entity::Node(node)) => Ok(Identity {
+                element_id: self.element_id(node)?,
+                id: self.id(node)?,
+            }),
+            (None, Entity::Relationship(it)) => self.store.relationship_identity(it),
+        }
     }
 
     /// Like [`Store::nodes`], but it may include deleted nodes, and does not borrow the buffer.

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::collections::hash_map::Entry;
 
 use rustc_hash::FxHashMap;
 
@@ -27,6 +28,8 @@ pub(super) struct Record {
     pub ends: Option<Ends>,
     /// Properties, and fields that were written. A removed field stays as null.
     pub properties: FxHashMap<Token, Value>,
+    /// See [`NodeChange::replaced`](super::NodeChange::replaced).
+    pub replaced: Option<FxHashMap<Token, Value>>,
     pub deleted: bool,
     /// Whether the record is in [`Records::unchecked`].
     pub unchecked: bool,
@@ -134,9 +137,22 @@ impl Records {
         }
     }
 
+    /// To be called before a statement writes an entry. Returns the bytes that the record keeps for that.
+    pub fn note_replaced(&mut self, at: usize, key: Token, is_field: bool) -> usize {
+        let record = &mut self.list[at];
+        record.replaced.take_if(|_| is_field);
+        match record.replaced.as_mut().map(|it| it.entry(key)) {
+            Some(Entry::Vacant(vacant)) => vacant
+                .insert(record.properties.get(&key).cloned().unwrap_or_default())
+                .size_bytes(),
+            _ => 0,
+        }
+    }
+
     /// Adds or removes a label that the record lacks or has.
     pub fn set_label(&mut self, at: usize, label: Token, present: bool) {
         self.mark(at);
+        self.list[at].replaced = None;
         let postings = self.by_label.entry(label).or_default();
         if present {
             postings.insert(at);

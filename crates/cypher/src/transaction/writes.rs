@@ -84,13 +84,16 @@ impl Graph<'_> {
         }
         let mut record = Record::default();
         match entity {
-            Entity::Node(node) => record.labels = self.labels(node)?,
+            Entity::Node(node) => {
+                (record.labels, record.replaced) = (self.labels(node)?, Some(Default::default()))
+            }
             Entity::Relationship(relationship) => {
                 let ends = self.ends(relationship)?;
                 (record.labels, record.ends) = (vec![ends.kind], Some(ends));
             }
         }
         let properties = self.entries(entity)?;
+        record.properties.reserve(properties.len());
         let at = self.add_record(entity, record)?;
         for (key, value) in properties {
             self.put(entity, at, key, Some(value))?;
@@ -220,7 +223,10 @@ impl Graph<'_> {
         }
         let at = self.load(entity)?;
         self.counters.properties_set += 1;
-        let is_kept = !value.is_null() || self.is_field(entity, key);
+        let is_field = self.is_field(entity, key);
+        let kept_bytes = self.records_mut(entity).note_replaced(at, key, is_field);
+        self.account(kept_bytes, 0)?;
+        let is_kept = !value.is_null() || is_field;
         self.put(entity, at, key, is_kept.then_some(value))
     }
 

@@ -223,6 +223,20 @@ async fn racing_writers_on_one_node_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn racing_statements_with_many_reads_lose_nothing() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    space
+        .run("UNWIND range(1, 100) AS i CREATE (:N {n: 0, gone: i, same: 1})-[:R {n: 0}]->()")
+        .await;
+    let step = "MATCH (a:N)-[r]->() SET a.n = a.n + 1, r.n = r.n + 1, a.gone = null, a.same = 2, a.same = 1";
+    join_all([step; 6].map(|it| space.run(it))).await;
+    let counts = space.rows("MATCH (a:N)-[r]->() RETURN properties(a), r.n, count(*)");
+    assert_eq!(counts.await, json!([[{"n": 6, "same": 1}, 6, 100]]));
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rollback_and_a_failed_statement_leave_nothing() {
     let node = Node::open().await;
     let space = node.create("s").await;

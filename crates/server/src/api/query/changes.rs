@@ -7,7 +7,9 @@ use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::derivation::is_name_id;
 use engram_core::edges::check_properties;
-use engram_core::limits::{COMMAND_BYTES_MAX, INDEXED_VALUES_MAX};
+use engram_core::limits::{
+    COMMAND_BYTES_MAX, INDEXED_VALUES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
+};
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
@@ -26,10 +28,12 @@ use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIG
 use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::base::input;
 use crate::api::base::scopes::{Way, translate_marks_in};
-use crate::api::memories::cypher_values::{from_stored, packed, to_stored};
+use crate::api::memories::cypher_values::{from_stored, packed, plain_scalar, to_stored};
 
 /// What an edit of an edge takes in the log, beside its relation and properties.
 const EDIT_BYTES: usize = 36;
+/// The changed edges whose stored properties are read together.
+const EDGES_PER_READ: usize = 256;
 
 /// A commit before its texts have their terms and vectors.
 pub struct Draft {
@@ -103,12 +107,27 @@ impl Builder<'_> {
             self.update(it)?;
         }
         for it in &changes.created_relationships {
-            self.put_edge(it, &Values::new(), true)?;
+            self.put_edge(
+                self.store.edge_key(&it.key.identity)?,
+                it,
+                &Values::new(),
+                true,
+            )?;
         }
-        for it in &changes.changed_relationships {
-            let before = self.store.stored_edge(&it.key.identity)?;
-            self.put_edge(it, &before, false)?;
+        let changed = changes.changed_relationships.iter();
+        let changed = changed.map(|it| Ok((self.store.edge_key(&it.key.identity)?, it)));
+        let mut changed = changed.collect::<Result<Vec<_>, Error>>()?;
+        changed.sort_by(|a, b| a.0.cmp(&b.0));
+        for part in changed.chunks(EDGES_PER_READ) {
+            let stored = self
+                .store
+                .stored_edges(&Vec::from_iter(part.iter().map(|it| &it.0)))?;
+            for ((key, it), before) in part.iter().zip(stored) {
+                self.put_edge(key.clone(), it, &before, false)?;
+            }
         }
+        // Each replica then reads and writes its store from front to back.
+        self.draft.edges.sort_by(|a, b| a.0.cmp(&b.0));
         match self.draft.space.text {
             Some(_) => self.follow_documents(changes),
             None => Ok(()),
@@ -286,6 +305,15 @@ impl Builder<'_> {
     /// Names only what differs, so that the rest keeps its stored form.
     fn update(&mut self, node: &NodeChange) -> Result<(), Error> {
         let id = self.store.stored_id(&node.identity.element_id)?;
+        if let Some(update) = update_of_scalars(&id, node) {
+            self.checked(input::check_values(&update.set_properties))?;
+            let is_empty = update.set_properties.is_empty() && update.unset_properties.is_empty();
+            return if is_empty {
+                Ok(())
+            } else {
+                self.push(Op::Update(update))
+            };
+        }
         let mut before = self.store.stored_node(&id)?;
         let is_chunk =
             self.draft.space.text.is_some() && self.changed.note(&id, &before.properties);
@@ -368,11 +396,11 @@ impl Builder<'_> {
 
     fn put_edge(
         &mut self,
+        key: EdgeKey,
         it: &RelationshipChange,
         before: &Values,
         is_new: bool,
     ) -> Result<(), Error> {
-        let key = self.store.edge_key(&it.key.identity)?;
         let mut properties = merged(&it.properties, before, &RELATIONSHIP_FIELDS)?;
         if check_properties(&properties).is_err() {
             // Packed vectors have room of their own.
@@ -406,6 +434,42 @@ impl Builder<'_> {
             replace: true,
         }))
     }
+}
+
+/// The update of a node that needs no look at its record: only scalars change, which have one stored form. It leaves
+/// chunks of documents, and nodes that are near a limit, to the checks on the whole record.
+fn update_of_scalars(id: &MemoryId, node: &NodeChange) -> Option<Update> {
+    let (replaced, properties) = (node.replaced.as_ref()?, &node.properties);
+    let bytes: usize = properties
+        .iter()
+        .map(|(key, it)| key.len() + it.size_bytes())
+        .sum();
+    if properties.contains_key(PROPERTY)
+        || properties.len() > PROPERTIES_MAX
+        || bytes > PROPERTIES_BYTES_MAX / 2
+    {
+        return None;
+    }
+    let mut update = Update::new(id.clone());
+    for (key, before) in replaced {
+        let before = if before.is_null() {
+            None
+        } else {
+            Some(plain_scalar(before)?)
+        };
+        match properties.get(key) {
+            Some(after) => {
+                let after = Some(plain_scalar(after)?).filter(|it| before.as_ref() != Some(it));
+                update
+                    .set_properties
+                    .extend(after.map(|it| (key.to_string(), it)));
+            }
+            None => update
+                .unset_properties
+                .extend(before.map(|_| key.to_string())),
+        }
+    }
+    Some(update)
 }
 
 pub fn vector_of(value: &Value) -> Option<Vec<f32>> {

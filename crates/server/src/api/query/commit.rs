@@ -10,6 +10,7 @@ use prost::Message as _;
 use super::QueryRoom;
 use super::changes::Draft;
 use super::link::Link;
+use super::turns::Opening;
 use crate::api::base::access::rules;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::reads::Reading;
@@ -114,6 +115,7 @@ impl QueryRoom {
             Ok(OpOutcome::DONE) => Ok(Positions::written(place.id, applied.sequence)),
             Ok(OpOutcome::CONFLICT) => {
                 metrics::counter!("engram_transaction_conflicts_total").increment(1);
+                self.note_conflict(Opening::of_partition(place.id));
                 Err(QueryFailure::Conflict.into())
             }
             Ok(OpOutcome::OverLimit) => Err(over_limit().into()),

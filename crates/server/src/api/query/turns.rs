@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
+use engram_core::types::PartitionId;
 use engram_cypher::Prepared;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -33,6 +34,11 @@ impl Opening {
     pub fn of(space: &str, text: &str) -> Self {
         Self(rustc_hash::FxBuildHasher.hash_one((space, text)))
     }
+
+    /// Stands for all transactions of a partition.
+    pub fn of_partition(partition: PartitionId) -> Self {
+        Self(partition.0)
+    }
 }
 
 /// The times of the latest conflicts.
@@ -54,6 +60,11 @@ impl QueryRoom {
         }
     }
 
+    pub(super) fn is_contended(&self, opening: Opening) -> bool {
+        let conflict = self.queries.contended.0.lock().get(&opening).copied();
+        conflict.is_some_and(|at| self.router().seams().clock.monotonic() < at + CONTENDED_FOR)
+    }
+
     /// Transactions whose first statement writes share a turn, so that they overtake none that runs alone. Changes of
     /// the schema all conflict with each other, and clients send many at once, so each runs alone.
     pub(super) async fn take_turn(
@@ -63,20 +74,17 @@ impl QueryRoom {
         deadline: Deadline,
     ) -> Option<Turn> {
         let (queries, seams) = (&self.queries, self.router().seams());
-        let conflict = queries.contended.0.lock().get(&opening).copied();
-        let age = conflict.map(|at| seams.clock.monotonic().saturating_sub(at));
         let turn = Arc::clone(&queries.turns[space.partitions.first()?.id.0 as usize % TURNS]);
         let wait = |most| (deadline.left(seams) / 2).min(most);
-        let guard: Box<dyn Send> =
-            if first.changes_schema() || age.is_some_and(|it| it < CONTENDED_FOR) {
-                let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
-                Box::new(alone.await.ok()?)
-            } else if first.writes() {
-                let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
-                Box::new(shared.await.ok()?)
-            } else {
-                return None;
-            };
+        let guard: Box<dyn Send> = if first.changes_schema() || self.is_contended(opening) {
+            let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
+            Box::new(alone.await.ok()?)
+        } else if first.writes() {
+            let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
+            Box::new(shared.await.ok()?)
+        } else {
+            return None;
+        };
         let ((ends, ended), timer) = (oneshot::channel(), seams.clone());
         seams.spawn("transaction-turn", async move {
             drop(timer.timeout(TRANSACTION_TURN_MAX, ended).await);

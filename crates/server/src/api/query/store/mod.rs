@@ -388,6 +388,10 @@ impl Store for EngineStore {
         Ok(relationships::identity_of(&self.key_of(relationship)?.1).element_id)
     }
 
+    fn relationship_identity(&self, relationship: RelationshipId) -> Result<Identity> {
+        Ok(relationships::identity_of(&self.key_of(relationship)?.1))
+    }
+
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64> {
         Ok(relationships::identity_of(&self.key_of(relationship)?.1).id)
     }

@@ -8,9 +8,12 @@ use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashSet;
 
 use super::{EngineStore, Region};
+use crate::api::query::turns::Opening;
 
 /// The reads that one commit lists, in bytes. A transaction that reads more conflicts with any change of its partition.
 const OBSERVED_BYTES_MAX: usize = 1 << 20;
+/// So few reads are always listed.
+const FEW_READS_BYTES: usize = 2 << 10;
 /// What the digest of a read takes.
 const DIGEST_BYTES: usize = 19;
 /// What the read of one memory takes at least, and what a region counts as until the commit.
@@ -42,7 +45,7 @@ pub struct Observed {
     scanned_labels: Vec<Token>,
 
     reads: Vec<Observation>,
-    known: FxHashSet<Vec<u8>>,
+    known: FxHashSet<Box<[u8]>>,
     /// They become reads at the commit, so a transaction that writes nothing pays nothing for them.
     regions: Vec<Region>,
     known_regions: FxHashSet<Region>,
@@ -56,7 +59,7 @@ impl Observed {
 
     fn add(&mut self, observation: Observation) {
         let encoded = encode(&observation);
-        if self.known.contains(&encoded) {
+        if !self.known.insert(encoded.as_slice().into()) {
             return;
         }
         let work = match &observation {
@@ -66,7 +69,6 @@ impl Observed {
             }) => SCAN_WORK_BYTES,
             _ => 0,
         };
-        self.known.insert(encoded.as_slice().to_vec());
         self.reads.push(observation);
         self.grow(encoded.len() + DIGEST_BYTES + work);
     }
@@ -208,8 +210,24 @@ impl EngineStore {
         }
     }
 
+    /// Whether the statement has many reads, and no other writer is in sight. It then saves their digests, at the risk
+    /// of running once more.
+    fn can_skip_digests(&self) -> bool {
+        let (services, snapshot) = (&self.link.services, self.snapshot());
+        let part = &snapshot.parts[0];
+        self.observed.as_ref().is_some_and(|it| it.borrow().bytes > FEW_READS_BYTES)
+            && self.link.is_first_attempt()
+            // The embedder would run before the commit, and run again.
+            && snapshot.space.embedder().is_none()
+            && !services.is_contended(Opening::of_partition(part.place.id))
+            && (services.router().here().partition(part.place.id)).is_some_and(|it| it.sequence() == part.summary.sequence)
+    }
+
     /// Of the only partition.
     pub fn premises(&self) -> Result<Premises> {
+        if self.can_skip_digests() {
+            self.observe_everything();
+        }
         let regions = self.observed.as_ref();
         let regions = regions.map(|it| std::mem::take(&mut it.borrow_mut().regions));
         for region in regions.unwrap_or_default() {

@@ -32,8 +32,22 @@ pub fn headings(direction: Direction) -> &'static [Heading] {
 /// The element id holds the key: the hashes of both ends, the ordinal if there is one, and the type.
 pub fn identity_of(key: &EdgeKey) -> Identity {
     let (kind, ordinal) = (key.relation.type_name(), key.relation.ordinal());
-    let [from, to] = [key.from, key.to].map(|it| u128::from_be_bytes(it.0));
-    let element_id = format!("{from:032x}{to:032x}{ordinal}:{kind}");
+    let mut digits = [0; 64];
+    for (pair, byte) in digits
+        .as_chunks_mut()
+        .0
+        .iter_mut()
+        .zip([key.from.0, key.to.0].as_flattened())
+    {
+        *pair = [byte >> 4, byte & 15].map(|it| b"0123456789abcdef"[usize::from(it)]);
+    }
+    let element_id = [
+        str::from_utf8(&digits).unwrap_or_default(),
+        ordinal,
+        ":",
+        kind,
+    ]
+    .concat();
     Identity {
         id: number_of(MemoryHash::of(&element_id)),
         element_id: element_id.into(),
@@ -42,7 +56,17 @@ pub fn identity_of(key: &EdgeKey) -> Identity {
 
 fn key_in(element_id: &str) -> Option<EdgeKey> {
     let (head, kind) = element_id.split_once(':')?;
-    let hash = |at: usize| u128::from_str_radix(head.get(at..at + 32)?, 16).ok();
+    let hash = |at: usize| {
+        let digits = head.as_bytes().get(at..at + 32)?;
+        // Without a branch for each digit, which the processor could not predict.
+        let is_valid = digits
+            .iter()
+            .fold(true, |all, it| all & it.is_ascii_hexdigit());
+        let values = digits
+            .iter()
+            .map(|it| u128::from((it & 15) + 9 * (it >> 6)));
+        is_valid.then(|| values.fold(0, |number, it| number << 4 | it))
+    };
     let (first, ordinal) = (Relation::new(kind)?, head.get(64..)?);
     Some(EdgeKey {
         from: MemoryHash(hash(0)?.to_be_bytes()),
@@ -292,17 +316,22 @@ impl EngineStore {
         })
     }
 
-    /// The stored properties of an edge of the only partition.
-    pub fn stored_edge(&self, identity: &Identity) -> Result<Values> {
-        let key = self.edge_key(identity)?;
-        self.observe(|| Observation::Edge(key.clone()));
-        // The statement may have found it in an earlier snapshot. Its batch would then conflict again and again.
-        if self.link.has_committed()
-            && !(self.between((0, key.from), key.to)?).contains(&key.relation)
-        {
-            return Err(gone("relationship"));
+    /// The stored properties of ascending edges of the only partition, which the transaction has read before.
+    pub fn stored_edges(&self, keys: &[&EdgeKey]) -> Result<Vec<Values>> {
+        // The statement may have found one in an earlier snapshot. Its batch would then conflict again and again.
+        for key in keys.iter().filter(|_| self.link.has_committed()) {
+            if !(self.between((0, key.from), key.to)?).contains(&key.relation) {
+                return Err(gone("relationship"));
+            }
         }
-        Ok(self.fetch_edges(&[(0, key)])?.swap_remove(0).properties)
+        let part = &self.snapshot().parts[0];
+        if let Some(view) = part.view() {
+            return view
+                .edge_properties(keys)
+                .map_err(|it| self.link.fail(part.unreadable(&it)));
+        }
+        let edges = self.fetch_edges(&Vec::from_iter(keys.iter().map(|it| (0, (*it).clone()))))?;
+        Ok(edges.into_iter().map(|it| it.properties).collect())
     }
 
     pub(super) fn edge_record(&self, relationship: RelationshipId) -> Result<Arc<EdgeRecord>> {
