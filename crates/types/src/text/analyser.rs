@@ -15,6 +15,8 @@ use super::stop_words::is_stop_word;
 pub const ANALYSER_VERSION: u32 = 1;
 /// Longest token, in bytes of UTF-8. A longer word is cut.
 pub const TOKEN_BYTES_MAX: usize = 64;
+/// Room that spares a short text the growth of its lists.
+pub(super) const USUAL_TOKENS: usize = 64;
 
 /// The terms of a text or a query, in order and with repeats.
 ///
@@ -24,7 +26,7 @@ pub const TOKEN_BYTES_MAX: usize = 64;
 /// - Stop words are dropped, except in capitals ("WHO") and in a line that has no other word ("The Who").
 #[must_use]
 pub fn tokens(text: &str) -> Vec<String> {
-    analyse(text, &mut WordCache::default(), str::to_owned)
+    analyse(text, &mut Default::default(), str::to_owned)
 }
 
 #[derive(Clone)]
@@ -33,13 +35,19 @@ pub(super) enum Token<T> {
     StopWord(T),
 }
 
+/// The tokens of whole words, and those of the parts that identifiers share.
+pub(super) type TokenCaches<T> = [WordCache<Token<T>>; 2];
+
 /// The [`tokens`], each converted by `make`.
 pub(super) fn analyse<T: Clone>(
     text: &str,
-    cache: &mut WordCache<Token<T>>,
+    [cache, part_cache]: &mut TokenCaches<T>,
     make: fn(&str) -> T,
 ) -> Vec<T> {
-    let (mut all, mut line) = (Vec::new(), Vec::new());
+    let (mut all, mut line) = (
+        Vec::with_capacity(USUAL_TOKENS),
+        Vec::with_capacity(USUAL_TOKENS),
+    );
     for mut rest in fold(text).lines() {
         while !rest.is_empty() {
             let (spaced, after) = match rest.is_ascii() {
@@ -49,7 +57,13 @@ pub(super) fn analyse<T: Clone>(
             let (unspaced, after) = split_where(after, |character| !is_unspaced(character));
             for word in words(spaced) {
                 cache.extend(&mut line, word, |line| {
-                    spellings(without_clitic(word), |it| line.extend(token(it, make)));
+                    spellings(without_clitic(word), |it| {
+                        let add = |line: &mut Vec<Token<T>>| line.extend(token(it, make));
+                        match it.len() < word.len() {
+                            true => part_cache.extend(line, it, add),
+                            false => add(line),
+                        }
+                    });
                 });
             }
             characters_and_pairs(unspaced, |it| line.push(Token::Word(make(it))));

@@ -4,11 +4,12 @@
 //! Forms are not stored. A replica derives them from the content when it indexes a memory.
 
 use std::ops::Range;
+use std::sync::LazyLock;
 
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_normalization::char::is_combining_mark;
 
-use super::analyser::without_clitic;
+use super::analyser::{USUAL_TOKENS, without_clitic};
 use super::batch::WordCache;
 use super::characters::{fold, is_unspaced};
 use super::{Term, Terms};
@@ -36,7 +37,7 @@ pub fn forms(text: &str) -> Terms {
 }
 
 pub(super) fn forms_with(text: &str, cache: &mut WordCache<Term>) -> Terms {
-    let mut forms = Vec::new();
+    let mut forms = Vec::with_capacity(USUAL_TOKENS);
     for_each_run(text, |run| {
         cache.extend(&mut forms, run, |forms| {
             if let Some(compound) = Compound::of(run) {
@@ -65,6 +66,11 @@ pub(super) fn for_each_compound(text: &str, mut visit: impl FnMut(&Compound<'_>)
 /// Visits the [`runs`] that may be compounds.
 fn for_each_run(text: &str, mut visit: impl FnMut(&str)) {
     let is_plain = |word: &str| word.len() > 1 && word.bytes().all(|it| it.is_ascii_alphanumeric());
+    if text.is_ascii() {
+        return ascii_runs(text)
+            .filter(|run| !is_plain(run))
+            .for_each(visit);
+    }
     for word in text.split_ascii_whitespace().filter(|it| !is_plain(it)) {
         let folded = fold(word);
         let candidates = runs(&folded).filter(|run| !run.is_empty() && !is_plain(run));
@@ -81,17 +87,37 @@ fn is_letter(character: char) -> bool {
     }
 }
 
+/// Whether the comma at `at` is within a number.
+fn separates_thousands(text: &str, at: usize) -> bool {
+    let digits = text[at + 1..]
+        .bytes()
+        .take(4)
+        .take_while(u8::is_ascii_digit);
+    text[..at].ends_with(|it: char| it.is_ascii_digit()) && digits.count() == 3
+}
+
+/// The [`runs`] of an ASCII text that are not empty, by a table of bytes.
+fn ascii_runs(text: &str) -> impl Iterator<Item = &str> {
+    static IS_INSIDE: LazyLock<[bool; 256]> = LazyLock::new(|| {
+        let is_inside = |it: char| is_letter(it) || MARKS.contains(it);
+        std::array::from_fn(|byte| is_inside(char::from(byte as u8)))
+    });
+    let (table, bytes, mut end) = (&*IS_INSIDE, text.as_bytes(), 0);
+    let is_inside = move |at: usize| {
+        table[usize::from(bytes[at])] || bytes[at] == b',' && separates_thousands(text, at)
+    };
+    std::iter::from_fn(move || {
+        let start = (end..bytes.len()).find(|at| is_inside(*at))?;
+        let gap = (start..bytes.len()).find(|at| !is_inside(*at));
+        end = gap.unwrap_or(bytes.len());
+        Some(&text[start..end])
+    })
+}
+
 /// The stretches of letters, digits and marks.
 fn runs(word: &str) -> impl Iterator<Item = &str> {
-    let separates_thousands = move |at: usize| {
-        let digits = word[at + 1..]
-            .bytes()
-            .take(4)
-            .take_while(u8::is_ascii_digit);
-        word[..at].ends_with(|it: char| it.is_ascii_digit()) && digits.count() == 3
-    };
     let is_inside = move |at: usize, character: char| match character {
-        ',' => separates_thousands(at),
+        ',' => separates_thousands(word, at),
         _ => is_letter(character) || MARKS.contains(character),
     };
     let gaps = word.char_indices();
@@ -208,6 +234,21 @@ impl<'a> Compound<'a> {
 }
 
 pub(super) fn form(kind: char, text: &str) -> Term {
+    let mut buffer = [0; 128];
+    // Most forms need no stem, and so no allocation.
+    if let Some(bytes) = buffer.get_mut(..=text.len())
+        && kind.is_ascii()
+        && (text.bytes()).all(|it| it.is_ascii() && it != b',' && it != b'-')
+    {
+        bytes[1..].copy_from_slice(text.as_bytes());
+        bytes.make_ascii_lowercase();
+        bytes[0] = kind as u8;
+        return Term(Term::of_bytes(bytes).0 | FORM_BITS);
+    }
+    stemmed_form(kind, text)
+}
+
+fn stemmed_form(kind: char, text: &str) -> Term {
     let mut text = text.to_lowercase();
     text.retain(|character| character != ',');
     // Hyphenated words are inflected like others.
@@ -269,6 +310,15 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn the_shortcuts_for_ascii_change_nothing(text in "([ -~]|[,\n\t]|000){0,100}") {
+            let expected = text.split_ascii_whitespace().flat_map(runs);
+            prop_assert!(ascii_runs(&text).eq(expected.filter(|run| !run.is_empty())));
+            for run in ascii_runs(&text) {
+                prop_assert_eq!(form('=', run), stemmed_form('=', run));
+            }
+        }
+
         #[test]
         fn every_form_is_recognised(
             text in prop_oneof![any::<String>(), "[aBsT1_.:,'+#*€ 東é\u{301}-]{0,200}"],

@@ -4,10 +4,10 @@
 //! English it asks for the stems of all languages, and those that no text has drop out.
 
 use std::borrow::Cow;
-use std::collections::HashMap;
 use std::sync::LazyLock;
 
 use rust_stemmers::{Algorithm, Stemmer};
+use rustc_hash::FxHashMap;
 use unicode_normalization::UnicodeNormalization as _;
 
 use super::characters::fold;
@@ -39,8 +39,8 @@ const LANGUAGES: [(Algorithm, &str); 13] = [
 ];
 
 /// For each common word, a bit for each language that has it.
-static MARKERS: LazyLock<HashMap<&str, u16>> = LazyLock::new(|| {
-    let mut markers = HashMap::new();
+static MARKERS: LazyLock<FxHashMap<&str, u16>> = LazyLock::new(|| {
+    let mut markers = FxHashMap::default();
     for (place, (_, words)) in LANGUAGES.iter().enumerate() {
         words
             .split(' ')

@@ -18,8 +18,12 @@ pub struct Term(pub u64);
 impl Term {
     #[must_use]
     pub fn of(token: &str) -> Self {
+        Self::of_bytes(token.as_bytes())
+    }
+
+    pub(super) fn of_bytes(token: &[u8]) -> Self {
         let mut first = [0; 8];
-        first.copy_from_slice(&blake3::hash(token.as_bytes()).as_bytes()[..8]);
+        first.copy_from_slice(&blake3::hash(token).as_bytes()[..8]);
         Self(u64::from_le_bytes(first))
     }
 }
