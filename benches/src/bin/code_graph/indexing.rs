@@ -1,8 +1,10 @@
 //! A first run against parsing alone, and an incremental run against the first.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use anyhow::ensure;
+use engram_benches::processor::{process_seconds, seconds_of};
 use engram_benches::report::Figure;
 use engram_code::index::Report;
 use engram_code::languages::parse_only;
@@ -10,9 +12,16 @@ use engram_code::languages::parse_only;
 use crate::corpus::Corpus;
 use crate::{Bench, Part};
 
+/// A node is idle once it uses at most [`IDLE_SECONDS_MAX`] of processor time in such a period.
+const IDLE_PERIOD: Duration = Duration::from_secs(3);
+const IDLE_SECONDS_MAX: f64 = 0.1;
+const IDLE_PERIODS_MAX: usize = 200;
+
 /// Leaves the corpus indexed in `repo`.
 pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<()> {
+    let (own_before, node_before) = (process_seconds(), seconds_of(bench.node));
     let (first, full) = bench.index(bench.options("repo")).await?;
+    let indexer = spent(own_before, process_seconds());
     let bytes: usize = indexed(corpus, &first)
         .filter_map(|it| Some(corpus.read(it)?.len()))
         .sum();
@@ -34,7 +43,16 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
     if !bench.args.wants(Part::Index) {
         return Ok(());
     }
+    let node = spent(node_before, node_seconds_when_idle(bench).await);
+    let own_before = process_seconds();
     let parsing = parse_all(bench, corpus, &first);
+    let parser = spent(own_before, process_seconds());
+    if let (Some(indexer), Some(node), Some(parser)) = (indexer, node, parser) {
+        let name = "First run against parsing alone, in processor time";
+        let basis = format!("(indexer {indexer:.1} s + node {node:.1} s) / {parser:.1} s");
+        let figure = Figure::new(name, (indexer + node) / parser, basis);
+        bench.figures.push(figure.at_most(3.0));
+    }
     bench
         .figures
         .push(Figure::time_ratio("First run against parsing alone", full, parsing).at_most(3.0));
@@ -64,6 +82,22 @@ pub async fn measure(bench: &mut Bench<'_>, corpus: &Corpus) -> anyhow::Result<(
         .at_most(0.1),
     );
     Ok(())
+}
+
+fn spent(before: Option<f64>, after: Option<f64>) -> Option<f64> {
+    Some(after? - before?)
+}
+
+/// The checkpoints and compactions that a run leaves behind are part of its cost.
+async fn node_seconds_when_idle(bench: &Bench<'_>) -> Option<f64> {
+    for _ in 0..IDLE_PERIODS_MAX {
+        let before = seconds_of(bench.node)?;
+        bench.seams.clock.sleep(IDLE_PERIOD).await;
+        if seconds_of(bench.node)? - before <= IDLE_SECONDS_MAX {
+            break;
+        }
+    }
+    seconds_of(bench.node)
 }
 
 fn indexed<'a>(corpus: &'a Corpus, first: &Report) -> impl Iterator<Item = &'a String> {

@@ -78,6 +78,8 @@ struct Bench<'a> {
     args: &'a Args,
     seams: &'a Seams,
     client: Client,
+    /// The process of the node.
+    node: u32,
     scratch: &'a Path,
     figures: &'a mut Vec<Figure>,
 }
@@ -188,6 +190,7 @@ async fn on_new_node(
         args,
         seams,
         client,
+        node: nodes.cluster.process_ids()[0],
         scratch: scratch.path(),
         figures,
     };
