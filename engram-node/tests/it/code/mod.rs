@@ -4,6 +4,7 @@ mod authored;
 mod branches;
 mod checkouts;
 mod indexing;
+mod loading;
 mod questions;
 mod sources;
 mod team;

@@ -2,7 +2,7 @@
 //!
 //! A run reads the files that changed (`scan`, `absent`, `source`, `tree`), turns them and the files
 //! that depend on them into records (`record`), compares these with what the space holds (`stored`,
-//! `plan`), and writes the difference (`write`, `removal`).
+//! `plan`), and writes the difference (`load`, `write`, `removal`).
 //!
 //! The space is the truth. The local cache describes it only while the space's
 //! [`IndexState`](crate::schema::IndexState) is complete and names the run that wrote the cache.
@@ -14,6 +14,7 @@ mod cache;
 mod filed;
 mod hidden;
 mod links;
+mod load;
 mod mount;
 mod origin;
 mod outline;

@@ -192,9 +192,13 @@ impl Indexer {
 
     /// Takes `self.stored`, which only a run that finishes puts back.
     async fn prepare(&mut self, target: &Target) -> Result<(Writer, Baseline), IndexError> {
-        let space = self.client.space(&target.name);
+        let found = self.client.space(&target.name).get(IndexState::ID).await?;
+        let space = self
+            .client
+            .with_deadline(WRITE_DEADLINE)
+            .space(&target.name);
         let (git_branch, name) = (target.git_branch.clone(), self.options.repository.clone());
-        let state = StateWriter::read(&space, &self.seams, git_branch, name).await?;
+        let state = StateWriter::new(&space, found.as_ref(), &self.seams, git_branch, name);
         let before = &state.before;
         self.tree.mount.admit(&target.name, before)?;
         let own = self.tree.mount.state_in(before);
@@ -205,10 +209,6 @@ impl Indexer {
             .stored
             .take()
             .filter(|it| before.complete && before.run == it.run);
-        let space = self
-            .client
-            .with_deadline(WRITE_DEADLINE)
-            .space(&target.name);
         let is_exported = known.is_none();
         let Exported {
             stored,
@@ -318,10 +318,12 @@ impl Indexer {
         &self,
         writer: &Writer,
         stored: &Arc<Stored>,
-        jobs: Vec<Vec<String>>,
+        mut jobs: Vec<Vec<String>>,
     ) -> Result<Vec<Outcome>, IndexError> {
-        let (total, mut done) = (jobs.iter().map(Vec::len).sum::<usize>() as u64, 0);
+        let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
         writer.written.lock().report.files_resolved = total;
+        let mut outcomes = Box::pin(self.load(writer, &mut jobs)).await?;
+        let mut done = outcomes.iter().map(|it| it.files.len() as u64).sum::<u64>();
         let (tree, stored) = (Arc::clone(&self.tree), Arc::clone(stored));
         let plans = in_parallel(&self.seams, jobs, move |paths| {
             Plan::of(&tree, &stored, paths)
@@ -330,7 +332,6 @@ impl Indexer {
             .map(|plan| writer.write(plan))
             .buffer_unordered(PLANS_IN_FLIGHT)
             .boxed();
-        let mut outcomes = Vec::new();
         while let Some(outcome) = written.try_next().await? {
             done += outcome.files.len() as u64;
             (self.on_progress)(Progress {

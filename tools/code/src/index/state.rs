@@ -1,6 +1,6 @@
 //! Marks the index as incomplete while a run writes, and detects a second writer.
 
-use engram_client::types::RememberRequest;
+use engram_client::types::{Memory, RememberRequest};
 use engram_client::{ErrorKind, SpaceClient};
 use engram_seams::Seams;
 use tokio::sync::OnceCell;
@@ -22,22 +22,20 @@ pub(super) struct StateWriter {
 }
 
 impl StateWriter {
-    pub async fn read(
+    /// `memory` is the state that the space has.
+    pub fn new(
         space: &SpaceClient,
+        memory: Option<&Memory>,
         seams: &Seams,
         git_branch: Option<String>,
         repository: Option<String>,
-    ) -> Result<Self, IndexError> {
-        let memory = space.get(IndexState::ID).await?;
-        let mut before = memory
-            .as_ref()
-            .map(IndexState::from_memory)
-            .unwrap_or_default();
+    ) -> Self {
+        let mut before = memory.map(IndexState::from_memory).unwrap_or_default();
         if !before.complete {
-            let written = memory.as_ref().map(|memory| memory.updated_millis);
+            let written = memory.map(|memory| memory.updated_millis);
             before.unfinished_since_millis = before.unfinished_since_millis.or(written);
         }
-        Ok(Self {
+        Self {
             space: space.clone(),
             before,
             version: memory.map_or(0, |memory| memory.version),
@@ -45,7 +43,7 @@ impl StateWriter {
             git_branch,
             repository,
             begun: OnceCell::new(),
-        })
+        }
     }
 
     pub fn has_begun(&self) -> bool {
@@ -56,6 +54,27 @@ impl StateWriter {
     pub async fn begin(&self) -> Result<(), IndexError> {
         let write = || self.write(self.incomplete(&self.before), Some(self.version));
         self.begun.get_or_try_init(write).await.map(drop)
+    }
+
+    /// Whether the space had no state.
+    pub fn is_first(&self) -> bool {
+        self.version == 0
+    }
+
+    /// The row that a bulk load stores in the place of [`Self::begin`].
+    pub fn to_load(&self) -> Memory {
+        self.incomplete(&self.before).to_memory()
+    }
+
+    /// Continues from the state that this run's load has stored. Fails if the state is another run's.
+    pub async fn adopt_loaded(&self) -> Result<(), IndexError> {
+        let memory = self.space.get(IndexState::ID).await?;
+        let own = memory.filter(|it| IndexState::from_memory(it).run == self.run);
+        let own = own.ok_or_else(|| IndexError::Concurrent(self.space.name().to_owned()))?;
+        self.begun
+            .get_or_init(|| std::future::ready(own.version))
+            .await;
+        Ok(())
     }
 
     /// Writes `state` as complete, and returns what was written.

@@ -6,6 +6,7 @@ use std::collections::HashMap;
 
 use engram_client::types::value::Kind;
 use engram_client::types::{Value, ValueList};
+use engram_types::model;
 
 pub(super) use self::digests::{Digests, edge_digest};
 use self::digests::{link_digest, property_digests, thousandths};
@@ -288,16 +289,30 @@ impl Link {
     }
 
     pub fn properties(&self) -> HashMap<String, Value> {
-        let mut properties =
-            HashMap::from([(edge_property::SOURCE.to_owned(), text_value(schema::SOURCE))]);
-        if let Some((offset, how)) = self.place {
-            properties.insert(
-                edge_property::LINE_OFFSET.to_owned(),
-                value(Kind::Integer(offset)),
-            );
-            properties.insert(edge_property::HOW.to_owned(), text_value(how));
-        }
-        properties
+        self.fields(text_value, |it| value(Kind::Integer(it)))
+    }
+
+    /// The properties as a load takes them.
+    pub fn values(&self) -> model::Values {
+        self.fields(
+            |it| model::Value::Text(it.to_owned()),
+            |it| model::Value::Integer(it.into()),
+        )
+    }
+
+    fn fields<V, M: FromIterator<(String, V)>>(
+        &self,
+        text: fn(&str) -> V,
+        integer: fn(i64) -> V,
+    ) -> M {
+        let place = self.place.into_iter().flat_map(|(offset, how)| {
+            [
+                (edge_property::HOW, text(how)),
+                (edge_property::LINE_OFFSET, integer(offset)),
+            ]
+        });
+        let all = place.chain([(edge_property::SOURCE, text(schema::SOURCE))]);
+        all.map(|(key, value)| (key.to_owned(), value)).collect()
     }
 }
 

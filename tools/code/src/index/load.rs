@@ -1,0 +1,205 @@
+//! Writes a first index as one bulk load with history (ADR 0028).
+//!
+//! The incomplete state is a row of the load, and a partition takes a load whole and only if nothing
+//! has written to it. The load therefore stands in for the run's first compare-and-set.
+
+use std::sync::Arc;
+
+use engram_client::BulkLoad;
+use engram_client::types::{ImportEdge, Memory};
+use engram_types::model::Values;
+use futures::StreamExt as _;
+use prost::Message as _;
+
+use super::plan::{Outcome, Plan};
+use super::stored::Stored;
+use super::write::{BYTES_PER_BATCH, Writer, memory_of};
+use super::{IndexError, Indexer, Progress, Stage, in_parallel};
+
+/// Fewer records take only a moment through the log.
+const LOADED_RECORDS_MIN: usize = 2_048;
+/// The node holds a load in memory, and indexes it in one step. Further records take the log.
+const LOADED_RECORDS_MAX: usize = 1 << 20;
+/// At least the size of a row's framing and of an edge's properties. It also bounds the rows of a part.
+const ROW_BYTES: usize = 128;
+
+/// The rows of one message.
+#[derive(Default)]
+struct Part {
+    memories: Vec<Memory>,
+    edges: Vec<ImportEdge>,
+    properties: Vec<Values>,
+    bytes: usize,
+}
+
+/// What a load has been given.
+#[derive(Default)]
+struct Sent {
+    outcomes: Vec<Outcome>,
+    memories: u64,
+    edges: u64,
+}
+
+impl Indexer {
+    /// Loads the first jobs if the space allows it, and removes them from `jobs`.
+    pub(super) async fn load(
+        &self,
+        writer: &Writer,
+        jobs: &mut Vec<Vec<String>>,
+    ) -> Result<Vec<Outcome>, IndexError> {
+        // An interrupted load stores nothing, and embeddings cost too much to lose.
+        if !writer.is_empty || !writer.state.is_first() || writer.has_embedder {
+            return Ok(Vec::new());
+        }
+        let records = |job: &Vec<String>| -> usize {
+            let files = job.iter().filter_map(|path| self.tree.files.get(path));
+            files.map(|file| file.texts.len()).sum()
+        };
+        let count = jobs_to_load(jobs.iter().map(records));
+        let total = jobs.iter().map(Vec::len).sum::<usize>() as u64;
+        if count > 0
+            && let Some(mut load) = self.begin_load(writer).await
+            && let Some(sent) = self.send(&mut load, jobs[..count].to_vec(), total).await
+            && finish(writer, load).await?
+        {
+            jobs.drain(..count);
+            let report = &mut writer.written.lock().report;
+            report.added += sent.memories;
+            report.texts_written += sent.memories;
+            report.associations_written += sent.edges;
+            return Ok(sent.outcomes);
+        }
+        Ok(Vec::new())
+    }
+
+    /// `None` if the space takes no load. The log then reports any failure that lasts.
+    async fn begin_load(&self, writer: &Writer) -> Option<BulkLoad> {
+        let name = writer.space.name();
+        if name.contains('@') {
+            return None;
+        }
+        let beginning = writer.space.direct_import(self.seams.random_id(), 0);
+        let mut load = beginning.await.ok()?;
+        // Only now is the load's layout fixed. Several partitions would each decide alone.
+        if self
+            .client
+            .describe_space(name)
+            .await
+            .ok()?
+            .space?
+            .partitions
+            != 1
+        {
+            return None;
+        }
+        let state = vec![writer.state.to_load()];
+        load.send(state, Vec::new()).await.ok()?;
+        Some(load)
+    }
+
+    /// Resolves on all cores while earlier rows are sent. `None`: the load is given up, and stores nothing.
+    async fn send(&self, load: &mut BulkLoad, jobs: Vec<Vec<String>>, total: u64) -> Option<Sent> {
+        let tree = Arc::clone(&self.tree);
+        let mut results = in_parallel(&self.seams, jobs, move |paths| {
+            parts_of(Plan::of(&tree, &Stored::default(), paths))
+        });
+        let (mut sent, mut done) = (Sent::default(), 0);
+        while let Some(result) = results.next().await {
+            let (parts, outcome) = result?;
+            for part in parts {
+                sent.memories += part.memories.len() as u64;
+                sent.edges += part.edges.len() as u64;
+                let sending = load.send_with(part.memories, part.edges, &part.properties);
+                sending.await.ok()?;
+            }
+            done += outcome.files.len() as u64;
+            (self.on_progress)(Progress {
+                stage: Stage::Writing,
+                done,
+                total,
+            });
+            sent.outcomes.push(outcome);
+        }
+        Some(sent)
+    }
+}
+
+/// Returns whether the space has taken the load. If not, it never will.
+async fn finish(writer: &Writer, load: BulkLoad) -> Result<bool, IndexError> {
+    let result = load.finish(|_| ()).await;
+    if !result.is_ok_and(|done| done.partitions.iter().all(|it| it.failure.is_empty())) {
+        // The load may still be on its way. Of it and this write, only the first takes effect.
+        match writer.state.begin().await {
+            Err(IndexError::Concurrent(_)) => {}
+            begun => return begun.map(|()| false),
+        }
+    }
+    writer.state.adopt_loaded().await?;
+    Ok(true)
+}
+
+/// How many of the first jobs go into the load, given the number of records in each.
+fn jobs_to_load(sizes: impl Iterator<Item = usize>) -> usize {
+    let mut records = 0;
+    let fitting = sizes.take_while(|size| {
+        records += size;
+        records <= LOADED_RECORDS_MAX
+    });
+    let count = fitting.count();
+    if records < LOADED_RECORDS_MIN {
+        0
+    } else {
+        count
+    }
+}
+
+/// `None` if a content is missing, or if an id comes twice: a load would add up its associations.
+fn parts_of(plan: Plan) -> Option<(Vec<Part>, Outcome)> {
+    let ids: usize = plan.outcome.files.iter().map(|(.., ids)| ids.len()).sum();
+    if ids != plan.new.len() {
+        return None;
+    }
+    let mut parts = Vec::new();
+    for mut record in plan.new {
+        for link in std::mem::take(&mut record.links) {
+            let properties = link.values();
+            let edge = ImportEdge {
+                from: record.id.clone(),
+                to: link.to,
+                relation: link.relation.to_owned(),
+                weight: Some(link.weight),
+                confidence: None,
+            };
+            let part = part_with_room(&mut parts, edge.encoded_len());
+            part.edges.push(edge);
+            part.properties.push(properties);
+        }
+        let memory = memory_of(record)?;
+        let part = part_with_room(&mut parts, memory.encoded_len());
+        part.memories.push(memory);
+    }
+    Some((parts, plan.outcome))
+}
+
+fn part_with_room(parts: &mut Vec<Part>, bytes: usize) -> &mut Part {
+    let bytes = bytes + ROW_BYTES;
+    if (parts.last()).is_none_or(|it| it.bytes + bytes > BYTES_PER_BATCH) {
+        parts.push(Part::default());
+    }
+    let last = parts.len() - 1;
+    parts[last].bytes += bytes;
+    &mut parts[last]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_load_takes_nothing_of_a_small_tree_and_the_start_of_a_huge_one() {
+        let count = |size, jobs| jobs_to_load(std::iter::repeat_n(size, jobs));
+        assert_eq!(count(LOADED_RECORDS_MIN / 4, 3), 0);
+        assert_eq!(count(LOADED_RECORDS_MIN / 4, 4), 4);
+        assert_eq!(count(LOADED_RECORDS_MAX / 4, 9), 4);
+    }
+}
