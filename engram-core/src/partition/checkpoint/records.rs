@@ -13,6 +13,7 @@ use crate::partition::indexes::text_index::{IndexedText, TextChange, TextIndex};
 use crate::partition::records::MemoryRecord;
 use crate::partition::{Partition, Published};
 use crate::storage::{Reader, StorageError};
+use crate::text::BatchAnalyser;
 use crate::types::{MemoryHash, PartitionId, Sequence};
 
 /// A clone shares nearly everything.
@@ -38,9 +39,9 @@ impl Partition {
 impl RecordIndexes {
     /// Reads all memories. There are no arrays.
     pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
-        let mut text = TextIndex::default();
+        let (mut text, mut analyser) = (TextIndex::default(), BatchAnalyser::default());
         let attributes = Attributes::read_with(reader, partition, |hash, record| {
-            IndexedText::of(record).inspect(|indexed| text.insert(hash, indexed));
+            IndexedText::analysed(record, &mut analyser).inspect(|it| text.insert(hash, it));
         })?;
         Ok(Self {
             attributes: Arc::new(attributes),

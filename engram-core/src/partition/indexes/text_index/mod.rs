@@ -49,7 +49,7 @@ impl IndexedText {
         Self::analysed(record, &mut BatchAnalyser::default())
     }
 
-    fn analysed(record: &MemoryRecord, analyser: &mut BatchAnalyser) -> Option<Self> {
+    pub fn analysed(record: &MemoryRecord, analyser: &mut BatchAnalyser) -> Option<Self> {
         let (text, content, is_name) = source(record)?;
         Some(Self {
             text: text.clone(),
