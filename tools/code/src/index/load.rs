@@ -6,31 +6,18 @@
 use std::sync::Arc;
 
 use engram_client::BulkLoad;
-use engram_client::types::{ImportEdge, Memory};
-use engram_types::model::Values;
 use futures::StreamExt as _;
-use prost::Message as _;
 
 use super::plan::{Outcome, Plan};
+use super::record::Parts;
 use super::stored::Stored;
-use super::write::{BYTES_PER_BATCH, Writer, memory_of};
+use super::write::Writer;
 use super::{IndexError, Indexer, Progress, Stage, in_parallel};
 
 /// Fewer records take only a moment through the log.
 const LOADED_RECORDS_MIN: usize = 2_048;
 /// The node holds a load in memory, and indexes it in one step. Further records take the log.
 const LOADED_RECORDS_MAX: usize = 1 << 20;
-/// At least the size of a row's framing and of an edge's properties. It also bounds the rows of a part.
-const ROW_BYTES: usize = 128;
-
-/// The rows of one message.
-#[derive(Default)]
-struct Part {
-    memories: Vec<Memory>,
-    edges: Vec<ImportEdge>,
-    properties: Vec<Values>,
-    bytes: usize,
-}
 
 /// What a load has been given.
 #[derive(Default)]
@@ -105,12 +92,11 @@ impl Indexer {
         });
         let (mut sent, mut done) = (Sent::default(), 0);
         while let Some(result) = results.next().await {
-            let (parts, outcome) = result?;
-            for part in parts {
-                sent.memories += part.memories.len() as u64;
-                sent.edges += part.edges.len() as u64;
-                let sending = load.send_with(part.memories, part.edges, &part.properties);
-                sending.await.ok()?;
+            let (rows, outcome) = result?;
+            sent.memories += rows.memories;
+            sent.edges += rows.edges;
+            for part in rows.parts {
+                load.send_packed(part).await.ok()?;
             }
             done += outcome.files.len() as u64;
             (self.on_progress)(Progress {
@@ -154,41 +140,12 @@ fn jobs_to_load(sizes: impl Iterator<Item = usize>) -> usize {
 }
 
 /// `None` if a content is missing, or if an id comes twice: a load would add up its associations.
-fn parts_of(plan: Plan) -> Option<(Vec<Part>, Outcome)> {
+fn parts_of(plan: Plan) -> Option<(Parts, Outcome)> {
     let ids: usize = plan.outcome.files.iter().map(|(.., ids)| ids.len()).sum();
     if ids != plan.new.len() {
         return None;
     }
-    let mut parts = Vec::new();
-    for mut record in plan.new {
-        for link in std::mem::take(&mut record.links) {
-            let properties = link.values();
-            let edge = ImportEdge {
-                from: record.id.clone(),
-                to: link.to,
-                relation: link.relation.to_owned(),
-                weight: Some(link.weight),
-                confidence: None,
-            };
-            let part = part_with_room(&mut parts, edge.encoded_len());
-            part.edges.push(edge);
-            part.properties.push(properties);
-        }
-        let memory = memory_of(record)?;
-        let part = part_with_room(&mut parts, memory.encoded_len());
-        part.memories.push(memory);
-    }
-    Some((parts, plan.outcome))
-}
-
-fn part_with_room(parts: &mut Vec<Part>, bytes: usize) -> &mut Part {
-    let bytes = bytes + ROW_BYTES;
-    if (parts.last()).is_none_or(|it| it.bytes + bytes > BYTES_PER_BATCH) {
-        parts.push(Part::default());
-    }
-    let last = parts.len() - 1;
-    parts[last].bytes += bytes;
-    &mut parts[last]
+    Some((Parts::of(plan.new)?, plan.outcome))
 }
 
 #[cfg(test)]

@@ -23,7 +23,7 @@ const MEMORIES_PER_BATCH: usize = 2_048;
 /// Small enough for a slow model to finish all batches in flight within the server's time limit.
 const EMBEDDED_MEMORIES_PER_BATCH: usize = 64;
 /// Half of what a request may have.
-pub(super) const BYTES_PER_BATCH: usize = 2 << 20;
+const BYTES_PER_BATCH: usize = 2 << 20;
 const EDGES_PER_BATCH: usize = 4_096;
 const IDS_PER_GET: usize = 256;
 const CALLS_IN_FLIGHT: usize = 32;
@@ -127,14 +127,24 @@ impl Writer {
     /// Memories come first, so an interrupted run leaves no association without its source.
     async fn create(&self, records: Vec<Record>) -> Result<(), IndexError> {
         let (mut memories, mut edges) = (Vec::with_capacity(records.len()), Vec::new());
-        for mut record in records {
-            let links = std::mem::take(&mut record.links);
-            let Some(memory) = memory_of(record) else {
+        for record in records {
+            let Some(content) = record.content else {
                 self.is_stale.store(true, Ordering::Relaxed);
                 continue;
             };
-            edges.extend(links.into_iter().map(|link| edge_write(&memory.id, link)));
-            memories.push(memory);
+            edges.extend(
+                record
+                    .links
+                    .into_iter()
+                    .map(|link| edge_write(&record.id, link)),
+            );
+            memories.push(Memory {
+                id: record.id,
+                content,
+                labels: vec![record.label.to_owned()],
+                values: owned(record.properties),
+                ..Default::default()
+            });
         }
         self.import_memories(memories).await?;
         self.written.lock().report.associations_written += edges.len() as u64;
@@ -283,17 +293,6 @@ pub(super) async fn store(
     let id = |position: u32| ids.get(position as usize).cloned().unwrap_or_default();
     let rejected = report.rejected.into_iter().map(|it| (id(it.position), it));
     Ok((report.memories, rejected.collect()))
-}
-
-/// `None` if the record has no content.
-pub(super) fn memory_of(record: Record) -> Option<Memory> {
-    Some(Memory {
-        id: record.id,
-        content: record.content?,
-        labels: vec![record.label.to_owned()],
-        values: owned(record.properties),
-        ..Default::default()
-    })
 }
 
 fn move_of(mut record: Record) -> UpdateRequest {

@@ -1,15 +1,16 @@
 //! The memories and associations that a file should have.
 
 mod digests;
+mod packed;
 
 use std::collections::HashMap;
 
 use engram_client::types::value::Kind;
 use engram_client::types::{Value, ValueList};
-use engram_types::model;
 
 pub(super) use self::digests::{Digests, edge_digest};
 use self::digests::{link_digest, property_digests, thousandths};
+pub(super) use self::packed::Parts;
 use super::source::{SourceFile, Text};
 use super::uses;
 use crate::languages::{Language, Symbol};
@@ -289,30 +290,24 @@ impl Link {
     }
 
     pub fn properties(&self) -> HashMap<String, Value> {
-        self.fields(text_value, |it| value(Kind::Integer(it)))
+        let fields = self.fields(text_value, |it| value(Kind::Integer(it)));
+        fields.map(|(key, value)| (key.to_owned(), value)).collect()
     }
 
-    /// The properties as a load takes them.
-    pub fn values(&self) -> model::Values {
-        self.fields(
-            |it| model::Value::Text(it.to_owned()),
-            |it| model::Value::Integer(it.into()),
-        )
-    }
-
-    fn fields<V, M: FromIterator<(String, V)>>(
+    /// The properties, by ascending key.
+    fn fields<V>(
         &self,
-        text: fn(&str) -> V,
+        text: fn(&'static str) -> V,
         integer: fn(i64) -> V,
-    ) -> M {
-        let place = self.place.into_iter().flat_map(|(offset, how)| {
+    ) -> impl Iterator<Item = (&'static str, V)> {
+        let place = self.place.map(|(offset, how)| {
             [
                 (edge_property::HOW, text(how)),
                 (edge_property::LINE_OFFSET, integer(offset)),
             ]
         });
-        let all = place.chain([(edge_property::SOURCE, text(schema::SOURCE))]);
-        all.map(|(key, value)| (key.to_owned(), value)).collect()
+        let source = (edge_property::SOURCE, text(schema::SOURCE));
+        place.into_iter().flatten().chain([source])
     }
 }
 
