@@ -114,7 +114,12 @@ impl BulkLoad {
         memories: Vec<v1::Memory>,
         edges: Vec<v1::ImportEdge>,
     ) -> Result<(), Error> {
-        self.send_with(memories, edges, &[]).await
+        let part = v1::BulkLoadPart {
+            memories,
+            edges,
+            ..Default::default()
+        };
+        self.push(part).await.map_err(direct::not_applied)
     }
 
     /// What the node said last.

@@ -22,6 +22,8 @@ pub mod load;
 pub mod partition;
 pub mod reach;
 pub mod search;
+#[doc(hidden)]
+pub mod sort;
 pub mod spread;
 pub mod storage;
 mod sync;
@@ -29,7 +31,7 @@ pub mod walk;
 
 pub use engram_types::scope;
 #[doc(hidden)]
-pub use engram_types::{backoff, cache, conversation, time, transaction, value};
+pub use engram_types::{backoff, cache, conversation, rows, time, transaction, value};
 pub use engram_types::{
     command, derivation, device_sync, filter, history, limits, model as types, planted, split,
     state, text,

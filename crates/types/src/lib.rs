@@ -29,6 +29,8 @@ pub mod model;
 pub mod neighbors;
 pub mod planted;
 pub mod record;
+#[doc(hidden)]
+pub mod rows;
 pub mod scope;
 pub mod split;
 pub mod state;

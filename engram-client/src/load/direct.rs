@@ -1,10 +1,9 @@
 //! A bulk load that stands in for an import (ADR 0059). `api/memories/load/mode.rs` of the server
 //! describes its encoding.
 
-use engram_proto::convert::values_to_api;
 use engram_proto::v1::{self, bulk_load_progress::Phase};
 use engram_types::model::Values;
-use prost::Message as _;
+use engram_types::rows::{EdgeRow, PackedProperties, PackedRow};
 
 use super::BulkLoad;
 use crate::error::{Error, Outcome};
@@ -13,7 +12,7 @@ use crate::memories::SpaceClient;
 const IMPORT: u8 = 1;
 const REPEATED_IMPORT: u8 = 2;
 
-fn not_applied(error: Error) -> Error {
+pub(super) fn not_applied(error: Error) -> Error {
     Error {
         outcome: Outcome::NotApplied,
         ..error
@@ -21,8 +20,9 @@ fn not_applied(error: Error) -> Error {
 }
 
 impl SpaceClient {
-    /// Begins a load that keeps history and takes edge properties. `attempt` counts from 0. In the result,
-    /// a partition that has certainly taken nothing has the failure `NOT_FRESH`.
+    /// Begins a load that keeps history and takes packed rows. `attempt` counts from 0. In the result,
+    /// a partition that has certainly taken nothing has the failure `NOT_FRESH`, and `done` counts the memories
+    /// of which only the beginning is indexed.
     ///
     /// # Errors
     /// When the node declines. This attempt has stored nothing.
@@ -43,7 +43,7 @@ impl SpaceClient {
 }
 
 impl BulkLoad {
-    /// As [`Self::send`]. `properties` is empty or has one entry for each edge. Only a direct import stores them.
+    /// As [`Self::send`], for a direct import only. `properties` is empty or has one entry for each edge.
     ///
     /// # Errors
     /// As [`Self::send`].
@@ -54,20 +54,35 @@ impl BulkLoad {
         edges: Vec<v1::ImportEdge>,
         properties: &[Values],
     ) -> Result<(), Error> {
-        let mut encoded = Vec::new();
-        if properties.iter().any(|values| !values.is_empty()) {
-            for values in properties {
-                let write = v1::EdgeWrite {
-                    properties: values_to_api(values),
-                    ..Default::default()
-                };
-                encoded.append(&mut write.encode_length_delimited_to_vec());
-            }
+        let mut rows = Vec::new();
+        for (position, edge) in edges.into_iter().enumerate() {
+            let packed = properties.get(position).map(PackedProperties::pack);
+            let row = EdgeRow {
+                from: &edge.from,
+                to: &edge.to,
+                relation: &edge.relation,
+                weight: edge.weight,
+                confidence: edge.confidence,
+                properties: PackedProperties(packed.as_deref().unwrap_or_default()),
+            };
+            PackedRow::Edge(row).pack(&mut rows);
         }
         let part = v1::BulkLoadPart {
-            load: encoded.into(),
+            load: rows.into(),
             memories,
-            edges,
+            ..Default::default()
+        };
+        self.push(part).await.map_err(not_applied)
+    }
+
+    /// As [`Self::send`], for rows that `engram_types::rows` has packed. Only a direct import takes them.
+    ///
+    /// # Errors
+    /// As [`Self::send`].
+    #[doc(hidden)]
+    pub async fn send_packed(&mut self, rows: Vec<u8>) -> Result<(), Error> {
+        let part = v1::BulkLoadPart {
+            load: rows.into(),
             ..Default::default()
         };
         self.push(part).await.map_err(not_applied)

@@ -1,75 +1,117 @@
-//! Writes the history of a recorded load (ADR 0059): its change log, and the few undo records that
-//! readers cannot derive.
+//! The history of a recorded load (ADR 0059): its change log, its date, and the few undo records that
+//! readers cannot derive. History counts towards the memory digest.
+
+use std::io;
 
 use super::LOAD_SEQUENCE;
-use super::jobs::{LoadPart, Shared};
-use super::rows::EdgeRow;
-use super::runs::{RankedEdge, unfit, write};
+use super::edges::Observation;
+use super::jobs::{LoadPart, Record, Source};
+use super::memories::hash_of;
+use crate::command::Load;
 use crate::history::Subject;
 use crate::keys::{self, history::Table};
 use crate::partition::{ENTRIES_PER_RECORD, loaded_changes, loaded_undo, record_digest};
+use crate::sort::Merge;
 use crate::storage::{Family, Storage, StorageError};
-use crate::types::MemoryId;
+use crate::types::{ClientId, Hlc, MemoryHash, MemoryId, PartitionId};
 
-impl Shared {
-    /// Lists the subjects in the change log from position `start` on, if the load is recorded.
-    pub fn write_log(
-        &self,
-        storage: &dyn Storage,
-        mut subjects: impl ExactSizeIterator<Item = Subject>,
-        start: usize,
-        part: &mut LoadPart,
-    ) -> Result<(), StorageError> {
-        let Some(writer) = self.writer else {
-            return Ok(());
-        };
-        let end = u32::try_from(start + subjects.len()).map_err(unfit)?;
-        let size = ENTRIES_PER_RECORD.get();
-        let records = (start as u32..end).step_by(size).map(|index| {
-            let key = keys::history::log(self.partition, LOAD_SEQUENCE, index);
-            (
-                key,
-                loaded_changes(writer, self.stamp, subjects.by_ref().take(size)),
-            )
-        });
-        part.add_history(storage, records)
-    }
+/// Returns a recorded load with one more table, which gives it this time in history. The table holds the first
+/// record of the change log, without entries.
+///
+/// # Errors
+/// When storage fails.
+#[doc(hidden)]
+pub fn dated(
+    mut load: Load,
+    (partition, writer): (PartitionId, ClientId),
+    stamp: Hlc,
+    storage: &dyn Storage,
+) -> Result<Load, StorageError> {
+    let key = keys::history::log(partition, LOAD_SEQUENCE, 0);
+    let value = loaded_changes(writer, stamp, std::iter::empty());
+    let table = (storage.tables()).create(Family::Edges, &mut |sink| sink.put(&key, &value))?;
+    load.tables.push(table);
+    load.memory_digest = (load.memory_digest).wrapping_add(record_digest(&key, &value, &[]));
+    Ok(load)
+}
 
-    /// Writes undo records for the edges whose source is not a memory. Nothing else holds the id of such a source.
-    pub fn write_undos(
-        &self,
-        storage: &dyn Storage,
-        edges: &[RankedEdge<EdgeRow>],
-        part: &mut LoadPart,
-    ) -> Result<(), StorageError> {
-        if self.writer.is_none() {
-            return Ok(());
+fn add_digest(record: &Record, part: &mut LoadPart) {
+    let digest = record_digest(&record.key, &record.value, &[]);
+    part.memory_digest = part.memory_digest.wrapping_add(digest);
+}
+
+pub struct ChangeLog {
+    pub partition: PartitionId,
+    pub writer: ClientId,
+    pub stamp: Hlc,
+    pub memories: Merge,
+    pub edges: Merge,
+    /// The position of the last record. Position 0 is left to [`dated`].
+    pub position: u32,
+}
+
+impl ChangeLog {
+    /// Watchers see the memories before the edges that join them.
+    fn next_subject(&mut self, key: &mut Vec<u8>) -> io::Result<Option<Subject>> {
+        if self.memories.next_group(key, |_| Ok(()))? {
+            return Ok(Some(Subject::Memory(hash_of(key)?)));
         }
-        let by_source = edges.chunk_by(|a, b| a.first.name == b.first.name);
-        let dangling =
-            by_source.filter(|it| self.memories.binary_search(&it[0].first.name).is_err());
-        let records = dangling.flatten().map(|edge| {
-            let name = keys::history::edge_name(&self.key_of(edge));
-            let from = String::from_utf8_lossy(self.names.get(edge.first.name).id);
-            let key = Table::Edges.undo(self.partition, &name, LOAD_SEQUENCE);
-            (key, loaded_undo(MemoryId::new(&*from).ok()))
-        });
-        part.add_history(storage, records)
+        if !self.edges.next_group(key, |_| Ok(()))? {
+            return Ok(None);
+        }
+        let edge = keys::history::parse_edge_name(Table::Edges, key);
+        Ok(Some(Subject::Edge(edge.ok_or(io::ErrorKind::InvalidData)?)))
     }
 }
 
-impl LoadPart {
-    /// History counts towards the memory digest.
-    fn add_history(
-        &mut self,
-        storage: &dyn Storage,
-        records: impl Iterator<Item = (Vec<u8>, Vec<u8>)>,
-    ) -> Result<(), StorageError> {
-        let mut tables = write(storage, Family::Edges, records, |record, key, value| {
-            (*key, *value) = record;
-            self.memory_digest = self.memory_digest.wrapping_add(record_digest(key, value));
-        })?;
-        self.tables.append(&mut tables);
-        Ok(())
+impl Source for ChangeLog {
+    fn next(&mut self, record: &mut Record, part: &mut LoadPart) -> io::Result<bool> {
+        let size = ENTRIES_PER_RECORD.get();
+        let mut subjects = Vec::with_capacity(size);
+        while subjects.len() < size
+            && let Some(subject) = self.next_subject(&mut record.group)?
+        {
+            subjects.push(subject);
+        }
+        if subjects.is_empty() {
+            return Ok(false);
+        }
+        if self.position.checked_add(2 * size as u32).is_none() {
+            return Err(io::Error::other(
+                "one partition has more rows than its history can number",
+            ));
+        }
+        self.position += size as u32;
+        record.key = keys::history::log(self.partition, LOAD_SEQUENCE, self.position);
+        record.value = loaded_changes(self.writer, self.stamp, subjects.into_iter());
+        add_digest(record, part);
+        Ok(true)
+    }
+}
+
+/// Undo records for the edges whose source is not a memory. Nothing else holds the id of such a source.
+pub struct Undos {
+    pub partition: PartitionId,
+    pub memories: Merge,
+    pub edges: Merge,
+}
+
+impl Source for Undos {
+    fn next(&mut self, record: &mut Record, part: &mut LoadPart) -> io::Result<bool> {
+        while let Some((name, row)) = self.edges.peek() {
+            let source = &name[..size_of::<MemoryHash>()];
+            match self.memories.peek().map(|(hash, _)| hash.cmp(source)) {
+                Some(std::cmp::Ordering::Less) => self.memories.advance()?,
+                Some(std::cmp::Ordering::Equal) => self.edges.advance()?,
+                Some(std::cmp::Ordering::Greater) | None => {
+                    let from = String::from_utf8_lossy(Observation::decode(row)?.from);
+                    record.key = Table::Edges.undo(self.partition, name, LOAD_SEQUENCE);
+                    record.value = loaded_undo(MemoryId::new(&*from).ok());
+                    add_digest(record, part);
+                    return self.edges.next_group(&mut record.group, |_| Ok(()));
+                }
+            }
+        }
+        Ok(false)
     }
 }

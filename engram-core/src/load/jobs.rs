@@ -1,18 +1,20 @@
-//! The work of a load: each job puts one run of keys in order and writes its tables.
+//! The work of a load: each job reads the sorted rows once, and writes the tables of one kind of record.
 
-use std::sync::Arc;
+use std::io;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 
-use super::arena::Arena;
-use super::names::{Handle, Names};
-use super::rows::{Bucket, EdgeRow, InRow, MemoryRow, PropertyRow};
-use super::{Loader, rows};
+use super::Loader;
+use super::edges::{Edges, Properties, ReverseEdges};
+use super::history::{ChangeLog, Undos};
+use super::memories::{Memories, Vectors};
 use crate::command::{Load, LoadId};
-use crate::partition::ENTRIES_PER_RECORD;
-use crate::storage::{Storage, StorageError, TableRef};
-use crate::types::{ClientId, Hlc, PartitionId, Relation};
+use crate::limits::TABLE_BYTES_MAX;
+use crate::planted;
+use crate::sort::Sorted;
+use crate::storage::{Family, Storage, StorageError, TableRef, TableUse};
+use crate::types::{ClientId, Hlc, PartitionId};
 
-/// Runs with fewer rows are joined with the next, so that a small load has few tables.
-const JOB_ROWS_MIN: usize = 1 << 18;
+const TABLE_BYTES: planted::Limit = planted::limit(TABLE_BYTES_MAX, 4 << 10);
 
 /// Rows that wait to be written.
 pub struct SealedLoad {
@@ -22,48 +24,52 @@ pub struct SealedLoad {
 }
 
 /// What all jobs read.
-pub(super) struct Shared {
-    pub partition: PartitionId,
-    pub stamp: Hlc,
-    pub names: Names,
-    /// In the order of their names.
-    pub relations: Vec<Relation>,
-    /// The place in it of each number.
-    pub relation_places: Vec<u32>,
-    pub records: Arena,
-    /// The memories in `records` have another time than `stamp`.
-    pub is_redated: bool,
-    /// Present if the load is recorded in history.
-    pub writer: Option<ClientId>,
-    /// The ids of the memories, sorted by handle. Empty unless the load is recorded.
-    pub memories: Vec<Handle>,
+#[derive(Clone)]
+struct Rows {
+    partition: PartitionId,
+    stamp: Hlc,
+    is_recorded: bool,
+    memories: Sorted,
+    vectors: Sorted,
+    edges: Sorted,
+    reverse_edges: Sorted,
 }
 
-enum Work {
-    Memories(Vec<MemoryRow>),
-    Edges(Vec<EdgeRow>),
-    EdgesIn(Vec<InRow>),
-    Properties(Vec<PropertyRow>),
+#[derive(Clone, Copy)]
+enum Kind {
+    Memories,
+    Vectors,
+    Edges,
+    Properties,
+    ReverseEdges,
+    ChangeLog(ClientId),
+    Undos,
 }
 
-impl Work {
-    /// The positions that it may take in the change log, in whole records. Unused ones stay empty.
-    fn log_positions(&self) -> usize {
-        let rows = match self {
-            Self::Memories(rows) => rows.len(),
-            Self::Edges(rows) => rows.len(),
-            Self::EdgesIn(_) | Self::Properties(_) => 0,
-        };
-        rows.next_multiple_of(ENTRIES_PER_RECORD.get())
-    }
+/// A record of a table, and the buffers with which a source makes it.
+#[derive(Default)]
+pub(super) struct Record {
+    pub key: Vec<u8>,
+    pub value: Vec<u8>,
+    /// The key under which its rows were sorted.
+    pub group: Vec<u8>,
+    pub buffer: Vec<u8>,
 }
 
-/// One run of keys. Jobs can run at once, on any threads.
+/// Makes the records of one kind, in key order.
+pub(super) trait Source: Send + Sync + UnwindSafe + RefUnwindSafe {
+    /// Replaces `record` by the next one, and counts it in `part`. Returns false at the end.
+    fn next(&mut self, record: &mut Record, part: &mut LoadPart) -> io::Result<bool>;
+}
+
+/// One kind of record. Jobs can run at once, on any threads.
 pub struct LoadJob {
-    shared: Arc<Shared>,
-    work: Work,
-    /// The position of its first entry in the change log.
-    log_start: usize,
+    rows: Rows,
+    kind: Kind,
+    /// The number of rows that it writes records for, at most.
+    records: u64,
+    /// Opened for the first table.
+    source: Option<Box<dyn Source>>,
 }
 
 /// What came of a job.
@@ -78,65 +84,87 @@ pub struct LoadPart {
     pub(super) edge_digest: u128,
 }
 
-/// Joins the rows of neighbouring buckets.
-fn joined<T>(rows: impl Iterator<Item = Vec<T>>, work: fn(Vec<T>) -> Work) -> Vec<Work> {
-    let mut runs: Vec<Vec<T>> = Vec::new();
-    for mut rows in rows.filter(|rows| !rows.is_empty()) {
-        match runs.last_mut().filter(|run| run.len() < JOB_ROWS_MIN) {
-            Some(run) => run.append(&mut rows),
-            None => runs.push(rows),
-        }
+pub(super) fn failed(reason: impl std::fmt::Display) -> StorageError {
+    StorageError::Table {
+        what: "the rows of a load".into(),
+        reason: reason.to_string(),
     }
-    runs.into_iter().map(work).collect()
+}
+
+impl Rows {
+    fn source(&self, kind: Kind) -> io::Result<Box<dyn Source>> {
+        let (partition, stamp) = (self.partition, self.stamp);
+        Ok(match kind {
+            Kind::Memories => Box::new(Memories {
+                partition,
+                rows: self.memories.merge()?,
+                refuses_repeats: self.is_recorded || self.vectors.records() > 0,
+            }),
+            Kind::Vectors => Box::new(Vectors {
+                partition,
+                rows: self.vectors.merge()?,
+            }),
+            Kind::Edges => Box::new(Edges {
+                partition,
+                stamp,
+                rows: self.edges.merge()?,
+            }),
+            Kind::Properties => Box::new(Properties::new(partition, self.edges.merge()?)),
+            Kind::ReverseEdges => Box::new(ReverseEdges {
+                partition,
+                rows: self.reverse_edges.merge()?,
+            }),
+            Kind::ChangeLog(writer) => Box::new(ChangeLog {
+                partition,
+                writer,
+                stamp,
+                memories: self.memories.merge()?,
+                edges: self.edges.merge()?,
+                position: 0,
+            }),
+            Kind::Undos => Box::new(Undos {
+                partition,
+                memories: self.memories.merge()?,
+                edges: self.edges.merge()?,
+            }),
+        })
+    }
 }
 
 impl SealedLoad {
     pub(super) fn new(loader: Loader) -> Self {
-        let (relations, relation_places) = loader.relations.in_order();
-        let mut names = loader.names;
-        names.seal();
-        let mut memories = Vec::new();
-        if loader.writer.is_some() {
-            let rows = loader.buckets.iter().flat_map(|it| &it.memories);
-            memories.extend(rows.map(|row| row.name));
-            memories.sort_unstable();
-        }
-        let shared = Arc::new(Shared {
-            writer: loader.writer,
-            memories,
+        let rows = Rows {
             partition: loader.partition,
-            stamp: loader.final_stamp.unwrap_or(loader.stamp),
-            is_redated: loader.final_stamp.is_some(),
-            names,
-            relations,
-            relation_places,
-            records: loader.records,
-        });
-        let mut buckets: [Bucket; rows::BUCKETS] = loader.buckets;
-        // Watchers see the memories before the edges that join them.
-        let memories = buckets
-            .iter_mut()
-            .map(|it| std::mem::take(&mut it.memories));
-        let mut work = joined(memories, Work::Memories);
-        let edges = buckets.iter_mut().map(|it| std::mem::take(&mut it.edges));
-        work.append(&mut joined(edges, Work::Edges));
-        let edges_in = buckets
-            .iter_mut()
-            .map(|it| std::mem::take(&mut it.edges_in));
-        work.append(&mut joined(edges_in, Work::EdgesIn));
-        let properties = buckets.into_iter().map(|it| it.properties);
-        work.append(&mut joined(properties, Work::Properties));
-        let mut log_end = 0;
-        let jobs = work.into_iter().map(|work| {
-            let log_start = log_end;
-            log_end += work.log_positions();
-            LoadJob {
-                shared: Arc::clone(&shared),
-                work,
-                log_start,
-            }
-        });
-        let jobs: Vec<LoadJob> = jobs.collect();
+            stamp: loader.stamp,
+            is_recorded: loader.writer.is_some(),
+            memories: loader.memories.finish(),
+            vectors: loader.vectors.finish(),
+            edges: loader.edges.finish(),
+            reverse_edges: loader.reverse_edges.finish(),
+        };
+        let (memories, edges) = (rows.memories.records(), rows.edges.records());
+        // The first two can refuse the rows.
+        let mut kinds = vec![
+            (Kind::Memories, memories),
+            (Kind::Properties, loader.property_rows),
+            (Kind::Edges, edges),
+            (Kind::ReverseEdges, edges),
+            (Kind::Vectors, rows.vectors.records()),
+        ];
+        if let Some(writer) = loader.writer {
+            kinds.extend([
+                (Kind::ChangeLog(writer), memories + edges),
+                (Kind::Undos, edges),
+            ]);
+        }
+        kinds.retain(|(_, records)| *records > 0);
+        let job = |(kind, records)| LoadJob {
+            rows: rows.clone(),
+            kind,
+            records,
+            source: None,
+        };
+        let jobs = Vec::from_iter(kinds.into_iter().map(job));
         let count = jobs.len();
         Self { jobs, count }
     }
@@ -179,19 +207,59 @@ impl SealedLoad {
 }
 
 impl LoadJob {
-    /// Writes the tables: seconds of work.
+    /// Writes the tables.
     ///
     /// # Errors
     /// When storage fails, or rows of one memory or edge cannot be combined. Tables that were written before stay.
     ///
     /// # Durability
     /// The tables are on disk when this returns.
-    pub fn run(self, storage: &dyn Storage) -> Result<LoadPart, StorageError> {
-        match self.work {
-            Work::Memories(rows) => self.shared.write_memories(storage, rows, self.log_start),
-            Work::Edges(rows) => self.shared.write_edges(storage, rows, self.log_start),
-            Work::Properties(rows) => self.shared.write_properties(storage, rows),
-            Work::EdgesIn(rows) => self.shared.write_edges_in(storage, rows),
+    pub fn run(mut self, storage: &dyn Storage) -> Result<LoadPart, StorageError> {
+        let mut part = LoadPart::default();
+        while self.write_table(storage, &mut part)?.is_some() {}
+        Ok(part)
+    }
+
+    /// One step of [`Self::run`], which takes seconds. Adds the next table to `part`, unless all are written.
+    ///
+    /// # Errors
+    /// As [`Self::run`]. The job must not go on.
+    #[doc(hidden)]
+    pub fn write_table(
+        &mut self,
+        storage: &dyn Storage,
+        part: &mut LoadPart,
+    ) -> Result<Option<TableRef>, StorageError> {
+        let source = match &mut self.source {
+            Some(source) => source,
+            unopened => unopened.insert(self.rows.source(self.kind).map_err(failed)?),
+        };
+        let (mut record, records) = (Record::default(), self.records);
+        if !source.next(&mut record, part).map_err(failed)? {
+            return Ok(None);
         }
+        let (family, table_use) = match self.kind {
+            Kind::Memories => (Family::Memories, TableUse::Lookups { records }),
+            Kind::Vectors => (Family::Vectors, TableUse::Lookups { records }),
+            Kind::Edges | Kind::Properties => (Family::Edges, TableUse::Lookups { records }),
+            Kind::ReverseEdges | Kind::Undos => (Family::Edges, TableUse::ShortScans),
+            Kind::ChangeLog(_) => (Family::Edges, TableUse::LongScans),
+        };
+        let table = storage
+            .tables()
+            .create_for(family, table_use, &mut |sink| {
+                let mut bytes = 0;
+                loop {
+                    sink.put(&record.key, &record.value)?;
+                    bytes += record.key.len() + record.value.len();
+                    if bytes >= TABLE_BYTES.get()
+                        || !source.next(&mut record, part).map_err(failed)?
+                    {
+                        return Ok(());
+                    }
+                }
+            })?;
+        part.tables.push(table);
+        Ok(Some(table))
     }
 }

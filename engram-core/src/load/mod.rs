@@ -1,7 +1,7 @@
-//! Bulk load: the rows of one partition, held in compact form and written as tables (ADR 0012).
+//! Bulk load: the rows of one partition, sorted and written as tables (ADR 0012).
 //!
 //! ```text
-//! rows -> Loader -> seal -> jobs, one run of keys each -> tables -> PartitionCommand::Load
+//! rows -> Loader (spills) -> seal -> jobs, one kind of record each -> tables -> PartitionCommand::Load
 //! ```
 //!
 //! The node that loads a partition pushes rows, seals, runs the jobs on as many threads as it has and
@@ -9,27 +9,25 @@
 //! that `RestoreMemory` and `RestoreEdge` of the same rows would leave at [`LOAD_SEQUENCE`]. A memory
 //! that comes twice is as it came last; evidence for one edge adds up, and its properties merge.
 
-mod arena;
+mod edges;
 mod history;
 mod jobs;
-mod names;
-mod properties;
-mod relations;
-mod rows;
-mod runs;
+mod memories;
 
-use self::arena::Arena;
-use self::names::{Handle, Names};
-use self::relations::Relations;
-use self::rows::{BUCKETS, Bucket, EdgeRow, InRow, MemoryRow, PropertyRow, bucket};
+use std::sync::Arc;
+
 use crate::command::{Expected, Remember};
-use crate::partition;
+use crate::rows::PackedProperties;
+use crate::sort::Sorter;
+use crate::storage::{Scratch, StorageError};
+use crate::text::MemoryText;
 use crate::types::{
-    ClientId, HashSlot, Hlc, Memory, MemoryHash, MemoryId, MemoryIdError, PartitionId, SlotRange,
-    Unit, Values,
+    ClientId, HashSlot, Hlc, MemoryId, MemoryIdError, PartitionId, Relation, SlotRange, Unit,
 };
 
 pub use crate::partition::transfer::load::LOAD_SEQUENCE;
+#[doc(hidden)]
+pub use history::dated;
 pub use jobs::{LoadJob, LoadPart, SealedLoad};
 
 /// One observation of an edge.
@@ -65,18 +63,14 @@ pub struct Loader {
     slots: SlotRange,
     stamp: Hlc,
     bytes_max: usize,
-    names: Names,
-    relations: Relations,
     /// Present if the load is recorded in history.
     writer: Option<ClientId>,
-    /// Takes the place of `stamp`, with which the memories are encoded.
-    final_stamp: Option<Hlc>,
-    /// Encoded memories and edge properties.
-    records: Arena,
-    buckets: [Bucket; BUCKETS],
-    memory_rows: usize,
-    edge_rows: usize,
-    property_rows: usize,
+    memories: Sorter,
+    vectors: Sorter,
+    edges: Sorter,
+    reverse_edges: Sorter,
+    property_rows: u64,
+    buffer: Vec<u8>,
 }
 
 impl Loader {
@@ -88,15 +82,13 @@ impl Loader {
             slots,
             stamp,
             bytes_max,
-            names: Names::default(),
-            relations: Relations::default(),
-            records: Arena::default(),
-            buckets: std::array::from_fn(|_| Bucket::default()),
-            memory_rows: 0,
-            edge_rows: 0,
-            property_rows: 0,
             writer: None,
-            final_stamp: None,
+            memories: Sorter::default(),
+            vectors: Sorter::default(),
+            edges: Sorter::default(),
+            reverse_edges: Sorter::default(),
+            property_rows: 0,
+            buffer: Vec::new(),
         }
     }
 
@@ -108,28 +100,36 @@ impl Loader {
         Self { writer, ..self }
     }
 
-    /// Gives all rows another time, including those that were taken already.
-    #[doc(hidden)]
-    pub fn redate(&mut self, stamp: Hlc) {
-        self.final_stamp = Some(stamp);
-    }
-
     /// Takes a memory, in the place of an earlier one with its id, and the edges that it carries.
     ///
     /// # Errors
     /// See [`LoadRefusal`]; edges that it carries may have been taken.
     pub fn memory(&mut self, row: Remember) -> Result<(), LoadRefusal> {
-        let id = row.id;
-        self.check_owner(id.as_str())?;
         if row.embedding.is_some() {
-            return Err(LoadRefusal::Embedding { id });
+            self.check_owner(row.id.as_str())?;
+            return Err(LoadRefusal::Embedding { id: row.id });
         }
+        self.memory_with(row, None)
+    }
+
+    /// As [`Self::memory`], with terms and an embedding. The caller has checked the embedding's dimension, and
+    /// normalised it if the metric needs that. Every replica must run 0.4.
+    ///
+    /// # Errors
+    /// As [`Self::memory`].
+    #[doc(hidden)]
+    pub fn memory_with(
+        &mut self,
+        row: Remember,
+        text: Option<MemoryText>,
+    ) -> Result<(), LoadRefusal> {
+        self.check_owner(row.id.as_str())?;
         if row.expected != Expected::Anything {
-            return Err(LoadRefusal::Expected { id });
+            return Err(LoadRefusal::Expected { id: row.id });
         }
         for edge in &row.edges {
             self.edge(LoadEdge {
-                from: id.as_str(),
+                from: row.id.as_str(),
                 to: edge.to.as_str(),
                 relation: edge.relation.as_str(),
                 weight: edge.weight,
@@ -137,25 +137,7 @@ impl Loader {
             })?;
         }
         self.check_room()?;
-        let (name, hash) = self.intern(id.as_str())?;
-        let record = partition::loaded_memory(Memory {
-            id,
-            content: row.content,
-            embedding_model: row.embedding_model,
-            labels: row.labels,
-            properties: row.properties,
-            values: row.values,
-            expires_at_millis: row.expires_at_millis,
-            confidence: row.confidence,
-            version: LOAD_SEQUENCE,
-            created: self.stamp,
-            updated: self.stamp,
-        });
-        let record = self.records.push(&record);
-        self.buckets[bucket(hash)]
-            .memories
-            .push(MemoryRow { name, record });
-        self.memory_rows += 1;
+        self.push_memory(row, text);
         Ok(())
     }
 
@@ -164,7 +146,7 @@ impl Loader {
     /// # Errors
     /// See [`LoadRefusal`]; nothing was taken.
     pub fn edge(&mut self, edge: LoadEdge<'_>) -> Result<(), LoadRefusal> {
-        self.edge_with(edge, Values::new())
+        self.edge_with(edge, PackedProperties::default())
     }
 
     /// As [`Self::edge`], with properties that the caller has checked. Every replica must run 0.4.
@@ -172,52 +154,65 @@ impl Loader {
     /// # Errors
     /// See [`LoadRefusal`]; nothing was taken.
     #[doc(hidden)]
-    pub fn edge_with(&mut self, edge: LoadEdge<'_>, values: Values) -> Result<(), LoadRefusal> {
+    pub fn edge_with(
+        &mut self,
+        edge: LoadEdge<'_>,
+        properties: PackedProperties<'_>,
+    ) -> Result<(), LoadRefusal> {
         MemoryId::check(edge.from)?;
         MemoryId::check(edge.to)?;
         self.check_owner(edge.from)?;
         self.check_room()?;
-        let relation = self.relations.number(edge.relation);
-        let relation = relation.ok_or_else(|| LoadRefusal::Relation {
-            name: edge.relation.to_owned(),
-        })?;
-        let (from, from_hash) = self.intern(edge.from)?;
-        let (to, to_hash) = self.intern(edge.to)?;
-        let wc = edge.weight.times(edge.confidence);
-        let row = EdgeRow::new((from, to), relation, wc, edge.confidence);
-        self.buckets[bucket(from_hash)].edges.push(row);
-        let row = InRow { from, to, relation };
-        self.buckets[bucket(to_hash)].edges_in.push(row);
-        self.edge_rows += 1;
-        if !values.is_empty() {
-            let record = self.records.push(&properties::encode(values));
-            let row = PropertyRow { edge: row, record };
-            self.buckets[bucket(from_hash)].properties.push(row);
-            self.property_rows += 1;
+        if !Relation::is_name(edge.relation) {
+            let name = edge.relation.to_owned();
+            return Err(LoadRefusal::Relation { name });
         }
+        self.push_edge(edge, properties);
         Ok(())
     }
 
-    /// Memory that the rows take: an estimate. A job needs a sixteenth of it more.
+    fn sorters(&self) -> [&Sorter; 4] {
+        [
+            &self.memories,
+            &self.vectors,
+            &self.edges,
+            &self.reverse_edges,
+        ]
+    }
+
+    /// Memory that the rows take: an estimate.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.names.bytes()
-            + self.relations.bytes()
-            + self.records.bytes()
-            + self.memory_rows * size_of::<MemoryRow>()
-            + self.edge_rows * (size_of::<EdgeRow>() + size_of::<InRow>())
-            + self.property_rows * size_of::<PropertyRow>()
+        self.sorters().into_iter().map(Sorter::bytes).sum()
+    }
+
+    /// The most memory that one job needs to read the spilled rows.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn job_bytes(&self) -> usize {
+        self.sorters().into_iter().map(Sorter::merge_bytes).sum()
+    }
+
+    /// Moves the rows out of memory.
+    ///
+    /// # Errors
+    /// When `scratch` fails.
+    #[doc(hidden)]
+    pub fn spill(&mut self, scratch: &Arc<dyn Scratch>) -> Result<(), StorageError> {
+        let mut sorters = [
+            &mut self.memories,
+            &mut self.vectors,
+            &mut self.edges,
+            &mut self.reverse_edges,
+        ];
+        let spilled = sorters.iter_mut().try_for_each(|it| it.spill(scratch));
+        spilled.map_err(jobs::failed)
     }
 
     /// Ends the rows, and hands them out as work.
     #[must_use]
     pub fn seal(self) -> SealedLoad {
         SealedLoad::new(self)
-    }
-
-    fn intern(&mut self, id: &str) -> Result<(Handle, MemoryHash), LoadRefusal> {
-        let bytes_max = self.bytes_max;
-        self.names.intern(id).ok_or(LoadRefusal::Full { bytes_max })
     }
 
     fn check_room(&self) -> Result<(), LoadRefusal> {

@@ -307,7 +307,10 @@ impl Partition {
         batch.put(Family::Metadata, keys::state(self.id), state);
         let mut loaded = None;
         if last.changes.load.is_some() {
-            loaded = Some(Attributes::read(&*self.storage, self.id)?);
+            loaded = Some(super::checkpoint::records::RecordIndexes::read(
+                &*self.storage,
+                self.id,
+            )?);
             durability = Durability::Sync;
         }
         self.note_usage(applier, &batch, last.changes.load.is_some());
@@ -325,10 +328,10 @@ impl Partition {
         self.note_changes(&run, (applier, &published), &mut batch);
         self.storage.write(batch, durability)?;
         applier.advance(last);
-        published.frozen = None;
-        if let Some(attributes) = loaded {
-            published.attributes = Arc::new(attributes);
+        if let Some(indexes) = loaded {
+            self.show_load(indexes, applier, &mut published)?;
         }
+        published.frozen = None;
         published.conflicts = applier.conflicts;
         published.requests = applier.requests.digest();
         published.clients = applier.requests.clients();
@@ -522,7 +525,8 @@ impl Applier {
         let dead = slots - alive;
         let is_worn = slots >= u64::from(GENERATION_SLOTS_MIN)
             && dead * 100 >= slots * u64::from(GENERATION_DEAD_PERCENT);
-        if !is_worn && !changes.renews {
+        // The vectors of a load are not in `alive` yet.
+        if changes.load.is_some() || !is_worn && !changes.renews {
             return None;
         }
         let mut base = self.alive.clone();

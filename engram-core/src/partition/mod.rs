@@ -97,7 +97,7 @@ pub use transaction::{
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
-pub(crate) use transfer::load::{loaded_memory, record_digest, redate_memory};
+pub(crate) use transfer::load::{loaded_memory, loaded_vector, record_digest};
 pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 
 use self::checkpoint::Checkpoints;

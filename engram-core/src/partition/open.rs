@@ -324,6 +324,7 @@ impl Partition {
         (options, parents): (PartitionOptions, Parents<'_>),
     ) -> Result<Opened, OpenError> {
         super::maintenance::switch::finish(&*storage, id)?;
+        Self::sweep_unfinished_vectors(&*storage, id)?;
         let view = storage.view();
         let (mut partition, (cache, checkpoint)) =
             Self::load(storage, &*view, id, sources, (options, parents))?;

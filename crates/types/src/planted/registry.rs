@@ -288,6 +288,11 @@ pub const REGISTRY: &[Bug] = &[
         "loaded edges against the rows: an edge has properties that a later row replaced",
     ),
     bug(
+        "load-merges-runs-backwards",
+        "of equal keys in the spilled runs of a load, those of later runs come first",
+        "loaded edges against the rows: an edge has properties that a later row replaced",
+    ),
+    bug(
         "load-over-writes",
         "a partition that somebody has written to takes a bulk load all the same",
         "acknowledged writes, scrubs: what was written is replaced, or is there and not counted",

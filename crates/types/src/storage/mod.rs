@@ -6,6 +6,7 @@
 
 mod batch;
 mod disk;
+mod scratch;
 mod tables;
 
 use std::ops::{ControlFlow, Range};
@@ -13,6 +14,10 @@ use std::sync::Arc;
 
 pub use batch::{Batch, BatchOp};
 pub use disk::{DiskRoom, Fullness, Reclaimed, StoredRange, WritePosition};
+#[doc(hidden)]
+pub use scratch::Scratch;
+#[doc(hidden)]
+pub use tables::TableUse;
 pub use tables::{Fill, TableName, TableReceiver, TableRef, TableSink, Tables};
 
 /// Column families. The names are part of the on-disk format, and the order is part of the log's.

@@ -5,8 +5,9 @@
 //! by byte. Taking one in leaves the table itself where it is, until [`Tables::remove`].
 
 use std::fmt;
+use std::sync::{Arc, Mutex};
 
-use super::{Family, StorageError};
+use super::{Family, Scratch, StorageError};
 
 /// The BLAKE3 of a table's bytes.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -31,6 +32,18 @@ pub struct TableRef {
     pub family: Family,
     /// Length of the file.
     pub bytes: u64,
+}
+
+/// How a table will be read, by which a store chooses its layout.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TableUse {
+    /// By key. The table and those written with it have about this many records.
+    Lookups {
+        records: u64,
+    },
+    ShortScans,
+    LongScans,
 }
 
 /// Takes the records of a new table.
@@ -67,6 +80,23 @@ pub trait Tables {
     /// # Durability
     /// The table is on disk when this returns.
     fn create(&self, family: Family, fill: &mut Fill<'_>) -> Result<TableRef, StorageError>;
+
+    /// As [`Self::create`], for a table whose use is known.
+    #[doc(hidden)]
+    fn create_for(
+        &self,
+        family: Family,
+        _use: TableUse,
+        fill: &mut Fill<'_>,
+    ) -> Result<TableRef, StorageError> {
+        self.create(family, fill)
+    }
+
+    /// Opens temporary space beside the tables. It must be dropped before the store.
+    #[doc(hidden)]
+    fn scratch(&self) -> Result<Arc<dyn Scratch>, StorageError> {
+        Ok(Arc::new(Mutex::new(std::io::Cursor::new(Vec::new()))))
+    }
 
     /// Begins to receive a table from elsewhere.
     ///

@@ -41,7 +41,8 @@ impl Partition {
             if let Some((key, value)) = records.next().transpose()? {
                 let record: LogRecord = decode(&value)?;
                 sequence = parse_log(&key)?.0;
-                anchor.millis = settings.floor_millis.map_or(0, |it| it.max(record.millis));
+                let millis = timeline.date_of_load(sequence)?.unwrap_or(record.millis);
+                anchor.millis = settings.floor_millis.map_or(0, |it| it.max(millis));
                 anchor.check = check_of(sequence, record.writer);
             }
         }

@@ -45,7 +45,8 @@ impl Step<'_> {
             }
             self.delete_history(&key, &value);
             count += record.changes();
-            last = Some((sequence, record.millis));
+            // The first record of a load has the latest time.
+            last = last.max(Some((sequence, record.millis)));
         }
         self.history.totals.changes = self.history.totals.changes.saturating_sub(count as u64);
         if let Some((sequence, millis)) = last.filter(|(sequence, _)| *sequence > floor)

@@ -85,6 +85,15 @@ impl Timeline {
         after < LOAD_SEQUENCE && LOAD_SEQUENCE <= until.min(self.sequence)
     }
 
+    /// The time of the command at `sequence`, if it may be a load. That is the time in its first record, which is
+    /// written just before the load is proposed. The others have the time at which the load began.
+    pub(super) fn date_of_load(&self, sequence: Sequence) -> Result<Option<u64>, StorageError> {
+        if sequence != LOAD_SEQUENCE {
+            return Ok(None);
+        }
+        Ok(self.log_record(sequence)?.map(|(_, first)| first.millis))
+    }
+
     /// The undo record of an edge at the sequence of a load, stored or derived.
     pub(super) fn undo_of_load(
         &self,

@@ -37,6 +37,10 @@ pub fn own_entries(
     mut child_of: impl FnMut(MemoryHash) -> Result<Option<usize>, StorageError>,
 ) -> Result<Vec<(usize, Vec<u8>)>, StorageError> {
     let mut whole: LogRecord = decode(record)?;
+    if whole.entries.is_empty() {
+        // It dates a load.
+        return Ok((0..children).map(|it| (it, record.to_vec())).collect());
+    }
     let mut entries = vec![Vec::new(); children];
     for (index, entry) in std::mem::take(&mut whole.entries).into_iter().enumerate() {
         let Some(home) = entry.home() else { continue };

@@ -215,8 +215,8 @@ impl Timeline {
         let record_start = after.skip - after.skip % ENTRIES_PER_RECORD.get() as u32;
         let range = keys::history::log_from(self.partition, first.0, record_start);
         let records = read::range(&*self.reader, Family::Edges, &range);
-        let entries = records.flat_map(|record| {
-            match record.and_then(|(key, value)| entries(&key, &value)) {
+        let entries = records.flat_map(move |record| {
+            match record.and_then(|(key, value)| entries(self, &key, &value)) {
                 Ok(entries) => Vec::from_iter(entries.map(Ok)),
                 Err(error) => vec![Err(error)],
             }
@@ -256,7 +256,11 @@ pub fn parse_log(key: &[u8]) -> Result<(Sequence, u32), StorageError> {
     keys::history::parse_log(key).ok_or_else(|| read::bad_key("a record of the change log"))
 }
 
-fn entries(key: &[u8], value: &[u8]) -> Result<impl Iterator<Item = Logged> + use<>, StorageError> {
+fn entries(
+    timeline: &Timeline,
+    key: &[u8],
+    value: &[u8],
+) -> Result<impl Iterator<Item = Logged> + use<>, StorageError> {
     let (sequence, first) = parse_log(key)?;
     let LogRecord {
         millis,
@@ -264,6 +268,7 @@ fn entries(key: &[u8], value: &[u8]) -> Result<impl Iterator<Item = Logged> + us
         origin,
         entries,
     } = decode(value)?;
+    let millis = timeline.date_of_load(sequence)?.unwrap_or(millis);
     let own = (first..)
         .zip(entries)
         .filter(|(_, it)| *it != Entry::Elsewhere);

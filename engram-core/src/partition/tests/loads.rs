@@ -495,7 +495,35 @@ fn digests_of_a_load_are_frozen() {
     assert_eq!((digests.memory, digests.edge), frozen);
 }
 
-/// More rows than one job has, and more bytes than one table.
+#[test]
+fn loaded_vectors_are_indexed_also_after_a_crash_in_the_load() {
+    let mut driven = Driven::new();
+    let mut loader = Loader::new(P, SlotRange::ALL, STAMP, usize::MAX);
+    // Enough for a new generation, if the vectors were taken for dead.
+    let count = crate::index::GENERATION_SLOTS_MIN;
+    for n in 0..count {
+        let memory = remember(&format!("m{n}"), Some([n as f32, 0.0, 0.0, 0.0]));
+        let text = crate::text::MemoryText::of(&memory.content);
+        loader.memory_with(memory, Some(text)).expect("a good row");
+    }
+    let mut sealed = loader.seal();
+    let parts = sealed.jobs().into_iter().map(|it| it.run(&driven.storage));
+    let parts = parts.collect::<Result<_, _>>().expect("written");
+    let load = sealed.finish(ID, parts);
+    driven
+        .storage
+        .tables()
+        .ingest(&load.tables)
+        .expect("ingests");
+    driven.reopen(None);
+    assert_eq!(records(&driven.storage), []);
+    driven.apply(PartitionCommand::Load(load));
+    driven.remember("m0", [7.2, 0.0, 0.0, 0.0]);
+    assert_eq!(driven.recall([7.0, 0.0, 0.0, 0.0], 2), ["m7", "m0"]);
+    driven.assert_scrubs();
+}
+
+/// More bytes than one table has.
 #[test]
 fn a_large_load_is_whole() {
     const MEMORIES: usize = 130;
@@ -521,11 +549,11 @@ fn a_large_load_is_whole() {
     }
     let mut sealed = loader.seal();
     let jobs = sealed.jobs();
-    assert_eq!(jobs.len(), 2 + 2 + 1);
+    assert_eq!(jobs.len(), 3);
     let parts = jobs.into_iter().map(|job| job.run(&driven.storage));
     let parts = parts.collect::<Result<_, _>>().expect("written");
     let load = sealed.finish(ID, parts);
-    assert_eq!(load.tables.len(), 2 + 2 + 2);
+    assert_eq!(load.tables.len(), 2 + 1 + 1);
     assert_eq!(load.memories, MEMORIES as u64);
     assert_eq!(load.edges, EDGES as u64);
     driven.apply(PartitionCommand::Load(load));

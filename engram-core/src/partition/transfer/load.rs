@@ -6,17 +6,22 @@
 //! them, and the log brings the load again.
 
 use crate::command::{Load, LoadId, OpOutcome, Rejection};
+use crate::index::{NewVector, VectorId};
 use crate::keys::{self, KeyRange};
 use crate::partition::changes::Loading;
+use crate::partition::checkpoint::records::RecordIndexes;
 use crate::partition::history::delete_loaded_history;
 pub use crate::partition::records::LOAD_SEQUENCE;
-use crate::partition::records::{LoadRecord, MemoryRecord, StateRecord, digest, read};
+use crate::partition::records::{
+    LoadRecord, MemoryRecord, StateRecord, VectorRecord, digest, read,
+};
 use crate::partition::writes::step::Step;
-use crate::partition::{Partition, Published};
+use crate::partition::{Applier, Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
-use crate::storage::{Batch, Durability, Family, StorageError};
-use crate::types::{Hlc, Memory, PartitionId};
+use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
+use crate::text::MemoryText;
+use crate::types::{Memory, MemoryHash, PartitionId};
 
 /// Whether a partition takes a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,27 +38,40 @@ pub enum LoadState {
 }
 
 /// The record of a memory that comes with a load.
-pub(crate) fn loaded_memory(memory: Memory) -> Vec<u8> {
-    let vector = None;
+pub(crate) fn loaded_memory(
+    memory: Memory,
+    vector: Option<VectorId>,
+    text: Option<MemoryText>,
+) -> Vec<u8> {
     MemoryRecord {
         memory,
         vector,
-        text: None,
+        text,
     }
     .encode()
 }
 
-/// Changes the times in such a record.
-pub(crate) fn redate_memory(record: &mut Vec<u8>, stamp: Hlc) -> Result<(), StorageError> {
-    let mut memory = MemoryRecord::decode(record)?.memory;
-    (memory.created, memory.updated) = (stamp, stamp);
-    *record = loaded_memory(memory);
-    Ok(())
+/// The record of such a memory's embedding.
+pub(crate) fn loaded_vector(owner: MemoryHash, components: &[f32]) -> Vec<u8> {
+    keys::encode(&VectorRecord {
+        inserted: LOAD_SEQUENCE,
+        owner,
+        components: components.to_vec(),
+    })
 }
 
 /// The share in a digest of a loaded record other than an edge.
-pub(crate) fn record_digest(key: &[u8], record: &[u8]) -> u128 {
-    digest::of_record(key, record, &[])
+pub(crate) fn record_digest(key: &[u8], record: &[u8], embedding: &[f32]) -> u128 {
+    digest::of_record(key, record, embedding)
+}
+
+/// The id after that of the last stored vector.
+fn vectors_end(store: &dyn Reader, id: PartitionId) -> Result<u64, StorageError> {
+    let range = keys::partition_records(id);
+    let Some(last) = read::reversed(store, Family::Vectors, &range).next() else {
+        return Ok(0);
+    };
+    Ok(keys::parse_number(&last?.0).ok_or_else(|| read::bad_key("a vector"))? + 1)
 }
 
 /// Where the records of a load go.
@@ -118,8 +136,10 @@ impl Partition {
             edges,
             ..
         } = *load;
+        let has_vectors = load.tables.iter().any(|it| it.family == Family::Vectors);
         let takes = match self.load_state() {
-            LoadState::Fresh => true,
+            // The load numbers its vectors from 0.
+            LoadState::Fresh => !has_vectors || step.state.next_vector == 0,
             LoadState::Loaded {
                 id: known,
                 memories,
@@ -142,6 +162,9 @@ impl Partition {
             true => step.state.memory_digest,
             false => step.history.settings.digest(),
         };
+        if has_vectors {
+            step.state.next_vector = vectors_end(&*self.storage, self.id)?;
+        }
         let sequence = step.sequence().max(LOAD_SEQUENCE);
         step.state = StateRecord {
             sequence,
@@ -184,6 +207,67 @@ impl Partition {
         before.put(Family::Metadata, keys::state(self.id), state);
         self.storage.write(before, Durability::Sync)?;
         self.storage.tables().ingest(&load.tables)
+    }
+
+    /// Fills the indexes after a load was written. `published` still has the state before it.
+    pub(in crate::partition) fn show_load(
+        &self,
+        indexes: RecordIndexes,
+        applier: &mut Applier,
+        published: &mut Published,
+    ) -> Result<(), StorageError> {
+        let mut range = keys::partition_records(self.id);
+        range.start = keys::vector(self.id, published.state.next_vector);
+        let mut has_vectors = false;
+        read::visit(
+            &*self.storage,
+            Family::Vectors,
+            &[range],
+            |_, key, value| {
+                let id = keys::parse_number(key).ok_or_else(|| read::bad_key("a vector"))?;
+                let record = VectorRecord::decode(value)?;
+                self.index.insert(NewVector {
+                    id: VectorId(id),
+                    owner: record.owner,
+                    sequence: record.inserted,
+                    components: &record.components,
+                });
+                applier.alive.insert(id);
+                has_vectors = true;
+                Ok::<_, StorageError>(())
+            },
+        )?;
+        if has_vectors {
+            let due = self.index.applied(LOAD_SEQUENCE);
+            assert!(due.is_none(), "a load kills no vector");
+        }
+        published.attributes = indexes.attributes;
+        *self.text.write() = indexes.text;
+        Ok(())
+    }
+
+    /// Deletes the vectors of an unfinished load. Unlike its other records they must go before the partition opens,
+    /// because the index takes in all stored vectors.
+    pub(in crate::partition) fn sweep_unfinished_vectors(
+        store: &dyn Storage,
+        id: PartitionId,
+    ) -> Result<(), StorageError> {
+        let state: Option<StateRecord> =
+            read::record(store, Family::Metadata, &keys::state(id), "the state")?;
+        let counts_none = state.is_some_and(|it| it.next_vector == 0 && it.memories == 0);
+        // A split and a snapshot also write records before the state that counts them.
+        if !counts_none
+            || vectors_end(store, id)? == 0
+            || read::split_state(store, id)?.stage != SplitStage::Serving
+            || store
+                .get(Family::Metadata, &keys::installing(id))?
+                .is_some()
+        {
+            return Ok(());
+        }
+        let (mut batch, range) = (Batch::new(), keys::partition_records(id));
+        batch.delete_range(Family::Vectors, range.start, range.end);
+        store.write(batch, Durability::Buffered)
     }
 
     /// Deletes the records of a load whose state record was not written any more.

@@ -8,21 +8,37 @@
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 
-use rocksdb::{DBCompressionType, IngestExternalFileOptions, SstFileWriter};
+use rocksdb::{
+    BlockBasedIndexType, BlockBasedOptions, DBCompressionType, IngestExternalFileOptions, Options,
+    SstFileWriter,
+};
 
 use super::{RocksStorage, Shared, family_options};
 use crate::storage::{
-    Family, Fill, StorageError, TableName, TableReceiver, TableRef, TableSink, Tables,
+    Family, Fill, Scratch, StorageError, TableName, TableReceiver, TableRef, TableSink, TableUse,
+    Tables,
 };
 
 pub const DIRECTORY: &str = "tables";
 const FINISHED: &str = "sst";
 const UNFINISHED: &str = "part";
-/// The fastest level that still codes entropy, which is what shrinks records between their hashes.
-const ZSTD_LEVEL: i32 = 1;
+/// The fastest level that codes literals, which shrinks texts.
+const MEMORIES_ZSTD_LEVEL: i32 = 1;
+/// The literals of edges are hashes. Trying to code them takes time and saves nothing.
+const EDGES_ZSTD_LEVEL: i32 = -1;
+/// A sample of a table, which its blocks refer to for the hashes of hubs and for what all records share.
+const DICTIONARY_BYTES: i32 = 64 << 10;
+/// Fewer records do not repay the size of a dictionary.
+const DICTIONARY_RECORDS_MIN: u64 = 30_000;
+/// Hashes order a table, so its start is a fair sample. The crate has no setter for this option.
+const SAMPLE_THE_START: &str = "compression_opts={max_dict_buffer_bytes=262144}";
+const LONG_SCAN_BLOCK_BYTES: usize = 64 << 10;
+const SCAN_RESTART_INTERVAL: i32 = 64;
+/// How much a table grows between two checks of the free disk space.
+const ROOM_CHECK_BYTES: usize = 4 << 20;
 /// RocksDB's default, which only zlib reads.
 const WINDOW_BITS: i32 = -14;
 
@@ -83,13 +99,40 @@ impl TableFiles {
     }
 }
 
+struct ScratchFile {
+    /// First, so that it is closed before it is removed.
+    file: Mutex<File>,
+    _name: Unfinished,
+}
+
+impl Scratch for ScratchFile {
+    fn append(&self, bytes: &[u8]) -> io::Result<u64> {
+        self.file.append(bytes)
+    }
+
+    fn read_at(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
+        self.file.read_at(offset, bytes)
+    }
+}
+
 struct Sink<'a> {
+    shared: &'a Shared,
     writer: SstFileWriter<'a>,
     path: &'a Path,
+    /// Bytes until the next check of the free disk space.
+    allowance: usize,
 }
 
 impl TableSink for Sink<'_> {
     fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        if self.allowance == 0 {
+            let spare = self.shared.reserve.room().spare_bytes;
+            if spare == 0 {
+                return Err(failed(self.path)("the disk is too full for it"));
+            }
+            self.allowance = spare.min(ROOM_CHECK_BYTES as u64) as usize;
+        }
+        self.allowance = self.allowance.saturating_sub(key.len() + value.len());
         self.writer.put(key, value).map_err(failed(self.path))
     }
 }
@@ -134,6 +177,43 @@ impl TableReceiver for Receiving {
 }
 
 impl Shared {
+    /// These tables are written once and kept long, unlike those of a flush.
+    fn table_options(
+        &self,
+        family: Family,
+        table_use: TableUse,
+    ) -> Result<Options, rocksdb::Error> {
+        let mut options = family_options(family, self.sizes, &self.cache);
+        let level = match family {
+            Family::Memories => MEMORIES_ZSTD_LEVEL,
+            Family::Edges => EDGES_ZSTD_LEVEL,
+            Family::Vectors | Family::Log | Family::Metadata => return Ok(options),
+        };
+        let mut dictionary_bytes = 0;
+        match table_use {
+            TableUse::Lookups { records } if records < DICTIONARY_RECORDS_MIN => {}
+            TableUse::Lookups { .. } => {
+                options = options.get_options_from_string(SAMPLE_THE_START)?;
+                dictionary_bytes = DICTIONARY_BYTES;
+            }
+            // Scans use no filter.
+            TableUse::ShortScans | TableUse::LongScans => {
+                let mut table = BlockBasedOptions::default();
+                table.set_block_cache(&self.cache);
+                table.set_format_version(6);
+                table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
+                table.set_block_restart_interval(SCAN_RESTART_INTERVAL);
+                if table_use == TableUse::LongScans {
+                    table.set_block_size(LONG_SCAN_BLOCK_BYTES);
+                }
+                options.set_block_based_table_factory(&table);
+            }
+        }
+        options.set_compression_type(DBCompressionType::Zstd);
+        options.set_compression_options(WINDOW_BITS, level, 0, dictionary_bytes);
+        Ok(options)
+    }
+
     fn ingest_family(&self, family: Family, tables: &[TableRef]) -> Result<(), StorageError> {
         let mut links = Vec::new();
         for table in tables.iter().filter(|table| table.family == family) {
@@ -157,14 +237,32 @@ impl Shared {
 
 impl Tables for RocksStorage {
     fn create(&self, family: Family, fill: &mut Fill<'_>) -> Result<TableRef, StorageError> {
+        self.create_for(family, TableUse::Lookups { records: 0 }, fill)
+    }
+
+    fn scratch(&self) -> Result<Arc<dyn Scratch>, StorageError> {
+        self.shared.check_in_place()?;
+        let name = self.shared.tables.unfinished();
+        let file = Mutex::new(File::create_new(&name.0).map_err(failed(&name.0))?);
+        Ok(Arc::new(ScratchFile { file, _name: name }))
+    }
+
+    fn create_for(
+        &self,
+        family: Family,
+        table_use: TableUse,
+        fill: &mut Fill<'_>,
+    ) -> Result<TableRef, StorageError> {
         self.shared.check_in_place()?;
         let unfinished = self.shared.tables.unfinished();
         let path = unfinished.0.as_path();
-        let mut options = family_options(family, self.shared.sizes, &self.shared.cache);
-        // These tables are written once and kept long, unlike those of a flush.
-        options.set_compression_type(DBCompressionType::Zstd);
-        options.set_compression_options(WINDOW_BITS, ZSTD_LEVEL, 0, 0);
+        let options = self
+            .shared
+            .table_options(family, table_use)
+            .map_err(failed(path))?;
         let mut sink = Sink {
+            shared: &self.shared,
+            allowance: 0,
             writer: SstFileWriter::create(&options),
             path,
         };
@@ -271,4 +369,60 @@ fn name_of(path: &Path) -> Option<TableName> {
     let digits = path.file_name()?.to_str()?.strip_suffix(".sst")?;
     let hash = blake3::Hash::from_hex(digits).ok()?;
     Some(TableName(hash.into()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::{Reader as _, RocksOptions};
+
+    #[test]
+    fn every_layout_is_read_back_and_a_dictionary_shrinks_edges_to_hubs() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = RocksStorage::open(directory.path(), RocksOptions::default()).unwrap();
+        let records = DICTIONARY_RECORDS_MIN;
+        let hub = |n: u64| {
+            blake3::hash(&(n * n % 997).to_le_bytes())
+                .as_bytes()
+                .to_vec()
+        };
+        let uses = [
+            TableUse::Lookups { records: 0 },
+            TableUse::Lookups { records },
+            TableUse::ShortScans,
+            TableUse::LongScans,
+        ];
+        let mut sizes = Vec::new();
+        for (number, table_use) in (0_u64..).zip(uses) {
+            let key = |n: u64| (number * records + n).to_be_bytes();
+            let table = store.create_for(Family::Edges, table_use, &mut |sink| {
+                (0..records).try_for_each(|n| sink.put(&key(n), &hub(n)))
+            });
+            let table = table.unwrap();
+            store.ingest(&[table]).unwrap();
+            for n in [0, records - 1] {
+                assert_eq!(store.get(Family::Edges, &key(n)).unwrap(), Some(hub(n)));
+            }
+            sizes.push(table.bytes);
+        }
+        assert!(sizes[1] < sizes[0] / 4 * 3, "{sizes:?}");
+    }
+
+    #[test]
+    fn scratch_is_removed_when_it_is_dropped_and_after_a_crash() {
+        let directory = tempfile::tempdir().unwrap();
+        let open = || RocksStorage::open(directory.path(), RocksOptions::default()).unwrap();
+        let files = || {
+            fs::read_dir(directory.path().join(DIRECTORY))
+                .unwrap()
+                .count()
+        };
+        let store = open();
+        drop(store.scratch().unwrap());
+        std::mem::forget(store.scratch().unwrap());
+        drop(store);
+        assert_eq!(files(), 1);
+        drop(open());
+        assert_eq!(files(), 0);
+    }
 }

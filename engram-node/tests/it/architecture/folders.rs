@@ -14,12 +14,12 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/types",
-        "backoff cache components planted state storage vector limits record model value scope time edges filter neighbors split text conversation derivation \
+        "backoff cache components planted state storage vector limits record model value scope time edges rows filter neighbors split text conversation derivation \
          history+device_sync+command+transaction compat",
     ),
     (
         "engram-core",
-        "cases by_hash sync storage checkpoint edges reach walk kernel keys search index consolidate spread partition \
+        "cases by_hash sync storage sort checkpoint edges reach walk kernel keys search index consolidate spread partition \
          load embedded",
     ),
     (

@@ -4,8 +4,12 @@ use std::fmt::Write as _;
 
 use engram_core::limits::EDGE_PROPERTIES_MAX;
 use engram_core::load::LOAD_SEQUENCE;
+use engram_core::rows::{EdgeRow, MemoryRow, PackedProperties, PackedRow};
+use engram_core::types::Value::Integer;
 use serde_json::{Value, json};
 
+use crate::db::Db;
+use crate::rig::rig;
 use crate::shell::Shell;
 
 /// With four edges each, enough for a direct import.
@@ -126,4 +130,90 @@ fn a_late_refusal_falls_back_and_reports_each_line_once() {
     assert_eq!(shell.run("cat rejected").1.lines().count(), 2);
     assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
     assert!(!was_direct(&shell, "s"));
+}
+
+/// The same few records, packed and as the two files of an import.
+fn few_records() -> (Vec<u8>, [String; 2]) {
+    let (mut packed, mut memories, mut edges) = (Vec::new(), String::new(), String::new());
+    for n in 0..12_u8 {
+        let (id, to) = (format!("m{n}"), format!("m{}", n / 2));
+        let (content, embedding) = (format!("tea word{n}"), [f32::from(n), 3.0]);
+        let properties = PackedProperties::pack(&[("n".to_owned(), Integer(n.into()))].into());
+        let properties = PackedProperties(&properties);
+        let memory = MemoryRow {
+            id: &id,
+            content: &content,
+            embedding: embedding.into(),
+            properties,
+            ..Default::default()
+        };
+        let edge = EdgeRow {
+            from: &id,
+            to: &to,
+            relation: "r",
+            properties,
+            ..Default::default()
+        };
+        PackedRow::Memory(memory).pack(&mut packed);
+        PackedRow::Edge(edge).pack(&mut packed);
+        let memory =
+            json!({"id": id, "content": content, "embedding": embedding, "properties": {"n": n}});
+        let edge = json!({"from": id, "to": to, "relation": "r", "properties": {"n": n}});
+        writeln!(memories, "{memory}").unwrap();
+        writeln!(edges, "{edge}").unwrap();
+    }
+    (packed, [memories, edges])
+}
+
+/// What Cypher, a keyword search and a recall find.
+fn answers(db: &Db, space: &str) -> Vec<Value> {
+    let text = "MATCH (a)-[r]->(b) RETURN a.n, properties(r), b.n ORDER BY a.n";
+    let mut found = vec![db.json(&format!("query {space} \"{text}\""))["rows"].take()];
+    db.write("vector.json", "[5, 3]");
+    for command in [
+        format!("search {space} word7 --mode keyword"),
+        format!("recall {space} --vector-file vector.json"),
+    ] {
+        let hits = db.json(&command)["hits"].take();
+        let best = json!([hits[0]["id"], hits[0]["score"], hits[0]["distance"]]);
+        assert!(best[0].is_string(), "{command}: {hits}");
+        found.push(best);
+    }
+    found
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn texts_and_embeddings_are_found_and_reach_a_device_and_a_backup() {
+    let rig = rig(1, 1, &[]).await;
+    let (db, device) = (Db::of(&rig), Db::local());
+    for space in ["direct", "logged"] {
+        db.run(&format!(
+            "space create {space} --dimension 2 --keywords --partitions 2"
+        ));
+    }
+    let (packed, [memories, edges]) = few_records();
+    let space = rig.client.space("direct");
+    let mut load = space.direct_import([1; 16], 0).await.unwrap();
+    load.send_packed(packed).await.unwrap();
+    let done = load.finish(|_| {}).await.unwrap();
+    assert_eq!((done.memories, done.edges), (12, 12));
+    db.write("m.jsonl", memories);
+    db.write("e.jsonl", edges);
+    db.run(
+        "import logged m.jsonl e.jsonl
+        verify direct --deep
+        backup create saved --space direct
+        restore saved --space direct --as restored",
+    );
+    device.run(&format!(
+        "sync register direct --name laptop --endpoint {}\nsync all direct",
+        db.target.1
+    ));
+    let expected = answers(&db, "logged");
+    for (side, space) in [(&db, "direct"), (&db, "restored"), (&device, "direct")] {
+        assert_eq!(answers(side, space), expected, "{space}");
+    }
+    device.run("dissociate direct m3 m1 --relation r\nsync all direct");
+    let count = db.json(&format!("query direct \"{COUNT}\""));
+    assert_eq!(count["rows"], json!([[11]]));
 }

@@ -1,6 +1,7 @@
 //! Loads on a node with little memory.
 
 use engram_client::{Client, Error, types as v1};
+use engram_core::limits::LABELS_MAX;
 
 use crate::hosts::{Node, run};
 
@@ -28,20 +29,25 @@ async fn bulk_load(client: &Client, id: u8, mebibytes: usize) -> Result<u64, Err
 }
 
 #[tokio::test]
-async fn bulk_loads_past_the_budget_are_refused_and_a_small_one_follows() {
+async fn a_bulk_load_spills_its_rows_and_is_refused_only_if_its_indexes_would_not_fit() {
     let (node, client) = small_node("--dimension 2 --partitions 8").await;
-    let loads = futures::future::join_all((1..=3).map(|id| bulk_load(&client, id, 40))).await;
-    let codes: Vec<String> = loads
-        .into_iter()
-        .map(|load| load.unwrap_err().code)
-        .collect();
-    assert!(
-        codes.iter().any(|code| code == "LOAD_TOO_LARGE"),
-        "{codes:?}"
+    let labelled = |row| v1::Memory {
+        id: format!("m{row}"),
+        labels: (0..LABELS_MAX).map(|it| it.to_string()).collect(),
+        ..Default::default()
+    };
+    let too_large = async {
+        let mut load = client.space("s").bulk_load([1; 16]).await?;
+        let rows = 720_000 / LABELS_MAX;
+        load.send((0..rows).map(labelled).collect(), Vec::new())
+            .await?;
+        load.finish(|_| {}).await
+    };
+    assert_eq!(
+        Box::pin(too_large).await.unwrap_err().code,
+        "LOAD_TOO_LARGE"
     );
-    let is_refusal = |code: &String| code == "LOAD_TOO_LARGE" || code == "TOO_MANY_REQUESTS";
-    assert!(codes.iter().all(is_refusal), "{codes:?}");
-    assert_eq!(bulk_load(&client, 4, 1).await.unwrap(), 64);
+    assert_eq!(bulk_load(&client, 2, 24).await.unwrap(), 24 * 64);
     assert!(
         node.log().contains("store_bytes=33554432"),
         "{}",

@@ -10,6 +10,9 @@ use crate::log as wire;
 /// The field of a load among the commands.
 pub const TAG: u32 = 8;
 
+/// The family of vectors, since 0.4. The released enum `TableFamily` cannot grow.
+const VECTORS: i32 = 3;
+
 conversions! { Load as wire::Load, TableRef as wire::Table }
 
 message! { Load as Load { id = "a load's id", tables, memories, edges, memory_digest, edge_digest } }
@@ -20,8 +23,9 @@ impl Field<i32> for Family {
         i32::from(match family {
             Self::Memories => wire::TableFamily::Memories,
             Self::Edges => wire::TableFamily::Edges,
+            Self::Vectors => return VECTORS,
             // No load makes such a table; who decodes the entry refuses it.
-            Self::Log | Self::Vectors | Self::Metadata => wire::TableFamily::Unspecified,
+            Self::Log | Self::Metadata => wire::TableFamily::Unspecified,
         })
     }
 
@@ -29,6 +33,7 @@ impl Field<i32> for Family {
         match wire::TableFamily::try_from(number) {
             Ok(wire::TableFamily::Memories) => Ok(Self::Memories),
             Ok(wire::TableFamily::Edges) => Ok(Self::Edges),
+            Err(_) if number == VECTORS => Ok(Self::Vectors),
             Ok(wire::TableFamily::Unspecified) | Err(_) => {
                 Err(DecodeError::NotUnderstood("a table's family"))
             }

@@ -304,7 +304,11 @@ fn arb_reembed() -> impl Strategy<Value = Reembed> {
 }
 
 fn arb_load() -> impl Strategy<Value = Load> {
-    let family = prop_oneof![Just(Family::Memories), Just(Family::Edges)];
+    let family = prop_oneof![
+        Just(Family::Memories),
+        Just(Family::Edges),
+        Just(Family::Vectors)
+    ];
     let table = (any::<[u8; 32]>(), family, any::<u64>()).prop_map(|(name, family, bytes)| {
         let name = TableName(name);
         TableRef {

@@ -10,10 +10,12 @@ use crate::command::{Forget, Load, LoadId, Op, OutEdge, PartitionCommand, PutEdg
 use crate::history::{HistoryCommand, Policy};
 use crate::keys;
 use crate::limits::EDGE_PROPERTIES_MAX;
-use crate::load::{LOAD_SEQUENCE, LoadEdge, Loader};
+use crate::load::{LOAD_SEQUENCE, LoadEdge, Loader, dated};
 use crate::partition::records::{StateRecord, read};
 use crate::partition::{DiffPlace, Partition};
+use crate::rows::PackedProperties;
 use crate::storage::{self, Batch, Durability, StorageError};
+use crate::text::MemoryText;
 use crate::types::{EdgeContext, Hlc, Relation, Sequence, SlotRange, Value};
 
 const CREATED: Sequence = Sequence(1);
@@ -37,7 +39,9 @@ fn rows() -> Vec<Op> {
     let mut rows = Vec::new();
     for n in 0..MEMORIES {
         let (from, to) = (format!("m{n}"), format!("m{}", n + 1));
-        rows.push(Op::Remember(remember(&from, None)));
+        let memory = remember(&from, (n % 3 != 0).then_some([n as f32, 1.0, 0.0, 0.0]));
+        let text = MemoryText::of(&memory.content);
+        rows.push(Op::RememberText(memory, text));
         rows.push(put(&from, &to, relation("r"), ("n", n)));
     }
     let parallel = Relation::parallel("r", 1, 7).expect("is short");
@@ -51,9 +55,13 @@ fn rows() -> Vec<Op> {
 }
 
 fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
-    let loader = Loader::new(P, SlotRange::ALL, Hlc::from_millis(500), usize::MAX);
+    let loader = Loader::new(P, SlotRange::ALL, Hlc::from_millis(1_001), usize::MAX);
     let mut loader = loader.recorded(Some(CLIENT));
-    for row in rows {
+    let scratch = family.storage.tables().scratch()?;
+    for (number, row) in rows.into_iter().enumerate() {
+        if number.is_multiple_of(100) {
+            loader.spill(&scratch)?;
+        }
         if let Op::PutEdge(put) = row {
             let edge = LoadEdge {
                 from: put.from.as_str(),
@@ -62,23 +70,35 @@ fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
                 weight: put.edge.weight,
                 confidence: put.edge.confidence,
             };
-            loader.edge_with(edge, put.properties).expect("is valid");
+            let packed = PackedProperties::pack(&put.properties);
+            loader
+                .edge_with(edge, PackedProperties(&packed))
+                .expect("is valid");
+        } else if let Op::RememberText(memory, text) = row {
+            loader.memory_with(memory, Some(text)).expect("is valid");
         } else if let Op::Remember(memory) = row {
             loader.memory(memory).expect("is valid");
         }
     }
-    loader.redate(Hlc::from_millis(1_001));
     let mut sealed = loader.seal();
     let parts = sealed.jobs().into_iter().map(|it| it.run(&*family.storage));
     let parts = parts.collect::<Result<_, _>>()?;
     Ok(sealed.finish(LoadId([3; 16]), parts))
 }
 
-fn load(mut family: Family) -> Family {
-    family.apply(
-        P,
-        &PartitionCommand::Load(staged(&family, rows()).expect("fits")),
+fn load(family: Family) -> Family {
+    load_at(family, 1_001)
+}
+
+fn load_at(mut family: Family, millis: u64) -> Family {
+    let load = staged(&family, rows()).expect("fits");
+    let load = dated(
+        load,
+        (P, CLIENT),
+        Hlc::from_millis(millis),
+        &*family.storage,
     );
+    family.apply(P, &PartitionCommand::Load(load.expect("writes")));
     family.clock += 1;
     family
 }
@@ -185,10 +205,20 @@ fn feed_past_and_diffs_are_those_of_a_write() {
 }
 
 #[test]
-fn a_load_is_dated_after_its_last_row() {
-    let family = load(Family::new());
+fn a_load_is_dated_when_it_is_proposed_also_after_a_trim() {
+    let mut family = load_at(Family::new(), 5_000);
     let at = |millis| family.get(P).sequence_at(millis).expect("is kept");
-    assert_eq!([at(1_000), at(1_001)], [CREATED, LOAD_SEQUENCE]);
+    assert_eq!([at(4_999), at(5_000)], [CREATED, LOAD_SEQUENCE]);
+    let changes = family.changes(P, CREATED);
+    assert!(changes.iter().all(|(it, _)| it.millis == 5_000));
+    family.clock += 10_000;
+    family.command(
+        P,
+        HistoryCommand::Trim {
+            retention_millis: 0,
+        },
+    );
+    assert!(family.get(P).sequence_at(4_999).is_err());
 }
 
 #[test]

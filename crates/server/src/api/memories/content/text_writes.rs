@@ -85,6 +85,17 @@ impl MemoriesRoom {
     }
 }
 
+/// What [`MemoriesRoom::prepare`] does to one operation, in a space with keywords but no embedder.
+pub(in crate::api) fn with_terms(
+    space: &SpaceRecord,
+    mut op: Op,
+    analyser: &mut BatchAnalyser,
+) -> Result<Op, InputError> {
+    require_model_of(space, &op)?;
+    read_validity(&mut op)?;
+    Ok(analysed(op, analyser))
+}
+
 fn is_name(memory: &Remember) -> bool {
     memory.labels.contains(NAME_LABEL)
 }

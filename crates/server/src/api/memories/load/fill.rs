@@ -7,11 +7,13 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::control::PartitionRecord;
 use engram_cluster::routing::WriteError;
 use engram_core::command::{Applied, Load, OpOutcome, PartitionCommand};
+use engram_core::load::dated;
 use engram_core::storage::TableRef;
 use engram_core::types::{NodeId, PartitionId};
 use engram_proto::peer::StageTablesRequest;
@@ -20,9 +22,9 @@ use engram_proto::v1::bulk_load_progress::Phase;
 use futures::future::join_all;
 use parking_lot::Mutex;
 
-use super::Counts;
 use super::rows::Table;
 use super::told::Told;
+use super::{Counts, disk_failure};
 use crate::api::base::failure::Failure;
 use crate::api::memories::MemoriesRoom;
 
@@ -33,6 +35,9 @@ const ASK_WAIT: Duration = Duration::from_secs(5);
 const COMMIT_WAIT: Duration = Duration::from_secs(30);
 /// How long a partition may make no progress before it is given up.
 const STALL_MAX: Duration = Duration::from_secs(120);
+/// A replica indexes the rows before it answers. It gets one more second for so many.
+const MEMORIES_PER_SECOND: u64 = 10_000;
+const EDGES_PER_SECOND: u64 = 200_000;
 
 /// Tables on their way into their partitions.
 pub struct Filling<'a> {
@@ -179,12 +184,46 @@ impl<'a> Filling<'a> {
         }
     }
 
+    /// Gives a recorded load the present time, so that history does not show its rows while the tables were written
+    /// and copied.
+    async fn dated(&self, table: &Table) -> Result<Option<Table>, Failure> {
+        let Some(writer) = table.writer else {
+            return Ok(None);
+        };
+        let (router, staging) = (self.services.router(), &self.services.inner.staging);
+        let stamp = router.here().next_stamp().await.map_err(disk_failure)?;
+        let (load, place, storage) = (
+            table.load.clone(),
+            table.place,
+            Arc::clone(staging.storage()),
+        );
+        let dating = move || dated(load, (place.id, writer), stamp, &*storage);
+        let load = router
+            .seams()
+            .blocking(dating)
+            .await
+            .map_err(disk_failure)?;
+        let _pinned = vec![staging.pin(load.tables.iter().map(|it| it.name).collect())];
+        let table = Table {
+            load,
+            _pinned,
+            ..*table
+        };
+        self.stage(&table).await?;
+        Ok(Some(table))
+    }
+
     /// Has the log take the command, once, however often it is tried.
     async fn commit(&self, table: &Table) -> Result<Counts, Failure> {
         let router = self.services.router();
         let clock = &router.seams().clock;
         let started = clock.monotonic();
+        let indexing =
+            table.load.memories / MEMORIES_PER_SECOND + table.load.edges / EDGES_PER_SECOND;
+        let patience = STALL_MAX + Duration::from_secs(indexing);
         loop {
+            let dated = Box::pin(self.dated(table)).await?;
+            let table = dated.as_ref().unwrap_or(table);
             let command = PartitionCommand::Load(table.load.clone());
             let deadline = router.deadline(COMMIT_WAIT);
             let taken = tokio::select! {
@@ -201,11 +240,13 @@ impl<'a> Filling<'a> {
                 Err(error) => error,
             };
             tracing::info!(partition = %table.place.id, error = %failure, "a bulk load is tried again");
-            if clock.monotonic().saturating_sub(started) > STALL_MAX {
+            if clock.monotonic().saturating_sub(started) > patience {
                 return Err(failure.into());
             }
             // Somebody else may lead now, who lacks the tables.
             self.stage(table).await?;
+            // Each attempt may write a table.
+            clock.sleep(ASK_EVERY).await;
         }
     }
 }

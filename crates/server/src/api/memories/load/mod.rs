@@ -14,9 +14,14 @@ mod mode;
 mod rows;
 mod told;
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cluster::replica::INDEX_TAIL_MAX_DEFAULT;
+use engram_cluster::staging::Pinned;
 use engram_core::command::{LoadId, Rejection};
-use engram_core::storage::StorageError;
-use engram_core::types::{Release, Sequence};
+use engram_core::load::{LoadJob, LoadPart};
+use engram_core::types::{ClientId, Release, Sequence};
 use engram_proto::peer::load_state::State;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
@@ -47,7 +52,10 @@ const ANSWERS_WAITING_MAX: usize = 4;
 /// Tables that are written at once.
 const TABLES_AT_ONCE: usize = 2;
 /// How long the partitions may take to say whether they are empty.
-const LOOK_WAIT: std::time::Duration = std::time::Duration::from_secs(30);
+const LOOK_WAIT: Duration = Duration::from_secs(30);
+/// How often the loader asks how many vectors are linked, and how long that may stay the same.
+const LINKING_POLL: Duration = Duration::from_millis(250);
+const LINKING_STALL_MAX: Duration = Duration::from_secs(60);
 /// The failure by which an importer knows that a partition has taken none of its rows.
 const NOT_FRESH: &str = "NOT_FRESH";
 
@@ -92,7 +100,7 @@ impl MemoriesRoom {
         })?;
         let _measured = Measured(&self.inner.room);
         let begun = self.begin_load(&first, told).await.map_err(refuse)?;
-        // From here on, the field holds properties.
+        // From here on, the field holds packed rows.
         first.load.clear();
         let is_import = begun.mode.is_import();
         let rows = match self.take_rows(&begun, first, &mut parts, told).await {
@@ -100,10 +108,16 @@ impl MemoriesRoom {
             Err(status) if is_import => return Err(refuse(declined(status.code()))),
             taken => taken?,
         };
+        let truncated = rows.truncated;
         let tables = match Box::pin(self.write_tables(&begun, rows, told)).await {
             Err(failure) if is_import => Err(declined(failure)),
+            // A quota that was set meanwhile has not counted the packed rows.
+            Ok(_) if is_import && self.has_quota(&begun.space) => {
+                Err(declined("the space has a quota"))
+            }
             written => written,
         };
+        self.inner.room.set_load_bytes(0);
         // Without a change log, a load would start the history of its partition again.
         let is_idle = |table: &Table| is_import && table.load.tables.is_empty();
         let (idle, tables): (Vec<_>, Vec<_>) =
@@ -116,7 +130,12 @@ impl MemoriesRoom {
             let checked = self.check_stayed_unique(&begun.space, self.router().deadline(LOOK_WAIT));
             checked.await.map_err(refuse)?;
         }
-        self.load_result(&begun, filled, told).map_err(refuse)
+        if is_import && begun.space.config.dimension > 0 {
+            Box::pin(self.await_links(&begun.space)).await;
+        }
+        let mut result = self.load_result(&begun, filled, told).map_err(refuse)?;
+        result.done = truncated;
+        Ok(result)
     }
 
     /// Looks whether the space can be loaded, before its rows are read.
@@ -129,9 +148,9 @@ impl MemoriesRoom {
         }
         if mode.is_import() {
             self.require_release(Release::FOURTH, "a direct import")?;
-            // An import analyses texts and repairs documents, and a quota admits it batch by batch.
-            if space.text.is_some() || self.has_quota(&space) {
-                return Err(declined("the space has keywords or a quota"));
+            // A quota admits an import batch by batch.
+            if self.has_quota(&space) {
+                return Err(declined("the space has a quota"));
             }
         }
         let reading = &Reading::new(&space, &Freshness::Linearizable, deadline);
@@ -169,11 +188,12 @@ impl MemoriesRoom {
         let seams = self.router().seams();
         let refuse = |failure: Failure| self.status(&failure);
         let stamp = self.router().here().next_stamp().await;
-        let stamp = stamp.map_err(|error| refuse(Failure::Disk(error.to_string())))?;
+        let stamp = stamp.map_err(|error| refuse(disk_failure(error)))?;
         let mut rows = Rows::new(
             begun,
             (stamp, self.router().map().release),
-            std::sync::Arc::clone(&self.inner.room),
+            Arc::clone(&self.inner.room),
+            Arc::clone(self.inner.staging.storage()),
         );
         let mut next = Some(first);
         while let Some(part) = next {
@@ -203,42 +223,70 @@ impl MemoriesRoom {
         told: &Told,
     ) -> Result<Vec<Table>, Failure> {
         let seams = self.router().seams();
-        let staging = &self.inner.staging;
         let mut tables = Vec::new();
-        let mut now = None;
-        if begun.mode.is_import() {
-            // History should not show the rows at a time when they were still being read.
-            let stamp = self.router().here().next_stamp().await;
-            now = Some(stamp.map_err(|error| Failure::Disk(error.to_string()))?);
-        }
-        for (place, mut loader) in rows.into_loaders() {
-            if let Some(now) = now {
-                loader.redate(now);
-            }
+        for (place, loader) in rows.into_loaders() {
             let mut sealed = seams.blocking(move || loader.seal()).await;
             let jobs = sealed.jobs();
             told.enter(Phase::Writing, jobs.len() as u64);
-            let jobs = futures::stream::iter(jobs).map(|job| {
-                let storage = std::sync::Arc::clone(staging.storage());
-                async move {
-                    let part = seams.blocking(move || job.run(storage.as_ref())).await?;
-                    told.advance(1);
-                    let names = part.tables.iter().map(|table| table.name).collect();
-                    Ok((staging.pin(names), part))
-                }
-            });
-            let parts: Vec<_> = jobs.buffered(TABLES_AT_ONCE).collect().await;
-            let parts = parts.into_iter().collect::<Result<Vec<_>, StorageError>>();
-            let parts = parts.map_err(|error| Failure::Disk(error.to_string()))?;
-            let (_pinned, parts) = parts.into_iter().unzip();
-            let load = sealed.finish(begun.id, parts);
+            let jobs = futures::stream::iter(jobs).map(|job| self.run_load_job(job, told));
+            let written: Vec<_> = jobs.buffer_unordered(TABLES_AT_ONCE).try_collect().await?;
+            let (parts, pinned): (Vec<_>, Vec<_>) = written.into_iter().unzip();
             tables.push(Table {
                 place,
-                load,
-                _pinned,
+                load: sealed.finish(begun.id, parts),
+                writer: begun.writer(),
+                _pinned: pinned.into_iter().flatten().collect(),
             });
         }
         Ok(tables)
+    }
+
+    /// Writes one table at a time, so that each is pinned at once and a cancelled load stops soon.
+    async fn run_load_job(
+        &self,
+        mut job: LoadJob,
+        told: &Told,
+    ) -> Result<(LoadPart, Vec<Pinned>), Failure> {
+        let (staging, mut part, mut pinned) =
+            (&self.inner.staging, LoadPart::default(), Vec::new());
+        loop {
+            let storage = Arc::clone(staging.storage());
+            let step = move || (job.write_table(&*storage, &mut part), job, part);
+            let written;
+            (written, job, part) = self.router().seams().blocking(step).await;
+            let Some(table) = written.map_err(disk_failure)? else {
+                told.advance(1);
+                return Ok((part, pinned));
+            };
+            pinned.push(staging.pin(vec![table.name]));
+        }
+    }
+
+    /// Waits until the vectors are linked as far as after an import through the log, since writes with embeddings are
+    /// held back until then. The rows are stored by now, so a failure or a stall only ends the wait.
+    async fn await_links(&self, space: &SpaceRecord) {
+        let clock = &self.router().seams().clock;
+        let (mut least, mut since) = (u64::MAX, clock.monotonic());
+        while clock.monotonic().saturating_sub(since) < LINKING_STALL_MAX {
+            let deadline = self.router().deadline(LOOK_WAIT);
+            let reading = &Reading::new(space, &Freshness::Linearizable, deadline);
+            let tails = space.partitions.iter().map(|place| async move {
+                let read = self.ask(reading, *place, StatusQuery::default()).await?;
+                Ok::<_, Failure>(read.answer.index_tail)
+            });
+            let tails = try_join_all(tails).await.unwrap_or_default();
+            if tails
+                .iter()
+                .all(|it| *it <= u64::from(INDEX_TAIL_MAX_DEFAULT))
+            {
+                return;
+            }
+            let unlinked: u64 = tails.iter().sum();
+            if unlinked < least {
+                (least, since) = (unlinked, clock.monotonic());
+            }
+            clock.sleep(LINKING_POLL).await;
+        }
     }
 
     /// What became of each partition; a failure when a plain bulk load has filled none.
@@ -283,6 +331,10 @@ impl MemoriesRoom {
     }
 }
 
+fn disk_failure(cause: impl std::fmt::Display) -> Failure {
+    Failure::Disk(cause.to_string())
+}
+
 /// A load under way: when it has ended, no rows take memory.
 struct Measured<'a>(&'a Room);
 
@@ -298,6 +350,13 @@ struct Begun {
     id: LoadId,
     mode: Mode,
     places: Vec<Place>,
+}
+
+impl Begun {
+    /// The writer that history names, if it records the load.
+    fn writer(&self) -> Option<ClientId> {
+        (self.mode.is_import() && self.space.history.is_some()).then_some(ClientId(self.id.0))
+    }
 }
 
 /// Rows that a partition holds.

@@ -1,8 +1,8 @@
 //! Tells a plain bulk load from one that stands in for an import (ADR 0059).
 //!
 //! The released messages cannot grow, so the field `load` carries the difference. In the first part, a byte
-//! after the id names the mode, which earlier releases refuse. In later parts, the field holds the properties
-//! of the edges. `engram-client/src/load/direct.rs` writes both.
+//! after the id names the mode, which earlier releases refuse. In later parts, the field holds
+//! packed rows. `engram-client/src/load/direct.rs` writes both.
 
 use engram_core::command::{LoadId, Rejection};
 use engram_proto::convert::fixed;
@@ -12,7 +12,7 @@ use crate::api::base::failure::{Failure, InputError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     Bulk,
-    /// Keeps history and takes edge properties. It is declined unless it leaves what an import would.
+    /// Keeps history and takes packed rows. It is declined unless it leaves what an import would.
     Import,
     /// An import after an unknown outcome. It goes on without the partitions that others have written to.
     RepeatedImport,

@@ -1,91 +1,134 @@
 //! The rows of a load on their way into tables: checked, and with the loader of their partition.
 //!
-//! What is done here is done for every row: nothing is allocated for an association without properties.
+//! What is done here is done for every row: nothing is allocated for an association with scalar properties.
 
 use std::sync::Arc;
 
-use engram_cluster::control::PartitionRecord;
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::staging::Pinned;
-use engram_core::command::Load;
+use engram_core::command::{Load, Op, Remember};
 use engram_core::load::{LoadEdge, LoadRefusal, Loader};
+use engram_core::rows::{EdgeRow, MemoryRow, PackedRow};
+use engram_core::storage::{Scratch, Storage};
+use engram_core::text::{BatchAnalyser, MemoryText};
 use engram_core::transaction::is_schema_id;
-use engram_core::types::{ClientId, HashSlot, Hlc, MemoryId, Release, SpaceConfig, Values};
+use engram_core::types::{
+    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, Release, check_parts_with_values,
+};
+use engram_core::value::split_properties;
+use engram_core::{kernel, limits, planted};
 use engram_proto::v1;
-use prost::Message as _;
 
 use super::mode::declined;
-use super::{Begun, Place};
+use super::{Begun, Place, TABLES_AT_ONCE, disk_failure};
 use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
 use crate::api::base::releases::fit_memory;
 use crate::api::base::schemas;
-use crate::api::graph::put_edge::edge_properties;
+use crate::api::memories::content::text_writes::with_terms;
 
 /// Rows of one part.
 const PART_ROWS_MAX: usize = 65_536;
+/// Rows are spilled at this size, or at a third of the load's memory if that is less.
+const UNSPILLED_BYTES_MAX: planted::Limit = planted::limit(1 << 30, 2 << 10);
+/// Estimates of what the indexes need for a memory or one of its labels and properties, for a term with its
+/// form, and for a vector beside its components.
+const ATTRIBUTE_BYTES: usize = 24;
+const TERM_BYTES: usize = 24;
+const VECTOR_BYTES: usize = 256;
 
 /// The contents of a partition, written.
 pub struct Table {
     pub place: PartitionRecord,
     pub load: Load,
+    /// Present if the load is recorded in history.
+    pub writer: Option<ClientId>,
     /// A log that is cut, or a copy that takes long, must not cost the loader its tables.
     pub _pinned: Vec<Pinned>,
 }
 
 /// Rows that were taken.
 pub struct Rows {
-    config: SpaceConfig,
+    space: SpaceRecord,
     release: Release,
     is_import: bool,
     room: Arc<Room>,
     /// `None` for a partition that has its rows already, or takes none.
     loaders: Vec<(PartitionRecord, Option<Loader>)>,
+    /// One file for all partitions, opened at the first spill.
+    scratch: Option<Arc<dyn Scratch>>,
+    storage: Arc<dyn Storage>,
+    /// The memory that a replica needs to index the rows.
+    index_bytes: usize,
     pub memories: u64,
     pub edges: u64,
+    /// Memories of which only the beginning is indexed.
+    pub truncated: u64,
 }
 
 impl Rows {
-    pub fn new(begun: &Begun, (stamp, release): (Hlc, Release), room: Arc<Room>) -> Self {
-        let (space, is_import) = (&begun.space, begun.mode.is_import());
-        let writer = (is_import && space.history.is_some()).then_some(ClientId(begun.id.0));
-        let bytes_max = room.load_bytes_max();
+    pub fn new(
+        begun: &Begun,
+        (stamp, release): (Hlc, Release),
+        room: Arc<Room>,
+        storage: Arc<dyn Storage>,
+    ) -> Self {
         let loader = |place: &Place| {
             let PartitionRecord { id, slots, .. } = place.record;
-            let loader = || Loader::new(id, slots, stamp, bytes_max).recorded(writer);
+            let loader = || Loader::new(id, slots, stamp, usize::MAX).recorded(begun.writer());
             let takes_rows = place.loaded.is_none() && !place.is_used;
             (place.record, takes_rows.then(loader))
         };
         Self {
-            config: space.config.clone(),
+            space: begun.space.clone(),
             release,
             room,
-            is_import,
+            is_import: begun.mode.is_import(),
             loaders: begun.places.iter().map(loader).collect(),
+            scratch: None,
+            storage,
+            index_bytes: 0,
             memories: 0,
             edges: 0,
+            truncated: 0,
         }
     }
 
     /// Blocks. Takes all rows of a part.
     pub fn take(&mut self, part: v1::BulkLoadPart) -> Result<(), Failure> {
-        let rows = part.memories.len() + part.edges.len();
+        let mut rows = part.memories.len() + part.edges.len();
         input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
-        metrics::counter!("engram_bulk_load_rows_total").increment(rows as u64);
-        let taken = part
-            .memories
-            .into_iter()
-            .try_for_each(|memory| self.memory(memory));
-        let taken = taken.and_then(|()| self.all_edges(&part.edges, &part.load));
-        let (bytes, max) = (self.bytes(), self.room.load_bytes_max());
-        self.room.set_load_bytes(bytes);
-        match bytes < max {
-            true => taken,
-            false => Err(Failure::LoadTooLarge { max }),
+        let analyser = &mut BatchAnalyser::default();
+        for memory in part.memories {
+            self.memory(self.checked(memory)?, analyser)?;
         }
+        for edge in &part.edges {
+            self.edge(&EdgeRow {
+                from: &edge.from,
+                to: &edge.to,
+                relation: &edge.relation,
+                weight: edge.weight,
+                confidence: edge.confidence,
+                ..EdgeRow::default()
+            })?;
+        }
+        let mut packed = &part.load[..];
+        while self.is_import
+            && let Some(row) = PackedRow::take(&mut packed)
+        {
+            rows += 1;
+            input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
+            match row.map_err(declined)? {
+                PackedRow::Memory(row) => self.memory(self.unpacked(row)?, analyser)?,
+                PackedRow::Edge(row) => self.edge(&row)?,
+            }
+        }
+        metrics::counter!("engram_bulk_load_rows_total").increment(rows as u64);
+        self.keep_within_budget()
     }
 
-    fn memory(&mut self, memory: v1::Memory) -> Result<(), Failure> {
+    fn checked(&self, memory: v1::Memory) -> Result<Remember, Failure> {
         // Without a request there is nothing to derive an id from.
         MemoryId::check(&memory.id).map_err(LoadRefusal::Id)?;
         if self.is_import && is_schema_id(&memory.id) {
@@ -96,48 +139,89 @@ impl Rows {
             counter: 0,
             retried: false,
         };
-        let request = request.request_id(0);
-        let mut memory = schemas::imported(&self.config, request, memory)?;
-        fit_memory(self.release, &mut memory)?;
-        self.memories += 1;
-        match self.loader(memory.id.hash_slot()) {
-            Some(loader) => Ok(loader.memory(memory)?),
-            None => Ok(()),
-        }
+        Ok(schemas::imported(
+            &self.space.config,
+            request.request_id(0),
+            memory,
+        )?)
     }
 
-    /// In an import, `properties` is empty or holds one length-delimited `EdgeWrite` for each edge.
-    fn all_edges(
-        &mut self,
-        edges: &[v1::ImportEdge],
-        mut properties: &[u8],
-    ) -> Result<(), Failure> {
-        if !self.is_import || properties.is_empty() {
-            return edges
-                .iter()
-                .try_for_each(|edge| self.edge(edge, Values::new()));
+    /// As [`Self::checked`]. The properties skip the maps of the message.
+    fn unpacked(&self, row: MemoryRow<'_>) -> Result<Remember, Failure> {
+        input::at_most("labels", "labels", row.labels.len(), limits::LABELS_MAX)?;
+        let mut memory = self.checked(v1::Memory {
+            id: row.id.to_owned(),
+            content: row.content.to_owned(),
+            embedding: row.embedding,
+            embedding_model: row.embedding_model.to_owned(),
+            labels: row.labels.into_iter().map(str::to_owned).collect(),
+            confidence: row.confidence,
+            expires_at_millis: row.expires_at_millis,
+            ..Default::default()
+        })?;
+        let all = row.properties.to_values().map_err(declined)?;
+        input::check_values(&all)?;
+        let (properties, values) = split_properties(all);
+        check_parts_with_values(&memory.content, &memory.labels, &properties, &values)
+            .map_err(InputError::from)?;
+        (memory.properties, memory.values) = (properties, values);
+        Ok(memory)
+    }
+
+    /// Adds the terms and normalises the embedding, as the way through the log does.
+    fn prepared(
+        &self,
+        memory: Remember,
+        analyser: &mut BatchAnalyser,
+    ) -> Result<(Remember, Option<MemoryText>), Failure> {
+        let (mut memory, text) = match self.is_import && self.space.text.is_some() {
+            false => (memory, None),
+            true => match with_terms(&self.space, Op::Remember(memory), analyser)? {
+                Op::RememberText(memory, text) => (memory, Some(text)),
+                _ => return Err(Failure::Internal("a memory got no terms".into())),
+            },
+        };
+        if let Some(embedding) = &mut memory.embedding {
+            if !self.is_import {
+                return Err(LoadRefusal::Embedding { id: memory.id }.into());
+            }
+            let mut components = embedding.components().to_vec();
+            if self.space.config.metric == Metric::Cosine && kernel::normalise(&mut components) {
+                *embedding = Embedding::from_log(components).map_err(declined)?;
+            }
         }
-        for edge in edges {
-            let given = v1::EdgeWrite::decode_length_delimited(&mut properties);
-            let given = given
-                .ok()
-                .ok_or(InputError::Missing("an edge's property list"))?;
-            self.edge(edge, edge_properties(given.properties)?)?;
+        Ok((memory, text))
+    }
+
+    fn memory(
+        &mut self,
+        mut memory: Remember,
+        analyser: &mut BatchAnalyser,
+    ) -> Result<(), Failure> {
+        fit_memory(self.release, &mut memory)?;
+        let (memory, text) = self.prepared(memory, analyser)?;
+        self.memories += 1;
+        self.truncated += u64::from(text.as_ref().is_some_and(|it| it.terms.is_full()));
+        let bytes = index_bytes(&memory, text.as_ref());
+        if let Some(loader) = self.loader(memory.id.hash_slot()) {
+            loader.memory_with(memory, text)?;
+            self.index_bytes += bytes;
         }
         Ok(())
     }
 
-    fn edge(&mut self, edge: &v1::ImportEdge, values: Values) -> Result<(), Failure> {
+    fn edge(&mut self, edge: &EdgeRow<'_>) -> Result<(), Failure> {
         let row = LoadEdge {
-            from: &edge.from,
-            to: &edge.to,
-            relation: &edge.relation,
+            from: edge.from,
+            to: edge.to,
+            relation: edge.relation,
             weight: input::unit("the weight", edge.weight)?,
             confidence: input::unit("the confidence", edge.confidence)?,
         };
+        edge.properties.check_for_edge().map_err(declined)?;
         self.edges += 1;
-        match self.loader(HashSlot::of(&edge.from)) {
-            Some(loader) => Ok(loader.edge_with(row, values)?),
+        match self.loader(HashSlot::of(edge.from)) {
+            Some(loader) => Ok(loader.edge_with(row, edge.properties)?),
             None => Ok(()),
         }
     }
@@ -147,13 +231,33 @@ impl Rows {
         self.loaders.iter_mut().find(owner)?.1.as_mut()
     }
 
-    /// Memory that the rows take.
-    fn bytes(&self) -> usize {
-        let loaders = self
-            .loaders
-            .iter()
-            .filter_map(|(_, loader)| loader.as_ref());
-        loaders.map(Loader::bytes).sum()
+    /// Spills the rows when that is due. Refuses a load that could not be merged or indexed in the node's memory.
+    fn keep_within_budget(&mut self) -> Result<(), Failure> {
+        let max = self.room.load_bytes_max();
+        let loaders = || self.loaders.iter().filter_map(|(_, it)| it.as_ref());
+        let bytes: usize = loaders().map(Loader::bytes).sum();
+        let job_bytes = loaders().map(Loader::job_bytes).max().unwrap_or(0);
+        self.room.set_load_bytes(bytes);
+        // `max` is two thirds of the free budget. The rows are gone when the indexes are built, so those get it all.
+        if job_bytes * TABLES_AT_ONCE > max / 3 * 2 || self.index_bytes / 3 * 2 >= max {
+            return Err(Failure::LoadTooLarge { max });
+        }
+        if bytes < UNSPILLED_BYTES_MAX.get().min(max / 3) {
+            return Ok(());
+        }
+        if (self.storage.room()).is_some_and(|room| room.spare_bytes < bytes as u64) {
+            return Err(disk_failure(
+                "the disk is too full to sort the rows of the load",
+            ));
+        }
+        let scratch = match &mut self.scratch {
+            Some(scratch) => scratch,
+            unopened => unopened.insert(self.storage.tables().scratch().map_err(disk_failure)?),
+        };
+        let mut loaders = self.loaders.iter_mut().filter_map(|(_, it)| it.as_mut());
+        loaders
+            .try_for_each(|it| it.spill(scratch))
+            .map_err(disk_failure)
     }
 
     /// Those with rows to be written.
@@ -161,4 +265,13 @@ impl Rows {
         let loaders = self.loaders.into_iter();
         loaders.filter_map(|(place, loader)| Some((place, loader?)))
     }
+}
+
+fn index_bytes(memory: &Remember, text: Option<&MemoryText>) -> usize {
+    let attributes = 1 + memory.labels.len() + memory.properties.len() + memory.values.len();
+    // Codes take up to one byte for each component.
+    let vector = |it: &Embedding| VECTOR_BYTES + it.components().len() * (size_of::<f32>() + 1);
+    attributes * ATTRIBUTE_BYTES
+        + text.map_or(0, |it| it.terms.iter().count() * TERM_BYTES)
+        + memory.embedding.as_ref().map_or(0, vector)
 }
