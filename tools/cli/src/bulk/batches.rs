@@ -6,15 +6,18 @@
 //! i, so a refused line still consumes its row; memory is bounded by [`AHEAD_MAX`] batches; the last
 //! batch says that it is the last, so that a thread that fails is not taken for the end of the source.
 
-use engram_client::types as v1;
-use engram_types::model::Values;
+use std::ops::Range;
+
+use engram_types::rows::{EdgeRow, MemoryRow, PackedProperties, PackedRow};
 use tokio::sync::{mpsc, oneshot};
 
+use super::items::Items;
 use super::load::{OnError, Rows};
 use crate::formats::error::{LoadError, io_error};
-use crate::formats::jsonl::{BadLine, EdgeLine, Embeddings, MemoryLine, bad};
-use crate::formats::record::{EdgeRecord, MemoryRecord, Times, edge_values, read};
-use crate::formats::records::{Kind, Plain, Record};
+use crate::formats::json_of;
+use crate::formats::jsonl::{BadLine, Embeddings, MemoryLine, bad, check_embedding};
+use crate::formats::record::{EdgeRecord, MemoryRecord, Times, read};
+use crate::formats::records::{Kind, Record, own_row};
 use crate::formats::source::Source;
 use engram_seams::Seams;
 
@@ -28,30 +31,39 @@ const EMBEDDED_ITEMS_MAX: usize = 32;
 /// Batches that are ready before they can be sent.
 pub(super) const AHEAD_MAX: usize = 2;
 
-/// What a line says.
-enum Item {
-    Memory(v1::Memory, Times),
-    Edge(v1::ImportEdge, Values, Times),
-}
-
 /// A line by itself.
 pub(super) struct Origin {
     pub line: u64,
     pub text: String,
 }
 
-/// Where the items of a batch are from: their lines, all in one text.
+/// Where the items of a batch are from: their lines, all in one buffer.
 #[derive(Default)]
 pub(super) struct Origins {
-    text: String,
-    /// Number of each line, and where it ends.
-    lines: Vec<(u64, usize)>,
+    bytes: Vec<u8>,
+    lines: Vec<Line>,
+}
+
+struct Line {
+    number: u64,
+    place: Range<usize>,
+    /// Its JSON is written only if a report needs it.
+    is_packed: bool,
 }
 
 impl Origins {
     pub fn push(&mut self, number: u64, line: &str) {
-        self.text.push_str(line);
-        self.lines.push((number, self.text.len()));
+        self.push_bytes(number, line.as_bytes(), false);
+    }
+
+    fn push_bytes(&mut self, number: u64, bytes: &[u8], is_packed: bool) {
+        let place = self.bytes.len()..self.bytes.len() + bytes.len();
+        self.bytes.extend_from_slice(bytes);
+        self.lines.push(Line {
+            number,
+            place,
+            is_packed,
+        });
     }
 
     pub fn len(&self) -> usize {
@@ -64,10 +76,16 @@ impl Origins {
 
     /// The line of an item by its position in the batch.
     pub fn get(&self, position: usize) -> Option<Origin> {
-        let (line, end) = *self.lines.get(position)?;
-        let before = position.checked_sub(1).map(|before| self.lines[before].1);
-        let text = self.text.get(before.unwrap_or(0)..end)?.to_owned();
-        Some(Origin { line, text })
+        let line = self.lines.get(position)?;
+        let bytes = &self.bytes[line.place.clone()];
+        let text = match line.is_packed {
+            true => json_of(own_row(bytes)),
+            false => String::from_utf8_lossy(bytes).into_owned(),
+        };
+        Some(Origin {
+            line: line.number,
+            text,
+        })
     }
 }
 
@@ -81,12 +99,7 @@ pub(super) struct Refused {
 /// Lines collected for one batch, and those among them that cannot be in it.
 #[derive(Default)]
 pub(super) struct Batch {
-    pub memories: Vec<v1::Memory>,
-    pub edges: Vec<v1::ImportEdge>,
-    /// One for each association.
-    pub properties: Vec<Values>,
-    /// One for each item.
-    pub times: Vec<Times>,
+    pub items: Items,
     pub origins: Origins,
     pub refused: Vec<Refused>,
     /// Nothing comes after it.
@@ -100,79 +113,63 @@ pub(super) struct Batch {
 }
 
 impl Batch {
-    fn add(&mut self, item: Item, number: u64, line: &str) {
-        match item {
-            Item::Memory(memory, times) => {
-                self.bytes += memory.embedding.len() * size_of::<f32>();
-                self.without_embedding += usize::from(memory.embedding.is_empty());
-                self.memories.push(memory);
-                self.times.push(times);
-            }
-            Item::Edge(edge, properties, times) => {
-                self.properties.push(properties);
-                self.edges.push(edge);
-                self.times.push(times);
+    /// `text` is `None` for a row that was packed without JSON.
+    pub fn add(&mut self, row: &PackedRow<'_>, times: Times, number: u64, text: Option<&str>) {
+        if let PackedRow::Memory(memory) = row {
+            self.bytes += memory.embedding.len() * size_of::<f32>();
+            self.without_embedding += usize::from(memory.embedding.is_empty());
+        }
+        let packed = self.items.push(row, times);
+        match text {
+            Some(text) => self.origins.push(number, text),
+            None => {
+                self.bytes += packed.len();
+                self.origins.push_bytes(number, packed, true);
             }
         }
-        self.origins.push(number, line);
     }
 
-    /// Moves the associations that have a reason to be rejected to `refused`.
-    pub fn refuse_edges(&mut self, code: &str, reason: impl Fn(&v1::ImportEdge) -> Option<String>) {
-        let origins = std::mem::take(&mut self.origins);
-        let edges = std::mem::take(&mut self.edges).into_iter();
-        let edges = edges.zip(std::mem::take(&mut self.properties));
-        let edges = edges.zip(std::mem::take(&mut self.times));
-        let origins = (0..).map_while(|position| origins.get(position));
-        for (((edge, properties), times), origin) in edges.zip(origins) {
-            match reason(&edge) {
-                None => self.add(
-                    Item::Edge(edge, properties, times),
-                    origin.line,
-                    &origin.text,
-                ),
-                Some(reason) => self.refused.push(Refused {
-                    origin,
-                    code: code.to_owned(),
-                    reason,
-                }),
-            }
+    /// Keeps the items whose flag is set.
+    fn keep(&mut self, flags: &[bool]) {
+        self.items.retain(flags);
+        let mut flags = flags.iter();
+        self.origins.lines.retain(|_| flags.next() == Some(&true));
+    }
+
+    /// Moves the items at these positions to `refused`, each with its reason.
+    pub fn refuse(&mut self, code: &str, reasons: impl Iterator<Item = (usize, String)>) {
+        let mut flags = vec![true; self.origins.len()];
+        for (position, reason) in reasons {
+            flags[position] = false;
+            let refused = |origin| Refused {
+                origin,
+                code: code.to_owned(),
+                reason,
+            };
+            self.refused.extend(self.origins.get(position).map(refused));
         }
+        self.keep(&flags);
         self.refused.sort_by_key(|refused| refused.origin.line);
     }
 
     /// Keeps the memories whose id is wanted, and the associations whose source is. Returns how many it dropped.
     pub fn retain(&mut self, is_wanted: impl Fn(&str) -> bool) -> u64 {
-        let all = std::mem::take(self);
-        (self.is_last, self.refused) = (all.is_last, all.refused);
-        let memories = all.memories.into_iter().zip(&all.times);
-        let memories = memories.map(|(memory, times)| Item::Memory(memory, *times));
-        let edges = all.edges.into_iter().zip(all.properties).zip(&all.times);
-        let edges = edges.map(|((edge, values), times)| Item::Edge(edge, values, *times));
-        for (position, item) in memories.chain(edges).enumerate() {
-            let home = match &item {
-                Item::Memory(memory, _) => &memory.id,
-                Item::Edge(edge, ..) => &edge.from,
-            };
-            if is_wanted(home)
-                && let Some(origin) = all.origins.get(position)
-            {
-                self.add(item, origin.line, &origin.text);
-            }
-        }
-        (all.origins.len() - self.origins.len()) as u64
+        let rows = self.items.heads().iter().map(|it| self.items.row(it));
+        let flags = Vec::from_iter(rows.map(|row| match row {
+            PackedRow::Memory(memory) => is_wanted(memory.id),
+            PackedRow::Edge(edge) => is_wanted(edge.from),
+        }));
+        self.keep(&flags);
+        (flags.len() - self.origins.len()) as u64
     }
 
-    /// Drops the associations and rejections that come after the first rejection.
+    /// Drops the items and rejections that come after the first rejection.
     pub fn stop_at_first_refusal(&mut self) {
         self.refused.truncate(1);
         if let Some(first) = self.refused.first() {
-            let lines = &self.origins.lines;
-            let before = lines.partition_point(|(line, _)| *line < first.origin.line);
-            self.origins.lines.truncate(before);
-            self.edges.truncate(before);
-            self.properties.truncate(before);
-            self.times.truncate(before);
+            let lines = self.origins.lines.iter();
+            let flags = Vec::from_iter(lines.map(|it| it.number < first.origin.line));
+            self.keep(&flags);
         }
     }
 
@@ -258,12 +255,18 @@ impl Parser {
             is_source_empty: true,
             ..Batch::default()
         };
-        while let Some(line) = records.next_record().map_err(io_error(&file))? {
+        // A dry run shows the JSON of the first accepted record.
+        let mut may_pack = false;
+        while let Some(line) = records
+            .next_record_with(may_pack)
+            .map_err(io_error(&file))?
+        {
             let row = self.next_row()?;
             if self.rows.is_some() && row.is_none() {
                 return Err(changed(file));
             }
             self.take(&mut batch, line, row);
+            may_pack |= self.rows.is_none() && !batch.origins.is_empty();
             batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
             let stops = batch.is_last;
             if (batch.is_full(self.embeds) || stops)
@@ -287,70 +290,82 @@ impl Parser {
     }
 
     fn take(&self, batch: &mut Batch, line: Record<'_>, row: Option<Vec<f32>>) {
-        let text = &*line.text;
         batch.is_source_empty = false;
-        batch.bytes += text.len();
-        let read = match line.problem {
-            None => self
-                .item(text, line.plain, row)
-                .map_err(|bad| (bad.code, bad.reason)),
-            Some(reason) => Err(("MALFORMED_LINE", reason)),
+        let text = match line.packed {
+            Some(packed) if self.accepts(&packed) => {
+                return batch.add(&packed, Times::NONE, line.number, None);
+            }
+            Some(packed) => json_of(packed).into(),
+            None => line.text,
         };
-        match read {
-            Ok(item) => batch.add(item, line.number, text),
-            Err((code, reason)) => batch.refused.push(Refused {
+        batch.bytes += text.len();
+        let add =
+            |row: &PackedRow<'_>, times: Times| batch.add(row, times, line.number, Some(&text));
+        let added = match (line.problem, self.kind) {
+            (Some(reason), _) => Err(bad("MALFORMED_LINE", reason)),
+            (None, Kind::Memories) => self.memory(&text, row, add),
+            (None, Kind::Edges) => self.edge(&text, add),
+        };
+        if let Err(BadLine { code, reason }) = added {
+            batch.refused.push(Refused {
                 origin: Origin {
                     line: line.number,
-                    text: text.to_owned(),
+                    text: text.into_owned(),
                 },
                 code: code.to_owned(),
                 reason,
-            }),
+            });
         }
     }
 
-    fn item(
-        &self,
-        text: &str,
-        plain: Option<Plain>,
-        row: Option<Vec<f32>>,
-    ) -> Result<Item, BadLine> {
-        match (self.kind, plain) {
-            (Kind::Memories, Some(Plain::Memory(line))) => self.memory(line, Times::NONE, row),
-            (Kind::Edges, Some(Plain::Edge(line, given))) => {
-                self.edge(line, edge_values(given)?, Times::NONE)
+    /// The checks that the reader of a table cannot make.
+    fn accepts(&self, row: &PackedRow<'_>) -> bool {
+        match row {
+            PackedRow::Memory(memory) => {
+                self.kind == Kind::Memories
+                    && check_embedding(&memory.embedding, self.embeddings).is_ok()
             }
-            (Kind::Memories, _) => {
-                let record: MemoryRecord = read(text)?;
-                let times = record.times();
-                self.memory(MemoryLine::try_from(record)?, times, row)
-            }
-            (Kind::Edges, _) => {
-                let record: EdgeRecord = read(text)?;
-                let times = record.times();
-                let (line, properties) = record.into_parts()?;
-                self.edge(line, properties, times)
+            PackedRow::Edge(edge) => {
+                self.kind == Kind::Edges && (!self.is_bulk || edge.properties.0.is_empty())
             }
         }
     }
 
     fn memory(
         &self,
-        line: MemoryLine,
-        times: Times,
+        text: &str,
         row: Option<Vec<f32>>,
-    ) -> Result<Item, BadLine> {
-        let memory = line.into_memory(row, self.embeddings)?;
-        let (model, actual) = (&self.model, &memory.embedding_model);
+        add: impl FnOnce(&PackedRow<'_>, Times),
+    ) -> Result<(), BadLine> {
+        let record: MemoryRecord = read(text)?;
+        let times = record.times();
+        let mut line = MemoryLine::try_from(record)?;
+        let given = std::mem::take(&mut line.properties);
+        let properties = line.check(row, self.embeddings, given)?;
+        let (model, actual) = (&self.model, &line.embedding_model);
         let differs = !model.is_empty() && !actual.is_empty() && actual != model;
-        if differs && !memory.embedding.is_empty() {
+        if differs && !line.embedding.is_empty() {
             let reason = format!("the embedding is of model {actual:?}, the space uses {model:?}");
             return Err(bad("WRONG_MODEL", reason));
         }
-        Ok(Item::Memory(memory, times))
+        let memory = MemoryRow {
+            id: &line.id,
+            content: &line.content,
+            embedding: line.embedding,
+            embedding_model: &line.embedding_model,
+            labels: line.labels.iter().map(String::as_str).collect(),
+            confidence: line.confidence,
+            expires_at_millis: line.expires_at_millis,
+            properties: PackedProperties(&properties),
+        };
+        add(&PackedRow::Memory(memory), times);
+        Ok(())
     }
 
-    fn edge(&self, line: EdgeLine, properties: Values, times: Times) -> Result<Item, BadLine> {
+    fn edge(&self, text: &str, add: impl FnOnce(&PackedRow<'_>, Times)) -> Result<(), BadLine> {
+        let record: EdgeRecord = read(text)?;
+        let times = record.times();
+        let (line, properties) = record.into_parts()?;
         let edge = line.into_edge()?;
         if self.is_bulk && !properties.is_empty() {
             return Err(bad(
@@ -358,7 +373,17 @@ impl Parser {
                 "a bulk load cannot store the properties of an association; import it without --bulk",
             ));
         }
-        Ok(Item::Edge(edge, properties, times))
+        let properties = PackedProperties::pack(&properties);
+        let edge = EdgeRow {
+            from: &edge.from,
+            to: &edge.to,
+            relation: &edge.relation,
+            weight: edge.weight,
+            confidence: edge.confidence,
+            properties: PackedProperties(&properties),
+        };
+        add(&PackedRow::Edge(edge), times);
+        Ok(())
     }
 
     fn next_row(&mut self) -> Result<Option<Vec<f32>>, LoadError> {

@@ -10,15 +10,17 @@ use engram_client::{Outcome, types as v1};
 use engram_types::model::HashSlot;
 
 use super::batches::Batch;
-use super::ends::{Ends, id_key};
+use super::ends::Ends;
 use super::fill::Stage;
-use super::load::{Findings, Input, Loaded, Loader, OnError, Rules};
+use super::load::{Findings, Input, Loaded, Loader, OnError, Rows, Rules};
 use super::rejects::Rejects;
 use crate::formats::error::LoadError;
 use crate::formats::source::Source;
 
 /// Records from which an import is loaded directly. Fewer take only seconds through the log.
 const DIRECT_RECORDS_MIN: u64 = 50_000;
+/// Memories in a direct import. The importer keeps a key of each, which takes 544 MiB for this many.
+pub(super) const DIRECT_MEMORIES_MAX: usize = 29_000_000;
 /// Attempts at a direct import whose outcome stays unknown.
 const DIRECT_ATTEMPTS_MAX: u32 = 5;
 /// Lets a node end the broken attempt, or a partition elect a leader.
@@ -41,7 +43,7 @@ impl Way {
     /// memories, as in the direct pass.
     pub(super) fn drop_loaded(&self, batch: &mut Batch, ends: &mut Ends) -> u64 {
         let Self::Only(ranges) = self else { return 0 };
-        ends.add(batch.memories.iter().map(|it| id_key(&it.id)));
+        ends.add(batch.items.memory_keys());
         batch.retain(|id| {
             let slot = u32::from(HashSlot::of(id).0);
             ranges.iter().any(|range| range.contains(&slot))
@@ -87,6 +89,12 @@ impl Loader {
         let mut pass = None;
         if self.may_go_direct(&inputs, rules, rejects) {
             pass = self.load_directly(&mut inputs, rules, rejects).await?;
+            for rows in inputs.iter_mut().filter_map(|it| it.embeddings.as_mut()) {
+                *rows = rows.reopened().map_err(|error| match pass {
+                    Some(_) => incomplete(&error.to_string()),
+                    None => error,
+                })?;
+            }
         }
         let Some(pass) = pass else {
             restart(rejects);
@@ -106,6 +114,7 @@ impl Loader {
         // The second pass does not count the ends that the first one has created.
         loaded.memories = loaded.memories - findings.ends_created + pass.findings.ends_created;
         findings.ends_created = pass.findings.ends_created;
+        findings.truncated = pass.findings.truncated;
         loaded.memories_time += pass.loaded.memories_time;
         loaded.edges_time += pass.loaded.edges_time;
         Ok((loaded, findings))
@@ -121,8 +130,13 @@ impl Loader {
         let can_rewrite_report = rejects.path().is_file() || !rejects.path().exists();
         counts.sum::<Option<u64>>() >= Some(DIRECT_RECORDS_MIN)
             && can_rewrite_report
-            && self.embeddings.dimension == 0
-            && inputs.iter().all(|it| it.embeddings.is_none())
+            && inputs
+                .iter()
+                .all(|it| it.check_dimension(self.embeddings.dimension).is_ok())
+            && !inputs
+                .iter()
+                .flat_map(|it| &it.embeddings)
+                .any(Rows::is_pipe)
             && self.on_error == OnError::Skip
             && !(rules.keep_times || rules.replace || rules.has_embedder)
     }
@@ -176,10 +190,11 @@ impl Loader {
             .await
             .map_err(declined)?;
         let sent = self.send(inputs, rules, Some(&mut load), rejects).await;
-        let (mut loaded, findings) = sent.map_err(declined)?;
+        let (mut loaded, mut findings) = sent.map_err(declined)?;
         let (started, mut stage) = (self.seams.clock.monotonic(), Stage::new(self.progress));
         let finished = load.finish(|progress| stage.show(progress)).await;
         let done = finished.map_err(|error| after_last_row(&error.code, error.to_string()))?;
+        findings.truncated = done.done;
         let time = self.seams.clock.monotonic() - started;
         match loaded.edges {
             0 => loaded.memories_time += time,
@@ -200,7 +215,12 @@ fn duplicate(input: &Input) -> Option<Input> {
     };
     Some(Input {
         memories: copy(&input.memories)?,
-        embeddings: None,
+        embeddings: input
+            .embeddings
+            .as_ref()
+            .map(Rows::reopened)
+            .transpose()
+            .ok()?,
         edges: copy(&input.edges)?,
     })
 }
@@ -241,8 +261,11 @@ fn incomplete(cause: &str) -> LoadError {
 
 #[cfg(test)]
 mod tests {
+    use engram_types::rows::{EdgeRow, MemoryRow, PackedRow};
+
     use super::*;
     use crate::bulk::ends::EndsRule;
+    use crate::bulk::items::id_key;
     use crate::formats::record::Times;
 
     #[test]
@@ -255,12 +278,11 @@ mod tests {
     #[test]
     fn the_second_pass_knows_the_memories_that_it_drops() {
         let (mut batch, mut ends) = (Batch::default(), Ends::new(EndsRule::Reject, None));
-        batch.memories.push(v1::Memory {
-            id: "a".into(),
+        let memory = MemoryRow {
+            id: "a",
             ..Default::default()
-        });
-        batch.times.push(Times::NONE);
-        batch.origins.push(1, "a");
+        };
+        batch.add(&PackedRow::Memory(memory), Times::NONE, 1, None);
         assert_eq!(Way::Only(Vec::new()).drop_loaded(&mut batch, &mut ends), 1);
         assert!(!ends.add_new(&[id_key("a")]));
         assert!(ends.add_new(&[id_key("b")]));
@@ -294,13 +316,11 @@ mod tests {
     fn the_second_pass_keeps_the_lines_of_its_records() {
         let mut batch = Batch::default();
         for (line, from) in [(1, "a"), (2, "b"), (3, "a")] {
-            batch.edges.push(v1::ImportEdge {
-                from: from.into(),
+            let edge = EdgeRow {
+                from,
                 ..Default::default()
-            });
-            batch.properties.push(Default::default());
-            batch.times.push(Times::NONE);
-            batch.origins.push(line, from);
+            };
+            batch.add(&PackedRow::Edge(edge), Times::NONE, line, None);
         }
         let slot = u32::from(HashSlot::of("b").0);
         let mut ends = Ends::new(EndsRule::Ignore, None);
@@ -308,7 +328,8 @@ mod tests {
             Way::Only(vec![0..0, slot..slot + 1]).drop_loaded(&mut batch, &mut ends),
             2
         );
-        assert_eq!((batch.edges.len(), batch.properties.len()), (1, 1));
+        let edges = batch.items.messages().edges;
+        assert_eq!(Vec::from_iter(edges.iter().map(|it| &*it.from)), ["b"]);
         assert_eq!(batch.origins.get(0).map(|it| it.line), Some(2));
     }
 }

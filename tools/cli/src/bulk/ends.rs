@@ -1,24 +1,17 @@
 //! Finds the associations of an import whose source or target memory does not exist.
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 
 use engram_client::{SpaceClient, types as v1};
 use serde::Serialize;
 
 use super::batches::Batch;
+use super::items::{IdKey, Items, Keys, id_key};
 use super::load::OnError;
 use crate::formats::error::LoadError;
 
 /// Ids that are cached as existing. Beyond this number the server is asked each time.
 const CACHED_IDS_MAX: usize = 3_500_000;
-
-/// Stands for an id in a set, in less memory.
-pub(super) type IdKey = [u8; 16];
-
-pub(super) fn id_key(id: &str) -> IdKey {
-    let hash = blake3::hash(id.as_bytes());
-    std::array::from_fn(|position| hash.as_bytes()[position])
-}
 
 /// What to do with an association that has a missing end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,7 +44,7 @@ pub(super) struct Ends {
     rule: EndsRule,
     /// `None` when the space was empty, so that `existing` is complete.
     space: Option<SpaceClient>,
-    existing: HashSet<IdKey>,
+    existing: Keys,
     missing: MissingEnds,
 }
 
@@ -61,7 +54,7 @@ impl Ends {
         Self {
             rule,
             space,
-            existing: HashSet::new(),
+            existing: Keys::default(),
             missing: MissingEnds::default(),
         }
     }
@@ -79,9 +72,14 @@ impl Ends {
         ids.iter().all(|id| self.existing.insert(*id))
     }
 
+    /// The number of memories that are known to exist.
+    pub fn known(&self) -> usize {
+        self.existing.len()
+    }
+
     /// Empty memories for the ends that are not known to exist. They count as existing from now on.
-    pub fn take_unknown(&mut self, edges: &[v1::ImportEdge]) -> Vec<v1::Memory> {
-        let unknown = self.unknown(edges);
+    pub fn take_unknown(&mut self, items: &Items) -> Vec<v1::Memory> {
+        let unknown = self.unknown(items);
         self.add(unknown.iter().map(|id| id_key(id)));
         let empty = |id| v1::Memory {
             id,
@@ -90,10 +88,16 @@ impl Ends {
         unknown.into_iter().map(empty).collect()
     }
 
-    fn unknown(&self, edges: &[v1::ImportEdge]) -> BTreeSet<String> {
-        let ends = edges.iter().flat_map(|edge| [&edge.from, &edge.to]);
-        let unknown = ends.filter(|id| !self.existing.contains(&id_key(id)));
-        unknown.cloned().collect()
+    fn unknown(&self, items: &Items) -> BTreeSet<String> {
+        let mut unknown = BTreeSet::new();
+        for head in items.heads() {
+            for (side, key) in head.ends.iter().flatten().enumerate() {
+                if !self.existing.contains(key) {
+                    unknown.extend(items.edge(head).map(|it| [it.from, it.to][side].to_owned()));
+                }
+            }
+        }
+        unknown
     }
 
     /// Applies the rule to the associations of a batch.
@@ -106,7 +110,7 @@ impl Ends {
         if self.rule == EndsRule::Ignore || self.missing.unchecked.is_some() {
             return Ok(());
         }
-        let absent = match self.absent(&batch.edges).await {
+        let absent = match self.absent(&batch.items).await {
             Ok(absent) if absent.is_empty() => return Ok(()),
             Ok(absent) => absent,
             Err(error) if self.rule == EndsRule::Reject => return Err(error.into()),
@@ -116,12 +120,18 @@ impl Ends {
                 return Ok(());
             }
         };
-        let absent_end =
-            |edge: &v1::ImportEdge| absent.get(&edge.from).or_else(|| absent.get(&edge.to));
-        for (position, edge) in batch.edges.iter().enumerate() {
-            let Some(id) = absent_end(edge) else {
-                continue;
-            };
+        let edges = batch
+            .items
+            .heads()
+            .iter()
+            .filter_map(|it| batch.items.edge(it));
+        let dangling = Vec::from_iter(edges.enumerate().filter_map(|(position, edge)| {
+            Some((
+                position,
+                absent.get(edge.from).or_else(|| absent.get(edge.to))?,
+            ))
+        }));
+        for &(position, id) in &dangling {
             self.missing.count += 1;
             self.missing.first.get_or_insert_with(|| MissingEnd {
                 file: file.to_owned(),
@@ -130,9 +140,8 @@ impl Ends {
             });
         }
         if self.rule == EndsRule::Reject {
-            batch.refuse_edges("MISSING_END", |edge| {
-                absent_end(edge).map(|id| format!("memory {id:?} does not exist"))
-            });
+            let reason = |(position, id)| (position, format!("memory {id:?} does not exist"));
+            batch.refuse("MISSING_END", dangling.into_iter().map(reason));
             if on_error == OnError::Stop {
                 batch.stop_at_first_refusal();
             }
@@ -140,11 +149,8 @@ impl Ends {
         Ok(())
     }
 
-    async fn absent(
-        &mut self,
-        edges: &[v1::ImportEdge],
-    ) -> Result<BTreeSet<String>, engram_client::Error> {
-        let unknown = self.unknown(edges);
+    async fn absent(&mut self, items: &Items) -> Result<BTreeSet<String>, engram_client::Error> {
+        let unknown = self.unknown(items);
         let Some(space) = self.space.as_ref().filter(|_| !unknown.is_empty()) else {
             return Ok(unknown);
         };

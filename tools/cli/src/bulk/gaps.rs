@@ -22,21 +22,22 @@ struct Tally {
 
 impl Gaps {
     pub(super) fn note(&mut self, file: &str, batch: &Batch) {
-        let mut add = |field, values: &mut dyn Iterator<Item = Option<f64>>| {
-            let key = (file.to_owned(), !batch.edges.is_empty(), field);
+        let mut add = |field, values: &mut dyn Iterator<Item = bool>| {
+            let key = (file.to_owned(), batch.items.has_edges(), field);
             let tally = self.fields.entry(key).or_default();
-            for (position, value) in values.enumerate() {
-                if value.is_none() && tally.missing == 0 {
+            for (position, has_value) in values.enumerate() {
+                if !has_value && tally.missing == 0 {
                     tally.first_line = batch.origins.get(position).map_or(0, |it| it.line);
                 }
-                tally.has_value |= value.is_some();
-                tally.missing += u64::from(value.is_none());
+                tally.has_value |= has_value;
+                tally.missing += u64::from(!has_value);
             }
         };
-        let memories = batch.memories.iter().map(|it| it.confidence);
-        let edges = batch.edges.iter().map(|it| it.confidence);
-        add("confidence", &mut memories.chain(edges));
-        add("weight", &mut batch.edges.iter().map(|it| it.weight));
+        let heads = batch.items.heads();
+        add("confidence", &mut heads.iter().map(|it| it.has_confidence));
+        if batch.items.has_edges() {
+            add("weight", &mut heads.iter().map(|it| it.has_weight));
+        }
     }
 
     pub fn warnings(&self) -> Vec<String> {

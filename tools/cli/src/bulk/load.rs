@@ -3,7 +3,7 @@
 //!
 //! What must hold: memory is bounded by the batches in flight and those that wait for their turn.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::io::{BufReader, Read};
 use std::path::Path;
 use std::time::Duration;
@@ -12,10 +12,11 @@ use engram_client::{BatchReport, BulkLoad, Importer, Outcome, Records, SpaceClie
 use indicatif::ProgressBar;
 
 use super::batches::{Batch, Batches, Origin, Origins, Parser, Refused};
-use super::direct::Way;
+use super::direct::{DIRECT_MEMORIES_MAX, Way};
 use super::edge_writes::{Replaced, writes};
-use super::ends::{Ends, EndsRule, IdKey, MissingEnds, id_key};
+use super::ends::{Ends, EndsRule, MissingEnds};
 use super::gaps::Gaps;
+use super::items::{IdKey, Keys};
 use super::rejects::{Reject, Rejects};
 use super::repeats::Repeats;
 use super::timed::Timed;
@@ -37,6 +38,8 @@ pub const IN_FLIGHT_DEFAULT: usize = 8;
 pub struct Rows {
     pub name: String,
     reader: NpyReader<Box<dyn Read + Send>>,
+    /// From which the rows can be read again, unless they come from a pipe.
+    source: Option<Box<Source>>,
 }
 
 /// What to load. Embeddings need memories.
@@ -120,6 +123,7 @@ impl Rows {
 
     fn new(mut source: Source) -> Result<Self, LoadError> {
         let name = source.name.clone();
+        let again = source.duplicate().map(Box::new);
         let open = || -> Result<_, NpyError> {
             let length = source.length()?;
             let bytes: Box<dyn Read + Send> = Box::new(BufReader::new(source.into_bytes()?));
@@ -128,7 +132,11 @@ impl Rows {
             Ok(reader)
         };
         match open() {
-            Ok(reader) => Ok(Self { name, reader }),
+            Ok(reader) => Ok(Self {
+                name,
+                reader,
+                source: again,
+            }),
             Err(error) => Err(LoadError::Npy { file: name, error }),
         }
     }
@@ -136,6 +144,17 @@ impl Rows {
     #[must_use]
     pub fn dimension(&self) -> usize {
         self.reader.dimension()
+    }
+
+    pub(super) fn is_pipe(&self) -> bool {
+        self.source.is_none()
+    }
+
+    /// The rows from their start. The two share a file position, so `self` must not be read afterwards.
+    pub(super) fn reopened(&self) -> Result<Self, LoadError> {
+        let source = self.source.as_ref().and_then(|it| it.duplicate());
+        let failed = || io_error(&self.name)(std::io::Error::other("it cannot be opened again"));
+        Self::new(source.ok_or_else(failed)?)
     }
 
     pub(super) fn next(&mut self) -> Result<Option<Vec<f32>>, LoadError> {
@@ -458,10 +477,11 @@ impl<'a, 'b> Run<'a, 'b> {
         if self.counts_repeats {
             self.totals.findings.repeats.note(&self.file, &batch);
         }
-        let untimed = batch.times.iter().filter(|it| **it == Times::NONE).count();
+        let heads = batch.items.heads();
+        let untimed = heads.iter().filter(|it| it.times == Times::NONE).count();
         match self.timed {
             Some(_) => self.totals.findings.untimed += untimed as u64,
-            None => self.totals.findings.dropped_times += (batch.times.len() - untimed) as u64,
+            None => self.totals.findings.dropped_times += (heads.len() - untimed) as u64,
         }
         self.bytes_read += (batch.bytes + batch.origins.len() + batch.refused.len()) as u64;
         for refused in std::mem::take(&mut batch.refused) {
@@ -475,24 +495,23 @@ impl<'a, 'b> Run<'a, 'b> {
         if batch.origins.is_empty() && self.timed.is_none() {
             return Ok(());
         }
-        let ids: Vec<IdKey> = batch
-            .memories
-            .iter()
-            .map(|memory| id_key(&memory.id))
-            .collect();
+        let ids = Vec::from_iter(batch.items.memory_keys());
         let Some(load) = &mut self.totals.bulk else {
             return self.send_to_log(batch, ids).await;
         };
         if self.stopped.is_none() {
+            let ends = &mut self.totals.ends;
             if *way != Way::Direct {
-                self.totals.ends.add(ids);
-            } else if !self.totals.ends.add_new(&ids) {
-                // The node would notice only at the end, and leave unused tables on its disk.
-                let error = std::io::Error::other("a memory comes twice");
+                ends.add(ids);
+                let messages = batch.items.messages();
+                load.send(messages.memories, messages.edges).await?;
+            } else if ends.add_new(&ids) && ends.known() <= DIRECT_MEMORIES_MAX {
+                load.send_packed(batch.items.into_packed()).await?;
+            } else {
+                // The node would notice a repeat only at the end, and leave unused tables on its disk.
+                let error = std::io::Error::other("a memory comes twice, or there are too many");
                 return Err(io_error(&self.file)(error));
             }
-            load.send_with(batch.memories, batch.edges, &batch.properties)
-                .await?;
             self.totals.stored += batch.origins.len() as u64;
             self.bar.inc(batch.origins.len() as u64);
             // The lines to come are as long as those that were. A direct import has counted them.
@@ -511,13 +530,11 @@ impl<'a, 'b> Run<'a, 'b> {
 
     async fn send_to_log(&mut self, mut batch: Batch, ids: Vec<IdKey>) -> Result<(), LoadError> {
         // Batches under way have no order among each other, and of two lines with one id the later counts.
-        let distinct: HashSet<&IdKey> = ids.iter().collect();
+        let distinct: Keys = ids.iter().copied().collect();
         let mut under_way = self.sent.iter().flat_map(|sent| &sent.ids);
         if under_way.any(|id| distinct.contains(id)) {
             self.drain().await?;
         }
-        let replaces = self.totals.replaced.is_some() && !batch.edges.is_empty();
-        let has_properties = batch.properties.iter().any(|values| !values.is_empty());
         let (records, origins) = if let Some(timed) = &mut self.timed {
             batch.is_last |= self.stopped.is_some();
             if self.has_embedder {
@@ -530,26 +547,32 @@ impl<'a, 'b> Run<'a, 'b> {
                 return Ok(());
             }
             (Records::Chunk(chunk.into()), origins)
-        } else if replaces || has_properties {
-            // An error must not lose the rejects of earlier batches.
-            self.drain().await?;
-            let replaced = self.totals.replaced.as_mut();
-            let edges =
-                writes(batch.edges, &batch.properties, replaced).map_err(io_error(&self.file))?;
-            (Records::EdgeWrites(edges), batch.origins)
-        } else if batch.edges.is_empty() {
-            (Records::Memories(batch.memories), batch.origins)
         } else {
-            (Records::Edges(batch.edges), batch.origins)
+            (self.records(&batch).await?, batch.origins)
         };
         self.sent.push_back(Sent { origins, ids });
         let reports = self.importer.send_records(records).await?;
         self.report_all(reports)
     }
 
+    async fn records(&mut self, batch: &Batch) -> Result<Records, LoadError> {
+        let messages = batch.items.messages();
+        if messages.edges.is_empty() {
+            return Ok(Records::Memories(messages.memories));
+        }
+        if self.totals.replaced.is_none() && messages.properties.iter().all(|it| it.is_empty()) {
+            return Ok(Records::Edges(messages.edges));
+        }
+        // An error must not lose the rejects of earlier batches.
+        self.drain().await?;
+        let (heads, replaced) = (batch.items.heads(), self.totals.replaced.as_mut());
+        let edges = writes(messages.edges, &messages.properties, heads, replaced);
+        edges.map(Records::EdgeWrites).map_err(io_error(&self.file))
+    }
+
     /// Restores are the writes that leave an existing memory alone, also one that has just been stored.
     async fn create_ends(&mut self, batch: &Batch) -> Result<(), LoadError> {
-        let memories = self.totals.ends.take_unknown(&batch.edges);
+        let memories = self.totals.ends.take_unknown(&batch.items);
         let Some((importer, timed)) = self.creator.as_mut().filter(|_| !memories.is_empty()) else {
             return Ok(());
         };

@@ -10,6 +10,7 @@ mod edge_writes;
 pub(super) mod ends;
 pub mod fill;
 pub(super) mod gaps;
+mod items;
 pub mod load;
 pub(super) mod rehearse;
 pub mod rejects;

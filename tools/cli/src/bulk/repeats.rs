@@ -3,18 +3,15 @@
 //! Other tools keep parallel edges apart, and number each table from 1. Here such rows merge, which
 //! their owner has to know.
 
-use std::collections::HashSet;
-
 use super::batches::Batch;
-use super::edge_writes::edge_key;
-use super::ends::{IdKey, id_key};
+use super::items::Keys;
 
 /// Distinct records that are remembered. Repeats of later ones are not counted.
 const REPEAT_KEYS_MAX: usize = 3_500_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Repeats {
-    seen: HashSet<IdKey>,
+    seen: Keys,
     pub memories: Repeated,
     pub edges: Repeated,
 }
@@ -28,12 +25,11 @@ pub(crate) struct Repeated {
 
 impl Repeats {
     pub(super) fn note(&mut self, file: &str, batch: &Batch) {
-        let repeated = match batch.edges.is_empty() {
-            true => &mut self.memories,
-            false => &mut self.edges,
+        let repeated = match batch.items.has_edges() {
+            false => &mut self.memories,
+            true => &mut self.edges,
         };
-        let memories = batch.memories.iter().map(|memory| id_key(&memory.id));
-        for (position, key) in memories.chain(batch.edges.iter().map(edge_key)).enumerate() {
+        for (position, key) in batch.items.heads().iter().map(|it| it.key).enumerate() {
             if self.seen.contains(&key) {
                 repeated.count += 1;
                 repeated.first.get_or_insert_with(|| {

@@ -50,16 +50,18 @@ impl Timed {
     /// The chunk for a batch of checked records, and the origin of each operation in it.
     pub fn chunk(&mut self, batch: Batch) -> Result<(Vec<u8>, Origins), BadLine> {
         let mut chunk = ChunkBuilder::default();
-        if !batch.memories.is_empty() {
-            for (memory, times) in batch.memories.into_iter().zip(batch.times) {
+        let messages = batch.items.messages();
+        let times = batch.items.heads().iter().map(|it| it.times);
+        if !messages.memories.is_empty() {
+            for (memory, times) in messages.memories.into_iter().zip(times) {
                 chunk.push(&self.memory(memory, times)?);
             }
             return Ok((chunk.finish(), batch.origins));
         }
         let mut closed = Vec::new();
         let origins = (0..).map_while(|position| batch.origins.get(position));
-        let edges = batch.edges.into_iter().zip(batch.properties);
-        for (((edge, properties), times), origin) in edges.zip(batch.times).zip(origins) {
+        let edges = messages.edges.into_iter().zip(messages.properties);
+        for (((edge, properties), times), origin) in edges.zip(times).zip(origins) {
             closed.extend(self.open.take_if(|open| !open.is_continued_by(&edge)));
             let (weight, confidence) = (unit(edge.weight)?, unit(edge.confidence)?);
             let open = self.open.get_or_insert(OpenEdge {

@@ -1,18 +1,19 @@
-//! The second pass over a table: rows become JSON records.
+//! The second pass over a table: rows become records.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engram_types::rows::PackedRow;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::header::Role;
-use super::jsonl::{EdgeLine, MemoryLine};
 use super::mapping::{Field, Mapping};
 use super::notation::{Amount, Notation, date};
-use super::records::{Conversion, Kind, Plain, Record};
+use super::packer::Packer;
+use super::records::{Conversion, Kind, Record, json_properties};
 use super::source::Source;
-use super::table::{Cell, Row, Table};
+use super::table::{Cell, Row, Rows, Table};
 use super::values::{self, is_missing, literal, members, shown, typed};
 
 pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
@@ -20,17 +21,82 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
     let conversion = Conversion {
         dimension,
         open: Arc::new(move || {
-            let mapping = Arc::clone(&mapping);
-            Ok(Box::new((table.rows)()?.flat_map(move |row| {
-                let (first, second) = match row.map(|row| records(&mapping, row)) {
-                    Ok((first, second)) => (Ok(first), second.map(Ok)),
-                    Err(error) => (Err(error), None),
-                };
-                std::iter::once(first).chain(second)
-            })))
+            Ok(Box::new(Converted {
+                packer: Packer::new(&mapping),
+                mapping: Arc::clone(&mapping),
+                rows: (table.rows)()?,
+                row: Row::default(),
+                reversed: None,
+                reverses_packed: false,
+            }))
         }),
     };
     Source::converted(name, rows, conversion)
+}
+
+/// One pass over the records of a table.
+pub(crate) struct Converted {
+    mapping: Arc<Mapping>,
+    rows: Rows,
+    row: Row,
+    packer: Packer,
+    /// The other direction of an undirected edge, which comes next.
+    reversed: Option<Record<'static>>,
+    /// The packer holds an undirected edge whose other direction comes next.
+    reverses_packed: bool,
+}
+
+impl Converted {
+    pub(super) fn next_record(&mut self, may_pack: bool) -> std::io::Result<Option<Record<'_>>> {
+        if self.reversed.is_some() {
+            return Ok(self.reversed.take());
+        }
+        if !(std::mem::take(&mut self.reverses_packed) && self.packer.reverse()) {
+            if !self.rows.read(&mut self.row)? {
+                return Ok(None);
+            }
+            if !may_pack || self.packer.fill(&self.mapping, &self.row).is_none() {
+                let first;
+                (first, self.reversed) = records(&self.mapping, std::mem::take(&mut self.row));
+                return Ok(Some(first));
+            }
+            self.reverses_packed = self.mapping.kind == Kind::Edges
+                && (self.mapping.is_undirected || self.row.is_undirected);
+        }
+        Ok(Some(Record {
+            number: self.row.line,
+            text: "".into(),
+            problem: None,
+            packed: Some(self.packer.record(&self.mapping)),
+        }))
+    }
+}
+
+/// The JSON of a record from a [`Packer`], for a report.
+pub(crate) fn json_of(row: PackedRow<'_>) -> String {
+    let mut draft = Draft::default();
+    let (confidence, properties) = match row {
+        PackedRow::Memory(memory) => {
+            draft.set(Role::Id, Some(memory.id));
+            draft.set(
+                Role::Content,
+                Some(memory.content).filter(|it| !it.is_empty()),
+            );
+            draft.labels = memory.labels.into_iter().map(str::to_owned).collect();
+            draft.embedding = memory.embedding;
+            (memory.confidence, memory.properties)
+        }
+        PackedRow::Edge(edge) => {
+            draft.set(Role::From, Some(edge.from));
+            draft.set(Role::To, Some(edge.to));
+            draft.set(Role::Relation, Some(edge.relation));
+            draft.set(Role::Weight, edge.weight);
+            (edge.confidence, edge.properties)
+        }
+    };
+    draft.set(Role::Confidence, confidence);
+    draft.properties = json_properties(properties).collect();
+    draft.json()
 }
 
 #[derive(Default, Serialize)]
@@ -74,7 +140,7 @@ fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'stat
         number: row.line,
         text: text.into(),
         problem,
-        plain: None,
+        packed: None,
     };
     if problem.is_some() {
         let text = if row.raw.is_empty() {
@@ -84,45 +150,14 @@ fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'stat
         };
         return (record(text, problem), None);
     }
-    let mut first = record(draft.json(), None);
-    if draft.is_undirected {
-        return (first, draft.reverse().then(|| record(draft.json(), None)));
-    }
-    first.plain = draft.into_plain(mapping.kind);
-    (first, None)
+    let first = record(draft.json(), None);
+    let has_second = draft.is_undirected && draft.reverse();
+    (first, has_second.then(|| record(draft.json(), None)))
 }
 
 impl Draft {
     fn json(&self) -> String {
         serde_json::to_string(self).unwrap_or_default()
-    }
-
-    /// `None` unless it has only texts, labels and scalar properties, which JSON carries unchanged.
-    fn into_plain(mut self, kind: Kind) -> Option<Plain> {
-        let is_scalar = |it: &Value| it.is_string() || it.is_number() || it.is_boolean();
-        if !self.embedding.is_empty() || !self.properties.values().all(is_scalar) {
-            return None;
-        }
-        let mut take = |role: Role| self.fields.remove(role.key()).map(text);
-        let plain = match kind {
-            Kind::Memories => Plain::Memory(MemoryLine {
-                id: take(Role::Id)?,
-                content: take(Role::Content).unwrap_or_default(),
-                labels: self.labels,
-                properties: self.properties,
-                ..MemoryLine::default()
-            }),
-            Kind::Edges => {
-                let line = EdgeLine {
-                    from: take(Role::From)?,
-                    to: take(Role::To)?,
-                    relation: take(Role::Relation)?,
-                    ..EdgeLine::default()
-                };
-                Plain::Edge(line, self.properties)
-            }
-        };
-        self.fields.is_empty().then_some(plain)
     }
 
     fn set(&mut self, role: Role, value: Option<impl Into<Value>>) {
@@ -230,7 +265,7 @@ fn text(value: Value) -> String {
 }
 
 /// pandas turns a column of integers with gaps into floats.
-fn id(value: Value) -> Result<String, String> {
+pub(super) fn id(value: Value) -> Result<String, String> {
     let integer = value.as_number().cloned().and_then(values::integer);
     match (integer, value) {
         (Some(integer), _) => Ok(integer.to_string()),
@@ -242,7 +277,7 @@ fn id(value: Value) -> Result<String, String> {
     }
 }
 
-fn labels(value: Value) -> Vec<String> {
+pub(super) fn labels(value: Value) -> Vec<String> {
     let list = value
         .as_str()
         .filter(|it| it.starts_with('['))
@@ -259,7 +294,7 @@ fn labels(value: Value) -> Vec<String> {
     }
 }
 
-fn embedding(value: Value) -> Result<Vec<f32>, String> {
+pub(super) fn embedding(value: Value) -> Result<Vec<f32>, String> {
     let component = |item: &Value| {
         let component = item
             .as_f64()
@@ -303,7 +338,7 @@ fn object(value: Value) -> Result<Map<String, Value>, String> {
     }
 }
 
-fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
+pub(super) fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
     let read = |text: &str| match (field.order, field.column.notation) {
         (Some(_), _) if is_missing(text) => Ok(None),
         (Some(order), _) => date(text, order).map(|it| Some(it.into())),
@@ -324,48 +359,64 @@ fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::formats::record::{EdgeRecord, edge_values, read};
+    use crate::formats::{Opened, ReadOptions, Request, open};
 
-    fn draft(roles: &[Role], property: Value) -> Draft {
-        let mut draft = Draft::default();
-        for role in roles {
-            draft.set(*role, Some(role.key()));
-        }
-        draft.properties.insert("key".to_owned(), property);
-        draft
+    #[derive(clap::Parser)]
+    struct Flags {
+        #[command(flatten)]
+        options: ReadOptions,
+    }
+
+    /// Returns how many records were packed.
+    fn assert_same_either_way(flags: &str, text: &'static str) -> usize {
+        let flags = <Flags as clap::Parser>::parse_from(format!("import {flags}").split(' '));
+        let request = Request {
+            path: std::path::Path::new("rows.csv"),
+            kind: None,
+            name: Some("Name"),
+            is_json: false,
+            is_export: false,
+            options: &flags.options,
+        };
+        let source = Source::embedded("rows.csv", text.as_bytes());
+        let Opened::Records(mut parts) = open(source, request).unwrap() else {
+            panic!("it is no diff");
+        };
+        let mut count = 0;
+        let [texts, packed] = [false, true].map(|may_pack| {
+            let (mut records, mut all) = (parts[0].0.preview().unwrap(), Vec::new());
+            while let Some(it) = records.next_record_with(may_pack).unwrap() {
+                count += usize::from(it.packed.is_some());
+                all.push((
+                    it.number,
+                    it.problem,
+                    it.packed.map_or(it.text.into_owned(), json_of),
+                ));
+            }
+            all
+        });
+        assert_eq!(packed, texts);
+        count
     }
 
     #[test]
-    fn a_plain_record_equals_its_parsed_text() {
-        let scalars = json!(["NaN \"\n", true, i64::MIN, u64::MAX, 3.0, 0.1, 1e20, 5e-324]);
-        for value in scalars.as_array().expect("is a list") {
-            let mut memory = draft(&[Role::Id, Role::Content], value.clone());
-            memory.labels.push("Label".to_owned());
-            let parsed: MemoryLine = read(&memory.json()).expect("parses");
-            let plain = memory.into_plain(Kind::Memories);
-            assert!(matches!(plain, Some(Plain::Memory(line)) if line == parsed));
-
-            let edge = draft(&[Role::From, Role::To, Role::Relation], value.clone());
-            let parsed: EdgeRecord = read(&edge.json()).expect("parses");
-            let Some(Plain::Edge(line, given)) = edge.into_plain(Kind::Edges) else {
-                panic!("{value} is not plain");
-            };
-            assert_eq!(edge_values(given).map(|it| (line, it)), parsed.into_parts());
-        }
-    }
-
-    #[test]
-    fn other_records_are_left_to_the_parser() {
-        for other in [
-            draft(&[Role::Id], Value::Null),
-            draft(&[Role::Id], json!([1])),
-            draft(&[Role::Id, Role::Updated], json!(1)),
-            draft(&[Role::Content], json!(1)),
-        ] {
-            assert!(other.into_plain(Kind::Memories).is_none());
-        }
+    fn packed_records_equal_their_json_and_invalid_ones_are_not_packed() {
+        let nodes = "id:ID(N),:LABEL,z:LONG,content,a:DOUBLE,t:STRING[],b:BOOLEAN,s\n\
+            1,A;B,-7,\"x \"\"y\"\"\",3,p;q,true,é\n\
+            2,,18446744073709551615,,5e-324,,NA,NA\n\
+            3,B,seven,,,,,\n\
+            ,A,1,,,,,\n\
+            5,B\n";
+        assert_eq!(
+            assert_same_either_way("--keep-as-property=id --relabel=B=C,D", nodes),
+            3
+        );
+        let edges =
+            "from,to,relation,weight,n\na,b,r,0.5,1\nc,c,,,\na,,r,,2\nb,c,r,1.5,3\nb,d,,,4\n";
+        assert_eq!(
+            assert_same_either_way("--undirected --column=weight=weight", edges),
+            5
+        );
     }
 }

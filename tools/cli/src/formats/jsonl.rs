@@ -12,6 +12,7 @@ use engram_types::limits;
 use engram_types::model::{
     EmbeddingError, MemoryError, MemoryId, Metric, Relation, Unit, Values, check_parts_with_values,
 };
+use engram_types::rows::PackedProperties;
 use engram_types::value::split_properties;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -109,19 +110,7 @@ impl MemoryLine {
         row: Option<Vec<f32>>,
         embeddings: Embeddings,
     ) -> Result<v1::Memory, BadLine> {
-        MemoryId::check(&self.id).map_err(|error| bad("INVALID_MEMORY_ID", error))?;
-        if let Some(row) = row {
-            if !self.embedding.is_empty() {
-                return Err(bad(
-                    "TWO_EMBEDDINGS",
-                    "the record has an embedding and a row in the .npy file; use only one",
-                ));
-            }
-            self.embedding = row;
-        }
-        check_embedding(&self.embedding, embeddings)?;
-        check_unit("confidence", self.confidence)?;
-        check_properties(&self)?;
+        self.check(row, embeddings, self.properties.clone())?;
         let mut memory = v1::Memory {
             id: self.id,
             content: self.content,
@@ -143,6 +132,34 @@ impl MemoryLine {
         Ok(memory)
     }
 
+    /// The checks of [`Self::into_memory`]. Takes in `row`, and returns the properties in packed form.
+    pub(crate) fn check(
+        &mut self,
+        row: Option<Vec<f32>>,
+        embeddings: Embeddings,
+        properties: BTreeMap<String, Value>,
+    ) -> Result<Vec<u8>, BadLine> {
+        MemoryId::check(&self.id).map_err(|error| bad("INVALID_MEMORY_ID", error))?;
+        if let Some(row) = row {
+            if !self.embedding.is_empty() {
+                return Err(bad(
+                    "TWO_EMBEDDINGS",
+                    "the record has an embedding and a row in the .npy file; use only one",
+                ));
+            }
+            self.embedding = row;
+        }
+        check_embedding(&self.embedding, embeddings)?;
+        check_unit("confidence", self.confidence)?;
+        let all = checked_values(properties)?;
+        let packed = PackedProperties::pack(&all);
+        let (properties, values) = split_properties(all);
+        let labels: BTreeSet<String> = self.labels.iter().cloned().collect();
+        check_parts_with_values(&self.content, &labels, &properties, &values)
+            .map_err(|error| bad(code_of(&error), error))?;
+        Ok(packed)
+    }
+
     /// The line that imports as this memory.
     #[must_use]
     pub fn of(memory: v1::Memory) -> Self {
@@ -159,7 +176,7 @@ impl MemoryLine {
     }
 }
 
-fn check_embedding(components: &[f32], embeddings: Embeddings) -> Result<(), BadLine> {
+pub(crate) fn check_embedding(components: &[f32], embeddings: Embeddings) -> Result<(), BadLine> {
     // A memory without an embedding is found by its id and its associations only.
     if components.is_empty() {
         return Ok(());
@@ -199,13 +216,6 @@ pub(super) fn checked_values(given: BTreeMap<String, Value>) -> Result<Values, B
         value.check(key).map_err(|error| invalid(&error))?;
     }
     Ok(values)
-}
-
-fn check_properties(memory: &MemoryLine) -> Result<(), BadLine> {
-    let (properties, values) = split_properties(checked_values(memory.properties.clone())?);
-    let labels: BTreeSet<String> = memory.labels.iter().cloned().collect();
-    check_parts_with_values(&memory.content, &labels, &properties, &values)
-        .map_err(|error| bad(code_of(&error), error))
 }
 
 /// The value as JSON; a value of a newer server that is not known here is null.

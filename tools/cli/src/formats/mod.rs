@@ -3,7 +3,8 @@
 //! A [`source::Source`] yields JSON records ([`jsonl`]), whatever its format. The reader of another
 //! format presents its file as a [`table::Table`]. A first pass over it ([`survey`]) finds what the
 //! columns hold, [`mapping`] decides what they mean, and a second pass ([`convert`]) turns the rows
-//! into records. A writer gets its rows from a [`sheet::Sheet`].
+//! into records, of which [`packer`] takes the usual ones.
+//! A writer gets its rows from a [`sheet::Sheet`].
 //!
 //! [`detect`] chooses the reader, and [`ExportFormat`] the writer.
 
@@ -22,6 +23,7 @@ mod mapping;
 mod notation;
 pub mod npy;
 mod options;
+mod packer;
 mod parquet;
 mod reading;
 pub(crate) mod record;
@@ -35,6 +37,7 @@ mod values;
 mod warnings;
 mod write;
 
+pub(crate) use convert::json_of;
 pub(crate) use delimited::csv_text;
 pub(crate) use detect::{Opened, Request, open};
 pub use options::ReadOptions;

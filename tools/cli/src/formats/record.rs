@@ -188,7 +188,7 @@ impl EdgeRecord {
 }
 
 /// The properties of an association, checked as the server would.
-pub(crate) fn edge_values(given: BTreeMap<String, serde_json::Value>) -> Result<Values, BadLine> {
+fn edge_values(given: BTreeMap<String, serde_json::Value>) -> Result<Values, BadLine> {
     let properties = checked_values(given)?;
     check_properties(&properties).map_err(|error| bad(code_of(&error), error))?;
     Ok(properties)

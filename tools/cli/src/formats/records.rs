@@ -1,14 +1,17 @@
-//! The records of a source as JSON text, whatever the format of its file.
+//! The records of a source as JSON text or packed, whatever the format of its file.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::io;
 
+use engram_client::types as v1;
+use engram_types::model::Values;
+use engram_types::rows::{BadRow, PackedProperties, PackedRow, PackedValue};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 
+use super::convert::Converted;
 use super::decode::Reader;
-use super::jsonl::{EdgeLine, MemoryLine};
 use super::lines::Lines;
 use super::record::read;
 
@@ -25,14 +28,32 @@ pub(crate) struct Record<'a> {
     /// JSON, or with a problem whatever identifies the record in the report.
     pub text: Cow<'a, str>,
     pub problem: Option<String>,
-    /// What `text` parses to, if that is known without parsing.
-    pub plain: Option<Plain>,
+    /// Takes the place of `text`, if the reader was allowed to pack. All but its embedding is checked.
+    pub packed: Option<PackedRow<'a>>,
 }
 
-/// A record without timestamps, not yet checked.
-pub(crate) enum Plain {
-    Memory(MemoryLine),
-    Edge(EdgeLine, BTreeMap<String, serde_json::Value>),
+fn own<T>(unpacked: Result<T, BadRow>) -> T {
+    unpacked.unwrap_or_else(|_| unreachable!("the importer packs only checked records"))
+}
+
+/// Unpacks a row that this process has packed.
+pub(crate) fn own_row(mut bytes: &[u8]) -> PackedRow<'_> {
+    own(PackedRow::take(&mut bytes).unwrap_or(Err(BadRow)))
+}
+
+/// The properties of such a row.
+pub(crate) fn own_values(properties: PackedProperties<'_>) -> Values {
+    own(properties.to_values())
+}
+
+/// As [`own_values`], in JSON.
+pub(crate) fn json_properties(
+    properties: PackedProperties<'_>,
+) -> impl Iterator<Item = (String, serde_json::Value)> {
+    properties.entries().map(|entry| match own(entry) {
+        (key, PackedValue::Text(text)) => (key.to_owned(), text.into()),
+        (key, PackedValue::Other(value)) => (key.to_owned(), v1::Value::from(&value).to_json()),
+    })
 }
 
 impl Record<'_> {
@@ -42,14 +63,12 @@ impl Record<'_> {
     }
 }
 
-type Converted = Box<dyn Iterator<Item = io::Result<Record<'static>>>>;
-
 /// The records of a file that is not JSON.
 #[derive(Clone)]
 pub(crate) struct Conversion {
     /// Of its first embedding; 0 if it has none, and `None` if it has a column for them but no rows.
     pub dimension: Option<u32>,
-    pub open: std::sync::Arc<dyn Fn() -> io::Result<Converted> + Send + Sync>,
+    pub open: std::sync::Arc<dyn Fn() -> io::Result<Box<Converted>> + Send + Sync>,
 }
 
 /// A label for all memories, or a relation for the associations that name none.
@@ -57,13 +76,17 @@ pub(crate) type Tag = (Kind, String);
 
 pub(crate) enum Records<'a> {
     Json(Lines<Reader<'a>>, Option<Tag>),
-    Converted(Converted),
+    Converted(Box<Converted>),
 }
 
 impl Records<'_> {
     pub fn next_record(&mut self) -> io::Result<Option<Record<'_>>> {
+        self.next_record_with(false)
+    }
+
+    pub fn next_record_with(&mut self, may_pack: bool) -> io::Result<Option<Record<'_>>> {
         let (lines, tag) = match self {
-            Self::Converted(records) => return records.next().transpose(),
+            Self::Converted(records) => return records.next_record(may_pack),
             Self::Json(lines, tag) => (lines, tag),
         };
         Ok(lines.next_line()?.map(|line| {
@@ -73,7 +96,7 @@ impl Records<'_> {
                 number: line.number,
                 text: tagged.map_or(Cow::Borrowed(text), Cow::Owned),
                 problem: line.text.err().map(|error| error.to_string()),
-                plain: None,
+                packed: None,
             }
         }))
     }

@@ -7,10 +7,10 @@ use serde_json::{Number, Value};
 
 use super::header::{Column, Type};
 use super::notation::{Amount, Date, Notation, Order, is_unconvertible};
-use super::table::{Cell, Table};
+use super::table::{Cell, Row, Table};
 use super::values::{
-    Decimal, boolean, is_code, is_direction, is_missing, is_number, literal, members, number,
-    shown, vector,
+    Decimal, boolean, components, is_code, is_direction, is_missing, is_number, literal, members,
+    number, shown,
 };
 
 /// Cells at the start of a column that may be something else before it has a date or an amount.
@@ -105,8 +105,8 @@ impl Survey {
             columns: vec![Contents::default(); table.columns.len()],
         };
         let named = table.columns.iter().rposition(|it| !it.heading.is_empty());
-        for row in (table.rows)()? {
-            let row = row?;
+        let (mut rows, mut row) = ((table.rows)()?, Row::default());
+        while rows.read(&mut row)? {
             survey.rows += 1;
             if row.problem.is_some() {
                 continue;
@@ -134,6 +134,9 @@ impl Contents {
         match cell {
             Cell::Empty | Cell::NotANumber | Cell::Bad(_) => {}
             Cell::Text(text) | Cell::Value(Value::String(text)) => {
+                if let Ok(integer) = text.parse::<i64>() {
+                    return self.add_integer(line, text, integer);
+                }
                 let mut add = |text: &str| {
                     let amount = self.add_notations(line, text, column.notation.is_some());
                     let amount = amount.filter(|_| column.notation == Some(Notation::Amount));
@@ -148,6 +151,17 @@ impl Contents {
         }
     }
 
+    /// What [`Self::add_text`] would find of the most common cell.
+    fn add_integer(&mut self, line: u64, text: &str, integer: i64) {
+        if !text.starts_with('+') {
+            self.dimension.get_or_insert(1);
+        }
+        self.values += 1;
+        self.codes += u64::from(text.starts_with(['0', '+', '-']) && is_code(text));
+        let number = integer.into();
+        self.numbers.iter_mut().for_each(|it| it.add(line, &number));
+    }
+
     /// Returns the bare number of an amount.
     fn add_notations(&mut self, line: u64, text: &str, is_chosen: bool) -> Option<String> {
         // Parsing stops once the column is evidently something else.
@@ -156,7 +170,8 @@ impl Contents {
         if !is_chosen && self.values - found.min(self.values) > found + OTHER_CELLS_TOLERATED {
             return None;
         }
-        if text.parse::<f64>().is_ok() || is_number(text) {
+        let has_digit = text.bytes().any(|it| it.is_ascii_digit());
+        if !has_digit || text.parse::<f64>().is_ok() || is_number(text) {
             return None;
         }
         if let Some(date) = Date::parse(text) {
@@ -204,14 +219,20 @@ impl Contents {
         if self.dimension.is_none()
             && text.starts_with(|it: char| it.is_ascii_digit() || "[{(-.".contains(it))
         {
-            self.dimension = vector(text).ok().map(|it| it.len()).filter(|it| *it > 0);
+            self.dimension = components(text)
+                .ok()
+                .map(|it| it.len())
+                .filter(|it| *it > 0);
         }
         self.values += 1;
         self.codes += u64::from(is_code(text));
         self.booleans += u64::from(boolean(text).is_some());
         self.directions += u64::from(is_direction(text));
         let marks = [Decimal::Point, Decimal::Comma];
-        let read = marks.map(|it| number(text, it));
+        let read = match text.starts_with(|it: char| it.is_ascii_alphabetic()) {
+            true => [None, None],
+            false => marks.map(|it| number(text, it)),
+        };
         for (at, numbers) in self.numbers.iter_mut().enumerate() {
             match &read[at] {
                 Some(number) => {

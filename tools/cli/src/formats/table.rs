@@ -36,7 +36,18 @@ pub(super) struct Row {
     pub is_undirected: bool,
 }
 
-pub(super) type Rows = Box<dyn Iterator<Item = io::Result<Row>>>;
+pub(super) trait ReadRows {
+    /// Replaces `row` by the next one, and may reuse its buffers. Returns false at the end.
+    fn read(&mut self, row: &mut Row) -> io::Result<bool>;
+}
+
+impl<I: Iterator<Item = io::Result<Row>>> ReadRows for I {
+    fn read(&mut self, row: &mut Row) -> io::Result<bool> {
+        Ok(self.next().transpose()?.map(|next| *row = next).is_some())
+    }
+}
+
+pub(super) type Rows = Box<dyn ReadRows>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {

@@ -231,6 +231,14 @@ pub(super) fn members(text: &str) -> Vec<String> {
 
 /// Reads `[1, 2]`, `1;2`, numpy's `[1 2]` and PostgreSQL's `{1,2}`.
 pub(super) fn vector(text: &str) -> Result<Vec<f32>, String> {
+    components(text).map_err(|part| match part {
+        "..." => "the vector was shortened with \"...\" when it was written".to_owned(),
+        _ => format!("the component {} is not a finite number", shown(part)),
+    })
+}
+
+/// As [`vector`]. The error is the first part that is no finite number.
+pub(super) fn components(text: &str) -> Result<Vec<f32>, &str> {
     let inner = text.trim().trim_start_matches(['[', '{', '(']);
     let inner = inner.trim_end_matches([']', '}', ')']).trim();
     let parts: Vec<&str> = match [';', ','].into_iter().find(|it| inner.contains(*it)) {
@@ -241,15 +249,12 @@ pub(super) fn vector(text: &str) -> Result<Vec<f32>, String> {
         let parsed = part
             .parse::<f32>()
             .or_else(|_| part.replace(',', ".").parse());
-        parsed
-            .ok()
-            .filter(|it| it.is_finite())
-            .ok_or_else(|| match part {
-                "..." => "the vector was shortened with \"...\" when it was written".to_owned(),
-                _ => format!("the component {} is not a finite number", shown(part)),
-            })
+        parsed.ok().filter(|it| it.is_finite())
     };
-    parts.into_iter().map(component).collect()
+    parts
+        .into_iter()
+        .map(|it| component(it).ok_or(it))
+        .collect()
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::formats::header::{Column, Role};
 use crate::formats::records::Kind;
-use crate::formats::table::{Cell, Row, Table};
+use crate::formats::table::{Cell, ReadRows, Row, Rows, Table};
 
 const NODE: [(&str, Role); 2] = [("_id", Role::Id), ("_labels", Role::Labels)];
 const EDGE: [(&str, Role); 3] = [
@@ -57,17 +57,12 @@ pub(super) fn split(table: Table, start: usize, wanted: Option<Kind>) -> Vec<Tab
             description: format!("{}, as APOC writes it", table.description),
             columns,
             rows: Box::new(move || {
-                let range = range.clone();
-                let own = move |mut row: Row| {
-                    let is_edge = row.cells.get(start).is_some_and(|it| *it != Cell::Empty);
-                    let cells = row.cells.into_iter().take(range.end);
-                    row.cells = cells.skip(range.start).collect();
-                    (is_edge == (kind == Kind::Edges)).then_some(row)
-                };
-                let rows = (whole.rows)()?;
-                Ok(Box::new(
-                    rows.filter_map(move |row| row.map(&own).transpose()),
-                ))
+                Ok(Box::new(Part {
+                    rows: (whole.rows)()?,
+                    kind,
+                    start,
+                    columns: range.clone(),
+                }))
             }),
         }
     };
@@ -76,4 +71,27 @@ pub(super) fn split(table: Table, start: usize, wanted: Option<Kind>) -> Vec<Tab
         .filter(|kind| wanted.is_none_or(|it| it == *kind))
         .map(part)
         .collect()
+}
+
+/// The rows and columns of one kind.
+struct Part {
+    rows: Rows,
+    kind: Kind,
+    /// The position of `_start`.
+    start: usize,
+    columns: Range<usize>,
+}
+
+impl ReadRows for Part {
+    fn read(&mut self, row: &mut Row) -> std::io::Result<bool> {
+        while self.rows.read(row)? {
+            let is_edge = (row.cells.get(self.start)).is_some_and(|it| *it != Cell::Empty);
+            if is_edge == (self.kind == Kind::Edges) {
+                row.cells.truncate(self.columns.end);
+                row.cells.drain(..self.columns.start);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }

@@ -3,12 +3,14 @@
 //! The `csv` crate splits the text. It accepts any quoting, does not skip padding and has no size
 //! limit, so [`Tap`] prepares and keeps its input, and each record is compared with its text.
 
+use std::borrow::Cow;
 use std::io::{self, Read};
 
 use super::dialect::{Dialect, Shape};
 use crate::formats::decode::{Reader, invalid};
 use crate::formats::lines::{LINE_BYTES_MAX, LineCounter};
 
+#[derive(Default)]
 pub(super) struct Line {
     pub number: u64,
     /// Each cell, and whether it was quoted.
@@ -50,15 +52,18 @@ impl Lines {
         }
     }
 
-    pub fn next_line(&mut self) -> io::Result<Option<Line>> {
+    /// Replaces `line` by the next one, in its buffers. Returns false at the end.
+    pub fn read(&mut self, line: &mut Line) -> io::Result<bool> {
         let start = self.reader.position().byte();
         let read = self.reader.read_record(&mut self.record);
         if !read.map_err(|error| invalid(format!("line {}: {error}", self.line_of_error())))? {
-            return Ok(None);
+            return Ok(false);
         }
         let length = (self.reader.position().byte() - start) as usize;
         let tap = self.reader.get_mut();
-        let text = String::from_utf8_lossy(&tap.passed[tap.taken..tap.taken + length]);
+        let bytes = &tap.passed[tap.taken..tap.taken + length];
+        // The strict check is several times as fast.
+        let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from);
         tap.taken += length;
         let body = text.trim_start_matches(['\r', '\n', '\u{feff}']);
         let blank = &text[..text.len() - body.len()];
@@ -67,22 +72,22 @@ impl Lines {
         self.counter.add(body.as_bytes());
         let raw = body.trim_end_matches(['\r', '\n']);
         let mut rest = raw;
-        let cells = self
-            .record
-            .iter()
-            .map(|cell| checked(cell, &mut rest, self.dialect));
-        let cells = cells.collect::<Option<_>>().ok_or_else(|| {
+        let broken = || {
             invalid(format!(
                 "line {number}: a quoted cell is not closed, or has a quotation mark that is not \
                  doubled; correct it, or use --no-quotes"
             ))
-        })?;
-        Ok(Some(Line {
-            number,
-            cells,
-            raw: raw.to_owned(),
-            ends_with_return: body.ends_with('\r'),
-        }))
+        };
+        line.cells.resize_with(self.record.len(), Default::default);
+        for (cell, (buffer, is_quoted)) in self.record.iter().zip(&mut line.cells) {
+            let text;
+            (text, *is_quoted) = checked(cell, &mut rest, self.dialect).ok_or_else(broken)?;
+            buffer.clear();
+            buffer.push_str(text);
+        }
+        raw.clone_into(&mut line.raw);
+        (line.number, line.ends_with_return) = (number, body.ends_with('\r'));
+        Ok(true)
     }
 
     fn line_of_error(&mut self) -> u64 {
@@ -96,11 +101,11 @@ impl Lines {
 }
 
 /// Takes the text of a parsed cell from `rest`; `None` if its quotes are broken.
-fn checked(cell: &str, rest: &mut &str, dialect: Dialect) -> Option<(String, bool)> {
+fn checked<'a>(cell: &'a str, rest: &mut &'a str, dialect: Dialect) -> Option<(&'a str, bool)> {
     let (found, length) = match rest.strip_prefix('"').filter(|_| dialect.has_quotes) {
-        None => ((cell.to_owned(), false), cell.len()),
+        None => ((cell, false), cell.len()),
         Some(inner) => match quoted(cell, inner) {
-            Some((text, length)) => ((text.to_owned(), true), length),
+            Some((text, length)) => ((text, true), length),
             // `"Weird Al" Yankovic`, as written by a program that never quotes.
             None => {
                 let text = rest
@@ -109,7 +114,7 @@ fn checked(cell: &str, rest: &mut &str, dialect: Dialect) -> Option<(String, boo
                 if text.matches('"').count() % 2 == 1 || text.contains("\\\"") {
                     return None;
                 }
-                ((text.to_owned(), false), text.len())
+                ((text, false), text.len())
             }
         },
     };
@@ -120,8 +125,11 @@ fn checked(cell: &str, rest: &mut &str, dialect: Dialect) -> Option<(String, boo
 /// The cell without the padding after its closing quote, and the length of its text.
 fn quoted<'a>(cell: &'a str, after_quote: &str) -> Option<(&'a str, usize)> {
     let (text, padding) = cell.split_at(cell.trim_end().len());
-    let doubled = text.replace('"', "\"\"");
-    let (inside, _) = after_quote.strip_prefix(&doubled)?.split_once('"')?;
+    let doubled = match text.contains('"') {
+        true => Cow::from(text.replace('"', "\"\"")),
+        false => Cow::from(text),
+    };
+    let (inside, _) = after_quote.strip_prefix(&*doubled)?.split_once('"')?;
     let length = doubled.len() + padding.len() + 2;
     padding
         .starts_with(inside)
@@ -155,6 +163,17 @@ struct Tap {
 }
 
 impl Tap {
+    /// How many of these bytes [`Self::filter`] would pass on without a change of state.
+    fn bytes_inside_cell(&self, bytes: &[u8]) -> usize {
+        let separator = self.dialect.separator;
+        let end = match self.state {
+            State::Plain => bytes.iter().position(|it| *it == separator || *it < b' '),
+            State::Quoted => memchr::memchr(b'"', bytes),
+            _ => Some(0),
+        };
+        end.unwrap_or(bytes.len())
+    }
+
     fn filter(&mut self, byte: u8) -> Option<u8> {
         let Dialect {
             separator,
@@ -218,10 +237,14 @@ impl Read for Tap {
             if read == 0 {
                 break;
             }
-            for byte in &buffer[..read] {
+            let mut rest = &buffer[..read];
+            while let Some((byte, after)) = rest.split_first() {
                 if let Some(byte) = self.filter(*byte) {
                     self.passed.push(byte);
                 }
+                let inside;
+                (inside, rest) = after.split_at(self.bytes_inside_cell(after));
+                self.passed.extend_from_slice(inside);
             }
         }
         let new = &self.passed[start..];

@@ -14,7 +14,7 @@ use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, Role, folded};
 use crate::formats::stored::Stored;
-use crate::formats::table::{Cell, Layout, Row, Table, check_width};
+use crate::formats::table::{Cell, Layout, ReadRows, Row, Table, check_width};
 use crate::formats::values::{literal, shown};
 
 /// One table, or two if the file has both nodes and relationships.
@@ -66,12 +66,7 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
         layout,
         description,
         columns,
-        rows: Box::new(move || {
-            let mut reader = Reader::new(&stored, dialect)?;
-            Ok(Box::new(std::iter::from_fn(move || {
-                reader.next_row().transpose()
-            })))
-        }),
+        rows: Box::new(move || Ok(Box::new(Reader::new(&stored, dialect)?))),
     })
 }
 
@@ -93,6 +88,7 @@ fn lower_case(columns: &mut [Column]) {
 
 struct Reader {
     lines: Lines,
+    line: Line,
     dialect: Dialect,
     headings: Vec<String>,
     /// The file's line ends are converted, and so are those within its cells.
@@ -102,6 +98,10 @@ struct Reader {
 }
 
 fn unpadded(cell: &str) -> &str {
+    let is_graphic = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_graphic);
+    if is_graphic(cell.as_bytes().first()) && is_graphic(cell.as_bytes().last()) {
+        return cell;
+    }
     // Fixed-width exports pad with NUL, DOS ends a file with Ctrl-Z, and `cat` leaves marks inside.
     cell.trim_matches(|it: char| it.is_whitespace() || matches!(it, '\0' | '\x1a' | '\u{feff}'))
 }
@@ -109,18 +109,19 @@ fn unpadded(cell: &str) -> &str {
 impl Reader {
     fn new(stored: &Stored, dialect: Dialect) -> io::Result<Self> {
         let mut lines = Lines::new(stored.text()?, dialect);
-        let header = match dialect.shape {
-            Shape::Header => lines.next_line()?,
-            Shape::EdgeList { .. } | Shape::Dictionaries => None,
-        };
-        let cells = header.iter().flat_map(|line| &line.cells);
+        let mut line = Line::default();
+        if dialect.shape == Shape::Header {
+            lines.read(&mut line)?;
+        }
+        let cells = line.cells.iter();
         let mut headings: Vec<String> = cells.map(|(cell, _)| unpadded(cell).to_owned()).collect();
         // Without a heading, a cell in these columns is more likely a stray separator than data.
         while headings.pop_if(|last| last.is_empty()).is_some() {}
         Ok(Self {
             lines,
             dialect,
-            has_returns: header.is_some_and(|line| line.ends_with_return),
+            has_returns: line.ends_with_return,
+            line,
             is_exported: headings
                 .iter()
                 .any(|it| folded(&Column::parse(it).name) == folded(Role::Updated.key())),
@@ -143,25 +144,19 @@ impl Reader {
         }
     }
 
-    fn next_row(&mut self) -> io::Result<Option<Row>> {
-        while let Some(line) = self.lines.next_line()? {
-            let texts = || line.cells.iter().map(|(cell, _)| unpadded(cell));
-            let is_header =
-                self.headings.len() > 1 && texts().take(self.headings.len()).eq(&self.headings);
-            // Concatenated files repeat their header.
-            if !is_header && !texts().all(str::is_empty) {
-                return Ok(Some(self.row(line)));
-            }
+    /// Moves the current line into `row`, and takes that row's buffers for the next line.
+    fn fill(&mut self, row: &mut Row) {
+        let cells = &mut row.cells;
+        cells.resize_with(self.line.cells.len(), || Cell::Empty);
+        for (at, cell) in cells.iter_mut().enumerate() {
+            let spare = match cell {
+                Cell::Text(text) => std::mem::take(text),
+                _ => String::new(),
+            };
+            let (text, is_quoted) = std::mem::replace(&mut self.line.cells[at], (spare, false));
+            *cell = self.cell(text, is_quoted);
         }
-        Ok(None)
-    }
-
-    fn row(&self, line: Line) -> Row {
-        let cells = line
-            .cells
-            .into_iter()
-            .map(|(text, is_quoted)| self.cell(text, is_quoted));
-        let mut cells: Vec<Cell> = cells.collect();
+        let line = &mut self.line;
         let width = match self.dialect.shape {
             Shape::Header => self.headings.len(),
             Shape::EdgeList { columns } => columns,
@@ -179,7 +174,7 @@ impl Reader {
             .iter()
             .rposition(|it| *it != Cell::Empty)
             .map_or(0, |last| last + 1);
-        let problem = if used > width {
+        row.problem = if used > width {
             Some(format!(
                 "the row has {used} cells, but the file has {width} columns; quote cells that \
                  contain the separator, and give each column a heading"
@@ -187,20 +182,15 @@ impl Reader {
         } else {
             (cells.len() == 1 && width > 1).then(|| "the row has no separator".to_owned())
         };
-        Row {
-            line: line.number,
-            cells,
-            raw: line.raw,
-            problem,
-            is_undirected: false,
-        }
+        row.line = line.number;
+        std::mem::swap(&mut row.raw, &mut line.raw);
     }
 
     fn cell(&self, text: String, is_quoted: bool) -> Cell {
         let text = match (self.is_exported, is_quoted || self.dialect.keeps_spaces) {
             (true, _) => unescape(&text),
-            (false, true) if !text.trim().is_empty() => text,
             (false, _) if unpadded(&text).len() == text.len() => text,
+            (false, true) if !text.trim().is_empty() => text,
             (false, _) => unpadded(&text).to_owned(),
         };
         match text.is_empty() {
@@ -208,6 +198,22 @@ impl Reader {
             false if self.has_returns && text.contains('\r') => Cell::Text(unix_lines(&text)),
             false => Cell::Text(text),
         }
+    }
+}
+
+impl ReadRows for Reader {
+    fn read(&mut self, row: &mut Row) -> io::Result<bool> {
+        while self.lines.read(&mut self.line)? {
+            let texts = || self.line.cells.iter().map(|(cell, _)| unpadded(cell));
+            let is_header =
+                self.headings.len() > 1 && texts().take(self.headings.len()).eq(&self.headings);
+            // Concatenated files repeat their header.
+            if !is_header && !texts().all(str::is_empty) {
+                self.fill(row);
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
