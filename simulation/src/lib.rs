@@ -23,6 +23,7 @@ pub mod gossip;
 pub mod history;
 #[cfg(all(test, feature = "planted"))]
 mod hunt;
+mod imports;
 pub mod invariant;
 pub mod keys;
 mod libc_seam;

@@ -12,7 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
-use crate::{detaches, documents, keys, quotas, scopes, swarm, transactions};
+use crate::{detaches, documents, imports, keys, quotas, scopes, swarm, transactions};
 
 const FAULTS: u32 = 3;
 const FAULT_EVERY: Duration = Duration::from_secs(2);
@@ -43,6 +43,11 @@ pub const ALL: &[Scenario] = &[
         name: "documents",
         bugs: &["repairs-are-not-resumed"],
         run: documents::run,
+    },
+    Scenario {
+        name: "imports",
+        bugs: &["load-forgets-", "load-keeps-", "load-merges-"],
+        run: imports::run,
     },
     Scenario {
         name: "keys",

@@ -763,7 +763,8 @@ async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress,
         std::iter::repeat_n(observed, times)
     };
     // Half of the loads stand in for an import. Any call may be a repetition, since two can run at once.
-    let mut loading = match load.id[0].is_multiple_of(2) {
+    let is_plain = load.id[0].is_multiple_of(2);
+    let mut loading = match is_plain {
         true => to.bulk_load(load.id).await?,
         false => to.direct_import(load.id, 1).await?,
     };
@@ -774,7 +775,10 @@ async fn send_load(to: SpaceClient, load: &Rows) -> Result<v1::BulkLoadProgress,
             .flat_map(|it| super::load::properties(edge(it).len()));
         let properties = Vec::from_iter(properties);
         let edges = edges.iter().flat_map(edge).collect();
-        loading.send_with(Vec::new(), edges, &properties).await?;
+        match is_plain {
+            true => loading.send(Vec::new(), edges).await?,
+            false => loading.send_with(Vec::new(), edges, &properties).await?,
+        }
     }
     for memories in load.memories.chunks(PART_ROWS) {
         let memories = memories.iter().map(memory).collect();
