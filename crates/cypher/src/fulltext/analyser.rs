@@ -85,6 +85,12 @@ impl Analyser {
         })
     }
 
+    /// The inverse of [`Self::named`].
+    #[doc(hidden)]
+    pub fn name(self) -> &'static str {
+        NAMES.iter().find(|it| it.1 == self).map_or("", |it| it.0)
+    }
+
     /// The spelling that terms have, for a text that is compared with them as it is.
     pub(super) fn normalised(self, text: &str) -> String {
         match self {

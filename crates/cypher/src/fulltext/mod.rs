@@ -3,6 +3,7 @@
 //! The caller numbers the documents, and keeps a [`TextIndex`] up to date with them.
 
 mod analyser;
+mod corpus;
 mod postings;
 mod query;
 mod search;
@@ -10,6 +11,8 @@ mod search;
 mod tests;
 
 pub use analyser::Analyser;
+pub use corpus::{Document, Searcher};
 pub use postings::TextIndex;
 pub use query::TextQuery;
-pub use search::{Document, Searcher};
+#[doc(hidden)]
+pub use {corpus::Corpus, postings::positions_by_term, search::Evaluator};

@@ -126,7 +126,9 @@ impl TextIndex {
     }
 }
 
-fn positions_by_term(analyser: Analyser, value: &Value) -> BTreeMap<String, Vec<u32>> {
+/// The terms of a string or of a list of strings.
+#[doc(hidden)]
+pub fn positions_by_term(analyser: Analyser, value: &Value) -> BTreeMap<String, Vec<u32>> {
     let items = value.as_items();
     let (mut found, mut start) = (BTreeMap::<String, Vec<u32>>::new(), 0_u32);
     for text in items.iter().filter_map(Value::as_str) {

@@ -1,15 +1,14 @@
-//! Answers a query from an index, corrected by the documents in which the reader's state differs from it.
+//! Evaluates a query on one part of the documents, in two rounds: the first counts terms, and the second scores with the
+//! counts of all parts.
 //!
-//! What must hold: a score depends on the documents alone, not on their numbers or on which of the two indexes has them.
+//! What must hold: a score depends on the documents alone, not on their numbers or on which part has them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 
-use rustc_hash::FxHashSet;
-
 use super::analyser::{Analyser, Role};
-use super::postings::TextIndex;
+use super::corpus::Corpus;
 use super::query::{Clause, Need, Piece, Test, TextQuery, Words};
 use crate::Result;
 
@@ -18,21 +17,15 @@ const B: f64 = 0.75;
 /// The nearest terms that a fuzzy term stands for.
 const FUZZY_TERMS_MAX: usize = 50;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Document {
-    Indexed(u32),
-    Added(u32),
-}
-
 /// In the order of the documents.
-type Scores = Vec<(Document, f64)>;
-type Occurrences<'a> = Vec<(Document, &'a [u32])>;
+type Scores<D> = Vec<(D, f64)>;
+type Occurrences<'a, D> = Vec<(D, &'a [u32])>;
+/// The documents that have a term in a field.
+type Frequencies = BTreeMap<(usize, String), u64>;
 
-pub struct Searcher<'a> {
-    pub index: &'a TextIndex,
-    /// The documents of `index` that do not count.
-    pub hidden: &'a FxHashSet<u32>,
-    pub added: &'a TextIndex,
+#[doc(hidden)]
+pub struct Evaluator<'a, C> {
+    pub corpus: &'a C,
     /// The names of the fields.
     pub keys: &'a [Arc<str>],
     /// For the query.
@@ -41,14 +34,117 @@ pub struct Searcher<'a> {
     pub work: &'a dyn Fn(usize) -> Result<()>,
 }
 
-impl<'a> Searcher<'a> {
-    /// All documents that match, with their scores.
-    pub fn search(&self, query: &TextQuery) -> Result<Vec<(Document, f64)>> {
-        Ok(self.group(&query.0)?.unwrap_or_default())
+impl<'a, C: Corpus> Evaluator<'a, C> {
+    /// Counts the terms whose weights the query needs.
+    pub fn frequencies(&self, query: &TextQuery) -> Result<Frequencies> {
+        let mut terms = BTreeSet::new();
+        self.weighted_terms(&query.0, &mut terms)?;
+        let counted = terms.into_iter().map(|(field, term)| {
+            let count = self.occurrences(field, &term)?.len();
+            Ok(((field, term), count as u64))
+        });
+        counted.collect()
     }
 
+    /// All documents that match. `totals` has, for each field, the documents with a term in it and their terms.
+    pub fn scores(
+        &self,
+        query: &TextQuery,
+        totals: &[(u64, u64)],
+        frequencies: &Frequencies,
+    ) -> Result<Scores<C::Document>> {
+        let scoring = Scoring {
+            part: self,
+            totals,
+            frequencies,
+        };
+        Ok(scoring.group(&query.0)?.unwrap_or_default())
+    }
+
+    fn weighted_terms(
+        &self,
+        clauses: &[Clause],
+        found: &mut BTreeSet<(usize, String)>,
+    ) -> Result<()> {
+        for clause in clauses {
+            match &clause.test {
+                Test::Group(clauses) => self.weighted_terms(clauses, found)?,
+                Test::Field(name, Words::Text(text) | Words::Phrase(text, _)) => {
+                    let terms = self.analyser.terms(text, Role::Query);
+                    for field in self.fields(name.as_deref()) {
+                        found.extend(terms.iter().map(|it| (field, it.1.clone())));
+                    }
+                }
+                Test::Field(name, Words::Fuzzy(text, edits)) => {
+                    let text = self.analyser.normalised(text);
+                    for field in self.fields(name.as_deref()) {
+                        let near = self.terms(field, "", |it| {
+                            Ok(Some(self.likeness(&text, it, *edits)?.is_some()))
+                        })?;
+                        found.extend(near.into_iter().map(|it| (field, it.to_owned())));
+                    }
+                }
+                Test::Everything | Test::Field(_, Words::Pattern(_) | Words::Range(..)) => {}
+            }
+        }
+        Ok(())
+    }
+
+    fn fields(&self, name: Option<&str>) -> Vec<usize> {
+        let is_named = |field: &usize| name.is_none_or(|it| *it == *self.keys[*field]);
+        (0..self.keys.len()).filter(is_named).collect()
+    }
+
+    /// `None` unless a fuzzy term stands for this term.
+    fn likeness(&self, text: &str, term: &str, edits: usize) -> Result<Option<f64>> {
+        (self.work)(text.len() / 64)?;
+        let [length, other] = [text, term].map(|it| it.chars().count());
+        if length.abs_diff(other) > edits {
+            return Ok(None);
+        }
+        (self.work)(length * length / 64)?;
+        let distance = strsim::osa_distance(text, term);
+        let likeness = 1.0 - distance as f64 / length.min(other) as f64;
+        Ok((distance <= edits && likeness > 0.0).then_some(likeness))
+    }
+
+    /// The terms from `first` on for which `takes` says true, until it says nothing.
+    fn terms(
+        &self,
+        field: usize,
+        first: &str,
+        takes: impl Fn(&str) -> Result<Option<bool>>,
+    ) -> Result<BTreeSet<&'a str>> {
+        let mut found = BTreeSet::new();
+        for list in self.corpus.terms(field, first) {
+            for term in list {
+                (self.work)(1)?;
+                match takes(term)? {
+                    Some(is_taken) => found.extend(is_taken.then_some(term)),
+                    None => break,
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn occurrences(&self, field: usize, term: &str) -> Result<Occurrences<'a, C::Document>> {
+        let found = self.corpus.occurrences(field, term);
+        (self.work)(1 + found.len())?;
+        Ok(found)
+    }
+}
+
+/// The second round.
+struct Scoring<'a, C> {
+    part: &'a Evaluator<'a, C>,
+    totals: &'a [(u64, u64)],
+    frequencies: &'a Frequencies,
+}
+
+impl<C: Corpus> Scoring<'_, C> {
     /// `None` if it asks for nothing but stop words.
-    fn group(&self, clauses: &[Clause]) -> Result<Option<Scores>> {
+    fn group(&self, clauses: &[Clause]) -> Result<Option<Scores<C::Document>>> {
         let (mut required, mut optional, mut excluded) = (None, None, None);
         for clause in clauses {
             let Some(mut scores) = self.test(&clause.test)? else {
@@ -79,28 +175,30 @@ impl<'a> Searcher<'a> {
         Ok(found)
     }
 
-    fn add(&self, sum: &mut Option<Scores>, scores: Scores, rule: Rule) -> Result<()> {
+    fn add(
+        &self,
+        sum: &mut Option<Scores<C::Document>>,
+        scores: Scores<C::Document>,
+        rule: Rule,
+    ) -> Result<()> {
         let merged = match sum.take() {
             Some(before) => merge(&before, &scores, rule),
             None => scores,
         };
-        (self.work)(sum.insert(merged).len())
+        (self.part.work)(sum.insert(merged).len())
     }
 
-    fn test(&self, test: &Test) -> Result<Option<Scores>> {
+    fn test(&self, test: &Test) -> Result<Option<Scores<C::Document>>> {
         let (name, words) = match test {
             Test::Group(clauses) => return self.group(clauses),
             Test::Field(name, words) => (name, words),
             Test::Everything => {
-                let indexed = self.index.lengths.keys();
-                let indexed = indexed.filter(|it| !self.hidden.contains(it));
-                let added = self.added.lengths.keys().map(|it| Document::Added(*it));
-                let all = indexed.map(|it| Document::Indexed(*it)).chain(added);
-                return Ok(Some(constant(all.collect())));
+                return Ok(Some(constant(
+                    self.part.corpus.documents().into_iter().collect(),
+                )));
             }
         };
-        let is_named = |field: &usize| name.as_ref().is_none_or(|it| *it == *self.keys[*field]);
-        let fields = Vec::from_iter((0..self.keys.len()).filter(is_named));
+        let fields = self.part.fields(name.as_deref());
         let mut sum = fields.is_empty().then(Scores::new);
         for field in fields {
             if let Some(scores) = self.words(field, words)? {
@@ -110,18 +208,18 @@ impl<'a> Searcher<'a> {
         Ok(sum)
     }
 
-    fn words(&self, field: usize, words: &Words) -> Result<Option<Scores>> {
-        let normalised = |text: &String| self.analyser.normalised(text);
+    fn words(&self, field: usize, words: &Words) -> Result<Option<Scores<C::Document>>> {
+        let normalised = |text: &String| self.part.analyser.normalised(text);
         let terms = match words {
             Words::Text(text) => {
                 let mut sum = None;
-                for (_, term) in self.analyser.terms(text, Role::Query) {
+                for (_, term) in self.part.analyser.terms(text, Role::Query) {
                     self.add(&mut sum, self.phrase(field, &[(0, term)], 0)?, either)?;
                 }
                 return Ok(sum);
             }
             Words::Phrase(text, slop) => {
-                let terms = self.analyser.terms(text, Role::Query);
+                let terms = self.part.analyser.terms(text, Role::Query);
                 let scores = (!terms.is_empty()).then(|| self.phrase(field, &terms, *slop));
                 return scores.transpose();
             }
@@ -134,8 +232,8 @@ impl<'a> Searcher<'a> {
                     Piece::Character(character) => Some(character),
                     Piece::AnyCharacter | Piece::AnyText => None,
                 }));
-                self.terms(field, &prefix, |term| {
-                    (self.work)(term.len() * pieces.len() / 64)?;
+                self.part.terms(field, &prefix, |term| {
+                    (self.part.work)(term.len() * pieces.len() / 64)?;
                     Ok((term.starts_with(&prefix)).then(|| matches_pattern(term, &pieces)))
                 })?
             }
@@ -145,7 +243,7 @@ impl<'a> Searcher<'a> {
                     Bound::Included(it) | Bound::Excluded(it) => it.as_str(),
                     Bound::Unbounded => "",
                 };
-                self.terms(field, first, |term| {
+                self.part.terms(field, first, |term| {
                     let is_below = match &high {
                         Bound::Included(it) => term <= it.as_str(),
                         Bound::Excluded(it) => term < it.as_str(),
@@ -157,7 +255,7 @@ impl<'a> Searcher<'a> {
         };
         let mut documents = BTreeSet::new();
         for term in terms {
-            documents.extend(self.occurrences(field, term)?.iter().map(|it| it.0));
+            documents.extend(self.part.occurrences(field, term)?.iter().map(|it| it.0));
         }
         Ok(Some(constant(documents)))
     }
@@ -165,7 +263,7 @@ impl<'a> Searcher<'a> {
     fn normalised_pattern(&self, pieces: &[Piece]) -> Vec<Piece> {
         let pieces = pieces.iter().flat_map(|piece| match piece {
             Piece::Character(it) => {
-                let text = self.analyser.normalised(&it.to_string());
+                let text = self.part.analyser.normalised(&it.to_string());
                 text.chars().map(Piece::Character).collect()
             }
             wildcard => vec![*wildcard],
@@ -173,53 +271,30 @@ impl<'a> Searcher<'a> {
         pieces.collect()
     }
 
-    /// The terms from `first` on for which `takes` says true, until it says nothing.
-    fn terms(
+    /// A single term is a phrase too.
+    fn phrase(
         &self,
         field: usize,
-        first: &str,
-        takes: impl Fn(&str) -> Result<Option<bool>>,
-    ) -> Result<BTreeSet<&'a str>> {
-        let mut found = BTreeSet::new();
-        for index in [self.index, self.added] {
-            let range = (Bound::Included(first), Bound::Unbounded);
-            for (term, _) in index.fields[field].terms.range::<str, _>(range) {
-                (self.work)(1)?;
-                match takes(term)? {
-                    Some(is_taken) => found.extend(is_taken.then_some(&**term)),
-                    None => break,
-                }
-            }
-        }
-        Ok(found)
-    }
-
-    fn occurrences(&self, field: usize, term: &str) -> Result<Occurrences<'a>> {
-        let of = |index: &'a TextIndex| {
-            let postings = index.fields[field].terms.get(term).into_iter();
-            let postings = postings.flat_map(|it| it.iter());
-            postings.filter(move |it| index.lengths.contains_key(&it.0))
-        };
-        let indexed = of(self.index).filter(|it| !self.hidden.contains(&it.0));
-        let indexed = indexed.map(|(number, it)| (Document::Indexed(number), it));
-        let added = of(self.added).map(|(number, it)| (Document::Added(number), it));
-        let found = Vec::from_iter(indexed.chain(added));
-        (self.work)(1 + found.len())?;
-        Ok(found)
-    }
-
-    /// A single term is a phrase too.
-    fn phrase(&self, field: usize, terms: &[(u32, String)], slop: u32) -> Result<Scores> {
+        terms: &[(u32, String)],
+        slop: u32,
+    ) -> Result<Scores<C::Document>> {
         let scorer = self.scorer(field);
         let (mut lists, mut last) = (BTreeMap::new(), BTreeMap::new());
         let mut twins = Vec::new();
         for (at, (_, term)) in terms.iter().enumerate() {
             twins.push(last.insert(term, at));
             if !lists.contains_key(term) {
-                lists.insert(term, self.occurrences(field, term)?);
+                lists.insert(term, self.part.occurrences(field, term)?);
             }
         }
-        let weights = terms.iter().map(|it| scorer.weight(lists[&it.1].len()));
+        let weights = terms.iter().map(|it| {
+            scorer.weight(
+                self.frequencies
+                    .get(&(field, it.1.clone()))
+                    .copied()
+                    .unwrap_or(0),
+            )
+        });
         let (weight, mut scores) = (weights.sum(), Scores::new());
         let rarest = lists.values().min_by_key(|it| it.len());
         for (document, positions) in rarest.into_iter().flatten() {
@@ -236,7 +311,10 @@ impl<'a> Searcher<'a> {
                 }
             };
             if count > 0 {
-                scores.push((*document, scorer.score(weight, count, *document)));
+                scores.push((
+                    *document,
+                    scorer.score(weight, count, self.part.corpus.length(*document, field)),
+                ));
             }
         }
         Ok(scores)
@@ -255,7 +333,7 @@ impl<'a> Searcher<'a> {
             .flat_map(|(offset, all)| all.iter().map(move |it| i64::from(*it) - offset));
         let (mut count, mut taken) = (0, vec![0_i64; places.len()]);
         for start in BTreeSet::from_iter(starts) {
-            (self.work)(places.len())?;
+            (self.part.work)(places.len())?;
             count += usize::from(places.iter().enumerate().all(|(at, (offset, all))| {
                 let first = (start + offset).max(twins[at].map_or(0, |it| taken[it] + 1));
                 let next = all.get(all.partition_point(|it| i64::from(*it) < first));
@@ -267,76 +345,61 @@ impl<'a> Searcher<'a> {
     }
 
     /// All terms get the weight of the most common, so that a misspelling does not outrank the word itself.
-    fn fuzzy(&self, field: usize, text: &str, edits: usize) -> Result<Scores> {
-        let length = text.chars().count();
-        let near = self.terms(field, "", |term| {
-            if term.chars().count().abs_diff(length) > edits {
-                return Ok(Some(false));
-            }
-            (self.work)(length * length / 64)?;
-            Ok(Some(strsim::osa_distance(text, term) <= edits))
-        })?;
+    fn fuzzy(&self, field: usize, text: &str, edits: usize) -> Result<Scores<C::Document>> {
         let mut variants = Vec::new();
-        for term in near {
-            let shorter = length.min(term.chars().count());
-            let likeness = 1.0 - strsim::osa_distance(text, term) as f64 / shorter as f64;
-            let found = self.occurrences(field, term)?;
-            variants.extend((likeness > 0.0 && !found.is_empty()).then_some((likeness, found)));
+        let counted = self
+            .frequencies
+            .range((field, String::new())..(field + 1, String::new()));
+        for ((_, term), frequency) in counted.filter(|it| *it.1 > 0) {
+            (self.part.work)(1)?;
+            variants.extend(
+                self.part
+                    .likeness(text, term, edits)?
+                    .map(|it| (it, term, *frequency)),
+            );
         }
         variants.sort_by(|a, b| b.0.total_cmp(&a.0));
         variants.truncate(FUZZY_TERMS_MAX);
         let scorer = self.scorer(field);
-        let weight = scorer.weight(variants.iter().map(|it| it.1.len()).max().unwrap_or(0));
+        let weight = scorer.weight(variants.iter().map(|it| it.2).max().unwrap_or(0));
         let mut sum = None;
-        for (likeness, found) in variants {
-            let scores = (found.into_iter())
-                .map(|(it, places)| (it, scorer.score(weight * likeness, places.len(), it)));
+        for (likeness, term, _) in variants {
+            let scores = self
+                .part
+                .occurrences(field, term)?
+                .into_iter()
+                .map(|(it, places)| {
+                    let length = self.part.corpus.length(it, field);
+                    (it, scorer.score(weight * likeness, places.len(), length))
+                });
             self.add(&mut sum, scores.collect(), either)?;
         }
         Ok(sum.unwrap_or_default())
     }
 
-    fn scorer(&self, field: usize) -> Scorer<'_> {
-        let [indexed, added] = [self.index, self.added].map(|it| &it.fields[field]);
-        let mut documents = indexed.documents + added.documents;
-        let mut length = indexed.length + added.length;
-        for lengths in self
-            .hidden
-            .iter()
-            .filter_map(|it| self.index.lengths.get(it))
-        {
-            documents -= u64::from(lengths[field] > 0);
-            length -= u64::from(lengths[field]);
-        }
+    fn scorer(&self, field: usize) -> Scorer {
+        let (documents, length) = self.totals.get(field).copied().unwrap_or_default();
         Scorer {
-            indexes: [self.index, self.added],
-            field,
             documents: documents as f64,
             average_length: length as f64 / documents.max(1) as f64,
         }
     }
 }
 
-struct Scorer<'a> {
-    indexes: [&'a TextIndex; 2],
-    field: usize,
+struct Scorer {
     documents: f64,
     average_length: f64,
 }
 
-impl Scorer<'_> {
+impl Scorer {
     /// Of a term that so many documents have.
-    fn weight(&self, frequency: usize) -> f64 {
+    fn weight(&self, frequency: u64) -> f64 {
         let frequency = frequency as f64;
         ((self.documents - frequency + 0.5) / (frequency + 0.5)).ln_1p()
     }
 
-    fn score(&self, weight: f64, count: usize, document: Document) -> f64 {
-        let lengths = match document {
-            Document::Indexed(number) => &self.indexes[0].lengths[&number],
-            Document::Added(number) => &self.indexes[1].lengths[&number],
-        };
-        let (count, length) = (count as f64, f64::from(lengths[self.field]));
+    fn score(&self, weight: f64, count: usize, length: u32) -> f64 {
+        let (count, length) = (count as f64, f64::from(length));
         weight * count / (count + K1 * (1.0 - B + B * length / self.average_length))
     }
 }
@@ -352,7 +415,7 @@ fn either(a: Option<f64>, b: Option<f64>) -> Option<f64> {
     both(a, b).or(a).or(b)
 }
 
-fn merge(a: &Scores, b: &Scores, rule: Rule) -> Scores {
+fn merge<D: Copy + Ord>(a: &[(D, f64)], b: &[(D, f64)], rule: Rule) -> Scores<D> {
     let (mut a, mut b) = (a.iter().peekable(), b.iter().peekable());
     let mut merged = Scores::new();
     while let Some(next) = a.peek().into_iter().chain(b.peek()).map(|it| it.0).min() {
@@ -362,7 +425,7 @@ fn merge(a: &Scores, b: &Scores, rule: Rule) -> Scores {
     merged
 }
 
-fn constant(documents: BTreeSet<Document>) -> Scores {
+fn constant<D>(documents: BTreeSet<D>) -> Scores<D> {
     documents.into_iter().map(|it| (it, 1.0)).collect()
 }
 
