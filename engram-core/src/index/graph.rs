@@ -4,6 +4,7 @@
 //! is published after everything about it was written; a link is stored after the slot it names
 //! was published; a slot is the entry point only after its links were stored.
 
+pub(super) mod fixed;
 mod saved;
 
 use std::cmp::Reverse;

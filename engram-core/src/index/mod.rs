@@ -49,6 +49,7 @@ pub(crate) use checkpoint::{PinnedIndex, Stored};
 pub(crate) use crew::gather;
 pub use crew::{Alone, Crew};
 pub use generation::{Generation, GenerationError};
+pub(crate) use graph::fixed::FixedGraph;
 pub use link::{Job, LinkedWindow};
 pub use partition::PartitionIndex;
 pub use rebuild::{RebuildError, Rebuilt, SnapshotUse};

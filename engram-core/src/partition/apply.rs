@@ -371,7 +371,10 @@ impl Partition {
         // Earlier releases would neither delete nor purge the entries.
         let batch = (applier.release >= Release::THIRD).then_some(batch);
         let states = (self.id, [&*published.state, &*last.state]);
-        let takes_notes = (published.graph.takes_notes(), published.columns.is_on());
+        let takes_notes = (
+            published.graph.takes_notes(),
+            published.columns.is_on() || published.declared.is_on(),
+        );
         (self.checkpoints).count(applier.journal.note(&run, states, takes_notes, batch));
     }
 
@@ -391,10 +394,12 @@ impl Partition {
             .graph
             .note_targets(changes.graph_targets(), sequence);
         published.columns.note(changes.subjects());
+        published.declared.note(changes.subjects());
         if let Some(loading) = &changes.load {
             published.loaded = Some(loading.record);
             published.graph.let_go();
             published.columns.discard();
+            published.declared.discard();
         }
     }
 

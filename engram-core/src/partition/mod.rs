@@ -66,6 +66,8 @@ pub use history::{
 pub(crate) use history::{loaded_changes, loaded_undo};
 #[doc(hidden)]
 pub use indexes::columns::{ColumnView, EdgeSample, Name};
+#[doc(hidden)]
+pub use indexes::declared;
 pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};
 pub use maintenance::folding::{FoldPage, FoldScan, NumberedConflict};
 pub use maintenance::purges::DeadVectors;
@@ -191,6 +193,7 @@ struct Published {
     overlay: Overlay,
     graph: GraphVersion,
     columns: ColumnIndex,
+    declared: declared::DeclaredIndexes,
     /// Copied on write while a filtered read holds it.
     attributes: Arc<Attributes>,
     /// Conflicts that the log has brought about so far.

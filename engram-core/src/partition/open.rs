@@ -465,6 +465,7 @@ impl Partition {
             state: Arc::new(state),
             graph: Default::default(),
             columns: Default::default(),
+            declared: Default::default(),
             attributes: Arc::default(),
             history: applier.history.clone(),
             conflicts: applier.conflicts,
@@ -518,6 +519,7 @@ impl Partition {
         published.attributes = indexes.attributes;
         published.graph = indexes.graph;
         published.columns = indexes.columns;
+        published.declared = indexes.declared;
         self.text = RwLock::new(indexes.text);
     }
 

@@ -88,6 +88,11 @@ fn run_one(shared: &Shared) -> bool {
     if is_starting && !shared.has_applied.load(Ordering::Relaxed) {
         return false;
     }
+    // They take turns with the linking below, for which writers may wait.
+    let maintained = all
+        .iter()
+        .filter(|(_, it)| maintain_declared(shared, it))
+        .count();
     let mut waiting: Vec<(u64, Arc<Partition>)> = all
         .into_iter()
         .map(|(_, partition)| (partition.jobs_waiting(), partition))
@@ -104,7 +109,16 @@ fn run_one(shared: &Shared) -> bool {
             link(shared, &partition, &job, windows);
         }
     }
-    slots > 0
+    slots > 0 || maintained > 0
+}
+
+/// Blocks. Returns whether the declared indexes of a partition needed any work.
+fn maintain_declared(shared: &Shared, partition: &Partition) -> bool {
+    let outcome = partition.maintain_declared(shared.seams.clock.monotonic());
+    outcome.unwrap_or_else(|error| {
+        tracing::error!(partition = %partition.id(), %error, "cannot build a declared index");
+        false
+    })
 }
 
 fn link(shared: &Shared, partition: &Partition, job: &Job, windows: u64) {

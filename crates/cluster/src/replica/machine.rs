@@ -229,6 +229,7 @@ impl DataMachine {
                     branch.retire();
                     self.reopen(branch.id())?;
                 } else {
+                    branch.discard_declared();
                     branch.discard_columns();
                 }
                 family.insert(branch.id(), is_stale);

@@ -110,7 +110,10 @@ impl Pack {
             GraphQuestion::IsCopy => GraphAnswer::IsCopy(false),
             GraphQuestion::ChangedMemories(_) => GraphAnswer::ChangedMemories(Some(Vec::new())),
             GraphQuestion::ChangedEdges(_) => GraphAnswer::ChangedEdges(Some(Vec::new())),
-            GraphQuestion::Observe(_) | GraphQuestion::Duplicates | GraphQuestion::Records(_) => {
+            GraphQuestion::Observe(_)
+            | GraphQuestion::Duplicates
+            | GraphQuestion::Records(_)
+            | GraphQuestion::Declared(_) => {
                 return Err(Error::invalid(
                     "a pack does not answer this statement; load it with engram restore first",
                 ));

@@ -46,7 +46,7 @@ struct Entry<A, T> {
     text: Vec<(MemoryHash, Option<T>)>,
     /// The notes of the arrays and their targets. `None` if there were no arrays.
     notes: Option<[Vec<MemoryHash>; 2]>,
-    /// For the change log of the columns. `None` if there were no columns.
+    /// For the change logs of the columns and the declared indexes. `None` if there were neither.
     subjects: Option<Vec<Subject>>,
 }
 
@@ -149,6 +149,10 @@ pub(super) fn replay(
         }
         for (hash, before) in entry.text {
             images.entry(hash).or_default().text.get_or_insert(before);
+        }
+        match &entry.subjects {
+            Some(subjects) => indexes.declared.note(subjects.iter().cloned()),
+            None => indexes.declared.discard(),
         }
         match entry.subjects {
             Some(subjects) => indexes.columns.note(subjects),

@@ -7,6 +7,7 @@
 //! checkpoint before its manifest is written. A checkpoint holds nothing that was purged up to its `clean_upto`.
 
 pub(super) mod cache;
+mod index;
 pub(super) mod journal;
 pub(super) mod records;
 pub(super) mod restore;
@@ -116,12 +117,17 @@ pub(super) struct Checkpoints {
     writing: Mutex<()>,
     saved: Mutex<Saved>,
     /// See [`Partition::unsaved_changes`].
-    unsaved: AtomicU64,
+    unsaved: Arc<AtomicU64>,
 }
 
 impl Checkpoints {
     pub fn count(&self, changes: u64) {
         self.unsaved.fetch_add(changes, Ordering::Relaxed);
+    }
+
+    /// For snapshots, whose readers add to the declared indexes.
+    pub fn counter(&self) -> Arc<AtomicU64> {
+        Arc::clone(&self.unsaved)
     }
 
     pub fn count_arrays(&self, arrays: &Projection) {
@@ -151,6 +157,7 @@ impl Partition {
         let published = self.published.read();
         let derived = published.attributes.resident_bytes()
             + published.graph.resident_bytes()
+            + published.declared.resident_bytes()
             + published.columns.resident_bytes();
         (derived + self.text.read().resident_bytes() + self.index.resident_bytes()) as u64
     }

@@ -3,13 +3,14 @@
 use std::io;
 use std::sync::Arc;
 
+use super::index::{RecordIndex, Saving};
 use crate::checkpoint::{Garbage, Part, Writer};
-use crate::history::Subject;
 use crate::partition::changes::IndexChanges;
-use crate::partition::indexes::attributes::{Attributes, Indexed, MemoryChange};
+use crate::partition::indexes::attributes::Attributes;
 use crate::partition::indexes::columns::ColumnIndex;
+use crate::partition::indexes::declared::DeclaredIndexes;
 use crate::partition::indexes::graph::GraphVersion;
-use crate::partition::indexes::text_index::{IndexedText, TextChange, TextIndex};
+use crate::partition::indexes::text_index::{IndexedText, TextIndex};
 use crate::partition::records::MemoryRecord;
 use crate::partition::{Partition, Published};
 use crate::storage::{Reader, StorageError};
@@ -23,6 +24,7 @@ pub struct RecordIndexes {
     pub text: TextIndex,
     pub graph: GraphVersion,
     pub columns: ColumnIndex,
+    pub(in crate::partition) declared: DeclaredIndexes,
 }
 
 impl Partition {
@@ -32,6 +34,7 @@ impl Partition {
             text: self.text.read().clone(),
             graph: published.graph.clone(),
             columns: published.columns.fork(),
+            declared: published.declared.fork(),
         }
     }
 }
@@ -48,6 +51,7 @@ impl RecordIndexes {
             text,
             graph: GraphVersion::default(),
             columns: ColumnIndex::default(),
+            declared: DeclaredIndexes::default(),
         })
     }
 
@@ -67,29 +71,37 @@ impl RecordIndexes {
         [before, after]: [Option<&MemoryRecord>; 2],
         at: Sequence,
     ) {
-        Arc::make_mut(&mut self.attributes).apply(&MemoryChange {
-            hash,
-            before: before.map(Indexed::of),
-            after: after.map(Indexed::of),
-        });
-        TextChange::between(hash, before, after).inspect(|change| self.text.apply(change));
-        self.columns.note([Subject::Memory(hash)]);
+        let indexes: [&mut dyn RecordIndex; 4] = [
+            &mut self.text,
+            &mut self.attributes,
+            &mut self.columns,
+            &mut self.declared,
+        ];
+        for index in indexes {
+            index.replace_memory(hash, [before, after]);
+        }
         if before.is_some() != after.is_some() {
             self.graph.note([hash], at);
         }
     }
 
-    /// Writes the attribute and keyword indexes, and the columns and arrays unless they are from before the last purge.
+    /// The arrays are a part of their own, which is left out if they are from before the last purge.
     pub fn save(
         &self,
         writer: &mut Writer<'_>,
         garbage: Garbage,
         last_purge: Sequence,
     ) -> io::Result<(Part, Option<Part>)> {
-        self.text.save(writer, garbage)?;
-        writer.separate()?;
-        self.attributes.save(writer)?;
-        self.columns.save(writer, last_purge)?;
+        let saving = Saving {
+            garbage,
+            last_purge,
+            attributes: &self.attributes,
+        };
+        let indexes: [&dyn RecordIndex; 4] =
+            [&self.text, &self.attributes, &self.columns, &self.declared];
+        indexes
+            .iter()
+            .try_for_each(|it| it.write(writer, &saving))?;
         let records = writer.finish(garbage)?;
         if !self.graph.has_arrays_since(last_purge) {
             return Ok((records, None));
@@ -106,6 +118,7 @@ impl RecordIndexes {
             attributes: Arc::new(Attributes::load(&mut reader)?),
             graph: GraphVersion::default(),
             columns: ColumnIndex::load(&mut reader)?,
+            declared: DeclaredIndexes::load(&mut reader)?,
         })
     }
 }

@@ -207,7 +207,7 @@ impl<'a> Restoring<'a> {
         });
         let checkpoints = Checkpoints {
             saved: saved.unwrap_or_default().into(),
-            unsaved: self.replayed.into(),
+            unsaved: Arc::new(self.replayed.into()),
             ..Checkpoints::default()
         };
         (checkpoints, self.restored)

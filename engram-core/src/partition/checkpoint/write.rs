@@ -49,7 +49,7 @@ impl Partition {
     /// the records, unless a later checkpoint succeeds.
     pub fn checkpoint(&self, files: &dyn Files) -> Result<u64, CheckpointError> {
         let _writing = self.checkpoints.writing.lock();
-        let written = self.write_checkpoint(files);
+        let written = self.without_declared_job(|| self.write_checkpoint(files));
         self.applier.lock().journal.pending = None;
         if written.is_err() && !self.has_damaged_index() {
             // It would grow for as long as checkpoints fail.
@@ -158,6 +158,7 @@ impl Partition {
         arrays: Option<&Part>,
     ) -> Result<(), CheckpointError> {
         let mut saved = RecordIndexes::load(records)?;
+        pinned.declared.hand_back(&saved.declared);
         let arrays = arrays.map(|part| pinned.graph.reload(&mut part.reader()));
         let arrays = arrays.transpose()?;
         let columns = pinned.columns.moved_to(&saved.columns);

@@ -105,6 +105,7 @@ impl Inheritance {
 
     fn note_edge(&mut self, key: &EdgeKey) {
         self.indexes.columns.note([Subject::Edge(key.clone())]);
+        self.indexes.declared.note([Subject::Edge(key.clone())]);
         self.indexes.graph.note([key.from], self.state.sequence);
         self.indexes
             .graph
@@ -161,6 +162,9 @@ impl Partition {
         // Columns that the branch has built itself share nothing with the parent.
         if !published.columns.is_on() || published.columns.is_inherited() {
             std::mem::swap(&mut published.columns, &mut indexes.columns);
+        }
+        if indexes.declared.covers(&published.declared) {
+            std::mem::swap(&mut published.declared, &mut indexes.declared);
         }
         published.note_overlay();
         Ok(())

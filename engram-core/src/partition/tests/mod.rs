@@ -8,6 +8,7 @@ mod checkpoints;
 mod codes;
 mod columns;
 mod converge;
+mod declared;
 mod device_sync;
 mod filters;
 mod history;

@@ -55,17 +55,17 @@ impl GraphView {
     }
 
     /// Whether a memory is in the view's scope. `None` without a scope, or if the memory is not stored.
-    fn is_member(&self, memory: MemoryHash) -> Option<bool> {
+    pub(super) fn is_member(&self, memory: MemoryHash) -> Option<bool> {
         let name = self.scope.as_ref()?;
         let row = self.attributes.row_of(memory)?;
         Some(self.attributes.is_in_scope(name, row))
     }
 
-    fn properties_from(&self, source: MemoryHash) -> KeyRange {
+    pub(super) fn properties_from(&self, source: MemoryHash) -> KeyRange {
         KeyRange::of_prefix(Table::EdgeProperties.key(self.view.partition, &source.0))
     }
 
-    fn keys_in(
+    pub(super) fn keys_in(
         &self,
         range: &KeyRange,
     ) -> impl Iterator<Item = Result<EdgeKey, StorageError>> + use<'_> {

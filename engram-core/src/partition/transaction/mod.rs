@@ -2,6 +2,7 @@
 
 mod changed;
 mod commit;
+mod declared;
 mod duplicates;
 mod edges;
 mod hidden;
@@ -11,6 +12,7 @@ mod records;
 mod unique;
 mod view;
 
+pub(super) use declared::Records;
 pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};

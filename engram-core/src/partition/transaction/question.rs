@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::observe::digest_of;
 use super::{Duplicate, GraphView, WholeRecord};
 use crate::partition::FoundMemory;
+use crate::partition::declared;
 use crate::partition::device_sync::is_device;
 use crate::storage::StorageError;
 use crate::transaction::{Heading, Lookup, Observation, schema_hash};
@@ -65,6 +66,8 @@ pub enum GraphQuestion {
     Targets(Vec<EdgeKey>),
     /// The records behind this one, for a pack.
     Records(Option<BackupKey>),
+    /// Since release 0.4.
+    Declared(Box<declared::Request>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -89,6 +92,7 @@ pub enum GraphAnswer {
     Targets(Vec<Option<HashSlot>>),
     /// With the last one's key, unless nothing follows it.
     Records(Vec<WholeRecord>, Option<BackupKey>),
+    Declared(declared::Answer),
 }
 
 /// What a snapshot is.
@@ -252,6 +256,9 @@ impl GraphView {
                 GraphAnswer::Targets(page(keys, |_| 0, target)?)
             }
             GraphQuestion::Records(after) => self.records(after.as_ref())?,
+            GraphQuestion::Declared(request) => {
+                GraphAnswer::Declared(self.answer_declared(request)?)
+            }
             GraphQuestion::Observe(observations) => {
                 let logged = self.logged_with_columns();
                 let digests = observations.iter().map(|it| logged.observe(it));
@@ -282,7 +289,7 @@ impl GraphView {
         lists.map(GraphAnswer::Neighbors)
     }
 
-    fn node(
+    pub(super) fn node(
         &self,
         hash: MemoryHash,
         with_embedding: bool,

@@ -7,6 +7,7 @@ use crate::checkpoint::Health;
 use crate::partition::changes::ChangeTracker;
 use crate::partition::indexes::attributes::{Attributes, Row};
 use crate::partition::indexes::columns::{ColumnView, Name, PinnedColumns, Source};
+use crate::partition::indexes::declared::PinnedDeclared;
 use crate::partition::overlay::{Overlay, OverlayView};
 use crate::partition::{Partition, PartitionView, Published};
 use crate::storage::StorageError;
@@ -23,6 +24,7 @@ pub struct GraphView {
     pinned: PinnedColumns,
     overlay_changes: usize,
     columns: OnceLock<ColumnView>,
+    pub(in crate::partition) declared: PinnedDeclared,
     pub(super) health: Health,
     pub(super) scope: Option<String>,
     pub(super) changes: Arc<ChangeTracker>,
@@ -36,11 +38,20 @@ impl Partition {
     pub fn graph_view(&self, scope: Option<String>) -> GraphView {
         self.request_columns();
         let published = self.published.read();
-        self.graph_view_of(
-            &published,
-            published.columns.pin(!self.past_states.is_past()),
-            scope,
-        )
+        let columns = published.columns.pin(!self.past_states.is_past());
+        GraphView {
+            declared: self.pin_declared(&published),
+            ..self.graph_view_of(&published, columns, scope)
+        }
+    }
+
+    /// As [`Self::graph_view`] without the columns, for the job of the declared indexes.
+    pub(in crate::partition) fn declared_view(&self, scope: Option<String>) -> GraphView {
+        let published = self.published.read();
+        GraphView {
+            declared: self.pin_declared(&published),
+            ..self.graph_view_of(&published, PinnedColumns::default(), scope)
+        }
     }
 
     /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.
@@ -60,6 +71,7 @@ impl Partition {
             pinned,
             overlay_changes: published.overlay.stats().deltas,
             columns: OnceLock::new(),
+            declared: PinnedDeclared::default(),
             health: published.health.clone(),
             scope,
             changes: Arc::clone(&self.change_tracker),
@@ -81,6 +93,7 @@ impl GraphView {
             pinned: PinnedColumns::default(),
             overlay_changes: 0,
             columns: OnceLock::new(),
+            declared: PinnedDeclared::default(),
             health: self.health.clone(),
             scope: None,
             changes: Arc::clone(&self.changes),

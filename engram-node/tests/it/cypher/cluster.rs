@@ -294,7 +294,7 @@ async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
     }
     let held = space.error("MATCH (n) RETURN size(collect(n.x))").await;
     assert_eq!(held.code, "QUERY_LIMIT");
-    // The same holds for declared indexes.
+    // A declared index may be larger than that.
     drop(open);
     space
         .run("MATCH (n) CALL (n) { SET n:Large } IN TRANSACTIONS OF 20 ROWS")
@@ -302,11 +302,9 @@ async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
     let index = "CREATE FULLTEXT INDEX whole FOR (n:Large) ON EACH [n.x]
                  OPTIONS {indexConfig: {`fulltext.analyzer`: 'keyword'}}";
     space.run(index).await;
-    let refused = space.error("CALL db.awaitIndexes()").await;
-    assert!(
-        refused.message.contains("for declared indexes"),
-        "{refused:?}"
-    );
+    space.run("CALL db.awaitIndexes()").await;
+    let all = "CALL db.index.fulltext.queryNodes('whole', '*:*') YIELD node RETURN count(*)";
+    assert_eq!(space.one(all).await, 300);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

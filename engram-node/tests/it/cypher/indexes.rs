@@ -171,6 +171,30 @@ async fn a_scope_has_its_own_indexes_and_scores() {
     node.close().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_reader_beside_a_writer_finds_what_a_scan_finds() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    fill(&space, 30).await;
+    let writer = async {
+        for k in 0..24 {
+            let change = format!(
+                "MATCH (n:Doc {{k: {k}}})-[r]->() WITH n, r, [1, 1.0 / ({k} + 2)] AS v
+                 SET n.v = v, r.v = v, n.text = 'red fox', r.text = 'hen', r.k = {k} % 9"
+            );
+            space.run(&change).await;
+        }
+    };
+    let reader = async {
+        for _ in 0..6 {
+            checked(&space.begin().await.unwrap()).await;
+        }
+    };
+    tokio::join!(Box::pin(writer), Box::pin(reader));
+    checked(&space).await;
+    node.close().await;
+}
+
 /// It has enough entries for the graph of vectors, and for the index on relationships.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_large_index_is_linked_and_follows_writes() {

@@ -27,7 +27,7 @@ const STATEMENTS: &[&str] = &[
     "CALL apoc.meta.data({sample: 20})",
     "MATCH (n:Odd) RETURN n._id",
     "CALL db.index.vector.queryNodes('near', 9, [0, 1]) YIELD node, score RETURN node.n, score",
-    "CALL db.index.fulltext.queryNodes('words', 'word2* word7') YIELD node, score RETURN node.n, score",
+    "CALL db.index.fulltext.queryNodes('words', 'word2* word7 word15~2') YIELD node, score RETURN node.n, score",
     "CALL db.index.fulltext.queryRelationships('notes', 'jump AND 2*', {limit: 9}) YIELD relationship AS r, score
      RETURN r, score",
     "CALL engram.pageRank() YIELD node, score RETURN node.n, score",

@@ -17,7 +17,7 @@ mod build;
 mod catch_up;
 mod follow;
 mod job;
-mod log;
+pub(super) mod log;
 mod names;
 mod row;
 mod samples;

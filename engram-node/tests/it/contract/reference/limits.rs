@@ -19,7 +19,7 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("MCP server", &["tools/mcp/"]),
     ("Code graph", &["tools/code/"]),
     ("Converting documents", &["tools/documents/"]),
-    ("Cypher", &["cypher/", "/api/query/"]),
+    ("Cypher", &["cypher/", "/api/query/", "/declared"]),
     ("Columns", &["/indexes/columns/"]),
     ("Packs", &["crates/pack/"]),
     ("Rust client", &["engram-client/"]),

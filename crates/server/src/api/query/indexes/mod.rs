@@ -1,19 +1,18 @@
-//! Declared indexes: on vectors, on texts, and on the properties of relationships (ADR 0052).
+//! Statements on declared indexes, which the partitions hold (ADR 0060).
 //!
 //! ```text
-//! registry     the indexes that this node holds, within its memory
-//! following    brings one up to a statement's snapshot, from the changes that the replicas list
-//! derived      its entries; `vectors` has their graph
-//! searches     the procedures that ask it, corrected by the transaction's own writes
+//! searches     the procedures, corrected by the transaction's own writes
+//! parts        asks each partition, and merges the answers
+//! language     what a partition needs of Cypher: terms, vectors and scores
+//! copies       indexes in memory for packs and for nodes of release 0.3, which hold none
 //! ```
 //!
 //! What must hold: an index only names candidates. Each is checked against the statement's snapshot before it is returned.
 
-mod derived;
-mod following;
-mod registry;
+mod copies;
+mod language;
+mod parts;
 mod searches;
-mod vectors;
 
-pub use self::registry::Indexes;
+pub use self::copies::Indexes;
 pub use self::searches::{call, signatures};

@@ -1,22 +1,24 @@
 //! What statements ask of declared indexes: `db.index.*`, and relationships by the value of a property.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::history::Subject;
-use engram_cypher::fulltext::{Analyser, Document, Searcher, TextIndex, TextQuery};
+use engram_core::partition::declared::{
+    Answer, Method, Probe, Request, Shape, Statistics, TextSearch,
+};
+use engram_cypher::fulltext::{Analyser, Evaluator, TextIndex, TextQuery};
 use engram_cypher::procedures::{Context, FieldType, Rows, Signature};
 use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, VECTOR_DIMENSION_MAX};
 use engram_cypher::store::Token;
 use engram_cypher::{Error, ErrorKind, List, Map, RelationshipId, Result, Store as _, Value};
-use rustc_hash::FxHashSet;
 
-use super::derived::{Contents, Derived, Located, Method, Shape};
-use super::following::Corrections;
-use super::vectors::needs_linking;
+use super::language::{components, method_of, shape_of, vector_method};
+use super::parts::Located;
 use crate::api::base::failure::QueryFailure;
-use crate::api::memories::cypher_values::from_stored;
+use crate::api::memories::cypher_values::to_stored;
 use crate::api::query::procedures::Settings;
 use crate::api::query::store::{EngineStore, Region};
 
@@ -31,11 +33,10 @@ const TEXTS: [&str; 2] = [
 const AWAIT_ONE: &str = "db.awaitIndex";
 const AWAIT_ALL: &str = "db.awaitIndexes";
 const AWAIT_SECONDS: i64 = 300;
-const AWAIT_LOOK_EVERY: Duration = Duration::from_millis(20);
 
 /// The graph's distances are approximate, so it names a half more candidates than are asked for, and so many.
 const SPARE_CANDIDATES: usize = 4;
-/// Hits of a full-text query that are checked at a time, at most.
+/// Candidates that are checked at a time, at most.
 const CHECKED_HITS: usize = 1_024;
 /// What a candidate takes until it is a row.
 const HIT_BYTES: usize = 192;
@@ -125,9 +126,9 @@ fn definition(
 }
 
 /// Any entry can change the hits of a search, or their scores.
-fn region_of(shape: &Shape) -> Region {
-    let (labels, keys) = (shape.labels.clone(), shape.keys.clone());
-    match shape.entity {
+fn region_of(definition: &Definition) -> Region {
+    let (labels, keys) = (definition.labels.clone(), definition.properties.clone());
+    match definition.entity {
         EntityKind::Node => Region::Indexed { labels, keys },
         EntityKind::Relationship => Region::Relationships(labels),
     }
@@ -144,41 +145,26 @@ struct Hit {
 #[derive(Default)]
 struct Overlay {
     /// The entries that do not count.
-    hidden: FxHashSet<u32>,
+    hidden: Vec<Subject>,
     /// With a value for each key of the index.
     added: Vec<(Hit, Vec<Value>)>,
 }
 
 impl Overlay {
-    fn of_snapshot(store: &EngineStore, index: &Derived, corrections: Corrections) -> Result<Self> {
-        let hidden = corrections.iter().filter_map(|it| index.number_of(&it.0));
-        let hidden = hidden.collect();
-        let (subjects, values): (Vec<_>, Vec<_>) = (corrections.into_iter())
-            .filter_map(|(subject, values)| Some((subject, values?)))
-            .unzip();
-        let added = hits(store, &subjects)?.into_iter().zip(values);
-        let added = added.filter_map(|(hit, values)| {
-            Some((hit?, values.into_iter().map(from_stored).collect()))
-        });
-        let added = added.collect();
-        Ok(Self { hidden, added })
-    }
-
-    fn of_transaction(
+    fn of(
         store: &EngineStore,
-        (index, shape, corrections): (&Derived, &Shape, Corrections),
+        definition: &Definition,
         context: &mut Context<'_, '_>,
     ) -> Result<Self> {
-        let mut overlay = Self::of_snapshot(store, index, corrections)?;
-        overlay.added.retain(|it| !context.is_written(&it.0.entity));
+        let mut overlay = Self::default();
         let tokens = |names: &[Arc<str>]| -> Result<Vec<Token>> {
             names.iter().map(|it| store.token(it)).collect()
         };
-        let (labels, keys) = (tokens(&shape.labels)?, tokens(&shape.keys)?);
-        for written in context.written(shape.entity, &labels)? {
+        let (labels, keys) = (tokens(&definition.labels)?, tokens(&definition.properties)?);
+        for written in context.written(definition.entity, &labels)? {
             let located = (!written.is_created).then(|| store.locate(&written.entity));
             let located = located.transpose()?;
-            (overlay.hidden).extend(located.as_ref().and_then(|it| index.number_of(it)));
+            (overlay.hidden).extend(located.as_ref().map(|it| it.1.clone()));
             if written.has_label {
                 let values = keys
                     .iter()
@@ -203,9 +189,38 @@ fn hits(store: &EngineStore, subjects: &[Located]) -> Result<Vec<Option<Hit>>> {
     Ok(hits.collect())
 }
 
-fn indexed_hits(store: &EngineStore, index: &Derived, numbers: &[u32]) -> Result<Vec<Option<Hit>>> {
-    let subjects = numbers.iter().map(|it| index.subject(*it).clone());
-    hits(store, &Vec::from_iter(subjects))
+/// At least the best `wanted` of the entries that the snapshot shows, with the scores of the index.
+fn best_shown(
+    store: &EngineStore,
+    mut request: Request,
+    wanted: usize,
+    context: &mut Context<'_, '_>,
+) -> Result<Vec<(Hit, f64)>> {
+    let (mut shown, mut passed) = (Vec::new(), BTreeSet::new());
+    request.limit = wanted;
+    // Candidates that have expired or lost an end are passed over, and twice as many asked for.
+    while shown.len() < wanted {
+        let mut candidates = store.candidates(&request, &|units| context.work(units))?;
+        let is_all = candidates.len() < request.limit;
+        candidates.retain(|it| !passed.contains(&it.1));
+        for chunk in candidates.chunks(CHECKED_HITS) {
+            context.charge(chunk.len() * HIT_BYTES)?;
+            context.work(chunk.len())?;
+            let found = hits(store, &Vec::from_iter(chunk.iter().map(|it| it.1.clone())))?;
+            shown.extend(
+                found
+                    .into_iter()
+                    .zip(chunk)
+                    .filter_map(|(hit, it)| Some((hit?, it.0))),
+            );
+        }
+        if is_all {
+            break;
+        }
+        passed.extend(candidates.into_iter().map(|it| it.1));
+        request.limit = request.limit.saturating_mul(2);
+    }
+    Ok(shown)
 }
 
 /// The best first, and equal scores in the order of their keys.
@@ -247,8 +262,10 @@ fn nearest(
         );
         return Err(invalid(procedure, &why));
     }
-    let shape = Shape::of(&definition, Method::Vectors(settings, dimension));
-    store.observe_search(|| region_of(&shape));
+    let method = vector_method(settings, dimension);
+    let probe = Probe::Nearest(components(method, &arguments[2]).ok_or_else(wrong)?);
+    let shape = shape_of(&definition, store.scope(), Method::Vectors(method));
+    store.observe_search(|| region_of(&definition));
     let key = store.token(&shape.keys[0])?;
     let score = |value: &Value| {
         let other = value
@@ -257,50 +274,37 @@ fn nearest(
             .filter(|it| it.len() == dimension)?;
         settings.similarity.of(query.iter().copied().zip(other))
     };
-    store.with_index(&shape, |index, corrections| {
-        let Contents::Vectors(vectors) = &index.contents else {
-            return Err(store.unfit());
+    let overlay = Overlay::of(store, &definition, context)?;
+    let wanted = limit
+        .saturating_add(limit / 2)
+        .saturating_add(SPARE_CANDIDATES);
+    let found = best_shown(
+        store,
+        store.index_request(shape, overlay.hidden, probe),
+        wanted,
+        context,
+    )?;
+    store.prefetch(found.iter().map(|it| &it.0.entity))?;
+    let mut scored = Vec::new();
+    for (hit, _) in found {
+        context.work(dimension)?;
+        let value = context.property(&hit.entity, key)?;
+        scored.extend(score(&value).map(|it| (hit, it)));
+    }
+    for (hit, values) in overlay.added {
+        context.work(dimension)?;
+        scored.extend(score(&values[0]).map(|it| (hit, it)));
+    }
+    // Of equal vectors the newest comes first, as far as ids tell.
+    let named = scored.into_iter().map(|(Hit { entity, .. }, score)| {
+        let id = match entity {
+            Value::Node(node) => context.graph().element_id(node),
+            Value::Relationship(it) => context.graph().relationship_element_id(it),
+            _ => Err(store.unfit()),
         };
-        let components = vectors.components(&arguments[2]).ok_or_else(wrong)?;
-        let overlay = Overlay::of_transaction(store, (index, &shape, corrections), context)?;
-        let (mut scored, mut passed) = (Vec::new(), overlay.hidden);
-        let wanted = limit
-            .saturating_add(limit / 2)
-            .saturating_add(SPARE_CANDIDATES);
-        // Candidates that have expired or lost an end are passed over, and twice as many asked for.
-        let mut asked = wanted;
-        while scored.len() < wanted {
-            let numbers = vectors.nearest(&components, asked, |it| !passed.contains(&it));
-            context.charge(numbers.len() * HIT_BYTES)?;
-            let found = indexed_hits(store, index, &numbers)?.into_iter().flatten();
-            let found = Vec::from_iter(found);
-            store.prefetch(found.iter().map(|it| &it.entity))?;
-            for hit in found {
-                context.work(dimension)?;
-                let value = context.property(&hit.entity, key)?;
-                scored.extend(score(&value).map(|it| (hit, it)));
-            }
-            if numbers.len() < asked {
-                break;
-            }
-            passed.extend(numbers);
-            asked = asked.saturating_mul(2);
-        }
-        for (hit, values) in overlay.added {
-            context.work(dimension)?;
-            scored.extend(score(&values[0]).map(|it| (hit, it)));
-        }
-        // Of equal vectors the newest comes first, as far as ids tell.
-        let named = scored.into_iter().map(|(Hit { entity, .. }, score)| {
-            let id = match entity {
-                Value::Node(node) => context.graph().element_id(node),
-                Value::Relationship(it) => context.graph().relationship_element_id(it),
-                _ => Err(store.unfit()),
-            };
-            Ok((score, Reverse(id?), entity))
-        });
-        Ok(ranked(named.collect::<Result<_>>()?, 0, limit))
-    })
+        Ok((score, Reverse(id?), entity))
+    });
+    Ok(ranked(named.collect::<Result<_>>()?, 0, limit))
 }
 
 fn matching(
@@ -311,7 +315,8 @@ fn matching(
 ) -> Result<Rows> {
     let kind = (DefinitionKind::FullTextIndex, "full-text");
     let definition = definition((procedure, TEXTS), kind, &arguments[0], context)?;
-    let query = TextQuery::parse(arguments[1].as_str().unwrap_or_default())?;
+    let text = arguments[1].as_str().unwrap_or_default();
+    let query = TextQuery::parse(text)?;
     let options = Settings::new(procedure, &arguments[2]);
     options.allow(&["skip", "limit", "analyzer"])?;
     let count = |key| options.get(key, "0 or more", |it| usize::try_from(it.as_int()?).ok());
@@ -324,71 +329,58 @@ fn matching(
         it.as_str().map(Analyser::named)
     })?;
     let of_query = of_query.transpose()?.unwrap_or(analyser);
-    let shape = Shape::of(&definition, Method::Texts(analyser));
-    store.observe_search(|| region_of(&shape));
-    store.with_index(&shape, |index, corrections| {
-        let Contents::Texts(texts) = &index.contents else {
+    let shape = shape_of(
+        &definition,
+        store.scope(),
+        Method::Texts(analyser.name().to_owned()),
+    );
+    store.observe_search(|| region_of(&definition));
+    let overlay = Overlay::of(store, &definition, context)?;
+    let (mut added, mut own) = (TextIndex::new(analyser, shape.keys.len()), Vec::new());
+    for (number, (hit, values)) in (0..).zip(overlay.added) {
+        let bytes = added.bytes();
+        added.insert(number, &values);
+        context.charge(added.bytes() - bytes)?;
+        context.work(1 + (added.bytes() - bytes) / 64)?;
+        own.push(Some(hit));
+    }
+    // What the transaction has written counts as one more partition.
+    let work = |units| context.work(units);
+    let written = Evaluator {
+        corpus: &added,
+        keys: &definition.properties,
+        analyser: of_query,
+        work: &work,
+    };
+    let mut statistics = Statistics {
+        totals: added.totals(),
+        frequencies: written.frequencies(&query)?,
+    };
+    let search = TextSearch {
+        query: text.to_owned(),
+        analyser: of_query.name().to_owned(),
+    };
+    let mut request = store.index_request(shape, overlay.hidden, Probe::Statistics(search.clone()));
+    for (_, answer) in store.ask_indexes(&request, &work)? {
+        let Answer::Statistics(of_part) = answer else {
             return Err(store.unfit());
         };
-        let overlay = Overlay::of_transaction(store, (index, &shape, corrections), context)?;
-        let (mut added, mut own) = (TextIndex::new(analyser, shape.keys.len()), Vec::new());
-        for (number, (hit, values)) in (0..).zip(overlay.added) {
-            let bytes = added.bytes();
-            added.insert(number, &values);
-            context.charge(added.bytes() - bytes)?;
-            context.work(1 + (added.bytes() - bytes) / 64)?;
-            own.push(Some(hit));
-        }
-        let searcher = Searcher {
-            index: texts,
-            hidden: &overlay.hidden,
-            added: &added,
-            keys: &shape.keys,
-            analyser: of_query,
-            work: &|units| context.work(units),
-        };
-        let (mut scored, mut indexed) = (Vec::new(), Vec::new());
-        for (document, score) in searcher.search(&query)? {
-            match document {
-                Document::Indexed(number) => indexed.push((number, score)),
-                Document::Added(at) => scored.extend(own[at as usize].take().map(|it| (it, score))),
-            }
-        }
-        let wanted = skip.saturating_add(limit);
-        scored.extend(best_shown(store, (index, indexed), wanted, context)?);
-        let scored = (scored.into_iter()).map(|(hit, score)| (score, hit.subject, hit.entity));
-        Ok(ranked(scored.collect(), skip, limit))
-    })
-}
-
-/// At least the best `wanted` of those entries that the snapshot shows.
-fn best_shown(
-    store: &EngineStore,
-    (index, mut scores): (&Derived, Vec<(u32, f64)>),
-    wanted: usize,
-    context: &mut Context<'_, '_>,
-) -> Result<Vec<(Hit, f64)>> {
-    let order = |a: &(u32, f64), b: &(u32, f64)| {
-        let subject = |number| &index.subject(number).1;
-        (b.1.total_cmp(&a.1)).then_with(|| subject(a.0).cmp(subject(b.0)))
-    };
-    let (mut shown, mut rest, mut next) = (Vec::new(), &mut scores[..], wanted);
-    while shown.len() < wanted && !rest.is_empty() {
-        if next < rest.len() {
-            rest.select_nth_unstable_by(next, order);
-        }
-        let best;
-        (best, rest) = rest.split_at_mut(next.min(rest.len()));
-        for best in best.chunks(CHECKED_HITS) {
-            context.charge(best.len() * HIT_BYTES)?;
-            context.work(best.len())?;
-            let numbers = Vec::from_iter(best.iter().map(|it| it.0));
-            let found = indexed_hits(store, index, &numbers)?.into_iter().zip(best);
-            shown.extend(found.filter_map(|(hit, (_, score))| Some((hit?, *score))));
-        }
-        next = next.saturating_mul(2);
+        statistics.add(of_part);
     }
-    Ok(shown)
+    let scores = written
+        .scores(&query, &statistics.totals, &statistics.frequencies)?
+        .into_iter();
+    let mut scored =
+        Vec::from_iter(scores.filter_map(|(at, score)| Some((own[at as usize].take()?, score))));
+    request.probe = Probe::Matching(search, statistics);
+    scored.extend(best_shown(
+        store,
+        request,
+        skip.saturating_add(limit),
+        context,
+    )?);
+    let scored = (scored.into_iter()).map(|(hit, score)| (score, hit.subject, hit.entity));
+    Ok(ranked(scored.collect(), skip, limit))
 }
 
 fn await_indexes(
@@ -409,64 +401,44 @@ fn await_indexes(
         let why = || format!("there is no index {}; SHOW INDEXES lists all", arguments[0]);
         definitions = std::slice::from_ref(found.ok_or_else(|| invalid(procedure, &why()))?);
     }
+    let in_time = |_| match clock.monotonic() < end {
+        true => Ok(()),
+        false => Err(store.link.fail(QueryFailure::Timeout)),
+    };
     for definition in definitions {
-        let method = match definition.kind {
-            DefinitionKind::FullTextIndex => Some(Method::Texts(definition.analyser()?)),
-            DefinitionKind::VectorIndex => {
-                let settings = definition.vector_settings()?;
-                (settings.dimension).map(|it| Method::Vectors(settings, it))
-            }
-            _ => None,
-        };
-        let Some(shape) = method.map(|it| Shape::of(definition, it)) else {
-            continue;
-        };
-        while store.with_index(&shape, |index, _| Ok(store.is_being_linked(index)))? {
-            if clock.monotonic() >= end {
-                return Err(store.link.fail(QueryFailure::Timeout));
-            }
-            store.link.wait(|link| async move {
-                link.seams().clock.sleep(AWAIT_LOOK_EVERY).await;
-                Ok(())
-            })?;
+        if let Some(method) = method_of(definition, None)? {
+            let shape = shape_of(definition, store.scope(), method);
+            store.ask_indexes(
+                &store.index_request(shape, Vec::new(), Probe::Build),
+                &in_time,
+            )?;
         }
     }
     Ok(Rows::new())
 }
 
 impl EngineStore {
-    fn is_being_linked(&self, index: &Derived) -> bool {
-        let Contents::Vectors(vectors) = &index.contents else {
-            return false;
-        };
-        needs_linking(&vectors.graph) && self.link.services.links(&vectors.graph)
-    }
-
     /// The relationships of a type that may have this value under a key, in the order of their keys.
     pub fn indexed_relationships(
         &self,
         (kind, key): (Token, Token),
         value: &Value,
     ) -> Result<Vec<RelationshipId>> {
+        // No property holds a value that cannot be stored.
+        let Ok(value) = to_stored(value) else {
+            return Ok(Vec::new());
+        };
         let shape = Shape {
-            entity: EntityKind::Relationship,
-            labels: vec![self.name(kind)?],
-            keys: vec![self.name(key)?],
+            scope: self.scope(),
+            is_on_edges: true,
+            labels: vec![self.name(kind)?.to_string()],
+            keys: vec![self.name(key)?.to_string()],
             method: Method::Equality,
         };
-        let mut found = self.with_index(&shape, |index, corrections| {
-            let Contents::Equality(hashes) = &index.contents else {
-                return Err(self.unfit());
-            };
-            let overlay = Overlay::of_snapshot(self, index, corrections)?;
-            let numbers = hashes.candidates(value);
-            let numbers = Vec::from_iter(numbers.filter(|it| !overlay.hidden.contains(it)));
-            let indexed = indexed_hits(self, index, &numbers)?.into_iter().flatten();
-            let added = overlay.added.into_iter().filter(|it| it.1[0] == *value);
-            Ok(Vec::from_iter(indexed.chain(added.map(|it| it.0))))
-        })?;
-        found.sort_by(|a, b| a.subject.cmp(&b.subject));
-        let relationships = found.into_iter().filter_map(|it| match it.entity {
+        let request = self.index_request(shape, Vec::new(), Probe::Equal(value));
+        let candidates = self.candidates(&request, &|_| Ok(()))?.into_iter();
+        let found = self.entities(&Vec::from_iter(candidates.map(|it| it.1)))?;
+        let relationships = found.into_iter().filter_map(|it| match it? {
             Value::Relationship(relationship) => Some(relationship),
             _ => None,
         });
