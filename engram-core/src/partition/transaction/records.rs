@@ -3,18 +3,24 @@
 //! Unlike a backup, it keeps the versions of memories and the order of vectors, and can be of one scope. Field and variant
 //! order is the format between a node and `engram pack`.
 
+use std::iter::Peekable;
+
 use serde::{Deserialize, Serialize};
 
 use super::{GraphAnswer, GraphView};
 use crate::command::EvidenceSums;
-use crate::partition::Direction;
+use crate::edges::Properties;
+use crate::keys::{self, history::Table};
 use crate::partition::records::{MemoryRecord, read};
+use crate::partition::{Direction, PartitionView};
 use crate::planted;
 use crate::scope::Scope;
-use crate::storage::StorageError;
+use crate::storage::{Family, Records, StorageError};
 use crate::text::MemoryText;
 use crate::transaction::is_schema;
-use crate::types::{BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, Relation, Values};
+use crate::types::{
+    BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Relation, Values,
+};
 
 /// A page ends with the record that brings it to this size.
 const RECORD_PAGE_BYTES: planted::Limit = planted::limit(1 << 20, 512);
@@ -63,17 +69,32 @@ impl GraphView {
             records.push(record);
             bytes >= RECORD_PAGE_BYTES.get()
         };
-        for hash in begun.into_iter().chain(self.hashes(scope.as_ref(), begun)) {
-            let Some(record) = self.view.unexpired(hash)? else {
+        // The members of a scope lie far apart, so their edges are looked up.
+        let mut cursor = scope.is_none().then(|| EdgeCursor::new(&self.view, after));
+        for entry in self.stored_memories(scope.as_ref(), begun) {
+            let (hash, record) = entry?;
+            if record.memory.is_expired(self.view.now_millis) {
                 continue;
-            };
+            }
             let (from, has_edges) = (record.memory.id.clone(), !is_schema(&record.memory));
             if Some(hash) != begun && fills_page(self.whole_memory(record)?) {
                 return Ok(GraphAnswer::Records(records, Some(BackupKey::Memory(hash))));
             }
+            if !has_edges {
+                continue;
+            }
+            if let Some(cursor) = &mut cursor
+                && self.view.overlay.out_edges(hash).next().is_none()
+            {
+                while let Some((key, edge)) = cursor.next_from(hash, &from)? {
+                    if Some(&key) > after_edge && fills_page(WholeRecord::Edge(edge)) {
+                        return Ok(GraphAnswer::Records(records, Some(BackupKey::Edge(key))));
+                    }
+                }
+                continue;
+            }
             for key in self.view.edge_keys(hash, Direction::Out)? {
-                if has_edges
-                    && Some(&key) > after_edge
+                if Some(&key) > after_edge
                     && let Some(edge) = self.whole_edge(&from, &key)?
                     && scope
                         .as_ref()
@@ -87,22 +108,40 @@ impl GraphView {
         Ok(GraphAnswer::Records(records, None))
     }
 
-    /// Ascending.
-    fn hashes<'a>(
+    /// The memories from `first` on, in the order of their hashes.
+    fn stored_memories<'a>(
         &'a self,
         scope: Option<&'a Scope>,
+        first: Option<MemoryHash>,
+    ) -> impl Iterator<Item = Result<(MemoryHash, MemoryRecord), StorageError>> + 'a {
+        let view = &self.view;
+        let members = scope
+            .into_iter()
+            .flat_map(move |it| self.scope_members(it, first));
+        let looked_up = (first.into_iter().chain(members))
+            .filter_map(move |hash| Some(view.record(hash).transpose()?.map(|it| (hash, it))));
+        let scanned = scope
+            .is_none()
+            .then(|| read::memories(&*view.reader, view.partition, first));
+        looked_up.chain(scanned.into_iter().flatten().map(|entry| {
+            let (hash, value) = entry?;
+            Ok((hash, MemoryRecord::decode(&value)?))
+        }))
+    }
+
+    /// Ascending.
+    fn scope_members<'a>(
+        &'a self,
+        scope: &'a Scope,
         after: Option<MemoryHash>,
     ) -> Box<dyn Iterator<Item = MemoryHash> + 'a> {
         let attributes = &self.attributes;
-        let all = attributes.in_order(after).map(|row| attributes.hash(row));
-        let Some(scope) = scope else {
-            return Box::new(all);
-        };
         if attributes
             .members(scope)
             .nth(SORTED_MEMBERS.get())
             .is_some()
         {
+            let all = attributes.in_order(after).map(|row| attributes.hash(row));
             return Box::new(all.filter(|hash| attributes.is_member(scope, *hash)));
         }
         let mut members = Vec::from_iter(attributes.members(scope).filter(|it| Some(*it) > after));
@@ -145,5 +184,85 @@ impl GraphView {
             evidence,
             properties: view.properties_of(key)?,
         }))
+    }
+}
+
+/// Reads the edges of the log beside their properties, whose keys have the same order. It needs no lookups.
+struct EdgeCursor<'a> {
+    partition: PartitionId,
+    edges: Peekable<Records<'a>>,
+    properties: Peekable<Records<'a>>,
+}
+
+impl<'a> EdgeCursor<'a> {
+    /// Begins at this edge, or at the first edge of this memory.
+    fn new(view: &'a PartitionView, first: Option<&BackupKey>) -> Self {
+        let (partition, table) = (view.partition, Table::EdgeProperties);
+        let mut edges = keys::all_edges(partition);
+        let mut properties = table.range(partition, (&[], None));
+        match first {
+            None => {}
+            Some(BackupKey::Memory(hash)) => {
+                edges.start = keys::out_edges(partition, *hash).start;
+                properties.start = table.key(partition, &hash.0);
+            }
+            Some(BackupKey::Edge(key)) => {
+                edges.start = keys::edge(partition, key);
+                properties.start = keys::edge_properties(partition, key);
+            }
+        }
+        let [edges, properties] =
+            [edges, properties].map(|it| read::range(&*view.reader, Family::Edges, &it).peekable());
+        Self {
+            partition,
+            edges,
+            properties,
+        }
+    }
+
+    /// Returns the next edge of a source that has evidence. It skips the edges of earlier sources.
+    fn next_from(
+        &mut self,
+        source: MemoryHash,
+        from: &MemoryId,
+    ) -> Result<Option<(EdgeKey, WholeEdge)>, StorageError> {
+        let is_later = |key: &[u8]| keys::split_edge(key).is_some_and(|it| it.0 > source);
+        while let Some(entry) = self
+            .edges
+            .next_if(|it| !matches!(it, Ok((key, _)) if is_later(key)))
+        {
+            let (key, value) = entry?;
+            let key = keys::parse_edge(&key).ok_or_else(|| read::bad_key("an edge"))?;
+            if key.from != source {
+                continue;
+            }
+            let record = read::decode_edge(&value)?;
+            if let Some(evidence) = record.state.value().sums() {
+                let edge = WholeEdge {
+                    from: from.clone(),
+                    to: record.to,
+                    relation: key.relation.clone(),
+                    evidence,
+                    properties: self.properties_of(&key)?,
+                };
+                return Ok(Some((key, edge)));
+            }
+        }
+        Ok(None)
+    }
+
+    fn properties_of(&mut self, edge: &EdgeKey) -> Result<Values, StorageError> {
+        let wanted = keys::edge_properties(self.partition, edge);
+        while let Some(entry) = self
+            .properties
+            .next_if(|it| !matches!(it, Ok((key, _)) if **key > *wanted))
+        {
+            let (key, value) = entry?;
+            if *key == *wanted {
+                let decoded = keys::decode(&value).map(Properties::into_values);
+                return decoded.map_err(|error| error.at("the properties of an edge"));
+            }
+        }
+        Ok(Values::new())
     }
 }
