@@ -6,24 +6,21 @@ use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::conversation::TurnKey;
 use engram_core::filter::Filter;
 use engram_core::partition::{Direction, NeighborsQuery, RecallQuery};
-use engram_core::search::EdgeAsk;
-use engram_core::text::Term;
 use engram_core::types::PartitionId;
 use engram_pack::{Follow, Pack};
 use engram_proto::convert::{
-    ask_from_peer, decay_from_api, decode_record, encode_record, expanded_to_peer,
-    keywords_from_peer, memory_to_api,
+    ask_from_peer, decay_from_api, decode_record, encode_record, expanded_to_peer, memory_to_api,
 };
+use engram_proto::peer;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use engram_proto::peer::{self, text_query};
 
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::packed::PackFailure;
 use crate::api::base::partition_read::{memory_ids, relations};
 use crate::api::base::{input, scopes};
 use crate::api::graph::spread;
-use crate::api::memories::content::text_answers::{candidate, hashes, question, scored_memory};
+use crate::api::memories::content::text_answers::{hashes, search};
 use crate::api::memories::export::ScopeExport;
 use crate::api::memories::recall;
 use crate::api::memories::turns::LastMessages;
@@ -70,7 +67,7 @@ pub(super) async fn answer(pack: &Pack, query: &Query) -> Result<Answer, Failure
         Query::Neighbors(query) => Answer::Neighbors(neighbors(pack, query).await?),
         Query::Expand(query) => Answer::Expand(expand(pack, query).await?),
         Query::Recall(query) => Answer::Recall(recall(pack, query).await?),
-        Query::Text(query) => Answer::Text(text(pack, query).await?),
+        Query::Text(query) => Answer::Text(search(pack, query).await?),
         Query::Export(query) => Answer::Export(export(pack, query).await?),
         _ => named(pack, query).await?,
     })
@@ -78,16 +75,7 @@ pub(super) async fn answer(pack: &Pack, query: &Query) -> Result<Answer, Failure
 
 async fn named(pack: &Pack, query: &Query) -> Result<Answer, Failure> {
     if let Some(query) = TurnsQuery::from_query(query) {
-        let within = pack.messages_within(&query.bounds()).await?;
-        let wanted = query
-            .wanted(within.iter().map(|it| it.id.hash()).collect())
-            .map_err(invalid)?;
-        let question = question(query.question.as_ref()).map_err(invalid)?;
-        let compared = (&question.vector[..], &keywords_from_peer(question));
-        let scored = pack
-            .scored(&wanted, compared, filter(&query.filter)?.as_ref())
-            .await?;
-        return Ok(TurnsQuery::wrap_answer(query.turns(scored)));
+        return Ok(TurnsQuery::wrap_answer(query.answer_from(pack).await?));
     }
     if let Some(query) = LastMessages::from_query(query) {
         let last = TurnKey::parse(&query.last_turn).ok_or(InputError::Missing("the turn"))?;
@@ -176,82 +164,6 @@ async fn recall(pack: &Pack, query: &peer::RecallQuery) -> Result<peer::RecallAn
         .filter(|_| !query.with_content)
         .for_each(|hit| hit.memory = None);
     Ok(peer::RecallAnswer { hits })
-}
-
-async fn text(pack: &Pack, query: &peer::TextQuery) -> Result<peer::TextAnswer, Failure> {
-    use text_query::Query::{Cached, Candidates, Scores, Statistics, Surroundings, Unstaged};
-    let (filter, mut answer) = (filter(&query.filter)?, peer::TextAnswer::default());
-    match &query.query {
-        Some(Statistics(query)) => {
-            let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
-            let statistics =
-                pack.keyword_statistics(filter.as_ref().and_then(Filter::scope), &terms);
-            answer.statistics = Some((&statistics.await?).into());
-        }
-        Some(Candidates(query)) => {
-            let (question, limit) = (
-                question(query.question.as_ref()).map_err(invalid)?,
-                query.limit as usize,
-            );
-            if !question.vector.is_empty() {
-                let asked = RecallQuery {
-                    filter: filter.as_ref(),
-                    ..RecallQuery::new(&question.vector, limit)
-                };
-                let hits = pack.nearest(&asked).await?.into_iter();
-                answer.nearest = hits
-                    .map(|(memory, distance)| candidate((memory, distance.into())))
-                    .collect();
-            }
-            let hits = pack
-                .keyword_hits(&keywords_from_peer(question), limit, filter.as_ref())
-                .await?;
-            answer.matching = hits.into_iter().map(candidate).collect();
-        }
-        Some(Scores(query)) => {
-            let question = question(query.question.as_ref()).map_err(invalid)?;
-            let compared = (&question.vector[..], &keywords_from_peer(question));
-            let scored = pack
-                .scored(
-                    &hashes(&query.memories).map_err(invalid)?,
-                    compared,
-                    filter.as_ref(),
-                )
-                .await?;
-            answer.scored = scored
-                .into_iter()
-                .map(|it| scored_memory(it, query.with_content))
-                .collect();
-            let ids = pack.ids_of(&hashes(&query.named).map_err(invalid)?).await?;
-            answer.ids = ids.into_iter().flatten().map(String::from).collect();
-        }
-        Some(Surroundings(query)) => {
-            let limits = query
-                .edges_max
-                .iter()
-                .copied()
-                .chain(std::iter::repeat(query.fan_max));
-            let asks = hashes(&query.vertices)
-                .map_err(invalid)?
-                .into_iter()
-                .zip(limits);
-            let asks = Vec::from_iter(asks.map(|(vertex, most)| EdgeAsk {
-                vertex,
-                edges_max: most as usize,
-            }));
-            let follow = Follow {
-                filter,
-                now_millis: query.now_millis,
-                ..Follow::default()
-            };
-            let found = pack
-                .surroundings(&asks, &follow, !query.edges_max.is_empty())
-                .await?;
-            answer.surroundings = found.iter().map(Into::into).collect();
-        }
-        Some(Cached(_) | Unstaged(_)) | None => return Err(PackFailure::NotSupported.into()),
-    }
-    Ok(answer)
 }
 
 /// The cursor counts the pages twice: for the memories, and then for the associations.

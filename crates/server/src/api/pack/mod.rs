@@ -5,6 +5,7 @@
 
 mod answers;
 mod input;
+mod text_source;
 
 use std::sync::Arc;
 

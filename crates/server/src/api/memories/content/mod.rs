@@ -3,5 +3,6 @@
 pub(in crate::api) mod names;
 pub(in crate::api) mod text_answers;
 mod text_reads;
+pub(in crate::api) mod text_source;
 pub(in crate::api) mod text_writes;
 pub(in crate::api) mod vectors;

@@ -1,4 +1,4 @@
-//! One partition's answers for text search and the embedding cache. Blocking.
+//! The answers of a partition or a pack for text search, and those of a partition for the embedding cache.
 
 use bytes::Bytes;
 use engram_cluster::routing::{Refusal, parse_filter};
@@ -10,6 +10,7 @@ use engram_core::types::MemoryHash;
 use engram_proto::convert::{DecodeError, keywords_from_peer, memory_to_api, sixteens};
 use engram_proto::peer::{self, TextAnswer, TextQuery, text_query::Query};
 
+use super::text_source::{TextSource, Vertices, blocking};
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
 
@@ -20,28 +21,15 @@ const TERM_STEPS: usize = 200;
 
 impl PartitionRead for TextQuery {
     fn answer(&self, partition: &Partition) -> Result<TextAnswer, Refusal> {
-        let filter = parse_filter(&self.filter)?;
         // A vector that the cache misses is only embedded again, so that lookup need not wait.
         if !matches!(self.query, Some(Query::Cached(_))) {
             partition.prepare_text()?;
         }
         let mut answer = TextAnswer::default();
-        match (self.query.as_ref()).ok_or_else(|| Refusal::Invalid("unknown text query".into()))? {
-            Query::Statistics(query) => {
-                let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
-                let statistics = match filter.as_ref().and_then(Filter::scope) {
-                    Some(scope) => partition.keyword_statistics_of(scope, &terms)?,
-                    None => partition.keyword_statistics(&terms),
-                };
-                answer.statistics = Some((&statistics).into());
-            }
-            Query::Candidates(query) => return candidates(partition, query, filter),
-            Query::Surroundings(query) => {
-                answer.surroundings = surroundings(partition, query, filter)?
-            }
-            Query::Scores(query) => return scores(partition, query, filter.as_ref()),
-            Query::Unstaged(query) => answer.unstaged = Some(unstaged(partition, query)?),
-            Query::Cached(query) => {
+        match &self.query {
+            Some(Query::Unstaged(query)) => answer.unstaged = Some(unstaged(partition, query)?),
+            Some(Query::Cached(query)) => {
+                let filter = parse_filter(&self.filter)?;
                 let keys = sixteens("keys", &query.keys)?;
                 let scope = filter.as_ref().and_then(Filter::scope);
                 let found =
@@ -52,6 +40,7 @@ impl PartitionRead for TextQuery {
                 };
                 answer.cached = found?.into_iter().map(cached).collect();
             }
+            _ => return blocking(search(partition, self)),
         }
         Ok(answer)
     }
@@ -103,71 +92,97 @@ impl FanOut for TextQuery {
     }
 }
 
-fn surroundings(
-    partition: &Partition,
-    query: &peer::SurroundingsQuery,
-    filter: Option<Filter>,
-) -> Result<Vec<peer::Surroundings>, Refusal> {
-    let vertices = hashes(&query.vertices)?;
-    let found = if query.edges_max.is_empty() {
-        partition.surroundings(&vertices, query.fan_max as usize, filter, query.now_millis)
-    } else {
-        let ask = |(vertex, edges_max): (MemoryHash, &u32)| EdgeAsk {
-            vertex,
-            edges_max: *edges_max as usize,
-        };
-        let asks = Vec::from_iter(vertices.into_iter().zip(&query.edges_max).map(ask));
-        partition.surroundings_without_hubs(&asks, filter, query.now_millis)
-    };
-    Ok(found?.iter().map(Into::into).collect())
-}
-
-fn candidates(
-    partition: &Partition,
-    query: &peer::CandidatesQuery,
-    filter: Option<Filter>,
-) -> Result<TextAnswer, Refusal> {
-    let (question, limit) = (question(query.question.as_ref())?, query.limit as usize);
+/// Answers one round of a search.
+pub(in crate::api) async fn search<S: TextSource>(
+    source: &S,
+    query: &TextQuery,
+) -> Result<TextAnswer, S::Error> {
+    let filter = parse_filter(&query.filter).map_err(S::invalid)?;
     let mut answer = TextAnswer::default();
-    if !question.vector.is_empty() {
-        let mut nearest = RecallQuery::new(&question.vector, limit);
-        nearest.filter = filter.as_ref();
-        let hits = partition.nearest(&nearest)?.into_iter();
-        let hits = hits.map(|(memory, distance)| (memory, f64::from(distance)));
-        answer.nearest = hits.map(candidate).collect();
-    }
-    if !question.terms.is_empty() {
-        let hits = partition.keyword_hits(&keywords_from_peer(question), limit, filter);
-        answer.matching = hits?.into_iter().map(candidate).collect();
+    match &query.query {
+        Some(Query::Statistics(query)) => {
+            let terms = Vec::from_iter(query.terms.iter().copied().map(Term));
+            let scope = filter.as_ref().and_then(Filter::scope);
+            answer.statistics = Some((&source.keyword_statistics(scope, &terms).await?).into());
+        }
+        Some(Query::Candidates(query)) => return candidates(source, query, filter).await,
+        Some(Query::Scores(query)) => return scores(source, query, filter.as_ref()).await,
+        Some(Query::Surroundings(query)) => {
+            let vertices = vertices(query).map_err(S::invalid)?;
+            let found = source
+                .surroundings(vertices, filter, query.now_millis)
+                .await?;
+            answer.surroundings = found.iter().map(Into::into).collect();
+        }
+        Some(Query::Cached(_) | Query::Unstaged(_)) | None => {
+            return Err(S::invalid(Refusal::Invalid("unknown text query".into())));
+        }
     }
     Ok(answer)
 }
 
-fn scores(
-    partition: &Partition,
+fn vertices(query: &peer::SurroundingsQuery) -> Result<Vertices, Refusal> {
+    let vertices = hashes(&query.vertices)?;
+    if query.edges_max.is_empty() {
+        return Ok(Vertices::WithHubs(vertices, query.fan_max as usize));
+    }
+    let ask = |(vertex, edges_max): (MemoryHash, &u32)| EdgeAsk {
+        vertex,
+        edges_max: *edges_max as usize,
+    };
+    let asks = vertices.into_iter().zip(&query.edges_max).map(ask);
+    Ok(Vertices::WithoutHubs(asks.collect()))
+}
+
+async fn candidates<S: TextSource>(
+    source: &S,
+    query: &peer::CandidatesQuery,
+    filter: Option<Filter>,
+) -> Result<TextAnswer, S::Error> {
+    let question = question(query.question.as_ref()).map_err(S::invalid)?;
+    let (mut answer, limit) = (TextAnswer::default(), query.limit as usize);
+    if !question.vector.is_empty() {
+        let mut nearest = RecallQuery::new(&question.vector, limit);
+        nearest.filter = filter.as_ref();
+        let hits = source.nearest(&nearest).await?.into_iter();
+        let hits = hits.map(|(memory, distance)| (memory, f64::from(distance)));
+        answer.nearest = hits.map(candidate).collect();
+    }
+    if !question.terms.is_empty() {
+        let keywords = keywords_from_peer(question);
+        let hits = source.keyword_hits(&keywords, limit, filter).await?;
+        answer.matching = hits.into_iter().map(candidate).collect();
+    }
+    Ok(answer)
+}
+
+async fn scores<S: TextSource>(
+    source: &S,
     query: &peer::ScoresQuery,
     filter: Option<&Filter>,
-) -> Result<TextAnswer, Refusal> {
-    let question = question(query.question.as_ref())?;
+) -> Result<TextAnswer, S::Error> {
+    let question = question(query.question.as_ref()).map_err(S::invalid)?;
     let compared = (&question.vector[..], &keywords_from_peer(question));
-    let scored = partition.scored(&hashes(&query.memories)?, compared, filter);
+    let memories = hashes(&query.memories).map_err(S::invalid)?;
+    let named = hashes(&query.named).map_err(S::invalid)?;
+    let scored = source.scored(&memories, compared, filter).await?;
+    let ids = source.ids_of(&named).await?;
     let message = |scored| scored_memory(scored, query.with_content);
-    let ids = partition.ids_of(&hashes(&query.named)?)?;
     Ok(TextAnswer {
-        scored: scored?.into_iter().map(message).collect(),
-        ids: ids.iter().map(ToString::to_string).collect(),
+        scored: scored.into_iter().map(message).collect(),
+        ids: ids.into_iter().map(String::from).collect(),
         ..TextAnswer::default()
     })
 }
 
-pub(in crate::api) fn candidate((memory, score): (MemoryHash, f64)) -> peer::Candidate {
+fn candidate((memory, score): (MemoryHash, f64)) -> peer::Candidate {
     peer::Candidate {
         memory: Bytes::copy_from_slice(&memory.0),
         score,
     }
 }
 
-pub(in crate::api) fn scored_memory(scored: Scored, with_content: bool) -> peer::ScoredMemory {
+fn scored_memory(scored: Scored, with_content: bool) -> peer::ScoredMemory {
     peer::ScoredMemory {
         id: scored.memory.id.to_string(),
         distance: scored.distance,

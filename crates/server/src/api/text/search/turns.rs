@@ -23,6 +23,7 @@ use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
 use crate::api::base::reads::unfit;
 use crate::api::base::token::Positions;
 use crate::api::memories::content::text_answers::{hashes, question};
+use crate::api::memories::content::text_source::{TextSource, blocking};
 use crate::api::text::TextRoom;
 
 /// Results of each leg within the dates that a question names.
@@ -123,9 +124,9 @@ impl TextRoom {
 #[derive(Clone, PartialEq, prost::Message)]
 pub(in crate::api) struct TurnsQuery {
     #[prost(string, tag = "1")]
-    pub filter: String,
+    filter: String,
     #[prost(message, optional, tag = "2")]
-    pub question: Option<peer::Question>,
+    question: Option<peer::Question>,
     #[prost(bool, tag = "3")]
     with_time_words: bool,
     #[prost(bytes = "bytes", tag = "4")]
@@ -162,7 +163,16 @@ pub(in crate::api) struct ReadTurn {
 }
 
 impl TurnsQuery {
-    pub fn bounds(&self) -> Vec<(&str, &str)> {
+    pub async fn answer_from<S: TextSource>(&self, source: &S) -> Result<TurnsAnswer, S::Error> {
+        let within = source.messages_within(&self.bounds()).await?;
+        let wanted = self.wanted(within).map_err(S::invalid)?;
+        let question = question(self.question.as_ref()).map_err(S::invalid)?;
+        let filter = parse_filter(&self.filter).map_err(S::invalid)?;
+        let compared = (&question.vector[..], &keywords_from_peer(question));
+        Ok(self.turns(source.scored(&wanted, compared, filter.as_ref()).await?))
+    }
+
+    fn bounds(&self) -> Vec<(&str, &str)> {
         let pairs = self.bounds.as_chunks().0.iter();
         pairs
             .map(|[low, high]| (low.as_str(), high.as_str()))
@@ -170,7 +180,7 @@ impl TurnsQuery {
     }
 
     /// The memories that it names, or with bounds the others `within` those.
-    pub fn wanted(&self, within: Vec<MemoryHash>) -> Result<Vec<MemoryHash>, Refusal> {
+    fn wanted(&self, within: Vec<MemoryHash>) -> Result<Vec<MemoryHash>, Refusal> {
         let named = hashes(&self.memories)?;
         Ok(match self.bounds.is_empty() {
             true => named,
@@ -178,7 +188,7 @@ impl TurnsQuery {
         })
     }
 
-    pub fn turns(&self, scored: Vec<engram_core::partition::Scored>) -> TurnsAnswer {
+    fn turns(&self, scored: Vec<engram_core::partition::Scored>) -> TurnsAnswer {
         let turns = scored.into_iter().filter_map(|scored| {
             let marks = MessageMarks::of(scored.memory.values.get(PROPERTY))?;
             Some(ReadTurn {
@@ -200,14 +210,7 @@ impl TurnsQuery {
 
 impl PartitionRead for TurnsQuery {
     fn answer(&self, partition: &Partition) -> Result<TurnsAnswer, Refusal> {
-        let wanted = self.wanted(partition.messages_within(&self.bounds())?)?;
-        let (question, filter) = (
-            question(self.question.as_ref())?,
-            parse_filter(&self.filter)?,
-        );
-        let compared = (&question.vector[..], &keywords_from_peer(question));
-        let scored = partition.scored(&wanted, compared, filter.as_ref())?;
-        Ok(self.turns(scored))
+        blocking(self.answer_from(partition))
     }
 
     fn uses_vectors(&self) -> bool {
