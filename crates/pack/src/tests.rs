@@ -1,5 +1,7 @@
 //! A pack beside the partition that it was made from. Pages and sorted runs are tiny here, so there are many of both.
 
+mod graph;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,6 +12,7 @@ use engram_core::partition::{
     GraphAnswer, GraphQuestion, Partition, RecallQuery, WholeEdge, WholeRecord,
 };
 use engram_core::storage::{Batch, Durability, MemoryStorage, Storage as _};
+use engram_core::text::{KeywordQuery, MemoryText};
 use engram_core::types::{
     ClientId, Decay, Hlc, IndexCodes, IndexParameters, MemoryId, Metric, PartitionId,
     PropertyValue, Relation, SlotRange, SpaceConfig, SpaceId, Unit, Value,
@@ -165,12 +168,13 @@ fn writer(config: SpaceConfig, salt: u32) -> Writer {
 }
 
 fn packed(memories: u32, shape: (IndexCodes, Metric)) -> (Arc<Partition>, Vec<u8>) {
-    let config = config(shape);
-    let (storage, mut batch, random) = (
-        Arc::new(MemoryStorage::new()),
-        Batch::default(),
-        &mut StdRng::seed_from_u64(1),
-    );
+    let (config, random) = (config(shape), &mut StdRng::seed_from_u64(1));
+    let ops = Vec::from_iter((0..memories).map(|it| Op::Remember(memory(it, &config, random))));
+    packed_after(config, &ops, memories)
+}
+
+fn packed_after(config: SpaceConfig, ops: &[Op], memories: u32) -> (Arc<Partition>, Vec<u8>) {
+    let (storage, mut batch) = (Arc::new(MemoryStorage::new()), Batch::default());
     let partition = Partition::create(
         storage.clone(),
         PartitionId(1),
@@ -179,15 +183,13 @@ fn packed(memories: u32, shape: (IndexCodes, Metric)) -> (Arc<Partition>, Vec<u8
         &mut batch,
     );
     storage.write(batch, Durability::Buffered).unwrap();
-    for first in (0..memories).step_by(100) {
-        let ops = (first..memories.min(first + 100))
-            .map(|it| (it - first, Op::Remember(memory(it, &config, random))));
+    for (counter, ops) in (1..).zip(ops.chunks(100)) {
         let write = Write {
             client: ClientId([1; 16]),
-            counter: u64::from(first) + 1,
+            counter,
             retried: false,
             stamp: Hlc(1),
-            ops: ops.collect(),
+            ops: (0..).zip(ops.iter().cloned()).collect(),
         };
         partition
             .apply(&PartitionCommand::Write(write), &[], Batch::default())
@@ -376,4 +378,34 @@ fn large_properties_of_associations_make_no_large_pages() {
     now(pack.rows_of_ids(&[id(100)])).unwrap();
     let read = read.load(Ordering::Relaxed);
     assert!((1..3 * PROPERTY_BYTES).contains(&read), "{read} bytes");
+}
+
+#[test]
+fn keyword_hits_span_pages_and_hashes_break_their_ties() {
+    let view = packed(1, PLAIN).0.graph_view(None);
+    let Ok(GraphAnswer::Records(mut records, _)) = view.answer(&GraphQuestion::Records(None))
+    else {
+        panic!("no records");
+    };
+    let Some(WholeRecord::Memory(mut whole)) = records.pop() else {
+        panic!("no memory");
+    };
+    let texts = ["green tea", "black tea"].map(MemoryText::of);
+    let (mut writer, mut ranked, mut bytes) = (writer(config(PLAIN), 1), Vec::new(), Vec::new());
+    for number in 0..4_300_u32 {
+        let rank = usize::from(!number.is_multiple_of(700));
+        whole.memory.id = MemoryId::new(format!("m{number:04}")).unwrap();
+        whole.text = Some(texts[rank].clone());
+        ranked.push((rank, whole.memory.id.hash()));
+        writer.add(WholeRecord::Memory(whole.clone())).unwrap();
+    }
+    writer.finish().unwrap().write_to(&mut bytes).unwrap();
+    ranked.sort_unstable();
+    let terms = texts[0].terms.iter().map(|it| (it.0, 1.0)).collect();
+    let (pack, query) = (open(&bytes).unwrap(), KeywordQuery::new(terms, 2.0));
+    for limit in [0, 3, 7, 20] {
+        let hits = now(pack.keyword_hits(&query, limit, None)).unwrap();
+        let expected = ranked[..limit].iter().map(|it| it.1);
+        assert!(hits.iter().map(|it| it.0).eq(expected), "{limit}");
+    }
 }

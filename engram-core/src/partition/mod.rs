@@ -41,6 +41,8 @@ mod open;
 mod overlay;
 mod reads;
 mod records;
+#[doc(hidden)]
+pub mod shared;
 mod split;
 #[cfg(test)]
 mod tests;

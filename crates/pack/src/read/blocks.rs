@@ -119,6 +119,13 @@ impl Pack {
         self.map(extents, |_, block| Ok(Arc::clone(block))).await
     }
 
+    /// Whether all pages of a table can be read without the source.
+    pub(super) fn holds<B: Block>(&self, pages: &Pages) -> bool {
+        let known = (self.start.len() as u64).saturating_sub(self.header.body_start());
+        let mut extents = (0..pages.count()).map(|page| pages.extent(page));
+        extents.all(|it| it.end <= known || self.cached::<B>(&it).is_some())
+    }
+
     fn cached<B: Block>(&self, extent: &Extent) -> Option<Arc<B>> {
         self.blocks.lock().get(&extent.start)
     }

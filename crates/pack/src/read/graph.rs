@@ -2,9 +2,12 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::sync::Arc;
 
 use engram_core::edges::EdgeValue;
 use engram_core::filter::Filter;
+use engram_core::partition::shared::{WalkVertex, vertex_kind};
 use engram_core::partition::{Direction, NeighborsQuery, Surroundings, VertexKind};
 use engram_core::scope::Scope;
 use engram_core::search::EdgeAsk;
@@ -18,7 +21,7 @@ use futures::try_join;
 use roaring::RoaringBitmap;
 
 use super::Pack;
-use super::vertices::Link;
+use super::vertices::{Link, Vertex};
 use crate::Result;
 use crate::format::Row;
 use crate::format::pages::Presence;
@@ -67,8 +70,68 @@ impl Link {
     }
 }
 
-fn has(rows: Option<&RoaringBitmap>, row: Row) -> bool {
-    rows.is_none_or(|it| it.contains(row))
+/// What one query sees. A set that is `None` has every row.
+struct Visible<'a> {
+    relations: &'a BTreeSet<Relation>,
+    selection: Option<Arc<RoaringBitmap>>,
+    members: Option<Arc<RoaringBitmap>>,
+}
+
+impl Visible<'_> {
+    fn passes(&self, row: Row) -> bool {
+        self.selection.as_ref().is_none_or(|it| it.contains(row))
+    }
+
+    fn is_member(&self, row: Row) -> bool {
+        self.members.as_ref().is_none_or(|it| it.contains(row))
+    }
+
+    fn kind(&self, row: Row, is_name: Option<bool>) -> Result<VertexKind, Infallible> {
+        vertex_kind(is_name, || !self.is_member(row), || Ok(!self.passes(row)))
+    }
+}
+
+/// A vertex whose page has been read. The other ends of its edges are read afterwards, all in one step.
+struct Visited<'a> {
+    vertex: Vertex<'a>,
+    visible: &'a Visible<'a>,
+}
+
+impl Visited<'_> {
+    fn steps(&self, direction: Direction) -> impl Iterator<Item = Step> {
+        (self.vertex.links(direction))
+            .filter(|link| link.is_among(self.visible.relations))
+            .map(move |link| (self.vertex.hash(), direction, link))
+    }
+}
+
+impl WalkVertex for Visited<'_> {
+    type Source = Row;
+    type Edge = Step;
+    type Error = Infallible;
+
+    fn id(&self) -> Result<Option<MemoryId>, Infallible> {
+        let exists = self.vertex.presence() != Presence::Missing;
+        Ok((exists && self.visible.passes(self.vertex.row)).then(|| self.vertex.id().clone()))
+    }
+
+    fn out_edges(&self, limit: usize, steps: &mut Vec<Step>) -> Result<(), Infallible> {
+        steps.extend(self.steps(Direction::Out).take(limit));
+        Ok(())
+    }
+
+    fn in_edges(
+        &self,
+        limit: usize,
+        accept: impl Fn(Row) -> Result<bool, Infallible>,
+        steps: &mut Vec<Step>,
+    ) -> Result<(), Infallible> {
+        let is_wanted = |(_, _, link): &Step| {
+            self.visible.is_member(link.other) && accept(link.other) == Ok(true)
+        };
+        steps.extend(self.steps(Direction::In).filter(is_wanted).take(limit));
+        Ok(())
+    }
 }
 
 impl Pack {
@@ -117,35 +180,36 @@ impl Pack {
         Ok((members.len(), degrees.await?.into_iter().sum()))
     }
 
-    /// One round of a walk or a spread.
-    pub async fn expand(&self, ask: &Ask, follow: &Follow) -> Result<Expanded> {
+    async fn visible<'a>(&self, follow: &'a Follow) -> Result<Visible<'a>> {
         let filter = follow.filter.as_ref();
         let (selection, members) = try_join!(
             self.selection(filter),
             self.members(filter.and_then(Filter::scope))
         )?;
-        let asked = [&ask.own[..], &ask.into].concat();
-        // One too many is enough to know.
-        let (mut ids, mut room) = (vec![None; ask.own.len()], ask.edges_max.saturating_add(1));
-        let lists = self.map_hashes(&asked, |at, vertex| {
-            let direction = match ids.get_mut(at) {
-                None => Direction::In,
-                Some(id) => {
-                    let is_there = vertex.presence() != Presence::Missing
-                        && has(selection.as_deref(), vertex.row);
-                    *id = is_there.then(|| vertex.id().clone());
-                    (is_there && ask.out_edges).then_some(Direction::Out)?
-                }
-            };
-            let links = vertex.links(direction).filter(|link| {
-                link.is_among(&follow.relations)
-                    && (direction == Direction::Out || has(members.as_deref(), link.other))
-            });
-            let steps = Vec::from_iter(links.take(room).map(|link| (asked[at], direction, link)));
-            room -= steps.len();
-            Some(steps)
+        Ok(Visible {
+            relations: &follow.relations,
+            selection,
+            members,
+        })
+    }
+
+    /// One round of a walk or a spread.
+    pub async fn expand(&self, ask: &Ask, follow: &Follow) -> Result<Expanded> {
+        let visible = &self.visible(follow).await?;
+        let (asked, mut taken) = ([&ask.own[..], &ask.into].concat(), 0);
+        let found = self.map_hashes(&asked, |position, vertex| {
+            let mut steps = Vec::new();
+            let Ok(id) = Visited { vertex, visible }.expand((ask, position), taken, &mut steps);
+            taken += steps.len();
+            (id, steps)
         });
-        let steps = Vec::from_iter(lists.await?.into_iter().flatten().flatten().flatten());
+        let (mut ids, lists): (Vec<_>, Vec<_>) = found
+            .await?
+            .into_iter()
+            .map(Option::unwrap_or_default)
+            .unzip();
+        ids.truncate(ask.own.len());
+        let steps = Vec::from_iter(lists.into_iter().flatten());
         let mut expanded = Expanded {
             ids,
             edges: self.walk_edges(&steps, follow).await?,
@@ -181,48 +245,21 @@ impl Pack {
         follow: &Follow,
         skips_hubs: bool,
     ) -> Result<Vec<Surroundings>> {
-        let filter = follow.filter.as_ref();
-        let members = self.members(filter.and_then(Filter::scope));
-        let (selection, members, names) = try_join!(
-            self.selection(filter),
-            members,
-            self.labelled(&[NAME_LABEL])
-        )?;
-        let is_visible = |row| {
-            has(
-                if names.contains(row) {
-                    members.as_deref()
-                } else {
-                    selection.as_deref()
-                },
-                row,
-            )
-        };
+        let (visible, names) = &try_join!(self.visible(follow), self.labelled(&[NAME_LABEL]))?;
+        let kind_of = |source: Row| visible.kind(source, Some(names.contains(source)));
         let vertices = Vec::from_iter(asks.iter().map(|ask| ask.vertex));
         let found = self.map_hashes(&vertices, |at, vertex| {
-            let kind = match vertex.presence() {
-                Presence::Missing => VertexKind::Absent,
-                _ if !is_visible(vertex.row) => VertexKind::Hidden,
-                Presence::Name => VertexKind::Name,
-                Presence::Memory => VertexKind::Memory,
-            };
-            let most = if kind == VertexKind::Hidden {
-                0
-            } else {
-                asks[at].edges_max + 1
-            };
-            let [mut steps, incoming] = [Direction::Out, Direction::In].map(|direction| {
-                let links = vertex
-                    .links(direction)
-                    .filter(|it| direction == Direction::Out || is_visible(it.other));
-                Vec::from_iter(
-                    links
-                        .take(most)
-                        .map(|link| (vertex.hash(), direction, link)),
-                )
-            });
-            let is_hub = skips_hubs && incoming.len() > asks[at].edges_max;
-            steps.extend(incoming.into_iter().filter(|_| !is_hub));
+            let (presence, edges_max) = (vertex.presence(), asks[at].edges_max);
+            let is_name = (presence != Presence::Missing).then_some(presence == Presence::Name);
+            let Ok(kind) = visible.kind(vertex.row, is_name);
+            let Ok(mut steps) =
+                Visited { vertex, visible }.surrounding_edges((kind, false), edges_max, kind_of);
+            // The page has all in-edges, so a hub is known exactly. Its sources need not be read.
+            let outgoing = steps.partition_point(|step| step.1 == Direction::Out);
+            let is_hub = skips_hubs && steps.len() - outgoing > edges_max;
+            if is_hub {
+                steps.truncate(outgoing);
+            }
             (kind, is_hub, steps)
         });
         let found = Vec::from_iter(found.await?.into_iter().map(Option::unwrap_or_default));

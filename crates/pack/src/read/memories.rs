@@ -17,7 +17,7 @@ use crate::{Error, Result};
 /// Memories that a scan decodes at once.
 pub const SCANNED_MEMORIES: usize = 256;
 
-struct RecordPage {
+pub struct RecordPage {
     bytes: Vec<u8>,
     places: Vec<Range<usize>>,
 }

@@ -11,8 +11,11 @@ mod pattern;
 mod records;
 mod select;
 mod text;
+mod unpack;
 mod vectors;
 mod vertices;
+
+use std::sync::atomic::AtomicU64;
 
 use engram_core::cache::Cache;
 use engram_core::index::IndexShape;
@@ -23,6 +26,7 @@ use rustc_hash::FxHashMap;
 
 use self::blocks::Pages;
 pub use self::graph::{Follow, Neighbors};
+pub use self::unpack::UNPACKED_BYTES_MAX;
 use crate::format::{
     self, DIRECTORY_OFFSET, Directory, HEADER_BYTES, Header, Origin, Row, Totals, VectorTables,
     ensure,
@@ -58,6 +62,8 @@ pub struct Pack {
     selections: Mutex<Cache<String>>,
     /// The rows of the hashes that answers have named lately. The next question is mostly about them.
     named: Mutex<FxHashMap<MemoryHash, Row>>,
+    /// The memories and associations in all answers to Cypher so far.
+    answered_items: AtomicU64,
 }
 
 impl Pack {
@@ -94,6 +100,7 @@ impl Pack {
             blocks: Mutex::new(Cache::new(cache_bytes - cache_bytes / SELECTIONS_SHARE)),
             selections: Mutex::new(Cache::new(cache_bytes / SELECTIONS_SHARE)),
             named: Mutex::default(),
+            answered_items: AtomicU64::new(0),
         })
     }
 

@@ -28,7 +28,7 @@ impl Pack {
     ) -> Result<GraphAnswer> {
         let members = scope.map(engram_core::filter::Filter::of_scope);
         let nodes = self.select(members.as_ref()).await?;
-        Ok(match question {
+        let answer = match question {
             GraphQuestion::Find {
                 lookup,
                 after,
@@ -118,7 +118,9 @@ impl Pack {
                     "a pack does not answer this statement; load it with engram restore first",
                 ));
             }
-        })
+        };
+        self.note_answer(&answer);
+        Ok(answer)
     }
 
     async fn look_up(&self, lookup: &Lookup) -> Result<Arc<RoaringBitmap>> {

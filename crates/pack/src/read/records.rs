@@ -1,5 +1,7 @@
 //! Everything in a pack, a page at a time: for an export and for a restore.
 
+use std::ops::Range;
+
 use engram_core::command::{Op, RestoreEdge};
 use engram_core::partition::{Direction, restore_op};
 use engram_core::text::MemoryText;
@@ -20,13 +22,18 @@ impl Pack {
         self.first_rows.len()
     }
 
-    async fn rows_of_page(&self, page: usize) -> Result<Vec<Row>> {
-        let [start, end] =
-            [page, page + 1].map(|it| self.first_rows.get(it).copied().unwrap_or(self.totals.rows));
+    pub(super) fn page_rows(&self, page: usize) -> Range<Row> {
+        let rows = self.totals.rows;
+        let first = |page: usize| self.first_rows.get(page).map_or(rows, |it| rows.min(*it));
+        first(page)..first(page + 1)
+    }
+
+    /// The rows of a page that have a record.
+    pub(super) async fn rows_of_page(&self, page: usize) -> Result<Vec<Row>> {
         Ok(self
             .all_records()
             .await?
-            .range(start..end.max(start))
+            .range(self.page_rows(page))
             .collect())
     }
 

@@ -4,13 +4,11 @@ use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
-use engram_core::conversation::{
-    HAS_MESSAGES, HAS_VALIDITY, MESSAGE_LABEL, MessageMarks, TURN_PATH,
-};
+use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY, MESSAGE_LABEL, TURN_PATH};
 use engram_core::filter::Filter;
 use engram_core::partition::Scored;
+use engram_core::partition::shared::is_turn_within;
 use engram_core::scope::Scope;
-use engram_core::text::document::PROPERTY;
 use engram_core::text::{KeywordQuery, Statistics, Term};
 use engram_core::types::{Memory, MemoryHash, MemoryId};
 use engram_core::value::ValueRef;
@@ -269,19 +267,10 @@ impl Pack {
         );
         let (rows, messages) = try_join!(self.rows_in(&ranges), self.labelled(&[MESSAGE_LABEL]))?;
         let memories = self.memories(&Vec::from_iter(rows & &*messages)).await?;
-        let is_within = |memory: &Memory| {
-            let key = MessageMarks::of(memory.values.get(PROPERTY))
-                .map(|it| it.turn.at(it.turn.position));
-            key.is_some_and(|key| {
-                bounds
-                    .iter()
-                    .any(|it| (it.0..=it.1).contains(&key.as_str()))
-            })
-        };
         Ok(memories
             .into_iter()
             .map(|it| it.0)
-            .filter(is_within)
+            .filter(|it| is_turn_within(it, bounds))
             .collect())
     }
 }

@@ -41,6 +41,10 @@ impl Source for FileSource {
         Box::pin(async move { ranges.iter().map(|it| self.read_range(it)).collect() })
     }
 
+    fn is_local(&self) -> bool {
+        true
+    }
+
     fn size(&self) -> Option<u64> {
         Some(self.0.lock().metadata().ok()?.len())
     }

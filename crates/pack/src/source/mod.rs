@@ -22,6 +22,11 @@ pub trait Source: Send + Sync {
     /// The size of the file, if the first read has told it.
     fn size(&self) -> Option<u64>;
 
+    /// Whether reads cause no traffic, so that reading ahead costs only time.
+    fn is_local(&self) -> bool {
+        false
+    }
+
     /// Ranges with at most so many bytes between them are cheaper to read as one.
     fn gap_bytes(&self) -> u64 {
         0

@@ -175,7 +175,7 @@ impl PartitionAdjacency {
         self.relations.as_ref().is_none_or(followed)
     }
 
-    /// The edges into a memory from those of this partition, live ones of followed relations.
+    #[cfg(test)]
     pub(in crate::partition) fn in_edges(
         &self,
         memory: MemoryHash,
@@ -184,7 +184,7 @@ impl PartitionAdjacency {
         self.selected_in_edges(memory, |_| Ok(ControlFlow::Continue(true)), push)
     }
 
-    /// As [`Self::in_edges`], from the sources that `select` chooses.
+    /// The live edges of followed relations into a memory, from those sources of this partition that `select` chooses.
     pub(super) fn selected_in_edges(
         &self,
         memory: MemoryHash,

@@ -1,9 +1,12 @@
 //! A partition's part of a walk (`crate::walk`): which of its memories are there, and the edges at
 //! them. Read as spreading reads: from the arrays where there are any, both ways.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
 
 use super::adjacency::{EdgeAges, PartitionAdjacency};
+use super::vertex::WalkVertex;
 use super::view::ReadError;
 use crate::limits::DIRECTED_DEGREE_MAX;
 use crate::partition::Partition;
@@ -11,7 +14,7 @@ use crate::partition::records::read;
 use crate::planted;
 use crate::reach::GraphPage;
 use crate::spread::Adjacency as _;
-use crate::types::{Decay, MemoryHash, Relation, Unit};
+use crate::types::{Decay, MemoryHash, MemoryId, Relation, Unit};
 use crate::walk::{Ask, Expanded, Heading, WalkEdge};
 
 /// A page for the reachability index ends with the memory that brings it to so many memories and edges.
@@ -24,55 +27,66 @@ impl PartitionAdjacency {
     /// When storage cannot be read.
     pub fn expand(&self, ask: &Ask) -> Result<Expanded, ReadError> {
         let mut expanded = Expanded::default();
-        for memory in &ask.own {
-            let id = self.name(*memory)?;
-            let is_there = id.is_some();
-            expanded.ids.push(id);
-            if is_there && ask.out_edges && !expanded.is_cut {
-                self.expand_out(*memory, ask.edges_max, &mut expanded)?;
-            }
+        for (position, memory) in ask.own.iter().chain(&ask.into).enumerate() {
+            let (vertex, taken) = (Vertex(self, *memory), expanded.edges.len());
+            let id = vertex.expand((ask, position), taken, &mut expanded.edges)?;
+            expanded
+                .ids
+                .extend((position < ask.own.len()).then_some(id));
         }
-        for memory in &ask.into {
-            if expanded.is_cut {
-                break;
-            }
-            self.in_edges(*memory, |edge| {
-                // One too many is enough to know.
-                if expanded.edges.len() <= ask.edges_max {
-                    expanded.edges.push(WalkEdge {
-                        at: *memory,
-                        other: edge.from,
-                        heading: Heading::In,
-                        relation: edge.relation,
-                        weight: edge.weight,
-                    });
-                }
-            })?;
-            expanded.cut(ask.edges_max);
-        }
+        expanded.cut(ask.edges_max);
         Ok(expanded)
     }
+}
 
-    fn expand_out(
-        &self,
-        memory: MemoryHash,
-        edges_max: usize,
-        expanded: &mut Expanded,
-    ) -> Result<(), ReadError> {
-        let mut edges = Vec::new();
-        self.out_edges(memory, &mut edges)?;
-        let room = (edges_max + 1).saturating_sub(expanded.edges.len());
-        expanded
-            .edges
-            .extend(edges.into_iter().take(room).map(|edge| WalkEdge {
-                at: memory,
-                other: edge.to,
-                heading: Heading::Out(edge.slot),
-                relation: edge.relation,
-                weight: edge.weight,
-            }));
-        expanded.cut(edges_max);
+/// A memory of any partition, with the edges that this one has of it.
+pub(super) struct Vertex<'a>(pub &'a PartitionAdjacency, pub MemoryHash);
+
+impl WalkVertex for Vertex<'_> {
+    type Source = MemoryHash;
+    type Edge = WalkEdge;
+    type Error = ReadError;
+
+    fn id(&self) -> Result<Option<MemoryId>, ReadError> {
+        self.0.name(self.1)
+    }
+
+    fn out_edges(&self, limit: usize, edges: &mut Vec<WalkEdge>) -> Result<(), ReadError> {
+        let (&Self(graph, at), mut all) = (self, Vec::new());
+        graph.out_edges(at, &mut all)?;
+        edges.extend(all.into_iter().take(limit).map(|edge| WalkEdge {
+            at,
+            other: edge.to,
+            heading: Heading::Out(edge.slot),
+            relation: edge.relation,
+            weight: edge.weight,
+        }));
         Ok(())
+    }
+
+    fn in_edges(
+        &self,
+        limit: usize,
+        accept: impl Fn(MemoryHash) -> Result<bool, ReadError>,
+        edges: &mut Vec<WalkEdge>,
+    ) -> Result<(), ReadError> {
+        let (&Self(graph, at), room) = (self, Cell::new(limit));
+        let select = |source| match room.get() {
+            0 => Ok(ControlFlow::Break(())),
+            _ => accept(source).map(ControlFlow::Continue),
+        };
+        graph.selected_in_edges(at, select, |edge| {
+            if let Some(left) = room.get().checked_sub(1) {
+                room.set(left);
+                edges.push(WalkEdge {
+                    at,
+                    other: edge.from,
+                    heading: Heading::In,
+                    relation: edge.relation,
+                    weight: edge.weight,
+                });
+            }
+        })
     }
 }
 

@@ -7,5 +7,6 @@ pub(super) mod recall;
 pub(super) mod search;
 pub(super) mod search_edges;
 pub(super) mod select;
-mod turns;
+pub(super) mod turns;
+pub(super) mod vertex;
 pub(super) mod view;

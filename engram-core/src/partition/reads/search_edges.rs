@@ -1,18 +1,15 @@
 //! The associations around a few vertices, for the graph step of a search.
 
-use std::cell::Cell;
-use std::ops::ControlFlow;
-
 pub use engram_types::neighbors::{Surroundings, VertexKind};
 
 use super::adjacency::PartitionAdjacency;
+use super::expand::Vertex;
+use super::vertex::{WalkVertex as _, vertex_kind};
 use super::view::ReadError;
 use crate::filter::Filter;
 use crate::partition::Partition;
 use crate::search::EdgeAsk;
-use crate::spread::Adjacency as _;
 use crate::types::MemoryHash;
-use crate::walk::{Heading, WalkEdge};
 
 /// Sources that are looked at to recognise a hub, for each edge that the vertex may have.
 const HUB_SCAN_FACTOR: usize = 4;
@@ -61,13 +58,11 @@ impl Partition {
     ) -> Result<VertexKind, ReadError> {
         let is_name = self.text.read().is_name(vertex);
         self.health.check()?;
-        Ok(match is_name {
-            None => VertexKind::Absent,
-            Some(true) if graph.is_foreign(vertex) => VertexKind::Hidden,
-            Some(true) => VertexKind::Name,
-            Some(false) if graph.hides(vertex)? => VertexKind::Hidden,
-            Some(false) => VertexKind::Memory,
-        })
+        Ok(vertex_kind(
+            is_name,
+            || graph.is_foreign(vertex),
+            || graph.hides(vertex),
+        )?)
     }
 
     fn around(
@@ -77,46 +72,11 @@ impl Partition {
         fan_max: usize,
         is_hub: bool,
     ) -> Result<Surroundings, ReadError> {
-        let is_visible = |kind| matches!(kind, VertexKind::Name | VertexKind::Memory);
-        let kind = self.kind(graph, at)?;
-        let mut out = Vec::new();
-        if is_visible(kind) {
-            graph.out_edges(at, &mut out)?;
-        }
-        let mut edges = Vec::from_iter(out.into_iter().take(fan_max + 1).map(|edge| WalkEdge {
-            at,
-            other: edge.to,
-            heading: Heading::Out(edge.slot),
-            relation: edge.relation,
-            weight: edge.weight,
-        }));
-        if is_hub {
-            return Ok(Surroundings {
-                kind,
-                edges,
-                is_hub,
-            });
-        }
-        let incoming = Cell::new(0);
-        let select = |source| {
-            if incoming.get() > fan_max || kind == VertexKind::Hidden {
-                return Ok(ControlFlow::Break(()));
-            }
-            Ok(ControlFlow::Continue(is_visible(self.kind(graph, source)?)))
-        };
-        graph.selected_in_edges(at, select, |edge| {
-            incoming.set(incoming.get() + 1);
-            edges.push(WalkEdge {
-                at,
-                other: edge.from,
-                heading: Heading::In,
-                relation: edge.relation,
-                weight: edge.weight,
-            });
-        })?;
+        let kind_of = |vertex| self.kind(graph, vertex);
+        let kind = kind_of(at)?;
         Ok(Surroundings {
             kind,
-            edges,
+            edges: Vertex(graph, at).surrounding_edges((kind, is_hub), fan_max, kind_of)?,
             is_hub,
         })
     }

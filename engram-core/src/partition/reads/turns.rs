@@ -28,6 +28,17 @@ pub(super) fn answer_probes(
     statistics
 }
 
+/// Whether a memory is a message whose turn key is within one of the bounds.
+#[must_use]
+pub fn is_turn_within(memory: &Memory, bounds: &[(&str, &str)]) -> bool {
+    MessageMarks::of(memory.values.get(PROPERTY)).is_some_and(|marks| {
+        let key = marks.turn.at(marks.turn.position);
+        bounds
+            .iter()
+            .any(|it| (it.0..=it.1).contains(&key.as_str()))
+    })
+}
+
 fn message(view: &PartitionView, hash: MemoryHash) -> Result<Option<(TurnKey, Memory)>, ReadError> {
     Ok(view.visible(hash)?.and_then(|record| {
         let marks = MessageMarks::of(record.memory.values.get(PROPERTY))?;
@@ -45,9 +56,10 @@ impl Partition {
         let (view, attributes) = self.view_and_attributes();
         let mut found = Vec::from_iter(bounds.iter().flat_map(|it| attributes.turns(*it)));
         for hash in attributes.unindexed_turns().filter(|_| !bounds.is_empty()) {
-            let key = message(&view, hash)?.map(|(key, _)| key.at(key.position));
-            let is_within = |key: &str| bounds.iter().any(|it| (it.0..=it.1).contains(&key));
-            found.extend(key.filter(|key| is_within(key)).map(|_| hash));
+            let within = view
+                .visible(hash)?
+                .filter(|it| is_turn_within(&it.memory, bounds));
+            found.extend(within.map(|_| hash));
         }
         self.health.check()?;
         Ok(found)

@@ -370,3 +370,18 @@ async fn on_a_code_graph() {
     ))
     .await;
 }
+
+/// The first scan reads pages. The second begins to unpack, and later ones read columns.
+#[tokio::test(flavor = "multi_thread")]
+async fn repeated_scans_of_a_pack_of_format_1_give_the_same_rows() {
+    const SCAN: &str = "MATCH (a) OPTIONAL MATCH (a)-[r]->(b) RETURN a, a._embedding, r, b._id";
+    let path = format!("{ROOT}/engram-node/tests/it/pack/format-1.pack");
+    let opened = engram_node::open_pack(&path).await.unwrap();
+    let client = opened.with_deadline(WAIT);
+    let first = client.space("diary").query(SCAN).await.unwrap().rows;
+    assert!(first.len() > 5);
+    for _ in 0..20 {
+        assert_eq!(client.space("diary").query(SCAN).await.unwrap().rows, first);
+    }
+    opened.close().await;
+}

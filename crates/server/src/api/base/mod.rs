@@ -26,6 +26,7 @@ mod splits;
 pub(crate) mod status;
 pub(super) mod survey;
 pub(super) mod token;
+mod unpacking;
 pub(super) mod writes;
 
 use std::sync::atomic::AtomicBool;

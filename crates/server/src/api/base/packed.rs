@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, Read};
+use engram_core::partition::GraphView;
 use engram_core::scope::split_space;
 use engram_pack::Pack;
 use engram_proto::peer::read_query::Query;
@@ -15,6 +16,7 @@ use futures::future::BoxFuture;
 use super::Base;
 use super::failure::{Failure, InputError};
 use super::past::POINT_SEPARATOR;
+use super::unpacking::Unpacking;
 
 /// The operations that read only through the pack or the cluster map.
 const ANSWERED: [&str; 26] = [
@@ -72,16 +74,32 @@ type PackReader = for<'a> fn(&'a Pack, &'a Query) -> BoxFuture<'a, Result<Answer
 pub(super) struct ServedPack {
     pack: Arc<Pack>,
     reader: PackReader,
+    unpacking: Unpacking,
 }
 
 impl Base {
     /// Sends all later reads to the pack.
     pub(in crate::api) fn read_from(&self, pack: Arc<Pack>, reader: PackReader) {
-        self.state.pack.get_or_init(|| ServedPack { pack, reader });
+        self.state.pack.get_or_init(|| ServedPack {
+            pack,
+            reader,
+            unpacking: Unpacking::default(),
+        });
     }
 
     pub(in crate::api) fn pack(&self) -> Option<&Arc<Pack>> {
         self.state.pack.get().map(|served| &served.pack)
+    }
+
+    /// The pack as the view of a partition, once it has been scanned and unpacked.
+    pub(in crate::api) fn unpacked_view(
+        &self,
+        space: &SpaceRecord,
+        now_millis: u64,
+    ) -> Option<GraphView> {
+        let served = self.state.pack.get()?;
+        let unpacked = served.unpacking.get(&served.pack, self.router().seams())?;
+        unpacked.view(space.scope().map(|it| it.name().to_owned()), now_millis)
     }
 
     pub(super) fn check_pack(&self, operation: &str, only_reads: bool) -> Result<(), PackFailure> {

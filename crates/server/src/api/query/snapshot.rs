@@ -36,6 +36,7 @@ enum Home {
     Here(Arc<GraphView>),
     There(Arc<Remote>),
     Pack(Arc<Pack>),
+    Unpacked(Arc<GraphView>),
 }
 
 /// A snapshot that its node keeps until this is dropped, or is not asked for a while.
@@ -71,7 +72,12 @@ async fn open_all(
 impl Snapshot {
     pub async fn open(link: &Link, space: SpaceRecord) -> Result<Self, Failure> {
         if let Some(pack) = link.services.pack() {
-            return Ok(Self::of_pack(pack, space, link.seams().clock.wall_millis()));
+            let now_millis = link.seams().clock.wall_millis();
+            let mut snapshot = Self::of_pack(pack, space, now_millis);
+            if let Some(view) = link.services.unpacked_view(&snapshot.space, now_millis) {
+                snapshot.parts[0].home = Home::Unpacked(Arc::new(view));
+            }
+            return Ok(snapshot);
         }
         let (router, mut positions) = (link.services.router(), Positions::default());
         let opened = open_all(
@@ -149,7 +155,7 @@ impl Snapshot {
     ) -> Result<GraphAnswer, Error> {
         let part = &self.parts[part];
         match &part.home {
-            Home::Here(view) => {
+            Home::Here(view) | Home::Unpacked(view) => {
                 (view.answer(&question)).map_err(|it| link.fail(part.unreadable(&it)))
             }
             Home::There(remote) => {
@@ -178,7 +184,9 @@ impl Snapshot {
         let (mut answers, mut asked) = (Vec::with_capacity(questions.len()), Vec::new());
         for (part, question) in questions {
             answers.push(match &self.parts[part].home {
-                Home::Here(_) | Home::Pack(_) => Some(self.ask(link, part, question)?),
+                Home::Here(_) | Home::Pack(_) | Home::Unpacked(_) => {
+                    Some(self.ask(link, part, question)?)
+                }
                 Home::There(remote) => {
                     asked.push(Arc::clone(remote).ask(link.deadline, question));
                     None
@@ -212,12 +220,15 @@ impl Part {
     #[inline]
     pub fn view(&self) -> Option<&GraphView> {
         match &self.home {
-            Home::Here(view) => Some(view),
+            Home::Here(view) | Home::Unpacked(view) => Some(view),
             Home::There(_) | Home::Pack(_) => None,
         }
     }
 
     pub fn unreadable(&self, cause: &dyn std::fmt::Display) -> Failure {
+        if let Home::Unpacked(_) = self.home {
+            return engram_pack::Error::Unreadable(cause.to_string()).into();
+        }
         unavailable(self.place.id, cause.to_string())
     }
 }

@@ -21,7 +21,7 @@ const TOPICS: &[(&str, &[&str])] = &[
     ("Converting documents", &["tools/documents/"]),
     ("Cypher", &["cypher/", "/api/query/", "/declared"]),
     ("Columns", &["/indexes/columns/"]),
-    ("Packs", &["crates/pack/"]),
+    ("Packs", &["crates/pack/", "/unpacked"]),
     ("Rust client", &["engram-client/"]),
     ("Embedding", &["embed/", "/embedding", "/reembed"]),
     (

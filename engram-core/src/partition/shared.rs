@@ -1,0 +1,6 @@
+//! The parts of a partition's reads that packs run too (ADR 0061). They are internal.
+
+pub use super::reads::turns::is_turn_within;
+pub use super::reads::vertex::{WalkVertex, vertex_kind};
+pub use super::transfer::record_list::RecordList;
+pub use super::transfer::unpacked::{Embeddings, Unpacked, UnpackedRecords};
