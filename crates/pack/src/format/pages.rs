@@ -59,7 +59,7 @@ pub struct Vertices {
 }
 
 /// An association without its ends and its time.
-#[derive(Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Serialize, Deserialize)]
 pub struct EdgeKind {
     pub relation: String,
     /// Of weight times confidence, of confidence, and of contributions.

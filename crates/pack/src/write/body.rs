@@ -4,8 +4,7 @@ use std::fs::File;
 use std::io::{self, BufWriter, Seek as _, Write};
 use std::path::Path;
 
-use serde::Serialize;
-use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 use zstd::bulk::Compressor;
 
 use super::sorter::Sorter;
@@ -30,8 +29,15 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> io::Result<Vec<u8>> {
     postcard::to_stdvec(value).map_err(io::Error::other)
 }
 
+/// As [`encode`], in place of what a buffer holds.
+pub fn encode_in<'a, T: Serialize>(buffer: &'a mut Vec<u8>, value: &T) -> io::Result<&'a [u8]> {
+    buffer.clear();
+    postcard::to_io(value, &mut *buffer).map_err(io::Error::other)?;
+    Ok(buffer)
+}
+
 /// Takes a value from the start of the bytes.
-pub fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> io::Result<T> {
+pub fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> io::Result<T> {
     let value;
     (value, *bytes) = postcard::take_from_bytes(bytes).map_err(io::Error::other)?;
     Ok(value)

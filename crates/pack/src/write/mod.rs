@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use engram_core::partition::WholeRecord;
 use engram_core::transaction::is_schema_id;
 
-use self::body::{Body, encode};
+use self::body::{Body, encode_in};
 use self::indexes::Indexes;
 use self::rows::{END_BYTES, Mention, Rows};
 use self::sorter::Sorter;
@@ -37,6 +37,7 @@ pub struct Writer {
     ids: Sorter,
     vectors: Sorter,
     vertices: Vertices,
+    buffer: Vec<u8>,
     record_bytes: u64,
     schemas: u64,
 }
@@ -60,6 +61,7 @@ impl Writer {
             ids: Sorter::new(directory),
             vectors: Sorter::new(directory),
             vertices: Vertices::new(directory),
+            buffer: Vec::new(),
             record_bytes: 0,
             schemas: 0,
         }
@@ -68,13 +70,11 @@ impl Writer {
     pub fn add(&mut self, record: WholeRecord) -> io::Result<()> {
         match record {
             WholeRecord::Edge(edge) => {
-                let bytes = END_BYTES.max(encode(&edge.properties)?.len());
+                let bytes = END_BYTES.max(self.vertices.add_edge(&edge)?);
                 self.record_bytes += 2 * bytes as u64;
-                for end in [&edge.from, &edge.to] {
-                    self.ids
-                        .add(end.as_str().as_bytes(), &encode(&Mention::End(bytes))?)?;
-                }
-                self.vertices.add_edge(&edge)
+                let mention = encode_in(&mut self.buffer, &Mention::End(bytes))?;
+                self.ids.add(edge.from.as_str().as_bytes(), mention)?;
+                self.ids.add(edge.to.as_str().as_bytes(), mention)
             }
             WholeRecord::Memory(mut whole) => {
                 if self.origin.analyser.is_some() && whole.text.is_none() {
@@ -98,9 +98,9 @@ impl Writer {
                     .as_ref()
                     .map_or(0, |it| it.terms.as_bytes().len());
                 let id = whole.memory.id.clone();
-                let bytes = encode(&Mention::Memory(whole))?;
+                let bytes = encode_in(&mut self.buffer, &Mention::Memory(whole))?;
                 self.record_bytes += (bytes.len() - terms) as u64;
-                self.ids.add(id.as_str().as_bytes(), &bytes)
+                self.ids.add(id.as_str().as_bytes(), bytes)
             }
         }
     }

@@ -1,14 +1,15 @@
 //! Writes the ids, with each association at both of its ends.
 
-use std::collections::HashMap;
-use std::hash::Hash;
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
 use engram_core::partition::WholeEdge;
+use engram_core::partition::shared::RecordList;
 use engram_core::types::{Hlc, MemoryHash, Relation};
+use rustc_hash::FxHashMap;
 
-use super::body::{Body, encode, separator, take};
+use super::body::{Body, encode, encode_in, separator, take};
 use super::indexes::Indexes;
 use super::rows::Rows;
 use super::sorter::Sorter;
@@ -18,19 +19,28 @@ use crate::format::{Row, Table};
 
 pub struct Vertices {
     /// By the engine's key, which puts the list of either end in its order.
-    edges: Sorter,
+    edges: Sorter<RecordList>,
     /// By row: its id and presence, and then each [`End`].
-    rows: Sorter,
+    rows: Sorter<RecordList>,
+    /// The source of the last edge. Edges come in runs of one source.
+    source: (String, MemoryHash),
+    /// Buffers for one edge.
+    key: Vec<u8>,
+    value: Vec<u8>,
+    properties: Vec<u8>,
 }
 
-/// Whether it is the target, the other row, and the association.
-type End = (bool, Row, Hlc, EdgeKind);
+/// Whether it is the target, the other row, the time and the [`EdgeKind`]. A page decodes each distinct kind once.
+type End<'a> = (bool, Row, Hlc, &'a [u8]);
+
+/// The fields of an [`EdgeKind`], without its allocations.
+type KindFields<'a> = (&'a str, (u128, u128, u64), &'a [u8], bool);
 
 #[derive(Default)]
 struct Page {
     stored: pages::Vertices,
-    kinds: HashMap<EdgeKind, u32>,
-    times: HashMap<Hlc, u32>,
+    kinds: FxHashMap<Box<[u8]>, u32>,
+    times: FxHashMap<Hlc, u32>,
 }
 
 impl Vertices {
@@ -38,23 +48,38 @@ impl Vertices {
         Self {
             edges: Sorter::new(directory),
             rows: Sorter::new(directory),
+            source: (String::new(), MemoryHash::of("")),
+            key: Vec::new(),
+            value: Vec::new(),
+            properties: Vec::new(),
         }
     }
 
-    pub fn add_edge(&mut self, edge: &WholeEdge) -> io::Result<()> {
+    /// Returns the size of its properties.
+    pub fn add_edge(&mut self, edge: &WholeEdge) -> io::Result<usize> {
         let (relation, sums) = (edge.relation.as_str(), edge.evidence);
-        let kind = EdgeKind {
-            relation: relation.to_owned(),
-            sums: (sums.sum_wc, sums.sum_c, sums.count),
-            properties: encode(&edge.properties)?,
-            lacks_target: false,
-        };
-        let key = [&edge.from.hash().0, &edge.to.hash().0, relation.as_bytes()].concat();
-        self.edges.add(&key, &encode(&(sums.newest, kind))?)
+        if self.source.0 != edge.from.as_str() {
+            self.source = (edge.from.as_str().to_owned(), edge.from.hash());
+        }
+        self.key.clear();
+        for part in [&self.source.1.0, &edge.to.hash().0, relation.as_bytes()] {
+            self.key.extend_from_slice(part);
+        }
+        // The time, and the fields of the kind but for the last.
+        let properties = encode_in(&mut self.properties, &edge.properties)?;
+        let numbers = (sums.sum_wc, sums.sum_c, sums.count);
+        encode_in(
+            &mut self.value,
+            &(sums.newest, relation, numbers, properties.len()),
+        )?;
+        self.value.extend_from_slice(properties);
+        self.edges.add(&self.key, &self.value)?;
+        Ok(properties.len())
     }
 
     pub fn add(&mut self, row: Row, id: &str, presence: Presence) -> io::Result<()> {
-        self.rows.add(&row.to_be_bytes(), &encode(&(id, presence))?)
+        let value = encode_in(&mut self.value, &(id, presence))?;
+        self.rows.add(&row.to_be_bytes(), value)
     }
 
     pub fn write(
@@ -69,13 +94,15 @@ impl Vertices {
                 rows.row_of(MemoryHash(ends[0]))?,
                 rows.row_of(MemoryHash(ends[1]))?,
             );
-            let (time, mut kind): (Hlc, EdgeKind) = take(&mut value)?;
-            kind.lacks_target = rows.missing.contains(to);
+            let (time, lacks_target) = (take::<Hlc>(&mut value)?, rows.missing.contains(to));
             rows.totals.edges += 1;
-            self.rows
-                .add(&from.to_be_bytes(), &encode(&(false, to, time, &kind))?)?;
-            self.rows
-                .add(&to.to_be_bytes(), &encode(&(true, from, time, &kind))?)
+            for (is_target, own, other) in [(false, from, to), (true, to, from)] {
+                encode_in(&mut self.value, &(is_target, other, time, value.len() + 1))?;
+                self.value.extend_from_slice(value);
+                self.value.push(lacks_target.into());
+                self.rows.add(&own.to_be_bytes(), &self.value)?;
+            }
+            Ok(())
         })?;
         let (mut table, mut page, mut row, mut before) =
             (Table::default(), Page::default(), 0, String::new());
@@ -103,20 +130,21 @@ impl Vertices {
 
 impl Page {
     fn add(&mut self, row: Row, mut value: &[u8], indexes: &mut Indexes) -> io::Result<()> {
-        let ((id, presence), page) = (take(&mut value)?, &mut self.stored);
-        let mut lists = [Vec::new(), Vec::new()];
+        let (id, presence) = take(&mut value)?;
+        let (mut lists, mut relations) = ([Vec::new(), Vec::new()], BTreeSet::new());
         while !value.is_empty() {
-            let (is_target, other, time, kind): End = take(&mut value)?;
+            let (is_target, other, time, kind): End<'_> = take(&mut value)?;
             if !is_target {
-                indexes.add(Kind::Relation, &kind.relation, row)?;
-                indexes.add(Kind::Relation, Relation::type_of(&kind.relation), row)?;
+                relations.insert(take::<&str>(&mut &*kind)?);
             }
-            let numbers = (
-                number(&mut self.kinds, &mut page.kinds, kind),
-                number(&mut self.times, &mut page.times, time),
-            );
+            let numbers = (self.kind_number(kind)?, self.time_number(time));
             lists[usize::from(is_target)].push((other, numbers));
         }
+        for relation in relations {
+            indexes.add(Kind::Relation, relation, row)?;
+            indexes.add(Kind::Relation, Relation::type_of(relation), row)?;
+        }
+        let page = &mut self.stored;
         page.ids.push(id);
         page.presences.push(presence);
         page.degrees
@@ -128,16 +156,27 @@ impl Page {
         }
         Ok(())
     }
-}
 
-/// The position of an item among the distinct ones.
-fn number<T: Clone + Eq + Hash>(
-    known: &mut HashMap<T, u32>,
-    distinct: &mut Vec<T>,
-    item: T,
-) -> u32 {
-    *known.entry(item).or_insert_with_key(|item| {
-        distinct.push(item.clone());
-        distinct.len() as u32 - 1
-    })
+    fn kind_number(&mut self, encoded: &[u8]) -> io::Result<u32> {
+        if let Some(number) = self.kinds.get(encoded) {
+            return Ok(*number);
+        }
+        let number = self.kinds.len() as u32;
+        let (relation, sums, properties, lacks_target): KindFields<'_> = take(&mut &*encoded)?;
+        self.stored.kinds.push(EdgeKind {
+            relation: relation.to_owned(),
+            sums,
+            properties: properties.to_vec(),
+            lacks_target,
+        });
+        self.kinds.insert(encoded.into(), number);
+        Ok(number)
+    }
+
+    fn time_number(&mut self, time: Hlc) -> u32 {
+        *self.times.entry(time).or_insert_with(|| {
+            self.stored.times.push(time);
+            self.stored.times.len() as u32 - 1
+        })
+    }
 }
