@@ -59,6 +59,7 @@ pub struct Rows {
     /// One file for all partitions, opened at the first spill.
     scratch: Option<Arc<dyn Scratch>>,
     storage: Arc<dyn Storage>,
+    analyser: Box<BatchAnalyser>,
     /// The memory that a replica needs to index the rows.
     index_bytes: usize,
     pub memories: u64,
@@ -88,6 +89,7 @@ impl Rows {
             loaders: begun.places.iter().map(loader).collect(),
             scratch: None,
             storage,
+            analyser: Box::default(),
             index_bytes: 0,
             memories: 0,
             edges: 0,
@@ -99,9 +101,8 @@ impl Rows {
     pub fn take(&mut self, part: v1::BulkLoadPart) -> Result<(), Failure> {
         let mut rows = part.memories.len() + part.edges.len();
         input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
-        let analyser = &mut BatchAnalyser::default();
         for memory in part.memories {
-            self.memory(self.checked(memory)?, analyser)?;
+            self.memory(self.checked(memory)?)?;
         }
         for edge in &part.edges {
             self.edge(&EdgeRow {
@@ -120,7 +121,7 @@ impl Rows {
             rows += 1;
             input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
             match row.map_err(declined)? {
-                PackedRow::Memory(row) => self.memory(self.unpacked(row)?, analyser)?,
+                PackedRow::Memory(row) => self.memory(self.unpacked(row)?)?,
                 PackedRow::Edge(row) => self.edge(&row)?,
             }
         }
@@ -169,14 +170,10 @@ impl Rows {
     }
 
     /// Adds the terms and normalises the embedding, as the way through the log does.
-    fn prepared(
-        &self,
-        memory: Remember,
-        analyser: &mut BatchAnalyser,
-    ) -> Result<(Remember, Option<MemoryText>), Failure> {
+    fn prepared(&mut self, memory: Remember) -> Result<(Remember, Option<MemoryText>), Failure> {
         let (mut memory, text) = match self.is_import && self.space.text.is_some() {
             false => (memory, None),
-            true => match with_terms(&self.space, Op::Remember(memory), analyser)? {
+            true => match with_terms(&self.space, Op::Remember(memory), &mut self.analyser)? {
                 Op::RememberText(memory, text) => (memory, Some(text)),
                 _ => return Err(Failure::Internal("a memory got no terms".into())),
             },
@@ -193,13 +190,9 @@ impl Rows {
         Ok((memory, text))
     }
 
-    fn memory(
-        &mut self,
-        mut memory: Remember,
-        analyser: &mut BatchAnalyser,
-    ) -> Result<(), Failure> {
+    fn memory(&mut self, mut memory: Remember) -> Result<(), Failure> {
         fit_memory(self.release, &mut memory)?;
-        let (memory, text) = self.prepared(memory, analyser)?;
+        let (memory, text) = self.prepared(memory)?;
         self.memories += 1;
         self.truncated += u64::from(text.as_ref().is_some_and(|it| it.terms.is_full()));
         let bytes = index_bytes(&memory, text.as_ref());
