@@ -116,7 +116,9 @@ impl EngineStore {
             || services.pack().is_none() && services.require_nodes_of(Release::FOURTH, "").is_ok();
         let (mut answers, mut remote, mut questions) = (Vec::new(), Vec::new(), Vec::new());
         for &part in parts {
-            let answer = match snapshot.parts[part].view() {
+            // No job builds indexes for an unpacked pack, so it keeps using the copies.
+            let view = snapshot.parts[part].view();
+            let answer = match view.filter(|_| services.pack().is_none()) {
                 Some(view) => {
                     let answer = view.search_declared(request, usize::MAX, &work);
                     answer.map_err(|it| self.link.fail(snapshot.parts[part].unreadable(&it)))?
