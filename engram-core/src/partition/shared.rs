@@ -2,5 +2,4 @@
 
 pub use super::reads::turns::is_turn_within;
 pub use super::reads::vertex::{WalkVertex, vertex_kind};
-pub use super::transfer::record_list::RecordList;
 pub use super::transfer::unpacked::{Embeddings, Unpacked, UnpackedRecords};

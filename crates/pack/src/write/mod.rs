@@ -88,7 +88,7 @@ impl Writer {
                 }
                 if let Some((place, vector)) = whole.vector.take() {
                     let key = [&place.to_be_bytes()[..], &whole.memory.id.hash().0].concat();
-                    self.vectors.add(
+                    self.vectors.push(
                         &key,
                         &Vec::from_iter(vector.into_iter().flat_map(f32::to_le_bytes)),
                     )?;

@@ -5,7 +5,6 @@ use std::io;
 use std::path::Path;
 
 use engram_core::partition::WholeEdge;
-use engram_core::partition::shared::RecordList;
 use engram_core::types::{Hlc, MemoryHash, Relation};
 use rustc_hash::FxHashMap;
 
@@ -19,9 +18,9 @@ use crate::format::{Row, Table};
 
 pub struct Vertices {
     /// By the engine's key, which puts the list of either end in its order.
-    edges: Sorter<RecordList>,
+    edges: Sorter,
     /// By row: its id and presence, and then each [`End`].
-    rows: Sorter<RecordList>,
+    rows: Sorter,
     /// The source of the last edge. Edges come in runs of one source.
     source: (String, MemoryHash),
     /// Buffers for one edge.
@@ -73,13 +72,13 @@ impl Vertices {
             &(sums.newest, relation, numbers, properties.len()),
         )?;
         self.value.extend_from_slice(properties);
-        self.edges.add(&self.key, &self.value)?;
+        self.edges.push(&self.key, &self.value)?;
         Ok(properties.len())
     }
 
     pub fn add(&mut self, row: Row, id: &str, presence: Presence) -> io::Result<()> {
         let value = encode_in(&mut self.value, &(id, presence))?;
-        self.rows.add(&row.to_be_bytes(), value)
+        self.rows.push(&row.to_be_bytes(), value)
     }
 
     pub fn write(
@@ -100,7 +99,7 @@ impl Vertices {
                 encode_in(&mut self.value, &(is_target, other, time, value.len() + 1))?;
                 self.value.extend_from_slice(value);
                 self.value.push(lacks_target.into());
-                self.rows.add(&own.to_be_bytes(), &self.value)?;
+                self.rows.push(&own.to_be_bytes(), &self.value)?;
             }
             Ok(())
         })?;

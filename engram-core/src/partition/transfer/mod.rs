@@ -2,7 +2,7 @@
 
 pub(super) mod backup;
 pub(crate) mod load;
-pub(super) mod record_list;
+mod record_list;
 pub(super) mod snapshot;
 mod snapshot_check;
 pub(super) mod unpacked;

@@ -1,4 +1,4 @@
-//! Keys and values in one buffer, which are sorted once. A record needs no allocation of its own.
+//! Keys and values in one buffer, which are sorted once and then searched. A record needs no allocation of its own.
 
 #[derive(Default)]
 pub struct RecordList {
@@ -42,11 +42,11 @@ impl RecordList {
         self.bytes.len() + size_of_val(&self.places[..])
     }
 
-    /// Sorts by key. Records with equal keys keep their order.
+    /// Sorts by key.
     pub fn sort(&mut self) {
-        let rest = |it: &Place| (it.record(&self.bytes).0, it.start);
+        let rest = |it: &Place| it.record(&self.bytes).0;
         (self.places)
-            .sort_unstable_by(|a, b| a.prefix.cmp(&b.prefix).then_with(|| rest(a).cmp(&rest(b))));
+            .sort_unstable_by(|a, b| a.prefix.cmp(&b.prefix).then_with(|| rest(a).cmp(rest(b))));
     }
 
     /// The records of a sorted list from `start` on, and before `end` if there is one.
