@@ -41,6 +41,16 @@ impl<'a> Checker<'a> {
                 return Err(self.error(name.span, "UnexpectedSyntax", message));
             }
             self.yields(signature, yields)?;
+        } else {
+            for output in &signature.outputs {
+                if self.find(&output.name, name.span)?.is_some() {
+                    let message = format!(
+                        "`{}` has a column `{1}`, and that variable is already declared; add YIELD {1} AS another name",
+                        name.text, output.name
+                    );
+                    return Err(self.error(name.span, "VariableAlreadyBound", message));
+                }
+            }
         }
         Ok(signature.outputs.is_empty())
     }

@@ -63,6 +63,7 @@ fn a_subquery_sees_only_what_it_imports() {
         "VariableAlreadyBound",
         &[
             "MATCH (a) CALL { RETURN 1 AS a } RETURN a",
+            "WITH 1 AS node CALL test.read('a') RETURN node",
             "MATCH (a) CALL (a) { WITH 1 AS a RETURN a AS b } RETURN b",
         ],
     );
