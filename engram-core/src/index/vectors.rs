@@ -207,6 +207,11 @@ impl Vectors {
         Scored::new(distance, slot)
     }
 
+    /// The padded vector of a slot, unless it is in storage alone.
+    pub(super) fn full_row(&self, slot: u32) -> Option<&[f32]> {
+        Some(self.full.as_ref()?.row(slot))
+    }
+
     /// What walks compare of a slot: its codes, or else its padded vector.
     pub(super) fn walked_row(&self, slot: u32) -> &[u8] {
         match self.code_rows() {

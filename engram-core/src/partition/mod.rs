@@ -67,7 +67,7 @@ pub use history::{
 };
 pub(crate) use history::{loaded_changes, loaded_undo};
 #[doc(hidden)]
-pub use indexes::columns::{ColumnView, EdgeSample, Name};
+pub use indexes::columns::{CellOrder, ColumnView, EdgeSample, JoinedColumns, Name};
 #[doc(hidden)]
 pub use indexes::declared;
 pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock};
 
-use crate::index::{Ask, Hit, PartitionIndex, VectorId};
+use crate::index::{Ask, Hit, LentVectors, PartitionIndex, VectorId};
 use crate::kernel::{Kernel, Row};
 use crate::partition::Selection;
 use crate::partition::changes::ChangeSet;
@@ -73,6 +73,11 @@ impl Heirs {
 }
 
 impl VectorLayer {
+    /// With the first id that is not inherited.
+    pub(crate) fn lend(&self) -> (LentVectors, VectorId) {
+        (LentVectors::new(&self.index), self.end)
+    }
+
     pub fn keep(&self, id: VectorId, record: &Result<Option<VectorRecord>, StorageError>) {
         let mut removed = self.removed.write();
         match (&mut *removed, record) {

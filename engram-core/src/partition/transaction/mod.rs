@@ -5,6 +5,7 @@ mod commit;
 mod declared;
 mod duplicates;
 mod edges;
+mod embeddings;
 mod hidden;
 mod observe;
 mod question;

@@ -29,6 +29,7 @@ pub struct GraphView {
     pub(super) scope: Option<String>,
     pub(super) changes: Arc<ChangeTracker>,
     hidden: OnceLock<Hidden>,
+    pub(super) vectors: super::embeddings::VectorSources,
 }
 
 impl Partition {
@@ -76,6 +77,7 @@ impl Partition {
             scope,
             changes: Arc::clone(&self.change_tracker),
             hidden: OnceLock::new(),
+            vectors: self.vector_sources(),
         }
     }
 }
@@ -98,6 +100,7 @@ impl GraphView {
             scope: None,
             changes: Arc::clone(&self.changes),
             hidden: OnceLock::new(),
+            vectors: Vec::new(),
         }
     }
 

@@ -37,7 +37,7 @@ use self::log::ChangeLog;
 pub use self::names::Name;
 pub use self::samples::EdgeSample;
 use self::version::Version;
-pub use self::view::ColumnView;
+pub use self::view::{CellOrder, ColumnView, JoinedColumns};
 use super::attributes::Attributes;
 use crate::checkpoint::{Health, scaled};
 use crate::history::Subject;

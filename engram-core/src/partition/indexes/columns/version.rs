@@ -26,6 +26,7 @@ pub struct Version {
     pub delta: Delta,
     pub progress: Progress,
     pub samples: Samples,
+    pub summaries: Arc<super::view::Summaries>,
 }
 
 #[derive(Clone, Default)]
@@ -146,6 +147,7 @@ impl Version {
             base: Arc::new(base),
             delta: Delta::default(),
             samples: Samples::default(),
+            summaries: Arc::default(),
         }
     }
 

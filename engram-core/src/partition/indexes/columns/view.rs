@@ -1,23 +1,37 @@
 //! A version as one snapshot reads it: in its scope, and at its time.
 
+mod crossings;
+mod joined;
+mod ranking;
+
 use std::ops::Range;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
+
+pub use self::joined::JoinedColumns;
+pub use self::ranking::CellOrder;
 use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::EdgeSample;
 use super::sparse::Sparse;
 use super::table::{CHUNK_ROWS, Column, Table};
 use super::version::{Patched, Version};
+use crate::checkpoint::scaled;
 use crate::edges::decayed;
 use crate::kernel::window::WINDOW;
 use crate::partition::PartitionView;
+use crate::planted::Limit;
 use crate::transaction::Heading;
 use crate::types::{Decay, EdgeKey, HashSlot, MemoryHash, Relation, Unit};
 use crate::value::Cell;
 
 /// With more keys than this, looking for a row in each column costs more than reading its record.
 const PROBED_KEYS_MAX: usize = 128;
+/// Correcting a count for one change costs as much as scanning so many nodes, and finding it as much as so many changes.
+const SCANNED_PER_CHANGE: Limit = scaled(32, 0);
+const CHANGES_PER_BASE_COUNT: Limit = scaled(128, 0);
+const BASE_COUNTS_KEPT: usize = 256;
 
 /// The nodes and edges of a snapshot, by numbers that are valid for this view alone. Cheap to clone.
 ///
@@ -31,6 +45,15 @@ pub struct ColumnView {
     shows_all_ends: bool,
     decay: Decay,
     now_millis: u64,
+}
+
+/// What readers have derived from a base. All versions of that base share it, and it holds only positions and counts.
+#[derive(Default)]
+pub struct Summaries {
+    /// The nodes that have all of some labels.
+    counts: Mutex<Vec<(Vec<Name>, usize)>>,
+    crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
+    rankings: Mutex<Vec<ranking::Ranking>>,
 }
 
 fn gather<'a>(
@@ -97,6 +120,36 @@ impl ColumnView {
         Self::new(Arc::clone(&self.version), view, None)
     }
 
+    /// How many nodes the base has. They are its first vertices.
+    #[inline]
+    fn stored_nodes(&self) -> u32 {
+        self.version.base.nodes.len()
+    }
+
+    /// The other vertices of the base.
+    fn stored_ends(&self) -> Range<u32> {
+        self.stored_nodes()..self.version.base.vertices()
+    }
+
+    fn new_vertices(&self) -> Range<u32> {
+        self.version.base.vertices()..self.vertex_end()
+    }
+
+    /// The nodes of the base that are gone.
+    fn removed_nodes(&self) -> &[u32] {
+        self.version.members(Name::NODE).removed
+    }
+
+    /// One more than the highest number of a vertex.
+    fn vertex_end(&self) -> u32 {
+        self.version.base.vertices() + self.version.delta.new_vertex_count
+    }
+
+    /// One more than the highest number of an edge.
+    fn edge_end(&self) -> u32 {
+        self.version.base.edges() + self.version.delta.new_edge_count
+    }
+
     /// The number of a label, a type or a key, whether or not the graph uses it.
     pub fn name(&self, text: &str) -> Name {
         self.version.name(text)
@@ -157,8 +210,46 @@ impl ColumnView {
     pub fn count_nodes(&self, labels: &[Name]) -> usize {
         match self.narrowest(labels) {
             (members, others) if others.is_empty() => members.len(),
-            _ => self.nodes(labels, None, usize::MAX).len(),
+            (members, _) => (self.count_from_base(labels, members.len()))
+                .unwrap_or_else(|| self.nodes(labels, None, usize::MAX).len()),
         }
+    }
+
+    /// The count in the base, corrected by the changes. `None` if scanning so many nodes costs less. The planner counts
+    /// for every statement, and in a scope each label is such an intersection.
+    fn count_from_base(&self, labels: &[Name], scanned: usize) -> Option<usize> {
+        let labels = [labels, &[self.shown]].concat();
+        let lists = Vec::from_iter(labels.iter().map(|it| self.version.members(*it)));
+        let changes: usize = lists
+            .iter()
+            .map(|it| it.added.len() + it.removed.len())
+            .sum();
+        if (CHANGES_PER_BASE_COUNT.get() + changes) * SCANNED_PER_CHANGE.get() > scanned {
+            return None;
+        }
+        let in_base = |node: &&u32| lists.iter().all(|it| it.stored.binary_search(node).is_ok());
+        let kept = &self.version.summaries.counts;
+        let known = kept.lock().iter().find(|it| it.0 == labels).map(|it| it.1);
+        let shortest = lists.iter().map(|it| it.stored).min_by_key(|it| it.len())?;
+        let stored = known.unwrap_or_else(|| {
+            let count = shortest.iter().filter(in_base).count();
+            let mut kept = kept.lock();
+            kept.truncate(BASE_COUNTS_KEPT - 1);
+            kept.insert(0, (labels.clone(), count));
+            count
+        });
+        let mut changed = Vec::from_iter(
+            lists
+                .iter()
+                .flat_map(|it| it.added.iter().chain(it.removed))
+                .copied(),
+        );
+        changed.sort_unstable();
+        changed.dedup();
+        let members = changed
+            .iter()
+            .filter(|node| labels.iter().all(|it| self.has_label(**node, *it)));
+        Some(stored + members.count() - changed.iter().filter(in_base).count())
     }
 
     /// The first `limit` nodes behind `after` that have all of the labels, in the order of their hashes.
@@ -365,9 +456,13 @@ impl ColumnView {
 
     /// How many edges [`Self::edges`] finds, if that is known without visiting them.
     pub fn degree(&self, from: (u32, Heading), types: &[Name]) -> Option<usize> {
-        if !self.shows_ends(types) {
-            return None;
-        }
+        self.shows_ends(types)
+            .then(|| self.listed_edges(from, types))
+    }
+
+    /// How many edges [`Self::all_edges`] finds.
+    #[inline]
+    fn listed_edges(&self, from: (u32, Heading), types: &[Name]) -> usize {
         let mut degree = if types.is_empty() {
             self.version.edges(from.0, from.1).len()
         } else {
@@ -376,7 +471,7 @@ impl ColumnView {
         for kind in types {
             degree += self.version.typed_edges(from, *kind).len();
         }
-        Some(degree)
+        degree
     }
 
     /// As [`Self::degree`], for each vertex.
