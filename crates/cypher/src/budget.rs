@@ -16,7 +16,9 @@ pub(crate) struct Budget<'a> {
     /// Above this, a charge is checked against `bytes_max` and reported to `memory`.
     bytes_granted: Cell<usize>,
     memory: &'a dyn Fn(usize) -> Result<()>,
+    /// Since the last check, and before it.
     work: Cell<usize>,
+    checked_work: Cell<u64>,
     interrupt: &'a dyn Fn() -> Result<()>,
 }
 
@@ -27,6 +29,7 @@ impl<'a> Budget<'a> {
             used_bytes: Cell::new(0),
             bytes_max,
             work: Cell::new(0),
+            checked_work: Cell::new(0),
             bytes_granted: Cell::new(GRANT_BYTES.min(bytes_max)),
             memory: options.memory,
             interrupt: options.interrupt,
@@ -36,16 +39,28 @@ impl<'a> Budget<'a> {
     /// Counts work, and now and then asks the caller whether to go on.
     #[inline]
     pub fn work(&self, units: usize) -> Result<()> {
-        let work = self.work.get().saturating_add(units);
-        if work < WORK_PER_CHECK {
-            self.work.set(work);
+        self.note_work(units);
+        if self.work.get() < WORK_PER_CHECK {
             return Ok(());
         }
         self.check_interrupt()
     }
 
+    /// Counts work, and leaves the check to the next call of [`Self::work`].
+    #[inline]
+    pub fn note_work(&self, units: usize) {
+        self.work.set(self.work.get().saturating_add(units));
+    }
+
+    pub fn work_done(&self) -> u64 {
+        self.checked_work
+            .get()
+            .saturating_add(self.work.get() as u64)
+    }
+
     #[cold]
     pub fn check_interrupt(&self) -> Result<()> {
+        self.checked_work.set(self.work_done());
         self.work.set(0);
         (self.interrupt)()
     }

@@ -136,13 +136,7 @@ impl Prepared {
         match &self.statement.body {
             Body::Query(query) => {
                 let program = plan::plan_query(query, sources)?;
-                run_program(
-                    &program,
-                    graph,
-                    options,
-                    &self.procedures,
-                    (mode, self.writes()),
-                )
+                run_program(&program, graph, options, &self.procedures, mode)
             }
             Body::Command(command) => {
                 let settings = plan::plan_value(settings(&command.kind), sources)?;

@@ -2,13 +2,13 @@
 
 use engram_types::value::Cell;
 
-use super::batch::{Batch, Consumer};
+use super::batch::{Batch, Consumer, Partial, Task};
 use super::entities::IdOrder;
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
-use crate::budget::Reservation;
+use crate::budget::{Budget, Reservation};
 use crate::error::Result;
-use crate::functions::Aggregator;
+use crate::functions::{Aggregation, Aggregator};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Aggregate, AggregateCall};
 use crate::value::Value;
@@ -21,18 +21,7 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let Aggregate { keys, calls } = aggregate;
-        let mut state = Aggregating {
-            aggregate,
-            groups: Groups::new(self.budget),
-            aggregators: Vec::new(),
-            values: Vec::new(),
-            held: self.budget.reserve(),
-        };
-        if keys.is_empty() {
-            // Without keys there is one group even if there are no rows.
-            state.groups.number(&mut state.values)?;
-            state.add_aggregators()?;
-        }
+        let mut state = Aggregating::new(self.budget, aggregate, Aggregator::new)?;
         self.feed(input, &mut state)?;
         let mut aggregators = state.aggregators.into_iter();
         for key in state.groups.keys() {
@@ -84,7 +73,8 @@ impl<'a> Executor<'a> {
     }
 }
 
-struct Aggregating<'a, 'v> {
+pub(super) struct Aggregating<'a, 'v> {
+    new_aggregator: fn(Aggregation, bool) -> Aggregator,
     aggregate: &'v Aggregate,
     groups: Groups<'a>,
     /// One for each call of each group.
@@ -94,7 +84,28 @@ struct Aggregating<'a, 'v> {
     held: Reservation<'a>,
 }
 
-impl Aggregating<'_, '_> {
+impl<'a, 'v> Aggregating<'a, 'v> {
+    pub fn new(
+        budget: &'a Budget<'a>,
+        aggregate: &'v Aggregate,
+        new_aggregator: fn(Aggregation, bool) -> Aggregator,
+    ) -> Result<Self> {
+        let mut state = Self {
+            new_aggregator,
+            aggregate,
+            groups: Groups::new(budget),
+            aggregators: Vec::new(),
+            values: Vec::new(),
+            held: budget.reserve(),
+        };
+        if aggregate.keys.is_empty() {
+            // Without keys there is one group even if there are no rows.
+            state.groups.number(&mut state.values)?;
+            state.add_aggregators()?;
+        }
+        Ok(state)
+    }
+
     /// Gives new groups their aggregators.
     #[inline]
     fn add_aggregators(&mut self) -> Result<()> {
@@ -104,7 +115,7 @@ impl Aggregating<'_, '_> {
             self.aggregators.extend(
                 calls
                     .iter()
-                    .map(|it| Aggregator::new(it.aggregation, it.distinct)),
+                    .map(|it| (self.new_aggregator)(it.aggregation, it.distinct)),
             );
         }
         Ok(())
@@ -153,5 +164,42 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
         }
         *batch = Batch::default();
         order.check().and_then(|()| self.held.grow(bytes))
+    }
+
+    fn task(&self) -> Option<Task<'v>> {
+        let mut unused = self
+            .aggregate
+            .calls
+            .iter()
+            .map(|it| Aggregator::new(it.aggregation, it.distinct));
+        (unused.all(|it| it.can_merge()) && self.aggregators.iter().all(Aggregator::can_merge))
+            .then_some(Task::Aggregate(self.aggregate))
+    }
+
+    fn take_partial(&mut self) -> Partial {
+        Partial {
+            values: self.groups.take_keys(),
+            aggregators: std::mem::take(&mut self.aggregators),
+            ..Partial::default()
+        }
+    }
+
+    fn merge(&mut self, executor: &mut Executor<'a>, partial: Partial) -> Result<()> {
+        let Aggregate { keys, calls } = self.aggregate;
+        let groups = self.groups.merge(&partial.values, keys.len())?;
+        self.add_aggregators()?;
+        let (order, mut parts) = (
+            IdOrder::new(&executor.graph),
+            partial.aggregators.into_iter(),
+        );
+        for group in groups {
+            for (aggregator, part) in self.aggregators[group * calls.len()..][..calls.len()]
+                .iter_mut()
+                .zip(&mut parts)
+            {
+                self.held.grow(aggregator.merge(part, &order)?)?;
+            }
+        }
+        order.check()
     }
 }

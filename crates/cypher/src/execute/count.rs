@@ -2,16 +2,19 @@
 
 use rustc_hash::FxHashMap;
 
-use super::batch::{Batch, Consumer, positions};
+use super::batch::{Batch, Consumer, Partial, Task, positions};
+use super::expand::relationships_in;
 use super::table::{ENTRY_BYTES, Groups};
 use super::{Executor, Flow, Input, Sink, proceed};
-use crate::budget::Reservation;
+use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::counting::scanned_label;
+use crate::plan::expression::Slot;
 use crate::plan::operator::{Branch, Count, Op};
-use crate::store::{Direction, Store, Way};
+use crate::store::{Direction, NO_HANDLE, Store, Way};
+use crate::transaction::{narrow, widen};
 use crate::value::operators::integer_overflow;
-use crate::value::{NodeId, Value};
+use crate::value::{NodeId, RelationshipId, Value};
 
 /// The cache of counts starts anew when it has this many.
 const CACHED_COUNTS_MAX: usize = 1 << 18;
@@ -29,24 +32,8 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let cache = Cache {
-            counts: FxHashMap::default(),
-            held: self.budget.reserve(),
-        };
-        let mut state = Counting {
-            count,
-            groups: Groups::new(self.budget),
-            key: Vec::new(),
-            totals: Vec::new(),
-            held: self.budget.reserve(),
-            cache,
-        };
-        if count.keys.is_empty() {
-            // Without keys there is one group even if there are no rows.
-            state
-                .totals
-                .resize(state.groups.number(&mut state.key)? + 1, 0);
-        }
+        let unique = self.scanned(input).and_then(|it| it.unique_slot());
+        let mut state = Counting::new(self.budget, count, unique)?;
         match self.counted_by_store(count, input) {
             Some(total) => state.add(0, total as i64)?,
             None => self.feed(input, &mut state)?,
@@ -80,33 +67,83 @@ impl<'a> Executor<'a> {
             return None;
         }
         let labels = [scanned_label(input.operators)?.as_slice(), &branch.labels].concat();
-        self.columns?.count_relationships(&branch.types, &labels)
+        self.columns()?.count_relationships(&branch.types, &labels)
     }
 
-    /// The matches of a branch at these nodes, if the store knows them without visiting any.
+    /// The matches of a branch at these nodes, if the columns tell. Only nodes that `are_unique` have their relationships
+    /// visited for that, since a hub that repeats needs the cache.
     #[inline]
-    fn degrees(&self, branch: &Branch, nodes: &[u32]) -> Option<Vec<u32>> {
+    fn degrees(&self, branch: &Branch, nodes: &[u32], are_unique: bool) -> Option<Vec<u32>> {
         let way = Way {
             direction: branch.direction,
             types: &branch.types,
         };
-        self.columns
-            .filter(|_| branch.branches.is_empty())?
-            .degrees(nodes, way, &branch.labels)
+        match (branch.branches.is_empty(), are_unique) {
+            (false, _) => None,
+            (true, true) => self.count_neighbors(nodes, way, &branch.labels),
+            (true, false) => self.columns()?.degrees(nodes, way, &branch.labels),
+        }
+    }
+
+    /// Whether a relationship is among the matches of a branch at a node.
+    fn is_match(
+        &self,
+        branch: &Branch,
+        from: NodeId,
+        relationship: RelationshipId,
+    ) -> Result<bool> {
+        let ends = self.graph.ends(relationship)?;
+        let other = match branch.direction {
+            Direction::Outgoing | Direction::Both if ends.start == from => ends.end,
+            Direction::Incoming | Direction::Both if ends.end == from => ends.start,
+            _ => return Ok(false),
+        };
+        let has_type = branch.types.is_empty() || branch.types.contains(&ends.kind);
+        (branch.labels.iter()).try_fold(has_type, |fits, label| {
+            Ok(fits && self.graph.has_label(other, *label)?)
+        })
     }
 
     /// As [`Self::rows_of_branches`], for each row of a batch.
-    fn rows_by_degrees(&self, branches: &[Branch], batch: &Batch<'_>) -> Option<Vec<i64>> {
+    fn rows_by_degrees(
+        &self,
+        branches: &[Branch],
+        batch: &Batch<'_>,
+        unique: Option<Slot>,
+    ) -> Option<Vec<i64>> {
         let mut rows = vec![1_i64; batch.len];
         for branch in branches {
-            for (rows, degree) in rows
-                .iter_mut()
-                .zip(self.degrees(branch, batch.nodes(branch.from)?)?)
-            {
+            let nodes = batch.nodes(branch.from)?;
+            let mut degrees = self.degrees(branch, nodes, unique == Some(branch.from))?;
+            for slot in &branch.distinct_from {
+                for ((degree, node), used) in degrees
+                    .iter_mut()
+                    .zip(nodes)
+                    .zip(batch.relationships(*slot)?)
+                {
+                    let is_used = *degree > 0
+                        && *used != NO_HANDLE
+                        && self
+                            .is_match(branch, NodeId(widen(*node)), RelationshipId(widen(*used)))
+                            .ok()?;
+                    *degree -= u32::from(is_used);
+                }
+            }
+            for (rows, degree) in rows.iter_mut().zip(degrees) {
                 *rows = rows.checked_mul(degree.max(branch.is_optional.into()).into())?;
             }
         }
         Some(rows)
+    }
+
+    /// The matches of a branch that the current row has used already.
+    fn used_matches(&self, branch: &Branch, from: NodeId) -> Result<i64> {
+        let used = branch
+            .distinct_from
+            .iter()
+            .flat_map(|it| relationships_in(&self.row[*it]));
+        used.map(|it| self.is_match(branch, from, it).map(i64::from))
+            .sum()
     }
 
     /// The rows that the branches make of one. They start at `node`, or without it at nodes of the current row.
@@ -120,7 +157,10 @@ impl<'a> Executor<'a> {
         let mut rows = Some(1_i64);
         for branch in branches {
             let matches = match node.map_or_else(|| self.node_in(branch.from), |it| Ok(Some(it)))? {
-                Some(from) => self.matches_of_branch(branch, from, cache)?,
+                Some(from) => {
+                    self.matches_of_branch(branch, from, cache)?
+                        - self.used_matches(branch, from)?
+                }
                 None => 0,
             };
             match matches {
@@ -138,7 +178,7 @@ impl<'a> Executor<'a> {
         from: NodeId,
         cache: &mut Cache<'a>,
     ) -> Result<i64> {
-        if let Some(degrees) = self.degrees(branch, &[from.0 as u32]) {
+        if let Some(degrees) = self.degrees(branch, &[narrow(from.0)], false) {
             return Ok(degrees[0].into());
         }
         if let Some(&matches) = cache.counts.get(&(branch.number, from)) {
@@ -177,8 +217,10 @@ impl<'a> Executor<'a> {
     }
 }
 
-struct Counting<'a, 'v> {
+pub(super) struct Counting<'a, 'v> {
     count: &'v Count,
+    /// A slot whose node differs in every row.
+    unique: Option<Slot>,
     groups: Groups<'a>,
     /// Empty between rows.
     key: Vec<Value>,
@@ -188,7 +230,30 @@ struct Counting<'a, 'v> {
     cache: Cache<'a>,
 }
 
-impl Counting<'_, '_> {
+impl<'a, 'v> Counting<'a, 'v> {
+    pub fn new(budget: &'a Budget<'a>, count: &'v Count, unique: Option<Slot>) -> Result<Self> {
+        let cache = Cache {
+            counts: FxHashMap::default(),
+            held: budget.reserve(),
+        };
+        let mut state = Self {
+            count,
+            unique,
+            groups: Groups::new(budget),
+            key: Vec::new(),
+            totals: Vec::new(),
+            held: budget.reserve(),
+            cache,
+        };
+        if count.keys.is_empty() {
+            // Without keys there is one group even if there are no rows.
+            state
+                .totals
+                .resize(state.groups.number(&mut state.key)? + 1, 0);
+        }
+        Ok(state)
+    }
+
     #[inline]
     fn add(&mut self, group: usize, rows: i64) -> Result<()> {
         if group >= self.totals.len() {
@@ -217,11 +282,28 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
         }
     }
 
+    fn task(&self) -> Option<Task<'v>> {
+        Some(Task::Count(self.count, self.unique))
+    }
+
+    fn take_partial(&mut self) -> Partial {
+        Partial {
+            values: self.groups.take_keys(),
+            totals: std::mem::take(&mut self.totals),
+            ..Partial::default()
+        }
+    }
+
+    fn merge(&mut self, _: &mut Executor<'a>, partial: Partial) -> Result<()> {
+        let groups = self.groups.merge(&partial.values, self.count.keys.len())?;
+        (groups.into_iter().zip(partial.totals)).try_for_each(|(group, rows)| self.add(group, rows))
+    }
+
     fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
         if self.count.keys.is_empty() && self.count.branches.is_empty() {
             return self.add(0, std::mem::take(batch).len as i64);
         }
-        let Some(rows) = executor.rows_by_degrees(&self.count.branches, batch) else {
+        let Some(rows) = executor.rows_by_degrees(&self.count.branches, batch, self.unique) else {
             return Ok(());
         };
         let matched = positions(rows.iter().map(|it| *it > 0));

@@ -57,7 +57,7 @@ impl Executor<'_> {
     }
 
     #[inline]
-    fn property_of(&self, target: &Value, key: &Key) -> Result<Value> {
+    pub(super) fn property_of(&self, target: &Value, key: &Key) -> Result<Value> {
         match Entity::of(target) {
             Some(entity) => self.graph.get(entity, key.token),
             None => operators::property(target, &key.name),

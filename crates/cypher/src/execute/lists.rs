@@ -11,7 +11,7 @@ use crate::syntax::ast::Quantifier;
 use crate::value::{List, Value, operators};
 
 /// A shorter list is searched linearly.
-const HASHED_LENGTH_MIN: usize = 16;
+pub(super) const HASHED_LENGTH_MIN: usize = 16;
 /// A list is hashed once it has been searched this often, which costs about as much as hashing it.
 const SEARCHES_BEFORE_HASHING: usize = 8;
 
@@ -45,6 +45,15 @@ impl<'a> Executor<'a> {
         }
         self.weigh(list)?;
         operators::is_in(item, list)
+    }
+
+    /// The members of the list, if this `IN` has hashed them.
+    pub(super) fn hashed_members(&self, list: &Value, set: Slot) -> Option<&FxHashSet<Value>> {
+        let set = self
+            .member_sets
+            .get(&set)
+            .filter(|it| is_same(&it.list, list))?;
+        Some(&set.members).filter(|it| !it.is_empty())
     }
 
     /// The members of a list that one `IN` searches again and again, if there is memory to spare for them.

@@ -27,7 +27,7 @@ use rustc_hash::FxHashMap;
 
 pub(crate) use self::commands::run_command;
 use self::lists::MemberSet;
-use self::table::Table;
+use self::table::{Collecting, Table};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::options::Options;
@@ -77,12 +77,15 @@ struct Input<'p> {
 
 struct Executor<'a> {
     graph: Graph<'a>,
-    /// The store's columns, while they show the transaction's graph.
+    /// The store's columns, without the transaction's writes. `PROFILE` does without them.
     columns: Option<&'a dyn Columns>,
     budget: &'a Budget<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
+    program: &'a Program,
     is_read: &'a [bool],
+    /// Whether it runs a piece of another executor's scan.
+    is_piece: bool,
     row: Vec<Value>,
     /// The values of [`Expr::Once`](plan::expression::Expr::Once).
     constants: FxHashMap<Slot, Value>,
@@ -102,7 +105,7 @@ pub(crate) fn run_program<'a>(
     graph: Graph<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
-    (mode, writes): (Mode, bool),
+    mode: Mode,
 ) -> Result<Outcome> {
     let mut outcome = Outcome {
         columns: program.columns.iter().map(|it| it.0.clone()).collect(),
@@ -111,7 +114,7 @@ pub(crate) fn run_program<'a>(
     let mut executor = Executor::new(program, graph, options, procedures);
     if mode == Mode::Profile {
         executor.row_counts = Some(vec![0; program.operator_count]);
-    } else if !writes && !executor.graph.buffer.has_entities() {
+    } else {
         executor.columns = executor.graph.store.columns();
     }
     if mode != Mode::Explain {
@@ -139,7 +142,9 @@ impl<'a> Executor<'a> {
             graph,
             options,
             procedures,
+            program,
             is_read: &program.is_read,
+            is_piece: false,
             // The last slot is for `optional_batch`.
             row: vec![Value::Null; program.is_read.len() + 1],
             constants: FxHashMap::default(),
@@ -158,7 +163,18 @@ impl<'a> Executor<'a> {
             self.run_through(&program.plan)?;
             return Ok(Table::new(self.budget, 0));
         }
-        self.run_into_table(&program.plan, &slots)
+        let input = Input {
+            operators: &program.plan,
+            source: None,
+            consumer: program.plan.last(),
+        };
+        if program.plan.iter().any(|it| matches!(it.op, Op::Eager(_))) {
+            return self.run_into_table(&program.plan, &slots);
+        }
+        let mut result = Collecting::new(self.budget, &slots);
+        self.enter_stage(input)?;
+        self.feed(input, &mut result)?;
+        Ok(result.table)
     }
 
     /// Runs a plan for the current row.
@@ -201,11 +217,16 @@ impl<'a> Executor<'a> {
         Ok(table)
     }
 
-    fn run_stage(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+    fn enter_stage(&mut self, input: Input<'_>) -> Result<()> {
         self.running_operators += input.operators.len();
         if self.running_operators > RUNNING_OPERATORS_MAX {
             return Err(too_deep());
         }
+        Ok(())
+    }
+
+    fn run_stage(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        self.enter_stage(input)?;
         let flow = self.produce(input, sink);
         self.running_operators -= input.operators.len();
         flow
@@ -213,8 +234,8 @@ impl<'a> Executor<'a> {
 
     /// Gives each row of the input to `sink`.
     fn produce(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
-        if self.has_batches(input) {
-            return self.produce_from_batches(input, sink);
+        if let Some(pipeline) = self.scanned(input) {
+            return self.stream(&pipeline, &mut |it, batch| it.each_row(&batch, sink));
         }
         let Some((last, operators)) = input.operators.split_last() else {
             return match input.source {

@@ -122,13 +122,42 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let (mut seen, mut key) = (Groups::new(self.budget), Vec::new());
-        self.produce(input, &mut |it| {
+        let mut is_new = |it: &Self, seen: &mut Groups<'_>| -> Result<bool> {
             key.extend(slots.iter().map(|&slot| it.row[slot].clone()));
-            if seen.len() == seen.number(&mut key)? {
-                sink(it)
-            } else {
-                Ok(Flow::Continue)
+            Ok(seen.len() == seen.number(&mut key)?)
+        };
+        let Some(pipeline) = self.scanned(input).filter(|_| !slots.is_empty()) else {
+            return self.produce(input, &mut |it| {
+                if is_new(it, &mut seen)? {
+                    sink(it)
+                } else {
+                    Ok(Flow::Continue)
+                }
+            });
+        };
+        self.stream(&pipeline, &mut |it, batch| {
+            let columns: Option<Vec<_>> = slots
+                .iter()
+                .map(|slot| it.slot_cells(*slot, &batch))
+                .collect();
+            let Some(columns) = columns else {
+                return it.each_row(&batch, &mut |it| {
+                    if is_new(it, &mut seen)? {
+                        sink(it)
+                    } else {
+                        Ok(Flow::Continue)
+                    }
+                });
+            };
+            let mut next = seen.len();
+            for (at, number) in seen.numbers(&columns)?.into_iter().enumerate() {
+                if number == next {
+                    next += 1;
+                    batch.load(at, &mut it.row);
+                    proceed!(sink(it));
+                }
             }
+            Ok(Flow::Continue)
         })
     }
 

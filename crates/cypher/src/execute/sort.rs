@@ -4,10 +4,11 @@ use std::cmp::Ordering;
 
 use engram_types::value::Cell;
 
-use super::batch::{Batch, Consumer, positions};
+use super::batch::{Batch, Consumer, Partial, Task, positions};
 use super::entities::IdOrder;
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
+use crate::budget::Budget;
 use crate::error::Result;
 use crate::plan::operator::Sort;
 use crate::value::Value;
@@ -15,6 +16,8 @@ use crate::value::cell::order_alike;
 
 /// With a limit, the table is cut back when it has this many rows more than twice the limit.
 const SLACK_ROWS: usize = 16;
+/// If the first nodes give too few rows, the sort tries so many times more.
+const RANKED_GROWTH: usize = 8;
 
 impl<'a> Executor<'a> {
     pub(super) fn sort(
@@ -27,16 +30,14 @@ impl<'a> Executor<'a> {
         if skip == end {
             return Ok(Flow::Continue);
         }
-        let table = Table::new(self.budget, sort.keys.len() + sort.saved.len());
-        let mut state = Sorting {
-            sort,
-            end,
-            table,
-            is_cut: false,
-            keys: Vec::new(),
+        let table = match self.first_rows(sort, end, input)? {
+            Some(table) => table,
+            None => {
+                let mut state = Sorting::new(self.budget, sort, end, None);
+                self.feed(input, &mut state)?;
+                state.table
+            }
         };
-        self.feed(input, &mut state)?;
-        let table = state.table;
         for at in self
             .sorted_positions(sort, &table)?
             .into_iter()
@@ -48,6 +49,35 @@ impl<'a> Executor<'a> {
             proceed!(sink(self));
         }
         Ok(Flow::Continue)
+    }
+
+    /// At least the first `end` rows, if the store knows which nodes of the input's scan come first.
+    fn first_rows(
+        &mut self,
+        sort: &Sort,
+        end: usize,
+        input: Input<'_>,
+    ) -> Result<Option<Table<'a>>> {
+        let Some((key, pipeline)) = self
+            .scanned(input)
+            .and_then(|it| Some((it.sorted_property(sort)?, it)))
+        else {
+            return Ok(None);
+        };
+        let (labels, mut count) = (self.tokens(&pipeline.start.labels)?, end);
+        while let Some([first, written]) = self
+            .columns()
+            .and_then(|it| it.first_nodes(&labels, (key, sort.keys[0].1), count))
+        {
+            let mut state = Sorting::new(self.budget, sort, end, None);
+            self.feed_nodes(pipeline.start.slot, &first, pipeline.steps, &mut state)?;
+            if state.table.len() >= end {
+                self.feed_nodes(pipeline.start.slot, &written, pipeline.steps, &mut state)?;
+                return self.vacate(input.consumer).map(|()| Some(state.table));
+            }
+            count = count.saturating_mul(RANKED_GROWTH);
+        }
+        Ok(None)
     }
 
     #[inline]
@@ -94,35 +124,43 @@ impl<'a> Executor<'a> {
     }
 }
 
-struct Sorting<'a, 'v> {
+pub(super) struct Sorting<'a, 'v> {
     sort: &'v Sort,
     /// The position after the last row that is wanted.
     end: usize,
     table: Table<'a>,
-    /// Once it is cut, the table begins with `end` sorted rows, and a later row must beat the last of them.
-    is_cut: bool,
+    /// The keys that a later row must beat, once `end` rows are known.
+    bound: Option<Vec<Value>>,
     keys: Vec<Value>,
 }
 
-impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
-    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
-        let (sort, table) = (self.sort, &mut self.table);
-        self.keys.clear();
-        for (key, _) in &sort.keys {
-            self.keys.push(executor.evaluate(key)?);
+impl<'a, 'v> Sorting<'a, 'v> {
+    pub fn new(
+        budget: &'a Budget<'a>,
+        sort: &'v Sort,
+        end: usize,
+        bound: Option<Vec<Value>>,
+    ) -> Self {
+        let table = Table::new(budget, sort.keys.len() + sort.saved.len());
+        Self {
+            sort,
+            end,
+            table,
+            bound,
+            keys: Vec::new(),
         }
-        if self.is_cut
-            && executor
-                .compare_keys(sort, &self.keys, table.row(self.end - 1))?
-                .is_ge()
-        {
-            return Ok(());
+    }
+
+    #[inline]
+    fn beats_bound(&self, executor: &Executor<'a>, keys: &[Value]) -> Result<bool> {
+        match &self.bound {
+            Some(bound) => Ok(executor.compare_keys(self.sort, keys, bound)?.is_lt()),
+            None => Ok(true),
         }
-        table.push(
-            self.keys
-                .iter()
-                .chain(sort.saved.iter().map(|&slot| &executor.row[slot])),
-        )?;
+    }
+
+    fn cut_if_long(&mut self, executor: &Executor<'a>) -> Result<()> {
+        let (sort, table) = (self.sort, &self.table);
         if table.len().saturating_sub(SLACK_ROWS) / 2 >= self.end {
             let mut best = Table::new(executor.budget, sort.keys.len() + sort.saved.len());
             for at in executor
@@ -132,19 +170,59 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
             {
                 best.push(table.row(at).iter())?;
             }
-            (self.table, self.is_cut) = (best, true);
+            self.bound = Some(best.row(self.end - 1)[..sort.keys.len()].to_vec());
+            self.table = best;
+        }
+        Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        self.keys.clear();
+        for (key, _) in &self.sort.keys {
+            self.keys.push(executor.evaluate(key)?);
+        }
+        if !self.beats_bound(executor, &self.keys)? {
+            return Ok(());
+        }
+        let saved = self.sort.saved.iter().map(|&slot| &executor.row[slot]);
+        self.table.push(self.keys.iter().chain(saved))?;
+        self.cut_if_long(executor)
+    }
+
+    fn task(&self) -> Option<Task<'v>> {
+        Some(Task::Sort(self.sort, self.end, self.bound.clone()))
+    }
+
+    fn take_partial(&mut self) -> Partial {
+        Partial {
+            values: self.table.take_values(),
+            ..Partial::default()
+        }
+    }
+
+    fn merge(&mut self, executor: &mut Executor<'a>, partial: Partial) -> Result<()> {
+        for row in partial
+            .values
+            .chunks(self.sort.keys.len() + self.sort.saved.len())
+        {
+            if self.beats_bound(executor, row)? {
+                self.table.push(row.iter())?;
+                self.cut_if_long(executor)?;
+            }
         }
         Ok(())
     }
 
     /// Removes the rows that cannot beat the last one that is kept.
     fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()> {
-        if !self.is_cut {
+        let Some(bound) = &self.bound else {
             return Ok(());
-        }
-        let keys = (self.sort.keys.iter().zip(self.table.row(self.end - 1))).map(
-            |((key, descends), last)| Some((executor.cells(key, batch)?, last.cell()?, *descends)),
-        );
+        };
+        let keys = (self.sort.keys.iter().zip(bound)).map(|((key, descends), last)| {
+            Some((executor.cells(key, batch)?, last.cell()?, *descends))
+        });
         let Some(keys) = keys.collect::<Option<Vec<_>>>() else {
             return Ok(());
         };

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use engram_types::value::Cell;
 use hashbrown::HashTable;
 
-use super::Flow;
+use super::batch::{Batch, Consumer, Partial, Task};
+use super::{Executor, Flow};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::expression::Slot;
@@ -15,6 +16,8 @@ use crate::value::cell::{group_hash, plain};
 
 /// The bytes of a hash table's entry, apart from its key.
 pub(super) const ENTRY_BYTES: usize = 48;
+/// The same in [`Groups`], whose entries have nine bytes and fill at least 7/16 of the table.
+const GROUP_BYTES: usize = 24;
 /// Hashing, comparing or copying this many bytes is one unit of work.
 pub(super) const BYTES_PER_WORK: usize = 256;
 
@@ -85,10 +88,57 @@ impl<'a> Table<'a> {
         Ok(Flow::Continue)
     }
 
+    /// Empties it, and returns its rows one after another.
+    pub fn take_values(&mut self) -> Vec<Value> {
+        let values = std::mem::take(&mut self.values);
+        self.clear();
+        values
+    }
+
     pub fn clear(&mut self) {
         self.rows = 0;
         self.values.clear();
         self.held.clear();
+    }
+}
+
+/// Keeps some slots, at least one, of every row.
+pub(super) struct Collecting<'a, 'v> {
+    pub table: Table<'a>,
+    slots: &'v [Slot],
+}
+
+impl<'a, 'v> Collecting<'a, 'v> {
+    pub fn new(budget: &'a Budget<'a>, slots: &'v [Slot]) -> Self {
+        Self {
+            table: Table::new(budget, slots.len()),
+            slots,
+        }
+    }
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Collecting<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        self.table.save(&executor.row, self.slots).map(drop)
+    }
+
+    fn take_batch(&mut self, _: &mut Executor<'a>, _: &mut Batch<'v>) -> Result<()> {
+        Ok(())
+    }
+
+    fn task(&self) -> Option<Task<'v>> {
+        Some(Task::Collect(self.slots))
+    }
+
+    fn take_partial(&mut self) -> Partial {
+        Partial {
+            values: self.table.take_values(),
+            ..Partial::default()
+        }
+    }
+
+    fn merge(&mut self, _: &mut Executor<'a>, partial: Partial) -> Result<()> {
+        (partial.values.chunks(self.slots.len())).try_for_each(|row| self.table.push(row.iter()))
     }
 }
 
@@ -193,7 +243,7 @@ impl<'a> Groups<'a> {
     fn insert(&mut self, hash: u32, key: impl ExactSizeIterator<Item = Value>) -> Result<usize> {
         // More groups than a number can count exceed any limit.
         let (number, mut bytes) =
-            u32::try_from(self.len()).map_or((0, usize::MAX / 2), |it| (it, ENTRY_BYTES));
+            u32::try_from(self.len()).map_or((0, usize::MAX / 2), |it| (it, GROUP_BYTES));
         self.width = key.len();
         for (at, value) in key.enumerate() {
             let is_shared = self
@@ -211,6 +261,24 @@ impl<'a> Groups<'a> {
         self.numbers
             .insert_unique(spread(hash), (hash, number), |it| spread(it.0));
         Ok(number as usize)
+    }
+
+    /// Empties it, and returns its keys one after another.
+    pub fn take_keys(&mut self) -> Vec<Value> {
+        std::mem::replace(self, Self::new(self.budget)).keys
+    }
+
+    /// The numbers of keys from [`Self::take_keys`]. Without a `width` they are the one empty key.
+    pub fn merge(&mut self, keys: &[Value], width: usize) -> Result<Vec<usize>> {
+        if width == 0 {
+            return Ok(vec![0]);
+        }
+        let mut key = Vec::new();
+        let numbers = keys.chunks(width).map(|it| {
+            key.extend_from_slice(it);
+            self.number(&mut key)
+        });
+        numbers.collect()
     }
 
     /// The keys in the order of their numbers.

@@ -54,6 +54,11 @@ impl Seen {
 enum State {
     Count,
     Total(Total),
+    /// A part of a sum. Rounding depends on the order, so its floats are added only when it is merged.
+    Addends {
+        integers: i128,
+        floats: Vec<f64>,
+    },
     Extreme {
         best: Value,
         charged_bytes: usize,
@@ -97,6 +102,52 @@ impl Aggregator {
         }
     }
 
+    /// One that takes some consecutive rows for another, which [merges](Self::merge) it.
+    pub(crate) fn partial(aggregation: Aggregation, distinct: bool) -> Self {
+        let mut partial = Self::new(
+            if distinct {
+                Aggregation::Collect
+            } else {
+                aggregation
+            },
+            distinct,
+        );
+        if let State::Total(_) = partial.state {
+            partial.state = State::Addends {
+                integers: 0,
+                floats: Vec::new(),
+            };
+        }
+        partial
+    }
+
+    /// Whether [`Self::merge`] covers it, and cannot fail for a value.
+    pub(crate) fn can_merge(&self) -> bool {
+        match &self.state {
+            State::Count | State::Extreme { .. } | State::Collected(_) => true,
+            State::Total(total) => self.seen.is_none() && total.durations.is_none(),
+            State::Addends { .. } | State::Spread { .. } | State::Percentile { .. } => false,
+        }
+    }
+
+    /// As [`Self::add`], for all rows that a partial one has taken.
+    pub(crate) fn merge(&mut self, partial: Self, entities: &dyn EntityOrder) -> Result<usize> {
+        match (partial.state, &mut self.state) {
+            (State::Collected(values), _) => {
+                return values.into_iter().map(|it| self.add(&[it], entities)).sum();
+            }
+            (State::Extreme { best, .. }, _) => return self.add(&[best], entities),
+            (State::Addends { integers, floats }, State::Total(total)) => {
+                total.integers += integers;
+                floats.into_iter().for_each(|it| total.add_float(it));
+            }
+            (State::Count, _) => {}
+            _ => unreachable!("`can_merge` admits no other state"),
+        }
+        self.count += partial.count;
+        Ok(0)
+    }
+
     /// Takes the arguments of one row, none for `count(*)`, and returns how many more bytes it now holds.
     #[inline]
     pub fn add(&mut self, arguments: &[Value], entities: &dyn EntityOrder) -> Result<usize> {
@@ -130,6 +181,20 @@ impl Aggregator {
                 let is_new = seen.integers.insert(it);
                 self.count += i64::from(is_new);
                 return Ok(usize::from(is_new) * size_of::<Value>());
+            }
+            (Cell::Node(it), State::Count, Some(seen)) => {
+                let is_new = seen.nodes.insert(it);
+                self.count += i64::from(is_new);
+                return Ok(usize::from(is_new) * size_of::<Value>());
+            }
+            (Cell::Integer(it), State::Addends { integers, .. }, _) => *integers += i128::from(it),
+            (Cell::Float(it), State::Addends { floats, .. }, _) => {
+                floats.push(it);
+                self.count += 1;
+                return Ok(size_of::<f64>());
+            }
+            (Cell::Float(it), State::Total(total), None) if total.durations.is_none() => {
+                total.add_float(it)
             }
             (Cell::Integer(it), State::Total(total), None) if total.durations.is_none() => {
                 total.integers += i128::from(it)
@@ -178,6 +243,13 @@ impl Aggregator {
         match &mut self.state {
             State::Count => {}
             State::Total(total) => total.add(value, self.count == 1)?,
+            State::Addends { integers, .. } if let Value::Int(it) = value => {
+                *integers += i128::from(*it)
+            }
+            State::Addends { floats, .. } => {
+                floats.push(number(value)?);
+                return Ok(size_of::<f64>());
+            }
             State::Extreme {
                 best,
                 charged_bytes,
@@ -219,6 +291,7 @@ impl Aggregator {
             State::Count => Ok(Value::Int(self.count)),
             State::Total(total) if self.aggregation == Aggregation::Sum => total.sum(),
             State::Total(total) => total.mean(self.count),
+            State::Addends { .. } => unreachable!("a partial aggregator is only merged"),
             State::Extreme { best, .. } => Ok(best),
             State::Collected(values) => Value::list(values),
             State::Spread { squares, .. } => {
@@ -293,16 +366,7 @@ impl Total {
     pub fn add(&mut self, value: &Value, is_first: bool) -> Result<()> {
         match (value, &mut self.durations) {
             (Value::Int(value), None) => self.integers += i128::from(*value),
-            (Value::Float(value), None) => {
-                let (sum, lost) = self.floats.get_or_insert_default();
-                let next = *sum + value;
-                *lost += if sum.abs() >= value.abs() {
-                    (*sum - next) + value
-                } else {
-                    (value - next) + *sum
-                };
-                *sum = next;
-            }
+            (Value::Float(value), None) => self.add_float(*value),
             (Value::Duration(duration), None) if is_first => {
                 self.durations = Some(Box::new(**duration))
             }
@@ -315,6 +379,18 @@ impl Total {
             }
         }
         Ok(())
+    }
+
+    #[inline]
+    fn add_float(&mut self, value: f64) {
+        let (sum, lost) = self.floats.get_or_insert_default();
+        let next = *sum + value;
+        *lost += if sum.abs() >= value.abs() {
+            (*sum - next) + value
+        } else {
+            (value - next) + *sum
+        };
+        *sum = next;
     }
 
     fn as_float(&self) -> f64 {

@@ -29,7 +29,13 @@ impl Planner<'_> {
             let is_needed = read.contains(&last.node)
                 || read.contains(&last.relationship)
                 || (last.branch.is_optional && branches.iter().any(hangs_from_it));
-            if is_needed {
+            // The matches that a row has used are subtracted, so the row must hold them and the start of their branch.
+            let subtracts = |it: &Branch| !it.distinct_from.is_empty();
+            let is_entangled = branches.iter().any(|it| {
+                it.distinct_from.contains(&last.relationship)
+                    || hangs_from_it(it) && (subtracts(it) || subtracts(&last.branch))
+            });
+            if is_needed || is_entangled {
                 break;
             }
             last.branch.branches = branches.extract_if(.., |it| hangs_from_it(it)).collect();
@@ -73,7 +79,7 @@ fn counts_rows(call: &AggregateCall, plan: &[Operator]) -> bool {
 }
 
 /// The labels that a filter demands of the node in `slot`, if it does nothing else.
-fn demanded_labels(conditions: &[Expr], slot: Slot) -> Option<Vec<Token>> {
+pub(crate) fn demanded_labels(conditions: &[Expr], slot: Slot) -> Option<Vec<Token>> {
     let labels = conditions.iter().map(|condition| match condition {
         Expr::HasLabels(node, labels) => match (&**node, &**labels) {
             (Expr::Slot(node), Labels::All(Name::Static(label))) if *node == slot => Some(*label),
@@ -123,7 +129,7 @@ fn last_branch(plan: &[Operator]) -> Option<LastBranch> {
     let Op::Expand(hop, _) = &plan[at].op else {
         return None;
     };
-    let (Target::Bind(node), []) = (hop.to, &hop.distinct_from[..]) else {
+    let Target::Bind(node) = hop.to else {
         return None;
     };
     let branch = Branch {
@@ -133,6 +139,7 @@ fn last_branch(plan: &[Operator]) -> Option<LastBranch> {
         types: hop.types.clone(),
         labels: demanded_labels(conditions, node)?,
         is_optional: false,
+        distinct_from: hop.distinct_from.clone(),
         branches: Vec::new(),
     };
     Some(LastBranch {

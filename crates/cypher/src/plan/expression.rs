@@ -1,6 +1,5 @@
 //! Compiled expressions: variables are slots, names are tokens, and parameters are constants.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use super::operator::Plan;
@@ -42,7 +41,7 @@ pub(crate) enum Expr {
     Comprehension(Box<Iteration>, Option<Box<Expr>>),
     Quantified(Quantifier, Box<Iteration>),
     Reduce(Box<Reduce>),
-    Subquery(Rc<Subquery>),
+    Subquery(Arc<Subquery>),
     /// Whether the slot holds a node that exists.
     IsNode(Slot),
     /// Whether two slots, each with a relationship or a list of them, have none in common.

@@ -14,7 +14,7 @@ mod projection;
 mod subqueries;
 mod updates;
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
@@ -41,6 +41,8 @@ pub(crate) struct Program {
     /// For each slot, whether anything reads it.
     pub is_read: Vec<bool>,
     pub operator_count: usize,
+    /// Whether it draws no random number and calls no procedure, so that other threads can run parts of it.
+    pub is_pure: bool,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -103,7 +105,7 @@ struct Frame {
     /// Whether the last operator writes, so that it must finish before the next one starts.
     is_writing: bool,
     /// Holds [`Planner::subqueries`] while a nested plan is built.
-    subqueries: Vec<Rc<Subquery>>,
+    subqueries: Vec<Arc<Subquery>>,
 }
 
 /// An expression whose value is already in a slot: a column, a grouping key or an aggregate.
@@ -119,7 +121,7 @@ struct Term {
     expr: Expr,
     reads: Vec<Slot>,
     is_random: bool,
-    subqueries: Vec<Rc<Subquery>>,
+    subqueries: Vec<Arc<Subquery>>,
 }
 
 struct Planner<'q> {
@@ -136,8 +138,9 @@ struct Planner<'q> {
     /// Every read of a slot so far, from which [`Planner::term`] takes an expression's share.
     reads: Vec<Slot>,
     random_calls: usize,
+    calls_procedures: bool,
     /// Subqueries of expressions that the next operator takes.
-    subqueries: Vec<Rc<Subquery>>,
+    subqueries: Vec<Arc<Subquery>>,
     /// A path reads its parts only if it is read itself.
     paths: Vec<PathParts>,
     /// The first few labels that the statement's patterns name.
@@ -160,6 +163,7 @@ impl<'q> Planner<'q> {
             pinned: Vec::new(),
             reads: Vec::new(),
             random_calls: 0,
+            calls_procedures: false,
             subqueries: Vec::new(),
             paths: Vec::new(),
             labels_seen: Vec::new(),
@@ -183,6 +187,7 @@ impl<'q> Planner<'q> {
             columns: columns.iter().map(|it| (it.0.to_owned(), it.1)).collect(),
             is_read,
             operator_count: self.operator_count,
+            is_pure: self.random_calls == 0 && !self.calls_procedures,
         }
     }
 

@@ -3,7 +3,7 @@
 //! A plan is a list: each operator takes the rows of the one before it, and the first takes one row, the current one.
 
 use std::ops::{Bound, Range};
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::expression::{Expr, Name, Slot, Subquery};
 use crate::error::Result;
@@ -24,7 +24,7 @@ pub(crate) struct Operator {
     /// Empty unless the plan is shown.
     pub details: String,
     /// The subqueries in its expressions.
-    pub subqueries: Vec<Rc<Subquery>>,
+    pub subqueries: Vec<Arc<Subquery>>,
 }
 
 pub(crate) enum Op {
@@ -293,6 +293,8 @@ pub(crate) struct Branch {
     /// Those of the node that it reaches.
     pub labels: Vec<Token>,
     pub is_optional: bool,
+    /// As in [`Hop`]. A branch that has any starts at a node of the row, and has no branches.
+    pub distinct_from: Vec<Slot>,
     /// Those that start at the node that it reaches.
     pub branches: Vec<Branch>,
 }

@@ -1,6 +1,6 @@
 //! Plans unions, `CALL { .. }`, and subqueries and patterns in expressions.
 
-use std::rc::Rc;
+use std::sync::Arc;
 
 use super::expression::{Expr, Slot, Subquery, SubqueryResult};
 use super::operator::{Batches, Op, Plan};
@@ -180,7 +180,7 @@ impl<'q> Planner<'q> {
         self.scope = outer;
         // Its operators leave the stack before the next one runs.
         self.frame.stage_start += self.operator_count - operator_count;
-        let subquery = Rc::new(Subquery { plan, result });
+        let subquery = Arc::new(Subquery { plan, result });
         self.subqueries.push(subquery.clone());
         Ok(Expr::Subquery(subquery))
     }

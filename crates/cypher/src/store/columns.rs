@@ -2,7 +2,9 @@
 
 use engram_types::value::Cell;
 
-use super::{Direction, Token};
+use super::{Direction, Neighbor, Store, Token};
+use crate::error::Result;
+use crate::transaction::narrow;
 
 /// Stands for null in a batch of handles. It has no labels, properties or relationships.
 pub const NO_HANDLE: u32 = u32::MAX;
@@ -17,18 +19,65 @@ pub struct Expansion {
     pub nodes: Vec<u32>,
 }
 
-/// Which relationships to follow, as in [`Store::relationships`](super::Store::relationships).
+impl Expansion {
+    fn lists(&mut self) -> [&mut Vec<u32>; 3] {
+        [&mut self.origins, &mut self.relationships, &mut self.nodes]
+    }
+
+    pub(crate) fn truncate(&mut self, len: usize) {
+        self.lists().into_iter().for_each(|it| it.truncate(len));
+    }
+
+    pub(crate) fn append(&mut self, origin: usize, neighbors: &[Neighbor]) {
+        self.relationships
+            .extend(neighbors.iter().map(|it| narrow(it.relationship.0)));
+        self.nodes
+            .extend(neighbors.iter().map(|it| narrow(it.node.0)));
+        self.origins.resize(self.nodes.len(), origin as u32);
+    }
+
+    /// Removes some of the relationships from `start` on.
+    pub(crate) fn remove(&mut self, start: usize, is_removed: impl Fn(u32) -> bool) {
+        let mut kept = start;
+        for at in start..self.nodes.len() {
+            if !is_removed(self.relationships[at]) {
+                self.lists().into_iter().for_each(|it| it[kept] = it[at]);
+                kept += 1;
+            }
+        }
+        self.truncate(kept);
+    }
+}
+
+/// What a thread gets for one piece of a scan.
+pub struct Piece<'a> {
+    pub number: usize,
+    /// Has the snapshot, the handles and the tokens of the store that shares the scan, and has columns.
+    pub store: &'a dyn Store,
+    pub interrupt: &'a dyn Fn() -> Result<()>,
+}
+
+/// Which relationships to follow, as in [`Store::relationships`].
 #[derive(Clone, Copy)]
 pub struct Way<'a> {
     pub direction: Direction,
     pub types: &'a [Token],
 }
 
-/// Answers as the [`Store`](super::Store) does that lends it. All handles of that store are below [`NO_HANDLE`].
+/// Answers as the [`Store`] does that lends it. All handles of that store are below 2^31.
 pub trait Columns {
     fn node_cells(&self, nodes: &[u32], key: Token) -> Vec<Cell<'_>>;
 
     fn relationship_cells(&self, relationships: &[u32], key: Token) -> Vec<Cell<'_>>;
+
+    /// Shows `visit` the embedding of each node that has one, with its position. `None` if `visit` gives up, or if the
+    /// key does not name the embedding on all of them.
+    fn embeddings(
+        &self,
+        nodes: &[u32],
+        key: Token,
+        visit: &mut dyn FnMut(usize, &[f32]) -> Option<()>,
+    ) -> Option<()>;
 
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool>;
 
@@ -57,4 +106,18 @@ pub trait Columns {
 
     /// How many relationships have one of these types, if that is known and every node has all of `labels`.
     fn count_relationships(&self, types: &[Token], labels: &[Token]) -> Option<u64>;
+
+    /// For each node, at least the number of its relationships. This is not a read.
+    fn degree_bounds(&self, nodes: &[u32], way: Way<'_>) -> Vec<u32>;
+
+    /// About `count` nodes with these labels, in the order of a scan, that `ORDER BY` puts strictly before all others.
+    /// `order` is a key, and whether it descends. `None` if a scan has to tell, as it does for a large `count`.
+    fn first_nodes(&self, labels: &[Token], order: (Token, bool), count: usize)
+    -> Option<Vec<u32>>;
+
+    /// How many threads [`Self::share`] would use now. It may be called only if they are several.
+    fn threads(&self) -> usize;
+
+    /// Calls `work` once for each number below `pieces`, in any order and on any threads.
+    fn share(&self, pieces: usize, work: &(dyn Fn(Piece<'_>) + Sync));
 }

@@ -11,7 +11,7 @@ mod topology;
 use std::sync::Arc;
 
 #[doc(hidden)]
-pub use columns::{Columns, Expansion, NO_HANDLE, Way};
+pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
 pub use selection::{Predicate, Selection, Test};
 pub use topology::{Projection, Topology, gather_topology, scan_names};
 

@@ -20,7 +20,7 @@ const ELEMENT_IDS_SHARE: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Committed {
-    has_batches: bool,
+    pub has_batches: bool,
     deleted_nodes: FxHashSet<NodeId>,
     deleted_relationships: FxHashSet<RelationshipId>,
     /// A store need not know the element id of a node that it has deleted.

@@ -38,6 +38,10 @@ pub(crate) struct Buffer {
 }
 
 impl Buffer {
+    pub fn is_empty(&self) -> bool {
+        !self.has_entities() && self.schema_changes.is_empty()
+    }
+
     pub fn has_entities(&self) -> bool {
         !self.nodes.all().is_empty() || !self.relationships.all().is_empty()
     }

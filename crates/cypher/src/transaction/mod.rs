@@ -2,6 +2,7 @@
 
 mod batches;
 mod changes;
+mod columns;
 mod constraints;
 mod export;
 mod graph;
@@ -10,6 +11,7 @@ mod view;
 mod writes;
 
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+pub(crate) use columns::{GraphColumns, narrow, widen};
 pub(crate) use graph::{Buffer, Entity, Graph};
 
 use crate::budget::Budget;
@@ -56,7 +58,7 @@ impl Transaction {
 
     /// Whether any statement has written so far.
     pub fn has_writes(&self) -> bool {
-        self.buffer.has_entities() || !self.buffer.schema_changes.is_empty()
+        !self.buffer.is_empty()
     }
 
     /// Ends the transaction. The caller commits what it returns.

@@ -48,11 +48,16 @@ pub(super) struct Records {
     by_value: RefCell<FxHashMap<Token, FxHashMap<Value, Postings>>>,
     /// Records written since the constraints were last checked.
     unchecked: Vec<usize>,
+    has_deletions: bool,
 }
 
 impl Records {
     pub fn all(&self) -> &[Record] {
         &self.list
+    }
+
+    pub fn has_deletions(&self) -> bool {
+        self.has_deletions
     }
 
     pub fn next_handle(&self) -> u64 {
@@ -96,6 +101,7 @@ impl Records {
         for &label in &record.labels {
             self.by_label.entry(label).or_default().insert(at);
         }
+        self.has_deletions |= record.deleted;
         self.list.push(record);
         self.mark(at);
         at
@@ -167,6 +173,7 @@ impl Records {
     pub fn delete(&mut self, at: usize) {
         self.mark(at);
         self.list[at].deleted = true;
+        self.has_deletions = true;
         for label in std::mem::take(&mut self.list[at].labels) {
             self.by_label.entry(label).or_default().remove(&at);
         }

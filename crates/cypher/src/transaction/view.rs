@@ -84,11 +84,29 @@ impl Store for Graph<'_> {
     }
 
     fn count_nodes(&self, label: Option<Token>) -> Result<Option<u64>> {
-        if self.buffer.nodes.all().is_empty() {
-            self.store.count_nodes(label)
-        } else {
-            Ok(None)
+        // After a batch, the buffer may hold a node that the store has lost.
+        if self.batches.has_batches && self.buffer.has_entities() {
+            return Ok(None);
         }
+        // A scan of fewer nodes than were written is the cheaper way.
+        let written = self.buffer.nodes.all();
+        let Some(mut count) = self
+            .store
+            .count_nodes(label)?
+            .filter(|it| *it >= written.len() as u64)
+        else {
+            return Ok(None);
+        };
+        self.budget.work(written.len())?;
+        for record in written {
+            let counted = !is_created(record.handle)
+                && label.map_or(Ok(true), |it| {
+                    self.store.has_label(NodeId(record.handle), it)
+                })?;
+            let counts = !record.deleted && label.is_none_or(|it| record.labels.contains(&it));
+            count = count + u64::from(counts) - u64::from(counted);
+        }
+        Ok(Some(count))
     }
 
     fn estimate(&self, selection: &Selection) -> Result<u64> {

@@ -33,7 +33,8 @@ impl Value {
 
     /// `None` unless the value is that of a plain cell.
     #[inline(always)]
-    pub(crate) fn cell(&self) -> Option<Cell<'_>> {
+    #[doc(hidden)]
+    pub fn cell(&self) -> Option<Cell<'_>> {
         match self {
             Self::String(it) => Some(Cell::Text(it.as_bytes())),
             _ => self.owned_cell(),

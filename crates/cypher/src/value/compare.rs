@@ -128,7 +128,8 @@ impl Value {
     }
 
     /// [`Value::order`] of values that hold no entity.
-    pub(crate) fn order_plain(&self, other: &Self) -> Ordering {
+    #[doc(hidden)]
+    pub fn order_plain(&self, other: &Self) -> Ordering {
         self.order(other, &Unordered)
     }
 

@@ -1,10 +1,14 @@
 //! Statements that read columns in batches answer as they do row by row, and a commit validates what they have read.
+//!
+//! `PROFILE` takes no shortcut of the executor, and an unoptimised build shares even these small scans among threads.
 
 use engram_client::{SpaceClient, types as v1};
+use engram_node::harness::wait::until;
+use engram_node::seams::os;
 use rand::prelude::*;
 use serde_json::{Value, json};
 
-use super::support::{Ask, Node, table};
+use super::support::{Ask, Node, associate, dissociate, edge, memory, table};
 use crate::rig::LIMIT;
 
 /// More than a batch, and than the first page of a scan.
@@ -38,6 +42,9 @@ const RULES: &[(&str, &[&str])] = &[
             "MATCH (a:B)-[r:S]->(b)-[:R|S]->()-[:R|HUB]->(a)",
             "MATCH (a#label) OPTIONAL MATCH (a)#hop(b#label)",
             "MATCH (a:B) OPTIONAL MATCH (a)-[r:S]->()-[:R|S]->(b:A)",
+            "UNWIND [0, 3, null, 30, 3] AS i MATCH (a {n: i})#hop(b#label)",
+            "MATCH (a:A) WITH a, a.text AS t ORDER BY a.n LIMIT 90 OPTIONAL MATCH (a)#hop(b) WHERE b.text > t WITH a, r, b",
+            "MATCH (b {n: 6}) WITH b, b AS r LIMIT 1 MATCH (a#label)",
         ],
     ),
     (
@@ -62,6 +69,7 @@ const RULES: &[(&str, &[&str])] = &[
             "MATCH (a#label)#hop() RETURN a.plain, count(*)",
             "MATCH (a#label) OPTIONAL MATCH (a)#hop() RETURN a.g, count(*)",
             "MATCH ()-[:R]->(a#label)-[:S]-() RETURN count(*)",
+            "MATCH (a:B)-[:S]-()#hop(#label) RETURN a.g, count(*)",
         ],
     ),
     (
@@ -104,6 +112,11 @@ const RULES: &[(&str, &[&str])] = &[
             "a._content ENDS WITH '2'",
             "b.plain CONTAINS 'a'",
             "b:A",
+            "coalesce(a.plain) IN range(-9, 9)",
+            "a._embedding IS NULL",
+            "EXISTS { (a)-[#types]-(#label) }",
+            "NOT EXISTS { (a)-[:S]->(c) WHERE c.g > a.g }",
+            "EXISTS { (b)-[:S]->(a) }",
             "a <> b",
         ],
     ),
@@ -124,6 +137,9 @@ const RULES: &[(&str, &[&str])] = &[
             "b._expires_at",
             "a.unused",
             "coalesce(b.plain, a.g)",
+            "CASE a.g WHEN 2 THEN b.text WHEN 1 THEN 'one' END",
+            "CASE WHEN b.g > 0 THEN 7 % b.g ELSE a.plain END",
+            "toUpper(b.text)",
         ],
     ),
     // These fail for some rows.
@@ -146,6 +162,9 @@ const RULES: &[(&str, &[&str])] = &[
             "r._weight",
             "b._confidence",
             "a.n % 7 - b.g * 0.5",
+            "sqrt(a.n)",
+            "COUNT { (a)<-[#types]-() }",
+            "vector.similarity.cosine(a._embedding, [0.3, 1.0])",
             "vector.similarity.cosine(b.v, [1.0, 0.3])",
             "vector.similarity.euclidean([2, 1], a.v)",
         ],
@@ -156,6 +175,44 @@ const RULES: &[(&str, &[&str])] = &[
     ("#compare", &["=", "<>", "<", "<=", ">", ">="]),
     ("#order", &["ASC", "DESC"]),
     ("#limit", &["1", "5", "40"]),
+];
+
+/// Each is sure to meet a shortcut, which few random statements do.
+const SHORTCUTS: &[&str] = &[
+    "MATCH (a:All) RETURN a.n ORDER BY a.n #order LIMIT #limit",
+    "MATCH (a:All) RETURN a.n, a.mixed AS x ORDER BY x #order SKIP 1 LIMIT #limit",
+    "MATCH (a) WHERE NOT a.g = 1 RETURN a.n ORDER BY a.plain #order, a.text LIMIT 5",
+    "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
+    "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
+    "MATCH (a) RETURN a.n ORDER BY coalesce(vector.similarity.cosine(a._embedding, [1, 9]), 0) DESC LIMIT 5",
+    "MATCH ()-[r#types]->() RETURN count(r)",
+    "MATCH (a)-[#types]-() RETURN a.g, count(*)",
+];
+
+/// Pairs with the same rows. The first takes a shortcut of the planner or the store, which `PROFILE` takes too.
+const EQUIVALENTS: &[[&str; 2]] = &[
+    [
+        "MATCH (a) WHERE a.plain >= 0 RETURN sum(a.n)",
+        "MATCH (a) WHERE coalesce(a.plain, null) >= 0 RETURN sum(a.n)",
+    ],
+    [
+        "MATCH (a:A:B) RETURN count(*)",
+        "MATCH (a) RETURN sum(toInteger(a:A AND a:B))",
+    ],
+    ["MATCH (a:A) RETURN count(*)", "MATCH (a:A) RETURN sum(1)"],
+    [
+        "MATCH (:B)-[:S]-()-[:S]-() RETURN count(*)",
+        "MATCH (:B)-[:S]-()-[:S]-() RETURN sum(1)",
+    ],
+];
+
+/// What a transaction has written before it reads.
+const WRITES: &[&str] = &[
+    "MATCH (a:A) WHERE a.n < 9 SET a.g = 2.0, a.text = 'é1', a.n = 1000 - a.n, a:B REMOVE a:A, a.plain",
+    "MATCH (a {n: 0}) CREATE (a)-[:S {g: 1}]->(b:All:A {_id: 'new', n: 5000, g: 2})-[:R]->(b)",
+    "MATCH (a:All)-[r:S]->() WHERE a.n < 20 SET r.g = 9, r._weight = 0.5",
+    "MATCH (a:All)-[r:S|R]->() WHERE a.n < 20 DELETE r",
+    "MATCH (a:All) WHERE 1 < a.n < 7 DETACH DELETE a",
 ];
 
 fn generate(rule: &str, random: &mut StdRng) -> String {
@@ -193,7 +250,10 @@ async fn add(space: &SpaceClient, numbers: &str, size: usize) {
     let (square, out) = (format!("i * i % {size}"), "(a)-[r:S]->(b)");
     for (every, change) in [
         (2, "SET a:A, a._content = 'word' + (i % 9)".to_owned()),
-        (5, "SET a:B, a._confidence = 0.3".to_owned()),
+        (
+            5,
+            "SET a:B, a._confidence = 0.3, a._embedding = [9.0, 1.0 + i]".to_owned(),
+        ),
         (4, edge("i % 3", "(a)-[r:R]->(b)")),
         (3, edge(&square, out)),
         (10, edge(&square, out)),
@@ -233,36 +293,65 @@ async fn answer(asked: &impl Ask, mode: &str, text: &str) -> Result<Value, [Stri
     }
 }
 
-/// Returns how many statements had rows. `pack` has the same graph, and no columns.
+/// As [`answer`], in a transaction that begins with another statement.
+async fn answer_after(
+    space: &SpaceClient,
+    first: &str,
+    mode: &str,
+    text: &str,
+) -> Result<Value, [String; 2]> {
+    let transaction = space.begin().await.unwrap();
+    transaction.run(first).await;
+    let answer = answer(&transaction, mode, text).await;
+    transaction.rollback().await.unwrap();
+    answer
+}
+
+/// Returns how many statements had rows. `pack` has the same graph in one partition. Without it, the space must be one
+/// that transactions can write to.
 async fn compare(
     space: &SpaceClient,
     pack: Option<&SpaceClient>,
     count: usize,
     random: &mut StdRng,
 ) -> usize {
+    for [short, long] in EQUIVALENTS {
+        assert_eq!(space.rows(short).await, space.rows(long).await, "{short}");
+        if pack.is_none() {
+            let transaction = space.begin().await.unwrap();
+            transaction.run(WRITES.choose(random).unwrap()).await;
+            assert_eq!(
+                transaction.rows(short).await,
+                transaction.rows(long).await,
+                "after a write: {short}"
+            );
+            transaction.rollback().await.unwrap();
+        }
+    }
     let mut with_rows = 0;
-    for number in 0..count {
-        let text = generate(
-            if number % 5 == 4 {
-                "#counter"
-            } else {
-                "#statement"
-            },
-            random,
-        );
+    let rules = (0..count).map(|it| {
+        if it % 5 == 4 {
+            "#counter"
+        } else {
+            "#statement"
+        }
+    });
+    for rule in rules.chain(SHORTCUTS.iter().copied()) {
+        let text = generate(rule, random);
         let expected = answer(space, "PROFILE", &text).await;
         assert_eq!(
             answer(space, "", &text).await,
             expected,
             "in batches: {text}"
         );
-        let transaction = space.begin().await.unwrap();
-        assert_eq!(
-            answer(&transaction, "", &text).await,
-            expected,
-            "in a transaction: {text}"
-        );
-        transaction.rollback().await.unwrap();
+        if pack.is_none() && random.random_bool(0.5) {
+            let write = WRITES.choose(random).unwrap();
+            assert_eq!(
+                answer_after(space, write, "", &text).await,
+                answer_after(space, write, "PROFILE", &text).await,
+                "after {write}: {text}"
+            );
+        }
         if let Some(pack) = pack {
             assert_eq!(answer(pack, "", &text).await, expected, "in a pack: {text}");
         }
@@ -273,6 +362,37 @@ async fn compare(
         }
     }
     with_rows
+}
+
+/// Leaves three partitions, whose edges cross in their bases and in their deltas. Some have lost their target, and
+/// others have found it again.
+async fn split_and_change(node: &Node, space: &SpaceClient) {
+    let request = v1::SplitSpaceRequest {
+        name: "s".into(),
+        partitions: 3,
+        dry_run: false,
+    };
+    node.split_space(request).await.unwrap();
+    let is_split = async || {
+        let progress = node.split_progress("s").await.ok()?;
+        (progress.partitions == 3 && progress.draining_nodes.is_empty()).then_some(())
+    };
+    let clock = os::seams(Default::default()).clock;
+    until(&*clock, LIMIT, "the split did not end", is_split)
+        .await
+        .unwrap();
+    space.run("MATCH ()-->() RETURN count(*)").await;
+    for (id, n) in [("m1", 1), ("x", 900), ("y", 901)] {
+        space
+            .remember(memory(id, &["All", "A"], json!({"n": n, "g": 2})))
+            .await
+            .unwrap();
+        for (from, to) in [(id, "m0"), ("m0", id), (id, "m1"), (id, "nobody")] {
+            associate(space, edge(from, "R", to), 0.5).await;
+        }
+    }
+    dissociate(space, edge("m0", "R", "y")).await;
+    space.forget("m2").await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -288,6 +408,10 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
             SCOPED_NODES,
         )
         .await;
+        // The next statement builds a base of the whole graph, which rankings need.
+        let node = node.restart().await;
+        let whole = node.with_deadline(LIMIT).space("s");
+        whole.run("MATCH (a) RETURN count(a)").await;
         whole.create_branch("idea").await.unwrap();
         let (scope, branch) = (
             whole.scope("small"),
@@ -296,9 +420,9 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
         let (mut asked, mut with_rows) = (0, 0);
         for round in 0..2 {
             for (place, space, size, count) in [
-                ("space", &whole, NODES, 20),
+                ("space", &whole, NODES, 15),
                 ("scope", &scope, SCOPED_NODES, 50),
-                ("branch", &branch, NODES, 10),
+                ("branch", &branch, NODES, 5),
             ] {
                 println!("seed {seed}, round {round}, {place}");
                 change(space, size, random).await;
@@ -307,16 +431,17 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
                     space.forget("m1").await.unwrap();
                 }
                 with_rows += Box::pin(compare(space, None, count, random)).await;
-                asked += count;
+                asked += count + SHORTCUTS.len();
             }
         }
         assert!(with_rows > asked / 2, "{with_rows} of {asked}");
 
+        Box::pin(split_and_change(&node, &whole)).await;
         let path = node.db.at("s.pack");
         node.command(&format!("pack s {}", path.display()));
         let opened = engram_node::open_pack(&path).await.unwrap();
         let pack = opened.with_deadline(LIMIT).space("s");
-        Box::pin(compare(&whole, Some(&pack), 10, random)).await;
+        Box::pin(compare(&whole, Some(&pack), 25, random)).await;
         Box::pin(compare(&scope, Some(&pack.scope("small")), 30, random)).await;
         node.close().await;
     }
@@ -374,6 +499,13 @@ const READS: &[(&str, &[&str])] = &[
         &["MATCH (a:A {n: 7}) CREATE (a)-[:NEW]->()"],
     ),
     (
+        "MATCH (a:A) WHERE NOT EXISTS { (a)-[:R]->(:B) } CREATE (:Lone)",
+        &[
+            "MATCH (b:B {n: 20}) REMOVE b:B",
+            "MATCH (:A {n: 21})-[r]->() DELETE r",
+        ],
+    ),
+    (
         "MATCH (a:A)-[:R]->(b)-[:R]->(a) RETURN a.n",
         &["MATCH (a:A {n: 8})-->(b) CREATE (b)-[:R]->(a)"],
     ),
@@ -391,7 +523,6 @@ async fn a_read_through_batches_or_counters_conflicts_only_with_a_change_of_it()
     for (read, related) in READS {
         let related = related.iter().map(|it| (*it, Some("TRANSACTION_CONFLICT")));
         for (write, expected) in related.chain([(unrelated, None)]) {
-            // A statement that writes uses no batches, so the read is one of its own.
             let transaction = space.begin().await.unwrap();
             transaction.run(read).await;
             transaction.run("CREATE (:Found)").await;

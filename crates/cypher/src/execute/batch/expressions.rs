@@ -11,10 +11,14 @@ use engram_types::value::Cell;
 use super::{Batch, Column, positions, similarity};
 use crate::execute::Executor;
 use crate::execute::evaluate::{calculate, compare};
-use crate::plan::expression::{Expr, Labels, Name};
+use crate::execute::lists::HASHED_LENGTH_MIN;
+use crate::functions::Function;
+use crate::plan::expression::{Case, Expr, Labels, Name, Slot, SubqueryResult};
 use crate::store::NO_HANDLE;
 use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, UnaryOp};
+use crate::transaction::{Entity, widen};
 use crate::value::cell::{order_alike, plain};
+use crate::value::{NodeId, Value};
 
 /// The result of a predicate for each row. None is null.
 type Truths = Vec<Option<bool>>;
@@ -33,7 +37,19 @@ impl Expr {
                 first.has_batch_form() && rest.iter().all(|it| it.1.has_batch_form())
             }
             Self::Coalesce(choices) => choices.iter().all(Self::has_batch_form),
-            Self::Function(function, _) => similarity::of(function).is_some(),
+            Self::Function(function, arguments) => {
+                similarity::of(function).is_some()
+                    || function.is_constant() && arguments.iter().all(Self::has_batch_form)
+            }
+            Self::Logical(_, operands) => operands.iter().all(Self::has_batch_form),
+            Self::Unary(_, it) | Self::Predicate(_, it, ..) => it.has_batch_form(),
+            Self::Case(case) => case
+                .branches
+                .iter()
+                .all(|it| it.0.has_batch_form() && it.1.has_batch_form()),
+            Self::Subquery(it) => {
+                matches!(it.result, SubqueryResult::Exists | SubqueryResult::Count)
+            }
             _ => false,
         }
     }
@@ -48,12 +64,10 @@ impl<'a: 'v, 'v> Executor<'a> {
     ) -> Option<Cow<'b, [Cell<'v>]>> {
         Some(Cow::Owned(match expr {
             Expr::Constant(value) => vec![value.cell()?; batch.len],
-            Expr::Once(slot, _) => vec![self.constants.get(slot)?.owned_cell()?; batch.len],
-            Expr::Slot(slot) => match batch.column(*slot) {
-                Some(Column::Cells(cells)) => return Some(Cow::Borrowed(cells)),
-                Some(column) => (0..batch.len).map(|at| column.cell(at)).collect(),
-                None => vec![self.row[*slot].owned_cell()?; batch.len],
-            },
+            Expr::Slot(slot) => return self.slot_cells(*slot, batch),
+            _ if let Some(value) = self.invariant(expr, batch) => {
+                vec![value.owned_cell()?; batch.len]
+            }
             Expr::Property(..) => self
                 .stored_cells(expr, batch)
                 .filter(|it| it.iter().all(Cell::is_plain))?,
@@ -79,15 +93,130 @@ impl<'a: 'v, 'v> Executor<'a> {
                 }
                 cells
             }
-            Expr::Function(function, arguments) => {
-                self.similarities(similarity::of(function)?, arguments, batch)?
-            }
+            Expr::Function(function, arguments) => match similarity::of(function) {
+                Some(similarity) => self.similarities(similarity, arguments, batch)?,
+                None => self.function_cells(function, arguments, batch)?,
+            },
+            Expr::Case(case) => self.case_cells(case, batch)?,
+            Expr::Subquery(subquery) => self.subquery_cells(subquery, batch)?,
             _ => self
                 .predicate_truths(expr, batch)?
                 .into_iter()
                 .map(Cell::from)
                 .collect(),
         }))
+    }
+
+    pub(in crate::execute) fn slot_cells<'b>(
+        &self,
+        slot: Slot,
+        batch: &'b Batch<'v>,
+    ) -> Option<Cow<'b, [Cell<'v>]>> {
+        Some(match batch.column(slot) {
+            Some(Column::Cells(cells)) => Cow::Borrowed(&cells[..]),
+            Some(Column::Values(..)) => return None,
+            Some(column) => (0..batch.len).map(|at| column.cell(at)).collect(),
+            None => Cow::Owned(vec![self.row[slot].owned_cell()?; batch.len]),
+        })
+    }
+
+    /// The value of an expression that reads no column of the batch.
+    pub(super) fn invariant(&self, expr: &Expr, batch: &Batch<'v>) -> Option<Value> {
+        match expr {
+            Expr::Constant(value) => Some(value.clone()),
+            Expr::Once(slot, _) => self.constants.get(slot).cloned(),
+            Expr::Slot(slot) if batch.column(*slot).is_none() => Some(self.row[*slot].clone()),
+            Expr::Property(target, key) => {
+                self.property_of(&self.invariant(target, batch)?, key).ok()
+            }
+            _ => None,
+        }
+    }
+
+    fn function_cells(
+        &self,
+        function: &Function,
+        arguments: &'v [Expr],
+        batch: &Batch<'v>,
+    ) -> Option<Vec<Cell<'v>>> {
+        let columns = function
+            .is_constant()
+            .then_some(arguments)?
+            .iter()
+            .map(|it| self.cells(it, batch));
+        let (columns, mut values) = (columns.collect::<Option<Vec<_>>>()?, Vec::new());
+        let cells = (0..batch.len).map(|at| {
+            values.clear();
+            values.extend(columns.iter().map(|it| plain(&it[at])));
+            self.apply(function, &values).ok()?.owned_cell()
+        });
+        cells.collect()
+    }
+
+    /// Computes every branch for every row, and lets the earlier ones overwrite the later.
+    fn case_cells(&self, case: &'v Case, batch: &Batch<'v>) -> Option<Vec<Cell<'v>>> {
+        let mut cells = match &case.otherwise {
+            Some(otherwise) => self.cells(otherwise, batch)?.into_owned(),
+            None => vec![Cell::Null; batch.len],
+        };
+        let subject = match &case.subject {
+            Some(subject) => Some(self.cells(subject, batch)?),
+            None => None,
+        };
+        for (when, then) in case.branches.iter().rev() {
+            let truths = match &subject {
+                Some(subject) => {
+                    comparisons(&self.cells(when, batch)?, ComparisonOp::Equal, |at| {
+                        subject[at]
+                    })
+                }
+                None => self.truths(when, batch)?,
+            };
+            for ((cell, value), truth) in
+                cells.iter_mut().zip(&*self.cells(then, batch)?).zip(truths)
+            {
+                *cell = if truth == Some(true) { *value } else { *cell };
+            }
+        }
+        Some(cells)
+    }
+
+    /// A long list is covered once the evaluator has hashed it.
+    fn memberships(&self, cells: &[Cell<'_>], list: &Value, set: Slot) -> Option<Truths> {
+        let items = list.as_list()?;
+        if items.len() < HASHED_LENGTH_MIN {
+            return items
+                .iter()
+                .try_fold(vec![Some(false); cells.len()], |truths, item| {
+                    let item = item.cell()?;
+                    Some(combined(
+                        Some(truths),
+                        LogicalOp::Or,
+                        comparisons(cells, ComparisonOp::Equal, |_| item),
+                    ))
+                });
+        }
+        let members = self.hashed_members(list, set)?;
+        let absent = (!members.contains(&Value::Null)).then_some(false);
+        let truths = cells.iter().map(|cell| match cell {
+            Cell::Null => None,
+            // NaN is equivalent to itself, but not equal.
+            Cell::Float(it) if it.is_nan() => absent,
+            _ => members.contains(&plain(cell)).then_some(true).or(absent),
+        });
+        Some(truths.collect())
+    }
+
+    /// For each row, whether the expression is null.
+    fn nulls(&self, expr: &'v Expr, batch: &Batch<'v>) -> Option<Vec<bool>> {
+        let cells = match self.stored_cells(expr, batch) {
+            Some(cells) if cells.contains(&Cell::Omitted) => self
+                .map_embeddings(expr, batch, |_| Some(Cell::Omitted))?
+                .into(),
+            Some(cells) => Cow::Owned(cells),
+            None => self.cells(expr, batch)?,
+        };
+        Some(cells.iter().map(|it| matches!(it, Cell::Null)).collect())
     }
 
     /// The cells of a property of the batch's nodes or relationships, plain or not.
@@ -99,9 +228,9 @@ impl<'a: 'v, 'v> Executor<'a> {
             return None;
         };
         match batch.column(slot)? {
-            Column::Nodes(nodes) => Some(self.columns?.node_cells(nodes, key.token)),
-            Column::Relationships(it) => Some(self.columns?.relationship_cells(it, key.token)),
-            Column::Cells(_) => None,
+            Column::Nodes(nodes) => Some(self.columns()?.node_cells(nodes, key.token)),
+            Column::Relationships(it) => Some(self.columns()?.relationship_cells(it, key.token)),
+            Column::Cells(_) | Column::Values(..) => None,
         }
     }
 
@@ -119,7 +248,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         )
     }
 
-    fn truths(&self, expr: &'v Expr, batch: &Batch<'v>) -> Option<Truths> {
+    pub(super) fn truths(&self, expr: &'v Expr, batch: &Batch<'v>) -> Option<Truths> {
         if !matches!(
             expr,
             Expr::Constant(_)
@@ -127,6 +256,9 @@ impl<'a: 'v, 'v> Executor<'a> {
                 | Expr::Slot(_)
                 | Expr::Property(..)
                 | Expr::Coalesce(_)
+                | Expr::Case(_)
+                | Expr::Function(..)
+                | Expr::Subquery(_)
         ) {
             return self.predicate_truths(expr, batch);
         }
@@ -141,7 +273,10 @@ impl<'a: 'v, 'v> Executor<'a> {
     fn predicate_truths(&self, expr: &'v Expr, batch: &Batch<'v>) -> Option<Truths> {
         Some(match expr {
             Expr::IsNode(slot) => (batch.nodes(*slot)?.iter())
-                .map(|it| (*it != NO_HANDLE).then_some(true))
+                .map(|it| {
+                    (*it != NO_HANDLE)
+                        .then(|| !self.graph.is_deleted(Entity::Node(NodeId(widen(*it)))))
+                })
                 .collect(),
             Expr::HasLabels(target, labels) => {
                 let (Expr::Slot(slot), Labels::All(Name::Static(label))) = (&**target, &**labels)
@@ -149,14 +284,17 @@ impl<'a: 'v, 'v> Executor<'a> {
                     return None;
                 };
                 let nodes = batch.nodes(*slot)?;
-                let answers = self.columns?.have_label(nodes, *label);
+                let answers = self.columns()?.have_label(nodes, *label);
                 nodes
                     .iter()
                     .zip(&answers)
                     .map(|(node, has)| (*node != NO_HANDLE).then_some(*has))
                     .collect()
             }
-            Expr::Comparison(first, rest) if let [(op, Expr::Constant(right))] = &rest[..] => {
+            Expr::Comparison(first, rest)
+                if let [(op, right)] = &rest[..]
+                    && let Some(right) = self.invariant(right, batch) =>
+            {
                 let right = right.cell()?;
                 comparisons(&self.cells(first, batch)?, *op, |_| right)
             }
@@ -186,23 +324,19 @@ impl<'a: 'v, 'v> Executor<'a> {
                 .map(|it| it.map(|it| !it))
                 .collect(),
             Expr::Unary(op @ (UnaryOp::IsNull | UnaryOp::IsNotNull), it) => {
-                let cells = match self.stored_cells(it, batch) {
-                    Some(cells) if cells.iter().any(|it| matches!(it, Cell::Omitted)) => {
-                        return None;
-                    }
-                    Some(cells) => Cow::Owned(cells),
-                    None => self.cells(it, batch)?,
-                };
-                cells
-                    .iter()
-                    .map(|it| Some(matches!(it, Cell::Null) == (*op == UnaryOp::IsNull)))
+                let nulls = self.nulls(it, batch)?.into_iter();
+                nulls
+                    .map(|is_null| Some(is_null == (*op == UnaryOp::IsNull)))
                     .collect()
             }
+            Expr::Predicate(PredicateOp::In, item, list, set) => {
+                let list = self.invariant(list, batch)?;
+                self.memberships(&self.cells(item, batch)?, &list, *set)?
+            }
             Expr::Predicate(op, left, right, _) => {
-                let Expr::Constant(part) = &**right else {
-                    return None;
-                };
+                let part = self.invariant(right, batch)?;
                 let part = part.as_str()?.as_bytes();
+                self.budget.note_work(batch.len);
                 text_tests(&self.cells(left, batch)?, *op, part)?
             }
             _ => return None,

@@ -1,4 +1,4 @@
-//! Runs the operators at the start of a plan on batches of rows, where the store has columns.
+//! Runs scans, and the operators after them, on batches of rows, where the store has columns.
 //!
 //! A batch holds a column for each slot that those operators have filled. Other slots are read from the current row. If
 //! an expression cannot be computed on the columns of a batch, the ordinary evaluator takes that batch row by row.
@@ -6,24 +6,32 @@
 //! What must hold: the rows, their order and the first error are those of running row by row, as `PROFILE` does.
 
 mod expressions;
+mod gather;
+mod matches;
 mod operators;
+mod parallel;
+mod pipeline;
 mod similarity;
+
+use std::rc::Rc;
 
 use engram_types::value::Cell;
 
+pub(super) use self::parallel::{Partial, Task};
+use self::pipeline::Pipeline;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
-use crate::plan::expression::{Expr, Labels, Name, Slot};
-use crate::plan::operator::{Op, Operator, Relation, Seek, Target};
+use crate::plan::expression::Slot;
+use crate::plan::operator::{Operator, Scan};
 use crate::store::NO_HANDLE;
+use crate::transaction::{GraphColumns, narrow, widen};
 use crate::value::Value;
 use crate::value::cell::plain;
 
 /// The columns of a batch stay in the processor's cache.
 const BATCH_ROWS: usize = if cfg!(test) { 5 } else { 512 };
-/// These two bound the memory of all batches, which is not charged to the statement.
-const OPERATORS_MAX: usize = 24;
-const PROJECTED_ITEMS_MAX: usize = 16;
+/// A batch ends early once the values that it owns take so many bytes.
+const VALUE_BYTES_MAX: usize = 256 << 10;
 
 pub(super) type BatchSink<'s, 'a, 'v> =
     &'s mut dyn FnMut(&mut Executor<'a>, Batch<'v>) -> Result<Flow>;
@@ -41,6 +49,8 @@ enum Column<'v> {
     Relationships(Vec<u32>),
     /// All are plain.
     Cells(Vec<Cell<'v>>),
+    /// Values that only the evaluator reads, and the position of each row's among them.
+    Values(Rc<[Value]>, Vec<u32>),
 }
 
 /// The items at these positions, and `null` for [`NO_HANDLE`].
@@ -62,13 +72,41 @@ pub(super) fn positions(truths: impl ExactSizeIterator<Item = bool>) -> Vec<u32>
 }
 
 impl<'v> Column<'v> {
+    /// Nulls alone make a column of nodes.
+    fn of(values: Vec<Value>) -> Self {
+        let handles = |of_nodes: bool| -> Option<Vec<u32>> {
+            let handles = values.iter().map(|value| match value {
+                Value::Null => Some(NO_HANDLE),
+                Value::Node(it) if of_nodes => Some(narrow(it.0)),
+                Value::Relationship(it) if !of_nodes => Some(narrow(it.0)),
+                _ => None,
+            });
+            handles.collect()
+        };
+        if let Some(nodes) = handles(true) {
+            Self::Nodes(nodes)
+        } else if let Some(relationships) = handles(false) {
+            Self::Relationships(relationships)
+        } else if let Some(cells) = values
+            .iter()
+            .map(Value::owned_cell)
+            .collect::<Option<Vec<_>>>()
+        {
+            Self::Cells(cells)
+        } else {
+            let rows = (0..values.len() as u32).collect();
+            Self::Values(values.into(), rows)
+        }
+    }
+
     #[inline(always)]
     fn cell(&self, at: usize) -> Cell<'v> {
         match self {
             Self::Nodes(it) | Self::Relationships(it) if it[at] == NO_HANDLE => Cell::Null,
-            Self::Nodes(it) => Cell::Node(it[at].into()),
-            Self::Relationships(it) => Cell::Relationship(it[at].into()),
+            Self::Nodes(it) => Cell::Node(widen(it[at])),
+            Self::Relationships(it) => Cell::Relationship(widen(it[at])),
             Self::Cells(it) => it[at],
+            Self::Values(..) => Cell::Omitted,
         }
     }
 
@@ -77,6 +115,9 @@ impl<'v> Column<'v> {
             Self::Nodes(it) => Self::Nodes(picked(it, rows, NO_HANDLE)),
             Self::Relationships(it) => Self::Relationships(picked(it, rows, NO_HANDLE)),
             Self::Cells(it) => Self::Cells(picked(it, rows, Cell::Null)),
+            Self::Values(values, it) => {
+                Self::Values(Rc::clone(values), picked(it, rows, NO_HANDLE))
+            }
         }
     }
 }
@@ -89,6 +130,13 @@ impl<'v> Batch<'v> {
     pub fn nodes(&self, slot: Slot) -> Option<&[u32]> {
         match self.column(slot)? {
             Column::Nodes(nodes) => Some(nodes),
+            _ => None,
+        }
+    }
+
+    pub fn relationships(&self, slot: Slot) -> Option<&[u32]> {
+        match self.column(slot)? {
+            Column::Relationships(it) => Some(it),
             _ => None,
         }
     }
@@ -114,6 +162,9 @@ impl<'v> Batch<'v> {
     pub fn load(&self, at: usize, row: &mut [Value]) {
         for (slot, column) in &self.columns {
             match column.cell(at) {
+                _ if let Column::Values(values, rows) = column => {
+                    row[*slot] = values.get(rows[at] as usize).cloned().unwrap_or_default()
+                }
                 // A text that repeats stays one value, which tables hold and count once.
                 cell @ Cell::Text(_) if row[*slot].is_equivalent(&cell) => {}
                 cell => row[*slot] = plain(&cell),
@@ -122,140 +173,88 @@ impl<'v> Batch<'v> {
     }
 }
 
-/// The slots that hold columns of handles.
-#[derive(Default)]
-struct Bound {
-    nodes: Vec<Slot>,
-    relationships: Vec<Slot>,
-}
-
-impl Bound {
-    /// Whether the operator takes batches. It adds the slots that the operator binds.
-    ///
-    /// An optional match passes on its rows without a match late, so nothing in it may fail for a row.
-    fn admit(&mut self, op: &Op, is_optional: bool) -> bool {
-        match op {
-            Op::Expand(hop, seek) => {
-                let fits = self.nodes.contains(&hop.from)
-                    && hop
-                        .distinct_from
-                        .iter()
-                        .all(|it| self.relationships.contains(it))
-                    && seek.iter().all(|it| {
-                        it.labels.iter().all(|it| matches!(it, Name::Static(_)))
-                            && it.seeks.iter().all(|it| self.cannot_fail_seek(it))
-                    });
-                self.relationships.push(hop.slot);
-                match hop.to {
-                    Target::Bind(slot) => self.nodes.push(slot),
-                    Target::Check(slot) => return fits && self.nodes.contains(&slot),
-                }
-                fits
-            }
-            Op::Filter(conditions) => {
-                !is_optional || conditions.iter().all(|it| self.cannot_fail_test(it))
-            }
-            Op::Project(items) if !is_optional => {
-                items.len() <= PROJECTED_ITEMS_MAX && items.iter().all(|it| it.1.has_batch_form())
-            }
-            Op::Optional(plan, _) if !is_optional => {
-                plan.len() <= OPERATORS_MAX && plan.iter().all(|it| self.admit(&it.op, true))
-            }
-            _ => false,
-        }
-    }
-
-    fn cannot_fail_seek(&self, seek: &Seek) -> bool {
-        match seek.relation {
-            Relation::In => matches!(seek.value, Expr::Constant(Value::List(_))),
-            _ => self.cannot_fail(&seek.value),
-        }
-    }
-
-    fn cannot_fail(&self, expr: &Expr) -> bool {
-        match expr {
-            Expr::Constant(_) | Expr::Slot(_) => true,
-            Expr::Property(target, _) => self.is_entity(target),
-            _ => false,
-        }
-    }
-
-    fn cannot_fail_test(&self, expr: &Expr) -> bool {
-        match expr {
-            Expr::IsNode(slot) => self.nodes.contains(slot),
-            Expr::HasLabels(target, labels) => {
-                self.is_entity(target) && matches!(**labels, Labels::All(Name::Static(_)))
-            }
-            Expr::Comparison(first, rest) => {
-                self.cannot_fail(first) && rest.iter().all(|it| self.cannot_fail(&it.1))
-            }
-            _ => false,
-        }
-    }
-
-    fn is_entity(&self, expr: &Expr) -> bool {
-        matches!(expr, Expr::Slot(it) if self.nodes.contains(it) || self.relationships.contains(it))
-    }
-}
-
-impl<'a> Executor<'a> {
-    /// Whether all operators of the input run on batches.
+impl<'a: 'v, 'v> Executor<'a> {
+    /// `None` unless the statement runs on batches.
     #[inline]
-    pub(super) fn has_batches(&self, input: Input<'_>) -> bool {
-        match input.operators {
-            [
-                Operator {
-                    op: Op::Scan(scan), ..
-                },
-                rest @ ..,
-            ] if self.columns.is_some() && input.source.is_none() && rest.len() < OPERATORS_MAX => {
-                let mut bound = Bound {
-                    nodes: vec![scan.slot],
-                    ..Bound::default()
-                };
-                rest.iter().all(|it| bound.admit(&it.op, false))
-            }
-            _ => false,
-        }
-    }
-
-    /// Gives `sink` each row of an input that [has batches](Self::has_batches).
-    pub(super) fn produce_from_batches(
-        &mut self,
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        self.produce_batches(input.operators, &Batch::default(), &mut |it, batch| {
-            for at in 0..batch.len {
-                batch.load(at, &mut it.row);
-                proceed!(sink(it));
-            }
-            Ok(Flow::Continue)
+    pub(super) fn columns(&self) -> Option<GraphColumns<'_, 'a>> {
+        self.columns.map(|stored| GraphColumns {
+            graph: &self.graph,
+            stored,
         })
     }
 
+    /// Gives `sink` each batch of a pipeline. Batches start small, so that a `LIMIT` reads at most twice the rows that it
+    /// needs.
+    pub(super) fn stream(
+        &mut self,
+        pipeline: &Pipeline<'v, &'v Scan>,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        self.produce(pipeline.before, &mut |it| {
+            let (mut candidates, mut size) = (it.candidates(pipeline.start)?, 1);
+            loop {
+                let nodes = it.next_nodes(&mut candidates, size)?;
+                proceed!(it.run_steps(pipeline.start.slot, &nodes, pipeline.steps, sink));
+                if nodes.len() < size {
+                    return Ok(Flow::Continue);
+                }
+                size = BATCH_ROWS.min(2 * size);
+            }
+        })
+    }
+
+    pub(super) fn each_row(&mut self, batch: &Batch<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        for at in 0..batch.len {
+            batch.load(at, &mut self.row);
+            proceed!(sink(self));
+        }
+        Ok(Flow::Continue)
+    }
+
     /// Gives all rows of the input to a consumer, in batches where it can.
-    pub(super) fn feed<'v>(
+    pub(super) fn feed(
         &mut self,
         input: Input<'v>,
         consumer: &mut dyn Consumer<'a, 'v>,
-    ) -> Result<()>
-    where
-        'a: 'v,
-    {
-        if !self.has_batches(input) {
-            return self.consume(input, |it| consumer.take_row(it));
+    ) -> Result<()> {
+        if let Some(Pipeline {
+            before,
+            start,
+            steps,
+        }) = self.scanned(input)
+        {
+            self.consume(before, |it| it.feed_scan(start, steps, consumer))
+        } else if let Some(pipeline) = self.gathered(input) {
+            self.feed_gathered(&pipeline, consumer)?;
+            self.vacate(input.consumer)
+        } else {
+            self.consume(input, |it| consumer.take_row(it))
         }
-        let _ =
-            self.produce_batches(input.operators, &Batch::default(), &mut |it, mut batch| {
-                consumer.take_batch(it, &mut batch)?;
-                for at in 0..batch.len {
-                    batch.load(at, &mut it.row);
-                    consumer.take_row(it)?;
-                }
-                Ok(Flow::Continue)
-            })?;
-        self.vacate(input.consumer)
+    }
+
+    /// Gives a consumer the rows that the steps make of these nodes.
+    pub(super) fn feed_nodes(
+        &mut self,
+        slot: Slot,
+        nodes: &[u32],
+        steps: &'v [Operator],
+        consumer: &mut dyn Consumer<'a, 'v>,
+    ) -> Result<()> {
+        self.run_steps(slot, nodes, steps, &mut |it, batch| {
+            it.feed_batch(batch, consumer)
+        })
+        .map(drop)
+    }
+
+    fn feed_batch(
+        &mut self,
+        mut batch: Batch<'v>,
+        consumer: &mut dyn Consumer<'a, 'v>,
+    ) -> Result<Flow> {
+        consumer.take_batch(self, &mut batch)?;
+        self.each_row(&batch, &mut |it| {
+            consumer.take_row(it).map(|()| Flow::Continue)
+        })
     }
 }
 
@@ -266,4 +265,13 @@ pub(super) trait Consumer<'a, 'v> {
 
     /// Removes from a batch the rows that it can deal with in columns. It gets the others one by one.
     fn take_batch(&mut self, executor: &mut Executor<'a>, batch: &mut Batch<'v>) -> Result<()>;
+
+    /// What another thread can do for it with later rows, if anything.
+    fn task(&self) -> Option<Task<'v>>;
+
+    /// Hands over what it has made of the rows of a task.
+    fn take_partial(&mut self) -> Partial;
+
+    /// Has the same effect as taking the rows of the task.
+    fn merge(&mut self, executor: &mut Executor<'a>, partial: Partial) -> Result<()>;
 }

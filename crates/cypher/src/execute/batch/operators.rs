@@ -1,12 +1,13 @@
 //! Scans, expansions, filters, projections and optional matches on batches.
 
-use super::{BATCH_ROWS, Batch, BatchSink, Column, positions};
+use super::{BATCH_ROWS, Batch, BatchSink, Column, VALUE_BYTES_MAX, positions};
 use crate::error::Result;
 use crate::execute::expand::HUB_DEGREE_MIN;
 use crate::execute::{Executor, Flow, proceed};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Hop, Op, Operator, Scan, Target};
-use crate::store::{Expansion, NO_HANDLE, Way};
+use crate::store::{Expansion, NO_HANDLE, Nodes, Way};
+use crate::transaction::{Entity, GraphColumns, narrow};
 
 /// What an expansion holds for each relationship, with the store's own list.
 const NEIGHBOR_BYTES: usize = 24;
@@ -22,46 +23,59 @@ impl<'a: 'v, 'v> Executor<'a> {
         let Some((last, before)) = operators.split_last() else {
             return sink(self, first.clone());
         };
-        // Batches start small, so that a `LIMIT` reads at most twice the rows that it needs.
+        // An expansion's batches start as small as the first one.
         let mut size = first.len.max(1);
         self.produce_batches(before, first, &mut |it, batch| match &last.op {
-            Op::Scan(scan) => it.scan_batches(scan, sink),
             Op::Expand(hop, seek) => {
                 it.expand_batch((hop, seek.as_deref()), &batch, &mut size, sink)
             }
             Op::Filter(conditions) => it.filter_batch(conditions, batch, sink),
             Op::Project(items) => it.project_batch(items, batch, sink),
             Op::Optional(plan, _) => it.optional_batch(plan, &batch, sink),
-            _ => unreachable!("`has_batches` admits no other operator"),
+            _ => unreachable!("a pipeline has no other operator"),
         })
     }
 
-    fn scan_batches(&mut self, scan: &Scan, sink: BatchSink<'_, 'a, 'v>) -> Result<Flow> {
-        let Some(selection) = self.selection(scan)? else {
-            return Ok(Flow::Continue);
-        };
-        let (mut candidates, mut size) = (self.graph.candidates(&selection)?, 1);
-        loop {
-            let mut nodes = Vec::with_capacity(size);
-            for node in candidates.by_ref().take(size) {
-                nodes.push(node?.0 as u32);
-            }
-            let len = nodes.len();
-            self.budget.work(1 + len)?;
-            if len > 0 {
-                proceed!(sink(
-                    self,
-                    Batch {
-                        len,
-                        columns: vec![(scan.slot, Column::Nodes(nodes))]
-                    }
-                ));
-            }
-            if len < size {
-                return Ok(Flow::Continue);
-            }
-            size = BATCH_ROWS.min(2 * size);
+    pub(super) fn candidates(&mut self, scan: &Scan) -> Result<Nodes<'a>> {
+        self.budget.work(1)?;
+        match self.selection(scan)? {
+            Some(selection) => self.graph.candidates(&selection),
+            None => Ok(Box::new(std::iter::empty())),
         }
+    }
+
+    /// Fewer than `count` only at the end of the scan.
+    pub(super) fn next_nodes(&self, candidates: &mut Nodes<'_>, count: usize) -> Result<Vec<u32>> {
+        let (mut nodes, has_writes) = (
+            Vec::with_capacity(count.min(BATCH_ROWS)),
+            self.graph.buffer.has_entities(),
+        );
+        while nodes.len() < count
+            && let Some(node) = candidates.next().transpose()?
+        {
+            if has_writes && self.graph.is_deleted(Entity::Node(node)) {
+                self.budget.work(1)?;
+            } else {
+                nodes.push(narrow(node.0));
+            }
+        }
+        Ok(nodes)
+    }
+
+    /// Gives `sink` the batches that the steps make of a scan's nodes.
+    pub(super) fn run_steps(
+        &mut self,
+        slot: Slot,
+        nodes: &[u32],
+        steps: &'v [Operator],
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        for nodes in nodes.chunks(BATCH_ROWS) {
+            self.budget.work(nodes.len())?;
+            let (len, columns) = (nodes.len(), vec![(slot, Column::Nodes(nodes.to_vec()))]);
+            proceed!(self.produce_batches(steps, &Batch { len, columns }, sink));
+        }
+        Ok(Flow::Continue)
     }
 
     fn expand_batch(
@@ -72,44 +86,41 @@ impl<'a: 'v, 'v> Executor<'a> {
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         let (mut next, mut found, mut held) = (0, Expansion::default(), self.budget.reserve());
-        let (Some(columns), Some(nodes)) = (self.columns, batch.nodes(hop.from)) else {
-            unreachable!("`has_batches` admits only expansions from a column")
+        let (Some(stored), Some(nodes)) = (self.columns, batch.nodes(hop.from)) else {
+            unreachable!("a pipeline has only expansions from a column")
         };
         let way = Way {
             direction: hop.direction,
             types: &hop.types,
         };
+        self.budget.work(batch.len)?;
         // The rows at which the other end may be looked up instead.
-        let hubs = match seek.map(|_| columns.degrees(nodes, way, &[])) {
-            None => Vec::new(),
-            Some(Some(degrees)) => {
-                positions(degrees.iter().map(|it| *it as usize >= HUB_DEGREE_MIN))
-            }
-            Some(None) => (0..batch.len as u32).collect(),
+        let degrees = seek
+            .and(self.columns())
+            .map(|it| it.degree_bounds(nodes, way))
+            .unwrap_or_default();
+        let hubs = positions(degrees.iter().map(|it| *it as usize >= HUB_DEGREE_MIN));
+        let others = match hop.to {
+            Target::Bind(_) => None,
+            Target::Check(slot) => batch.nodes(slot),
         };
         while next < batch.len {
-            found.origins.clear();
-            found.relationships.clear();
-            found.nodes.clear();
+            found.truncate(0);
             while next < batch.len && found.nodes.len() < *size {
                 let hub = hubs
                     .get(hubs.partition_point(|it| (*it as usize) < next))
                     .map_or(batch.len, |it| *it as usize);
-                next = match hop.to {
-                    _ if next == hub => {
-                        batch.load(next, &mut self.row);
-                        self.expand_row((hop, seek), next, &mut found)?;
-                        next + 1
-                    }
-                    Target::Bind(_) => columns.expand(&nodes[..hub], next, way, *size, &mut found),
-                    Target::Check(slot) => columns.expand_into(
-                        [&nodes[..hub], batch.nodes(slot).unwrap_or_default()],
-                        next,
-                        way,
-                        *size,
-                        &mut found,
-                    ),
-                };
+                if next == hub {
+                    batch.load(next, &mut self.row);
+                    self.expand_row((hop, seek), next, &mut found)?;
+                    next += 1;
+                } else {
+                    let columns = GraphColumns {
+                        graph: &self.graph,
+                        stored,
+                    };
+                    next = columns.expand((&nodes[..hub], others), next, way, *size, &mut found)?;
+                }
             }
             held.cover(found.nodes.len().saturating_sub(BATCH_ROWS) * NEIGHBOR_BYTES)?;
             let mut start = 0;
@@ -137,11 +148,8 @@ impl<'a: 'v, 'v> Executor<'a> {
     ) -> Result<()> {
         let mut neighbors = self.spare_neighbors.pop().unwrap_or_default();
         self.find_neighbors(hop, seek, &mut neighbors)?;
-        for neighbor in neighbors.drain(..) {
-            found.origins.push(at as u32);
-            found.relationships.push(neighbor.relationship.0 as u32);
-            found.nodes.push(neighbor.node.0 as u32);
-        }
+        found.append(at, &neighbors);
+        neighbors.clear();
         self.spare_neighbors.push(neighbors);
         Ok(())
     }
@@ -196,12 +204,32 @@ impl<'a: 'v, 'v> Executor<'a> {
         if rest.is_empty() {
             return sink(self, batch);
         }
-        // The other values go into the current row, which serves a batch of one.
-        let mut held = self.budget.reserve();
-        for at in 0..batch.len {
-            batch.load(at, &mut self.row);
-            self.project_row(rest, &mut held)?;
-            proceed!(sink(self, batch.pick(&[at as u32])));
+        let (mut next, mut held) = (0, self.budget.reserve());
+        while next < batch.len {
+            let (first, mut columns, mut bytes, mut outcome) =
+                (next, vec![Vec::new(); rest.len()], 0, Ok(()));
+            while next < batch.len && bytes <= VALUE_BYTES_MAX {
+                batch.load(next, &mut self.row);
+                outcome = self.project_row(rest, &mut held);
+                if outcome.is_err() {
+                    break;
+                }
+                for (values, (slot, _)) in columns.iter_mut().zip(rest) {
+                    bytes += self.row[*slot].size_bytes();
+                    values.push(self.row[*slot].clone());
+                }
+                next += 1;
+            }
+            if next > first {
+                let mut part = batch.pick(&Vec::from_iter(first as u32..next as u32));
+                part.columns.extend(
+                    rest.iter()
+                        .zip(columns)
+                        .map(|(item, values)| (item.0, Column::of(values))),
+                );
+                proceed!(sink(self, part));
+            }
+            outcome?;
         }
         Ok(Flow::Continue)
     }
@@ -263,7 +291,12 @@ impl Batch<'_> {
     }
 
     /// A row for each of these relationships that its origin has not used yet.
-    fn expanded(&self, hop: &Hop, found: &Expansion, rows: std::ops::Range<usize>) -> Self {
+    pub(super) fn expanded(
+        &self,
+        hop: &Hop,
+        found: &Expansion,
+        rows: std::ops::Range<usize>,
+    ) -> Self {
         let mut batch = self.pick(&found.origins[rows.clone()]);
         batch.bind(hop, &found.relationships[rows.clone()], &found.nodes[rows]);
         for slot in &hop.distinct_from {

@@ -8,6 +8,8 @@ use crate::functions::Function;
 use crate::plan::expression::Expr;
 use crate::schema::Similarity;
 
+const COMPONENTS_PER_WORK: usize = 8;
+
 /// The measure that a function computes, if any.
 pub fn of(function: &Function) -> Option<Similarity> {
     match function.name {
@@ -25,16 +27,22 @@ impl<'a: 'v, 'v> Executor<'a> {
         arguments: &[Expr],
         batch: &Batch<'v>,
     ) -> Option<Vec<Cell<'v>>> {
-        let ([stored @ Expr::Property(..), query] | [query, stored]) = arguments else {
+        let [a, b] = arguments else {
             return None;
         };
-        let query = match query {
-            Expr::Constant(value) => value,
-            Expr::Once(slot, _) => self.constants.get(slot)?,
-            _ => return None,
+        let (stored, query) = match self.invariant(b, batch) {
+            Some(query) => (a, query),
+            None => (b, self.invariant(a, batch)?),
         };
         let query = query.as_list()?.to_vector().filter(|it| !it.is_empty())?;
         let mut cells = self.stored_cells(stored, batch)?;
+        self.budget
+            .note_work(batch.len * query.len() / COMPONENTS_PER_WORK);
+        if cells.contains(&Cell::Omitted) {
+            return self.map_embeddings(stored, batch, |it| {
+                score(similarity, it.iter().map(|it| f64::from(*it)), &query)
+            });
+        }
         for cell in &mut cells {
             *cell = match *cell {
                 Cell::Null => Cell::Null,
@@ -47,6 +55,28 @@ impl<'a: 'v, 'v> Executor<'a> {
                 _ => return None,
             };
         }
+        Some(cells)
+    }
+
+    /// If the expression is the embedding of the batch's nodes: a cell for each that has one, and null for the others.
+    pub(super) fn map_embeddings(
+        &self,
+        expr: &Expr,
+        batch: &Batch<'v>,
+        cell: impl Fn(&[f32]) -> Option<Cell<'static>>,
+    ) -> Option<Vec<Cell<'v>>> {
+        let (nodes, key) = match expr {
+            Expr::Property(node, key) if let Expr::Slot(slot) = **node => {
+                (batch.nodes(slot)?, key.token)
+            }
+            _ => return None,
+        };
+        let mut cells = vec![Cell::Null; batch.len];
+        self.columns()?
+            .embeddings(nodes, key, &mut |at, components| {
+                cells[at] = cell(components)?;
+                Some(())
+            })?;
         Some(cells)
     }
 }

@@ -91,24 +91,19 @@ impl Drop for Grant {
 
 /// What a transaction holds of the pool, or a door for a message or a result.
 pub(crate) struct Memory {
-    services: QueryRoom,
     grant: Grant,
 }
 
 impl Memory {
     pub fn new(services: &QueryRoom) -> Self {
         Self {
-            services: services.clone(),
             grant: Grant::new(&services.queries.memory),
         }
     }
 
-    /// Grows to cover so many bytes, if need be at the cost of the caches.
+    /// Grows to cover so many bytes.
     pub(super) fn grow(&self, bytes: usize) -> Result<(), QueryFailure> {
-        self.grant.cover(bytes).or_else(|_| {
-            self.services.queries.warm.clear();
-            self.grant.cover(bytes)
-        })
+        self.grant.cover(bytes)
     }
 
     /// The same with an error for a door.

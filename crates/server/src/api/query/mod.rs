@@ -37,6 +37,7 @@ use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
+use engram_cluster::replica::Hands;
 use engram_cluster::routing::{Deadline, Pauses};
 use engram_core::transaction::SCHEMA_ID;
 use engram_core::types::{HashSlot, Release};
@@ -67,7 +68,9 @@ const TURN_WAIT: Duration = Duration::from_millis(250);
 /// What the statements of one node share.
 struct Queries {
     prepared: statements::Cache,
-    warm: store::WarmCaches,
+    samples: store::SharedSamples,
+    /// The cores that large scans share.
+    hands: OnceLock<Hands>,
     indexes: indexes::Indexes,
     memory: Arc<memory::Pool>,
     places: places::Places,
@@ -85,7 +88,8 @@ impl Queries {
     pub fn new(memory: MemoryBudget) -> Self {
         Self {
             prepared: statements::Cache::default(),
-            warm: store::WarmCaches::default(),
+            samples: store::SharedSamples::default(),
+            hands: OnceLock::new(),
             indexes: indexes::Indexes::new(memory),
             memory: Arc::new(memory::Pool::new(memory)),
             places: places::Places::default(),

@@ -39,6 +39,11 @@ impl Places {
         [own, Arc::clone(&self.all).acquire_owned().await.ok()]
     }
 
+    /// How many statements are executing.
+    pub fn taken(&self) -> usize {
+        STATEMENTS_MAX - self.all.available_permits()
+    }
+
     fn share_of(&self, name: &str) -> Arc<Semaphore> {
         let mut shares = self.shares.lock();
         if let Some(share) = shares.get(name).and_then(Weak::upgrade) {

@@ -25,7 +25,6 @@ pub struct Running {
     transaction: Transaction,
     /// For the executor's buffers and the transaction's writes.
     memory: Memory,
-    may_write: bool,
 }
 
 /// Whether a statement may commit in batches.
@@ -47,7 +46,6 @@ impl Running {
             store: EngineStore::new(link.clone(), snapshot, may_write),
             transaction: Transaction::new(),
             memory: Memory::new(&link.services),
-            may_write,
         }))
     }
 
@@ -94,8 +92,7 @@ impl Running {
     /// Lets go of the snapshot, and returns what is left to commit.
     pub async fn finish(mut self: Box<Self>, link: &Link) -> Result<Option<Draft>, Failure> {
         self.store.link = link.clone();
-        // One that cannot write leaves what it has read to later statements.
-        match self.transaction.has_writes() || !self.may_write {
+        match self.transaction.has_writes() {
             true => self.off_thread(|running| running.finish_here()).await,
             false => Ok(None),
         }
@@ -159,7 +156,6 @@ impl Running {
 
     fn finish_here(self: Box<Self>) -> Result<Option<Draft>, Error> {
         if !self.transaction.has_writes() {
-            self.store.keep_warm();
             return Ok(None);
         }
         let changes = self.transaction.finish(&self.store)?;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use engram_core::partition::{ColumnView, Name};
+use engram_core::partition::{JoinedColumns, Name};
 use engram_core::transaction::{Heading, Lookup};
 use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
 use engram_cypher::schema::Schema;
@@ -18,8 +18,6 @@ use crate::api::memories::cypher_values::from_stored;
 
 /// Records and lists of neighbours that one transaction keeps, in bytes. Beyond that it reads them again.
 const CACHE_BYTES_MAX: usize = 256 << 20;
-/// Lists of types are searched one by one.
-const TYPE_LISTS_KEPT: usize = 64;
 /// What a handle takes in its list and its table, with their spare room.
 const HANDLE_BYTES: usize = 72;
 /// The same for an entry of a cache, beside its contents.
@@ -38,10 +36,11 @@ pub fn is_node_field(key: Token) -> bool {
     key.0 <= EXPIRES_AT_TOKEN.0
 }
 
+#[derive(Clone)]
 pub struct Handles {
     /// If set, handles are positions in it, and the tables of nodes and relationships below stay empty.
-    pub positions: Option<ColumnView>,
-    tokens_of_names: FxHashMap<Name, Token>,
+    pub positions: Option<Arc<JoinedColumns>>,
+    tokens_of_names: FxHashMap<(usize, Name), Token>,
     names: Vec<Arc<str>>,
     tokens: FxHashMap<Arc<str>, Token>,
     name_bytes: usize,
@@ -55,6 +54,7 @@ pub struct Handles {
     last_relation: (Token, Token),
 }
 
+#[derive(Clone)]
 struct NodeEntry {
     hash: MemoryHash,
     part: u16,
@@ -124,8 +124,8 @@ impl Handles {
         token
     }
 
-    /// The token of a name in `positions`.
-    pub fn token_of(&mut self, name: Name) -> Token {
+    /// The token of a name in one part of `positions`.
+    pub fn token_of(&mut self, name: (usize, Name)) -> Token {
         if let Some(token) = self.tokens_of_names.get(&name) {
             return *token;
         }
@@ -133,7 +133,7 @@ impl Handles {
             &self
                 .positions
                 .as_ref()
-                .map(|it| it.text(name))
+                .map(|it| it.parts()[name.0].text(name.1))
                 .unwrap_or_default(),
         );
         self.tokens_of_names.insert(name, token);
@@ -153,7 +153,8 @@ impl Handles {
     pub fn node(&mut self, part: usize, hash: MemoryHash) -> NodeId {
         if let Some(view) = &self.positions {
             // Only a damaged index names a memory without a position, and the statement then fails.
-            return NodeId(view.vertex(hash).unwrap_or(NO_HANDLE).into());
+            let vertex = view.parts()[part].vertex(hash);
+            return NodeId(vertex.map_or(NO_HANDLE, |it| view.handle(part, it)).into());
         }
         let (nodes, known) = (&mut self.nodes, &mut self.nodes_by_hash);
         let number = known.entry(u128::from_le_bytes(hash.0)).or_insert_with(|| {
@@ -188,7 +189,8 @@ impl Handles {
     #[inline]
     pub fn place(&self, node: NodeId) -> (usize, MemoryHash) {
         if let Some(view) = &self.positions {
-            return (0, view.hash(node.0 as u32));
+            let (part, view, vertex) = view.locate(node.0 as u32);
+            return (part, view.hash(vertex));
         }
         let entry = &self.nodes[node.0 as usize];
         (entry.part.into(), entry.hash)
@@ -220,14 +222,6 @@ impl Handles {
         labels.present |= if is_present { bit } else { 0 };
     }
 
-    /// For the next statement, if all bits are taken.
-    pub fn make_room_for_labels(&mut self) {
-        if self.label_bits.len() == u16::BITS as usize {
-            self.label_bits.clear();
-            self.forget_labels();
-        }
-    }
-
     pub fn forget_labels(&mut self) {
         (self.nodes.iter_mut()).for_each(|it| it.labels = Labels::default());
     }
@@ -257,7 +251,9 @@ impl Handles {
                 to: view.hash(end),
                 relation: stored.clone(),
             };
-            let relationship = RelationshipId(view.find_edge(&key).unwrap_or(NO_HANDLE).into());
+            let (part, columns, _) = view.locate(start);
+            let edge = columns.find_edge(&key).map(|it| view.handle(part, it));
+            let relationship = RelationshipId(edge.unwrap_or(NO_HANDLE).into());
             return Neighbor {
                 relationship,
                 node: other,
@@ -284,11 +280,13 @@ impl Handles {
     pub fn ends(&mut self, relationship: RelationshipId) -> Ends {
         if let Some(view) = &self.positions {
             let edge = relationship.0 as u32;
-            let [start, end] =
-                [Heading::In, Heading::Out].map(|it| NodeId(view.other_end(edge, it).into()));
+            let [start, end] = [Heading::In, Heading::Out]
+                .map(|it| NodeId(view.other_end(edge, it).unwrap_or(NO_HANDLE).into()));
+            let (part, view, edge) = view.locate(edge);
+            let kind = (part, view.kind(edge));
             return Ends {
                 start,
-                kind: self.token_of(view.kind(edge)),
+                kind: self.token_of(kind),
                 end,
             };
         }
@@ -303,7 +301,8 @@ impl Handles {
     /// With the part that stores it.
     pub fn edge_key(&self, relationship: RelationshipId) -> Option<(usize, EdgeKey)> {
         if let Some(view) = &self.positions {
-            return Some((0, view.edge_key(relationship.0 as u32)?));
+            let (part, view, edge) = view.locate(relationship.0 as u32);
+            return Some((part, view.edge_key(edge)?));
         }
         let entry = self.relationships[relationship.0 as usize];
         let (from, to) = (
@@ -404,15 +403,6 @@ pub struct Caches {
 }
 
 impl Caches {
-    /// Drops what is not counted in `bytes`, or would slow later statements.
-    pub fn end_statement(&mut self) {
-        (self.by_value, self.floods, self.counts) = Default::default();
-        if self.type_lists.len() > TYPE_LISTS_KEPT {
-            self.type_lists.clear();
-            self.trim(0);
-        }
-    }
-
     pub fn trim(&mut self, room: usize) {
         let room = room.min(CACHE_BYTES_MAX);
         if self.bytes > room {

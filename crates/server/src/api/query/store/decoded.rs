@@ -23,6 +23,15 @@ struct Entry {
     value: Value,
 }
 
+/// `None` if only the record has the value.
+#[inline]
+pub fn decoded(cell: Cell<'_>) -> Option<Value> {
+    match cell {
+        Cell::Encoded(bytes) => decode(bytes).ok().map(from_stored),
+        _ => Value::from_cell(cell),
+    }
+}
+
 impl Decoded {
     /// `None` if only the record has the value.
     #[inline]
@@ -42,10 +51,7 @@ impl Decoded {
             &mut self.0.get_or_insert_default()[FxBuildHasher.hash_one(key.0) as usize % SETS];
         let known = set.iter().position(|it| it.key == key);
         if known.is_none() {
-            let value = match cell {
-                Cell::Encoded(bytes) => from_stored(decode(bytes).ok()?),
-                _ => Value::from_cell(cell)?,
-            };
+            let value = decoded(cell)?;
             set[WAYS - 1] = Entry { key, value };
         }
         (0..known.unwrap_or(WAYS - 1))

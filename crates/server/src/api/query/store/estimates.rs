@@ -1,14 +1,15 @@
 //! How many relationships there are, for the planner. The first nodes in the order of hashes are a random sample that is
 //! the same on every layout, so the plan is too.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use engram_core::partition::EdgeSample;
 use engram_core::transaction::{Heading, Lookup};
-use engram_core::types::MemoryHash;
+use engram_core::types::{MemoryHash, SpaceId};
 use engram_cypher::Result;
 use engram_cypher::store::{Direction, Token};
+use parking_lot::Mutex;
 
 use super::EngineStore;
 
@@ -16,6 +17,18 @@ use super::EngineStore;
 const SAMPLE_NODES_FIRST: usize = 32;
 const SAMPLE_NODES_MAX: usize = 2_048;
 const SAMPLE_EDGES: usize = 4_096;
+
+const SHARED_SAMPLES_MAX: usize = 256;
+
+/// The samples that no single partition on this node can keep. Each serves until its space changes.
+#[derive(Default)]
+pub struct SharedSamples(Mutex<VecDeque<SharedSample>>);
+
+struct SharedSample {
+    subject: (SpaceId, Lookup, Heading),
+    fingerprints: Vec<u128>,
+    sample: Arc<EdgeSample>,
+}
 
 /// The estimated relationships of each type that was seen.
 pub struct Sample {
@@ -65,10 +78,10 @@ impl EngineStore {
         let lookup = self.lookup_of(label.as_slice());
         let take = || self.sample_edges(&lookup, heading);
         let sample = match &self.direct {
-            Some(direct) => direct
-                .view
-                .sample((label.map(|it| self.name_in(direct, it)), heading), take)?,
-            None => Arc::new(take()?),
+            Some(direct) if let [only] = direct.view.parts() => {
+                only.sample((label.map(|it| self.name_in(direct, it)[0]), heading), take)?
+            }
+            _ => self.shared_sample(&lookup, heading)?,
         };
         let (nodes, sampled) = (self.count(lookup)?, sample.nodes.max(1) as u64);
         let mut by_type = sample.by_type.clone();
@@ -77,6 +90,37 @@ impl EngineStore {
             .for_each(|it| *it = *it * nodes / sampled);
         let unseen = (nodes / sampled / 2).max(1);
         Ok(Sample { by_type, unseen })
+    }
+
+    fn shared_sample(&self, lookup: &Lookup, heading: Heading) -> Result<Arc<EdgeSample>> {
+        let (snapshot, kept) = (self.snapshot(), &self.link.services.queries.samples.0);
+        let fingerprints: Option<Vec<_>> = snapshot
+            .parts
+            .iter()
+            .map(|it| it.summary.fingerprint)
+            .collect();
+        let Some(fingerprints) = fingerprints.filter(|_| snapshot.space.as_of.is_none()) else {
+            return self.sample_edges(lookup, heading).map(Arc::new);
+        };
+        let subject = (snapshot.space.config.space, lookup.clone(), heading);
+        if let Some(known) = kept
+            .lock()
+            .iter()
+            .find(|it| it.subject == subject && it.fingerprints == fingerprints)
+        {
+            return Ok(Arc::clone(&known.sample));
+        }
+        let sample = Arc::new(self.sample_edges(lookup, heading)?);
+        snapshot.check().map_err(|it| self.link.fail(it))?;
+        let mut kept = kept.lock();
+        kept.retain(|it| it.subject != subject);
+        kept.truncate(SHARED_SAMPLES_MAX - 1);
+        kept.push_front(SharedSample {
+            subject,
+            fingerprints,
+            sample: Arc::clone(&sample),
+        });
+        Ok(sample)
     }
 
     fn sample_edges(&self, lookup: &Lookup, heading: Heading) -> Result<EdgeSample> {
@@ -115,21 +159,10 @@ impl EngineStore {
                 .for_each(|it| add(it.1.type_name(), 1));
             return Ok(());
         };
-        let (mut counts, mut edges) = (BTreeMap::<_, usize>::new(), Vec::new());
-        for from in places
+        let nodes = places
             .iter()
-            .filter_map(|it| Some((view.vertex(it.1)?, heading)))
-        {
-            for kind in view.types_at(from) {
-                *counts.entry(kind).or_default() +=
-                    view.degree(from, &[kind]).unwrap_or_else(|| {
-                        view.edges(from, &[kind], &mut edges);
-                        edges.drain(..).len()
-                    });
-            }
-        }
-        (counts.into_iter().filter(|it| it.1 > 0))
-            .for_each(|(kind, count)| add(&view.text(kind), count));
+            .map(|(part, hash)| self.handles.borrow_mut().node(*part, *hash).0 as u32);
+        view.count_types(&Vec::from_iter(nodes), heading, add);
         Ok(())
     }
 }

@@ -1,26 +1,30 @@
 //! From a selection of the planner to a lookup in the attribute index, and its nodes in the order of their hashes.
 //! The few nodes of a short scan are in the order of their ids instead. For drawn ids that is the order of creation.
 
+use std::cmp::Ordering;
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{Lookup, Observation, ValueTest};
 use engram_core::types::{MemoryHash, Value as Stored};
+use engram_core::value::{Cell, Number, ValueRef};
 use engram_cypher::store::{Nodes, Predicate, Selection, Test, Token};
 use engram_cypher::{NodeId, Result, Store as _, Value};
 
 use super::EngineStore;
 use super::caches::{ID_TOKEN, is_node_field};
-use super::columns::Direct;
+use super::decoded::decoded;
 use super::nodes::number_of;
 use crate::api::memories::cypher_values::plain_scalar;
 
 /// The first page is small, so that a `LIMIT` ends a scan early.
-const FIRST_PAGE_NODES: usize = 256;
+pub const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
 const COLUMN_PAGE_NODES: usize = 4 << 10;
 const COUNTS_KEPT: usize = 16;
+/// Taking a node from the index costs about as much as so many comparisons in a column.
+const COMPARISONS_PER_MATCH: u64 = 12;
 
 fn end_of(bound: &Bound<Value>) -> Option<Stored> {
     match bound {
@@ -53,6 +57,34 @@ fn value_test(test: &Test) -> ValueTest {
             ValueTest::Between(Some(Stored::Text(prefix.to_string())), text_after(prefix))
         }
         (None, _) => ValueTest::Exists,
+    }
+}
+
+/// Whether the index would find a value.
+#[inline]
+fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
+    let order = |other: &Stored| match (cell, other.view()) {
+        (Cell::Text(it), ValueRef::Text(other)) => Some(it.cmp(other.as_bytes())),
+        (Cell::Integer(it), other) => ValueRef::Number(Number::Integer(it.into())).compare(other),
+        (Cell::Float(it), other) => ValueRef::Number(Number::Float(it)).compare(other),
+        (Cell::Boolean(it), other) => ValueRef::Boolean(it).compare(other),
+        _ => None,
+    };
+    match (cell, test) {
+        (Cell::Null, _) => false,
+        (_, ValueTest::Exists) => true,
+        // Every range has the floats that are not finite.
+        (Cell::Encoded(_), _) => match decoded(cell).and_then(|it| it.as_number()) {
+            Some(number) if number.is_finite() => passes(test, Cell::Float(number)),
+            number => number.is_some() && matches!(test, ValueTest::Between(..)),
+        },
+        (_, ValueTest::OneOf(values)) => values
+            .iter()
+            .any(|it| order(it).is_some_and(Ordering::is_eq)),
+        (_, ValueTest::Between(low, high)) => {
+            low.iter().all(|it| order(it).is_some_and(Ordering::is_ge))
+                && high.iter().all(|it| order(it).is_some_and(Ordering::is_le))
+        }
     }
 }
 
@@ -185,10 +217,19 @@ impl EngineStore {
         after: Option<MemoryHash>,
     ) -> Result<(Vec<u32>, Option<MemoryHash>)> {
         let (nodes, last) = match (&self.direct, &lookup.property, after) {
-            (Some(Direct { view, .. }), None, Some(_)) => {
-                let names = Vec::from_iter(lookup.labels.iter().map(|it| view.name(it)));
-                let nodes = view.nodes(&names, after, COLUMN_PAGE_NODES);
-                let last = nodes.get(COLUMN_PAGE_NODES - 1).map(|it| view.hash(*it));
+            (Some(direct), property, _) if after.is_some() || self.is_wide(lookup)? => {
+                self.link.check_interrupt()?;
+                let parts = direct.view.parts();
+                let names = Vec::from_iter(
+                    parts
+                        .iter()
+                        .flat_map(|view| lookup.labels.iter().map(move |it| view.name(it))),
+                );
+                let limit = FIRST_PAGE_NODES.max(COLUMN_PAGE_NODES / parts.len());
+                let (mut nodes, last) = direct.view.nodes(&names, after, limit);
+                if let Some((key, test)) = property {
+                    nodes = self.passing(&nodes, self.token(key)?, test)?;
+                }
                 (nodes, last)
             }
             (direct, property, _) => {
@@ -211,6 +252,56 @@ impl EngineStore {
             self.note_found(lookup, labels, &nodes);
         }
         Ok((nodes, last))
+    }
+
+    /// The nodes that the index would find. The observation of the lookup covers this.
+    fn passing(&self, nodes: &[u32], key: Token, test: &ValueTest) -> Result<Vec<u32>> {
+        let cells = self
+            .lent()
+            .view
+            .node_cells(nodes, &self.name_in(self.lent(), key));
+        let mut found = Vec::with_capacity(nodes.len());
+        for (&node, cell) in nodes.iter().zip(cells) {
+            let is_found = match cell {
+                Cell::Omitted if *test != ValueTest::Exists => {
+                    let record = self.unobserved_record(NodeId(node.into()))?;
+                    record
+                        .properties
+                        .get(key)
+                        .and_then(Value::cell)
+                        .is_some_and(|it| passes(test, it))
+                }
+                _ => passes(test, cell),
+            };
+            found.extend(is_found.then_some(node));
+        }
+        Ok(found)
+    }
+
+    /// Whether the planner has counted so many matches that testing the column is faster than sorting those of the index.
+    fn is_wide(&self, lookup: &Lookup) -> Result<bool> {
+        let comparisons = match &lookup.property {
+            // The index takes a key with a dot for a path.
+            Some((key, _)) if key.contains('.') => return Ok(false),
+            Some((_, ValueTest::OneOf(values))) => values.len() as u64,
+            Some(_) => 1,
+            None => return Ok(false),
+        };
+        let matches = self
+            .caches
+            .borrow()
+            .counts
+            .iter()
+            .find(|it| it.0 == *lookup)
+            .map_or(0, |it| it.1);
+        let nodes = || {
+            self.count(Lookup {
+                property: None,
+                ..lookup.clone()
+            })
+        };
+        Ok(matches >= FIRST_PAGE_NODES as u64
+            && matches * COMPARISONS_PER_MATCH >= nodes()? * comparisons)
     }
 
     fn by_id_if_short(&self, (found, last): Page) -> Result<Page> {

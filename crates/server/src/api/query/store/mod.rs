@@ -2,6 +2,8 @@
 //!
 //! What must hold: every answer that the executor gets is covered by an observation, and no order depends on the layout.
 
+mod batch_reads;
+mod batches;
 mod by_value;
 mod caches;
 mod columns;
@@ -10,16 +12,17 @@ mod estimates;
 mod lookups;
 mod nodes;
 mod observed;
+mod ranking;
 mod regions;
 mod relationships;
 mod subjects;
+mod threads;
 mod topology;
-mod warm;
 
 use std::cell::{Ref, RefCell};
 use std::sync::Arc;
 
-use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::partition::{GraphAnswer, GraphQuestion, JoinedColumns};
 use engram_core::transaction::{Observation, schema_hash};
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{
@@ -28,13 +31,13 @@ use engram_cypher::store::{
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 
+use self::batch_reads::BatchReads;
 use self::caches::{Caches, Handles};
 use self::columns::Direct;
 use self::decoded::Decoded;
+pub use self::estimates::SharedSamples;
 use self::observed::{Observed, Read};
 pub use self::regions::Region;
-pub use self::warm::WarmCaches;
-use self::warm::{Key, Warm};
 use super::link::Link;
 use super::memory::Grant;
 use super::schema;
@@ -59,7 +62,7 @@ const PAGES_AHEAD: usize = 2;
 pub struct EngineStore {
     /// Of the call that uses the store at present.
     pub link: Link,
-    snapshot: RefCell<Snapshot>,
+    snapshot: RefCell<Arc<Snapshot>>,
     direct: Option<Direct>,
     decoded: RefCell<Decoded>,
     has_begun: bool,
@@ -67,11 +70,16 @@ pub struct EngineStore {
     caches: RefCell<Caches>,
     /// `None` in a transaction that cannot write.
     observed: Option<RefCell<Observed>>,
+    batch_reads: RefCell<BatchReads>,
     memory: Grant,
 }
 
 impl EngineStore {
     pub fn new(link: Link, snapshot: Snapshot, may_write: bool) -> Self {
+        Self::sharing(link, Arc::new(snapshot), may_write)
+    }
+
+    fn sharing(link: Link, snapshot: Arc<Snapshot>, may_write: bool) -> Self {
         Self {
             memory: Grant::new(&link.services.queries.memory),
             link,
@@ -79,6 +87,7 @@ impl EngineStore {
             direct: None,
             decoded: RefCell::default(),
             has_begun: false,
+            batch_reads: RefCell::default(),
             handles: RefCell::default(),
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
@@ -88,43 +97,18 @@ impl EngineStore {
     /// May block. To be called before each statement; the first call decides what handles are. Positions last for one
     /// snapshot, so they do not serve a statement that `moves` to later ones.
     pub fn begin_statement(&mut self, moves: bool) -> Result<()> {
-        if std::mem::replace(&mut self.has_begun, true) {
-            return Ok(());
-        }
-        if !moves && self.snapshot().parts.len() == 1 {
-            let view = self.columns_of(0)?.as_deref().cloned();
-            self.handles.get_mut().positions.clone_from(&view);
-            self.direct = view.map(Direct::new);
-        }
-        if let Some(warm) = self
-            .warm_key()
-            .and_then(|key| self.link.services.queries.warm.take(&key))
+        if !std::mem::replace(&mut self.has_begun, true)
+            && !moves
+            && let Some(view) = self.joined_columns()?
         {
-            (self.handles, self.caches, self.memory) =
-                (warm.handles.into(), warm.caches.into(), warm.memory);
+            self.use_positions(Arc::new(view));
         }
         Ok(())
     }
 
-    /// `None` if the transaction shares no reads with others. What is cached would not be observed again.
-    fn warm_key(&self) -> Option<Key> {
-        (self.has_begun && self.observed.is_none() && self.direct.is_none())
-            .then(|| Key::of(&self.snapshot()))?
-    }
-
-    /// Leaves what it has read to later statements. May block.
-    pub fn keep_warm(self) {
-        let Some(key) = self.warm_key() else {
-            return;
-        };
-        let mut warm = Warm {
-            handles: self.handles.into_inner(),
-            caches: self.caches.into_inner(),
-            memory: self.memory,
-        };
-        warm.handles.make_room_for_labels();
-        warm.caches.end_statement();
-        self.link.services.keep_warm(key, warm);
+    fn use_positions(&mut self, view: Arc<JoinedColumns>) {
+        self.handles.get_mut().positions = Some(Arc::clone(&view));
+        self.direct = Some(Direct::new(view));
     }
 
     /// Between the statements of a transaction.
@@ -137,12 +121,12 @@ impl EngineStore {
     }
 
     pub fn snapshot(&self) -> Ref<'_, Snapshot> {
-        self.snapshot.borrow()
+        Ref::map(self.snapshot.borrow(), |it| &**it)
     }
 
     /// Goes on with a later state, as a new transaction. Handles keep their meaning.
     pub fn move_to(&self, snapshot: Snapshot) {
-        self.snapshot.replace(snapshot);
+        self.snapshot.replace(Arc::new(snapshot));
         self.forget_reads();
     }
 
@@ -161,6 +145,7 @@ impl EngineStore {
 
     pub fn forget_reads(&self) {
         self.caches.take();
+        self.batch_reads.take();
         self.decoded.take();
         self.handles.borrow_mut().forget_labels();
         self.observed.iter().for_each(|it| drop(it.take()));
@@ -242,7 +227,6 @@ impl EngineStore {
         let bytes = self.handles.borrow().bytes();
         let covered = self.memory.cover(bytes + caches.bytes).or_else(|_| {
             caches.trim(0);
-            self.link.services.queries.warm.clear();
             self.memory.cover(bytes)
         });
         covered.map_err(|it| self.link.fail(it))

@@ -75,7 +75,7 @@ impl EngineStore {
             self.observe_label(node, label);
             return Ok(direct
                 .view
-                .has_label(node.0 as u32, self.name_in(direct, label)));
+                .has_label(node.0 as u32, &self.name_in(direct, label)));
         }
         if let Some(known) = self.handles.borrow_mut().known_label(node, label) {
             return Ok(known);
@@ -107,6 +107,15 @@ impl EngineStore {
             .scope()
             .and_then(|it| it.plain_id(id.as_str()));
         Some(plain_id.unwrap_or(id.as_str()).into())
+    }
+
+    /// The embedding of a node in a local part, without its record. `None` leaves an error to the read of that.
+    pub(super) fn indexed_embedding(&self, node: NodeId) -> Option<Value> {
+        let (snapshot, (part, hash)) = (self.snapshot(), self.place_of(node));
+        let components = snapshot.parts[part].view()?.embedding(hash).ok()?;
+        Some(components.map_or(Value::Null, |it| {
+            Value::List(it.iter().copied().map(f64::from).collect())
+        }))
     }
 
     /// For what never changes in a record.

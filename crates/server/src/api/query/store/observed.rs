@@ -225,6 +225,7 @@ impl EngineStore {
 
     /// Of the only partition.
     pub fn premises(&self) -> Result<Premises> {
+        self.list_batch_reads();
         if self.can_skip_digests() {
             self.observe_everything();
         }

@@ -65,17 +65,23 @@ impl EngineStore {
     ) -> Result<Topology> {
         let numbers =
             FxHashMap::from_iter(topology.nodes.iter().map(|it| it.0 as u32).zip(0_u32..));
-        let mut types = Vec::from_iter(projection.types.iter().map(|it| self.name_in(direct, *it)));
-        types.sort_unstable();
+        let mut types = projection.types.clone();
+        types.sort_unstable_by_key(|it| it.0);
         types.dedup();
-        let (view, mut edges) = (&direct.view, Vec::new());
+        let types = self.names_in(direct, &types).clone();
+        let (view, mut edges, mut targets) = (&direct.view, Vec::new(), Vec::new());
         topology.offsets.push(0);
         for node in &topology.nodes {
             let before = topology.targets.len();
-            view.all_edges((node.0 as u32, Heading::Out), &types, &mut edges);
+            view.edges(
+                (node.0 as u32, Heading::Out),
+                &types,
+                [&mut edges, &mut targets],
+            );
             self.observe_edges((*node, Heading::Out), &projection.types, edges.len());
-            for edge in edges.drain(..) {
-                if let Some(target) = numbers.get(&view.other_end(edge, Heading::Out)) {
+            for (edge, target) in edges.drain(..).zip(targets.drain(..)) {
+                if let Some(target) = numbers.get(&target) {
+                    let (_, view, edge) = view.locate(edge);
                     topology.targets.push(*target);
                     (topology.weights)
                         .extend(projection.weight.map(|_| view.weight(edge).to_decimal()));

@@ -1,0 +1,239 @@
+//! The store's columns, corrected by the buffer: batches show a transaction its own writes.
+
+use std::borrow::Cow;
+
+use engram_types::value::Cell;
+
+use super::graph::Graph;
+use super::records::{Record, Records, is_created};
+use crate::error::Result;
+use crate::store::{Columns, Direction, Expansion, NO_HANDLE, Store, Token, Way};
+use crate::value::NodeId;
+
+/// Marks a created entity in a batch, as the top bit of its handle does in a row.
+const CREATED: u32 = 1 << 31;
+/// How far one call looks ahead for a node with created relationships.
+const LOOKAHEAD_ROWS: usize = 64;
+
+/// A handle as a batch holds it.
+#[inline(always)]
+pub(crate) fn narrow(handle: u64) -> u32 {
+    (handle | (handle >> u32::BITS)) as u32
+}
+
+/// The reverse of [`narrow`].
+#[inline(always)]
+pub(crate) fn widen(handle: u32) -> u64 {
+    u64::from(handle & !CREATED) | (u64::from(handle & CREATED) << u32::BITS)
+}
+
+impl Records {
+    /// The handles with null in place of those that the store does not know.
+    fn for_store<'h>(&self, handles: &'h [u32]) -> Cow<'h, [u32]> {
+        match self.all().is_empty() {
+            true => handles.into(),
+            false => handles
+                .iter()
+                .map(|&it| if it < CREATED { it } else { NO_HANDLE })
+                .collect(),
+        }
+    }
+
+    /// The records of these handles, each with its position among them.
+    fn among(&self, handles: &[u32]) -> impl Iterator<Item = (usize, &Record)> {
+        let handles = if self.all().is_empty() { &[] } else { handles };
+        (handles.iter().enumerate()).filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
+    }
+
+    /// The buffer cannot lend a text, so a new one is left to the evaluator, like the error of a deleted entity.
+    fn correct<'c>(
+        &self,
+        handles: &[u32],
+        (key, fields): (Token, &[Token]),
+        mut cells: Vec<Cell<'c>>,
+    ) -> Vec<Cell<'c>> {
+        for (at, record) in self.among(handles) {
+            cells[at] = match record.properties.get(&key) {
+                _ if record.deleted => Cell::Omitted,
+                Some(value) if let Some(cell) = value.owned_cell() => cell,
+                Some(value) if value.cell() == Some(cells[at]) => continue,
+                None if !fields.contains(&key) => Cell::Null,
+                None if record.identity.is_none() => continue,
+                _ => Cell::Omitted,
+            };
+        }
+        cells
+    }
+}
+
+/// Each method answers as the one of [`Columns`] with its name.
+#[derive(Clone, Copy)]
+pub(crate) struct GraphColumns<'g, 'a> {
+    pub graph: &'g Graph<'a>,
+    pub stored: &'a dyn Columns,
+}
+
+impl<'a> GraphColumns<'_, 'a> {
+    pub fn node_cells(self, nodes: &[u32], key: Token) -> Vec<Cell<'a>> {
+        let (records, fields) = (&self.graph.buffer.nodes, &self.graph.buffer.node_fields);
+        records.correct(
+            nodes,
+            (key, fields),
+            self.stored.node_cells(&records.for_store(nodes), key),
+        )
+    }
+
+    pub fn relationship_cells(self, handles: &[u32], key: Token) -> Vec<Cell<'a>> {
+        let (records, fields) = (
+            &self.graph.buffer.relationships,
+            &self.graph.buffer.relationship_fields,
+        );
+        records.correct(
+            handles,
+            (key, fields),
+            self.stored
+                .relationship_cells(&records.for_store(handles), key),
+        )
+    }
+
+    pub fn embeddings(
+        self,
+        nodes: &[u32],
+        key: Token,
+        visit: &mut dyn FnMut(usize, &[f32]) -> Option<()>,
+    ) -> Option<()> {
+        let are_stored = self.graph.buffer.nodes.among(nodes).next().is_none();
+        are_stored.then(|| self.stored.embeddings(nodes, key, visit))?
+    }
+
+    pub fn have_label(self, nodes: &[u32], label: Token) -> Vec<bool> {
+        let records = &self.graph.buffer.nodes;
+        let mut answers = self.stored.have_label(&records.for_store(nodes), label);
+        for (at, record) in records.among(nodes) {
+            answers[at] = record.labels.contains(&label);
+        }
+        answers
+    }
+
+    /// With `others`, it is [`Columns::expand_into`]. It may stop before it has found `enough`.
+    pub fn expand(
+        self,
+        (nodes, others): (&[u32], Option<&[u32]>),
+        first: usize,
+        way: Way<'_>,
+        enough: usize,
+        found: &mut Expansion,
+    ) -> Result<usize> {
+        let (buffer, start, mut end) = (&*self.graph.buffer, found.nodes.len(), nodes.len());
+        if buffer.has_entities() {
+            let is_written = |at: &usize| match nodes[*at].max(others.map_or(0, |it| it[*at])) {
+                NO_HANDLE => false,
+                highest => {
+                    highest >= CREATED || buffer.adjacency.contains_key(&NodeId(nodes[*at].into()))
+                }
+            };
+            end = end.min(first + LOOKAHEAD_ROWS);
+            end = (first..end).find(is_written).unwrap_or(end);
+        }
+        if end == first {
+            let (node, mut neighbors) = (NodeId(widen(nodes[first])), Vec::new());
+            match others.map(|it| NodeId(widen(it[first]))) {
+                Some(other) => self.graph.relationships_between(
+                    node,
+                    other,
+                    way.direction,
+                    way.types,
+                    &mut neighbors,
+                ),
+                None => self
+                    .graph
+                    .relationships(node, way.direction, way.types, &mut neighbors),
+            }?;
+            found.append(first, &neighbors);
+            return Ok(first + 1);
+        }
+        let next = match others {
+            Some(others) => {
+                self.stored
+                    .expand_into([&nodes[..end], others], first, way, enough, found)
+            }
+            None => self.stored.expand(&nodes[..end], first, way, enough, found),
+        };
+        if buffer.relationships.has_deletions() {
+            found.remove(start, |it| buffer.relationships.is_deleted(it.into()));
+        }
+        Ok(next)
+    }
+
+    /// Whether the labels, if every stored node has them, are still on every node.
+    fn keeps_universal(self, labels: &[Token]) -> bool {
+        let nodes = &self.graph.buffer.nodes;
+        (labels.iter()).all(|it| nodes.count_with_label(*it) == nodes.all().len())
+    }
+
+    fn with_created(self, nodes: &[u32], way: Way<'_>, mut degrees: Vec<u32>) -> Vec<u32> {
+        let adjacency = &self.graph.buffer.adjacency;
+        for (degree, node) in degrees
+            .iter_mut()
+            .zip(nodes)
+            .take_while(|_| !adjacency.is_empty())
+        {
+            for (side, neighbor) in adjacency.get(&NodeId(widen(*node))).into_iter().flatten() {
+                let has_direction = *side != way.direction.reversed() || *side == Direction::Both;
+                *degree += u32::from(
+                    has_direction && (way.types.is_empty() || way.types.contains(&neighbor.kind)),
+                );
+                self.graph.budget.note_work(1);
+            }
+        }
+        degrees
+    }
+
+    pub fn degrees(self, nodes: &[u32], way: Way<'_>, labels: &[Token]) -> Option<Vec<u32>> {
+        if self.graph.buffer.relationships.has_deletions() || !self.keeps_universal(labels) {
+            return None;
+        }
+        let stored = self
+            .stored
+            .degrees(&self.graph.buffer.nodes.for_store(nodes), way, labels)?;
+        Some(self.with_created(nodes, way, stored))
+    }
+
+    pub fn degree_bounds(self, nodes: &[u32], way: Way<'_>) -> Vec<u32> {
+        self.with_created(
+            nodes,
+            way,
+            self.stored
+                .degree_bounds(&self.graph.buffer.nodes.for_store(nodes), way),
+        )
+    }
+
+    pub fn count_relationships(self, types: &[Token], labels: &[Token]) -> Option<u64> {
+        // A statement may delete a node before its relationships.
+        if self.graph.buffer.nodes.has_deletions() || !self.keeps_universal(labels) {
+            return None;
+        }
+        let mut count = self.stored.count_relationships(types, labels)?;
+        for record in self.graph.buffer.relationships.all() {
+            self.graph.budget.note_work(1);
+            if types.is_empty() || types.contains(&record.ends?.kind) {
+                count = count + u64::from(is_created(record.handle)) - u64::from(record.deleted);
+            }
+        }
+        Some(count)
+    }
+
+    /// The first of the nodes that were not written, and the written ones, which a scan yields last.
+    pub fn first_nodes(
+        self,
+        labels: &[Token],
+        order: (Token, bool),
+        count: usize,
+    ) -> Option<[Vec<u32>; 2]> {
+        let records = &self.graph.buffer.nodes;
+        let mut first = self.stored.first_nodes(labels, order, count)?;
+        first.retain(|it| records.get((*it).into()).is_none());
+        let written = records.candidates(labels, std::iter::empty());
+        Some([first, written.into_iter().map(narrow).collect()])
+    }
+}

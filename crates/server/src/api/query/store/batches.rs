@@ -1,0 +1,244 @@
+//! The store as the executor reads it in batches. Handles are then positions in columns.
+
+use engram_core::transaction::Heading;
+use engram_core::value::Cell;
+use engram_cypher::NodeId;
+use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
+
+use super::EngineStore;
+use super::batch_reads::Kind;
+use super::caches::{EMBEDDING_TOKEN, WEIGHT_TOKEN, is_node_field};
+use super::columns::{Direct, edge_field, node_field};
+use super::observed::Read;
+use super::relationships::headings;
+
+impl EngineStore {
+    /// The store lends itself as [`Columns`] only if it has them.
+    pub(super) fn lent(&self) -> &Direct {
+        self.direct
+            .as_ref()
+            .unwrap_or_else(|| unreachable!("the store has no columns"))
+    }
+
+    fn are_universal(&self, labels: &[Token]) -> bool {
+        let direct = self.lent();
+        (labels.iter()).all(|it| direct.view.is_universal(&self.name_in(direct, *it)))
+    }
+
+    /// Whether a shortcut may replace a scan of so many nodes. A scan that can list its reads conflicts with fewer writes.
+    pub(super) fn may_skip_scan(&self, nodes: u64) -> bool {
+        !self.can_observe(nodes)
+    }
+}
+
+impl Columns for EngineStore {
+    fn node_cells(&self, nodes: &[u32], key: Token) -> Vec<Cell<'_>> {
+        self.observe_batch(Kind::Node, nodes);
+        let direct = self.lent();
+        let mut cells = direct.view.node_cells(nodes, &self.name_in(direct, key));
+        if is_node_field(key) {
+            for (cell, node) in cells
+                .iter_mut()
+                .zip(nodes)
+                .filter(|it| *it.0 == Cell::Null && *it.1 != NO_HANDLE)
+            {
+                let (_, view, vertex) = direct.view.locate(*node);
+                *cell = node_field(view, vertex, key);
+            }
+        }
+        cells
+    }
+
+    fn relationship_cells(&self, edges: &[u32], key: Token) -> Vec<Cell<'_>> {
+        self.observe_batch(Kind::Relationship, edges);
+        let direct = self.lent();
+        let mut cells = direct.view.edge_cells(edges, &self.name_in(direct, key));
+        if key == WEIGHT_TOKEN {
+            for (cell, edge) in cells
+                .iter_mut()
+                .zip(edges)
+                .filter(|it| *it.0 == Cell::Null && *it.1 != NO_HANDLE)
+            {
+                let (_, view, edge) = direct.view.locate(*edge);
+                *cell = edge_field(view, edge, key);
+            }
+        }
+        cells
+    }
+
+    fn embeddings(
+        &self,
+        nodes: &[u32],
+        key: Token,
+        visit: &mut dyn FnMut(usize, &[f32]) -> Option<()>,
+    ) -> Option<()> {
+        let (direct, snapshot) = (self.lent(), self.snapshot());
+        // A stored property with the name of the field takes its place.
+        let stored = (key == EMBEDDING_TOKEN)
+            .then(|| direct.view.node_cells(nodes, &self.name_in(direct, key)))?;
+        if stored.iter().any(|it| *it != Cell::Null) {
+            return None;
+        }
+        self.observe_batch(Kind::Node, nodes);
+        for (at, node) in nodes.iter().enumerate().filter(|it| *it.1 != NO_HANDLE) {
+            let (part, view, vertex) = direct.view.locate(*node);
+            if let Some(components) = snapshot.parts[part]
+                .view()?
+                .embedding(view.hash(vertex))
+                .ok()?
+            {
+                visit(at, &components)?;
+            }
+        }
+        Some(())
+    }
+
+    fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool> {
+        self.observe_batch(Kind::Label(label), nodes);
+        let (view, name) = (&self.lent().view, self.name_in(self.lent(), label));
+        match view.parts() {
+            _ if view.is_universal(&name) => nodes.iter().map(|it| *it != NO_HANDLE).collect(),
+            [only] => nodes
+                .iter()
+                .map(|it| only.has_label(*it, name[0]))
+                .collect(),
+            _ => nodes.iter().map(|it| view.has_label(*it, &name)).collect(),
+        }
+    }
+
+    fn expand(
+        &self,
+        nodes: &[u32],
+        first: usize,
+        way: Way<'_>,
+        enough: usize,
+        found: &mut Expansion,
+    ) -> usize {
+        let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
+        let (edges, ends, mut next) = (&mut found.relationships, &mut found.nodes, first);
+        if let ([heading], [only]) = (headings(way.direction), view.parts()) {
+            next = only.expand(
+                (nodes, next),
+                (*heading, &types),
+                enough,
+                [&mut found.origins, edges],
+            );
+            let new = edges[ends.len()..].iter();
+            ends.extend(new.map(|it| only.other_end(*it, *heading)));
+        }
+        while next < nodes.len() && edges.len() < enough {
+            let node = nodes[next];
+            for (turn, &heading) in headings(way.direction).iter().enumerate() {
+                let start = edges.len();
+                view.edges((node, heading), &types, [edges, ends]);
+                // The first heading has found the loops. They are adjacent.
+                if turn > 0
+                    && let Some(at) = (start..ends.len()).find(|it| ends[*it] == node)
+                {
+                    let loops = at..at + ends[at..].partition_point(|it| *it == node);
+                    edges.drain(loops.clone());
+                    ends.drain(loops);
+                }
+            }
+            found.origins.resize(edges.len(), next as u32);
+            next += 1;
+        }
+        self.observe_expansions(&nodes[first..next], way);
+        next
+    }
+
+    fn expand_into(
+        &self,
+        [nodes, others]: [&[u32]; 2],
+        mut next: usize,
+        way: Way<'_>,
+        enough: usize,
+        found: &mut Expansion,
+    ) -> usize {
+        let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
+        while next < nodes.len() && found.nodes.len() < enough {
+            let (node, other) = (nodes[next], others[next]);
+            let turns = if node.max(other) == NO_HANDLE {
+                0
+            } else {
+                1 + usize::from(node != other)
+            };
+            for heading in headings(way.direction).iter().take(turns) {
+                let ends = if *heading == Heading::Out {
+                    [node, other]
+                } else {
+                    [other, node]
+                };
+                self.observe_read(Read::Between(ends.map(|it| NodeId(it.into()))));
+                view.edges_between(ends, &types, &mut found.relationships);
+            }
+            for _ in found.nodes.len()..found.relationships.len() {
+                found.origins.push(next as u32);
+                found.nodes.push(other);
+            }
+            next += 1;
+        }
+        next
+    }
+
+    fn degrees(&self, nodes: &[u32], way: Way<'_>, labels: &[Token]) -> Option<Vec<u32>> {
+        // A transaction that lists its reads has to list each test of a label.
+        if !labels.is_empty() && (self.is_observing() || !self.are_universal(labels)) {
+            return None;
+        }
+        let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
+        let mut degrees = view.degrees(nodes, headings(way.direction)[0], &types)?;
+        if way.direction == Direction::Both {
+            let (incoming, mut loops) = (view.degrees(nodes, Heading::In, &types)?, Vec::new());
+            for ((degree, incoming), node) in degrees.iter_mut().zip(incoming).zip(nodes) {
+                if incoming.min(*degree) > 0 {
+                    view.edges_between([*node; 2], &types, &mut loops);
+                }
+                *degree += incoming - loops.drain(..).len() as u32;
+            }
+        }
+        self.observe_expansions(nodes, way);
+        Some(degrees)
+    }
+
+    fn degree_bounds(&self, nodes: &[u32], way: Way<'_>) -> Vec<u32> {
+        let (view, types) = (&self.lent().view, self.names_in(self.lent(), way.types));
+        let bound = |node: &u32| {
+            (headings(way.direction).iter())
+                .map(|it| view.degree_bound((*node, *it), &types))
+                .sum::<u32>()
+        };
+        nodes.iter().map(bound).collect()
+    }
+
+    fn count_relationships(&self, types: &[Token], labels: &[Token]) -> Option<u64> {
+        let direct = self.lent();
+        let nodes = direct
+            .view
+            .parts()
+            .iter()
+            .map(|it| it.count_nodes(&[]) as u64);
+        if !self.are_universal(labels) || !self.may_skip_scan(nodes.sum()) {
+            return None;
+        }
+        self.observe_everything();
+        direct.view.count_edges(&self.names_in(direct, types))
+    }
+
+    fn first_nodes(
+        &self,
+        labels: &[Token],
+        order: (Token, bool),
+        count: usize,
+    ) -> Option<Vec<u32>> {
+        self.ranked_nodes(labels, order, count)
+    }
+
+    fn threads(&self) -> usize {
+        self.idle_threads()
+    }
+
+    fn share(&self, pieces: usize, work: &(dyn Fn(Piece<'_>) + Sync)) {
+        self.run_pieces(pieces, work);
+    }
+}

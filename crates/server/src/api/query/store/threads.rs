@@ -1,0 +1,45 @@
+//! Lends the idle cores to a large scan. Each piece of it reads the same snapshot through a store of its own.
+
+use std::sync::Arc;
+
+use engram_cluster::replica::Hands;
+use engram_core::spread::Crew as _;
+use engram_cypher::store::Piece;
+
+use super::EngineStore;
+
+impl EngineStore {
+    fn hands(&self) -> &Hands {
+        let hands = &self.link.services.queries.hands;
+        hands.get_or_init(|| Hands::new(self.link.seams().tasks.cores()))
+    }
+
+    /// The statement's own thread, and the cores that no other statement uses. Pieces do not list their reads.
+    pub(super) fn idle_threads(&self) -> usize {
+        if self.is_observing() || !self.snapshot().is_local() {
+            return 1;
+        }
+        let others = self.link.services.queries.places.taken().saturating_sub(1);
+        self.hands().lanes().saturating_sub(others).max(1)
+    }
+
+    pub(super) fn run_pieces(&self, pieces: usize, work: &(dyn Fn(Piece<'_>) + Sync)) {
+        let (link, view) = (&self.link, &self.lent().view);
+        let (snapshot, handles) = (&*self.snapshot.borrow(), &*self.handles.borrow());
+        let run = |number| {
+            let mut store = Self::sharing(link.clone(), Arc::clone(snapshot), false);
+            store.handles.get_mut().clone_from(handles);
+            store.use_positions(Arc::clone(view));
+            work(Piece {
+                number,
+                store: &store,
+                interrupt: &|| link.check_interrupt(),
+            });
+        };
+        match link.seams().tasks.work_can_wait() {
+            true => self.hands().run(pieces, &run),
+            // A simulation has one thread, which alone may read its clock.
+            false => (0..pieces).rev().for_each(run),
+        }
+    }
+}
