@@ -1,6 +1,7 @@
 //! The records of a partition that are neither edges nor generations. Field order is the on-disk
 //! format (postcard behind `keys::encode`'s version byte).
 
+pub(super) mod borrowed;
 pub(super) mod digest;
 pub(super) mod history;
 pub(super) mod read;

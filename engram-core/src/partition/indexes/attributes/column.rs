@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use super::key::{Key, NUMBER_BYTES};
+use super::key::Key;
+use super::key_list::text_bytes;
 use super::rows::Row;
 use super::sorted::Sorted;
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
@@ -13,6 +14,8 @@ use crate::value::{NumberKey, ValueRef};
 pub enum Edit {
     Insert,
     Remove,
+    /// An insertion during a bulk build. See [`Sorted::stage`].
+    Stage,
 }
 
 impl Edit {
@@ -23,6 +26,7 @@ impl Edit {
                 *bytes +=
                     usize::from(sorted.insert(key.query(), row).is_some()) * Sorted::<K>::PAIR_BYTES
             }
+            Self::Stage => sorted.stage(key.query(), row, bytes),
             Self::Remove => {
                 let freed = usize::from(sorted.remove(key.query(), row)) * Sorted::<K>::PAIR_BYTES;
                 *bytes = bytes.saturating_sub(freed);
@@ -32,7 +36,7 @@ impl Edit {
 
     /// As [`Self::apply`]; the pairs of one text share its characters.
     pub fn apply_text(self, sorted: &mut Texts, text: &str, row: Row, bytes: &mut usize) {
-        let shared_bytes = (NUMBER_BYTES + text.len()) * 9 / 8;
+        let shared_bytes = text_bytes(text.len());
         match self {
             Self::Insert => {
                 if let Some(is_first) = sorted.insert(text, row) {
@@ -45,6 +49,7 @@ impl Edit {
                 *bytes = bytes.saturating_sub(Texts::PAIR_BYTES + freed);
             }
             Self::Remove => {}
+            Self::Stage => sorted.stage(text, row, bytes),
         }
     }
 }
@@ -81,6 +86,14 @@ impl Column {
                 edit.apply(&mut self.others, Unvalued::ListOrObject, row, bytes)
             }
         }
+    }
+
+    pub fn finish(&mut self, bytes: &mut usize) {
+        self.numbers.finish(bytes);
+        self.texts.finish(bytes);
+        self.booleans.finish(bytes);
+        self.nulls.finish(bytes);
+        self.others.finish(bytes);
     }
 
     pub fn is_empty(&self) -> bool {

@@ -170,7 +170,7 @@ impl Compiler<'_> {
     fn matches(&self, filter: Option<&Filter>, now_millis: u64) -> Result<Matches, StorageError> {
         let mut matches = match filter {
             Some(filter) => self.expression(&filter.expression)?,
-            None => Matches::exactly(self.index.live.clone()),
+            None => Matches::exactly(RowSet::clone(&self.index.live)),
         };
         let scope = filter.and_then(Filter::scope);
         let of_scope = scope.and_then(|it| self.index.schema_of(it.name()));
@@ -200,7 +200,7 @@ impl Compiler<'_> {
     }
 
     fn conjunction(&self, parts: &[Expression]) -> Result<Matches, StorageError> {
-        let mut all = Matches::exactly(self.index.live.clone());
+        let mut all = Matches::exactly(RowSet::clone(&self.index.live));
         let mut left: Vec<&Expression> = parts.iter().collect();
         while let Some(part) = left.pop() {
             let mut others = left.iter().enumerate();
@@ -335,8 +335,8 @@ impl Compiler<'_> {
 
     fn all_undecided(&self) -> Matches {
         Matches {
-            possible: self.index.live.clone(),
-            undecided: Some(self.index.live.clone()),
+            possible: RowSet::clone(&self.index.live),
+            undecided: Some(RowSet::clone(&self.index.live)),
         }
     }
 
@@ -397,7 +397,7 @@ impl Compiler<'_> {
             if let Some(path) = self.index.properties.paths.get(path.as_str()) {
                 let Column { texts, others, .. } = &path.values;
                 let (from, to) = (texts.before(&range.start), texts.before(&range.end));
-                self.doubt(found, texts.rows(from, to).flatten().copied());
+                self.doubt(found, texts.rows(from, to).flatten());
                 self.doubt(found, rows_of(others, &Unvalued::LongText));
             }
         }
@@ -435,7 +435,7 @@ impl Compiler<'_> {
         (from, to): (Place, Place),
     ) {
         let to = to.max(from);
-        let count: usize = sorted.rows(from, to).map(<[Row]>::len).sum();
+        let count: usize = sorted.rows(from, to).map(|run| run.len()).sum();
         // Where every memory has exactly one entry, the smaller side is the cheaper one to visit.
         let is_most =
             per_row == PerRow::One && sorted.len() == self.index.len() && count > sorted.len() / 2;
@@ -447,15 +447,15 @@ impl Compiler<'_> {
             return;
         }
         if is_most {
-            let mut most = self.index.live.clone();
+            let mut most = RowSet::clone(&self.index.live);
             let others = (sorted.rows(Place::default(), from)).chain(sorted.rows(to, sorted.end()));
-            others.flatten().for_each(|row| most.remove(*row));
+            others.flatten().for_each(|row| most.remove(row));
             rows.unite(&most);
         } else {
             sorted
                 .rows(from, to)
                 .flatten()
-                .for_each(|row| rows.insert(*row));
+                .for_each(|row| rows.insert(row));
         }
     }
 }
@@ -511,5 +511,5 @@ pub(super) fn rows_of<'a, K: Key>(
     key: &K::Query,
 ) -> impl Iterator<Item = Row> + use<'a, K> {
     let runs = sorted.rows(sorted.before(key), sorted.after(key));
-    runs.flatten().copied()
+    runs.flatten()
 }

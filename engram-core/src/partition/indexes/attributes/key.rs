@@ -1,13 +1,22 @@
-//! The keys of a [`Sorted`](super::sorted::Sorted) as a checkpoint holds them. They are compared where they lie.
+//! The keys of a packed chunk. They are searched where they lie.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::column::Unvalued;
 use super::key_list::{KeyList, TextList};
+use super::packed::{Numbers, bisect};
+use crate::checkpoint::scaled;
 use crate::index::VectorId;
+use crate::planted::Limit;
 use crate::types::{MemoryHash, Unit};
 use crate::value::NumberKey;
+
+/// One in so many texts is stored whole, so that a search can begin there.
+const RESTART_INTERVAL: Limit = scaled(16, 3);
+
+/// A position, and whether its key is the one that was sought.
+pub type Found = (usize, bool);
 
 pub trait Key: Clone + Ord {
     /// What a key is looked up by.
@@ -21,12 +30,38 @@ pub trait Key: Clone + Ord {
     /// The `count` keys that were encoded.
     fn decode(bytes: &[u8], count: usize) -> Option<Self::List>;
 
-    /// How one of the encoded keys compares with `other`.
-    fn compare(bytes: &[u8], at: usize, other: &Self::Query) -> Option<Ordering>;
+    /// As [`search`], among encoded keys.
+    fn search(
+        bytes: &[u8],
+        count: usize,
+        key: &Self::Query,
+        skips: impl Fn(usize) -> bool,
+    ) -> Option<Found>;
 }
 
-macro_rules! fixed_width {
-    ($type:ty, $width:literal, $encode:expr, $decode:expr) => {
+/// Finds the first key that is greater than the one sought, or equal at a position that is not skipped. One must exist.
+#[inline]
+pub fn search(
+    count: usize,
+    compare: impl Fn(usize) -> Ordering,
+    skips: impl Fn(usize) -> bool,
+) -> Found {
+    let at = bisect(count, |at| is_before(compare(at), || skips(at)));
+    (at, compare(at).is_eq())
+}
+
+#[inline(always)]
+pub fn is_before(order: Ordering, is_skipped: impl FnOnce() -> bool) -> bool {
+    if order.is_eq() {
+        is_skipped()
+    } else {
+        order.is_lt()
+    }
+}
+
+/// A key that is stored as one or more numbers, each in a list of its own.
+macro_rules! numeric {
+    ($type:ty, $(|$key:pat_param| $part:ident = $encode:expr),+ => $decode:expr) => {
         impl Key for $type {
             type Query = Self;
             type List = Vec<Self>;
@@ -36,59 +71,126 @@ macro_rules! fixed_width {
                 self
             }
 
-            fn encode(keys: &Self::List, bytes: &mut Vec<u8>) {
-                let encode: fn(Self) -> [u8; $width] = $encode;
-                bytes.extend(keys.iter().copied().flat_map(encode));
+            fn encode(keys: &Vec<Self>, bytes: &mut Vec<u8>) {
+                $(Numbers::pack(keys.iter().copied().map(|$key| $encode), bytes);)+
             }
 
-            fn decode(bytes: &[u8], count: usize) -> Option<Vec<Self>> {
-                let decode: fn([u8; $width]) -> Self = $decode;
-                let keys = bytes.as_chunks().0.get(..count)?;
-                Some(keys.iter().copied().map(decode).collect())
+            fn decode(mut bytes: &[u8], count: usize) -> Option<Vec<Self>> {
+                $(let $part = Numbers::take(&mut bytes, count)?;)+
+                let key_at = |at| {
+                    $(let $part = $part.get(at);)+
+                    $decode
+                };
+                Some((0..count).map(key_at).collect())
             }
 
             #[inline]
-            fn compare(bytes: &[u8], at: usize, other: &Self) -> Option<Ordering> {
-                let decode: fn([u8; $width]) -> Self = $decode;
-                Some(decode(*bytes.as_chunks().0.get(at)?).cmp(other))
+            fn search(
+                mut bytes: &[u8],
+                count: usize,
+                key: &Self,
+                skips: impl Fn(usize) -> bool,
+            ) -> Option<Found> {
+                $(let $part = Numbers::take(&mut bytes, count)?;)+
+                let compare = |at| {
+                    $(let $part = $part.get(at);)+
+                    Self::cmp(&$decode, key)
+                };
+                Some(search(count, compare, skips))
             }
         }
     };
 }
 
-fixed_width!((), 1, |()| [0], |_| ());
-fixed_width!(bool, 1, |it| [it.into()], |[it]| it != 0);
-fixed_width!(u64, 8, u64::to_le_bytes, u64::from_le_bytes);
-fixed_width!(NumberKey, 10, NumberKey::to_bytes, NumberKey::from_bytes);
-fixed_width!(MemoryHash, 16, |it| it.0, MemoryHash);
-fixed_width!(VectorId, 8, |it| it.0.to_le_bytes(), |it| VectorId(
-    u64::from_le_bytes(it)
-));
-fixed_width!(Unit, 8, |it| it.bits().to_le_bytes(), |it| {
-    Unit::from_bits(u64::from_le_bytes(it)).unwrap_or(Unit::ONE)
-});
-fixed_width!(Unvalued, 1, |it| [it as u8], |[it]| match it {
+numeric!((), |()| _zero = 0 => Self::default());
+numeric!(bool, |it| bit = it.into() => bit != 0);
+numeric!(u64, |it| number = it => number);
+numeric!(VectorId, |it| number = it.0 => VectorId(number));
+numeric!(Unit, |it| bits = it.bits() => Unit::from_bits(bits).unwrap_or(Unit::ONE));
+numeric!(Unvalued, |it| kind = it as u64 => match kind {
     0 => Unvalued::LongText,
     _ => Unvalued::ListOrObject,
 });
+numeric!(NumberKey, |it| low = split(it).0, |it| high = split(it).1 => join(low, high));
 
-pub const NUMBER_BYTES: usize = size_of::<u32>();
-
-fn number_at(bytes: &[u8], at: usize) -> Option<usize> {
-    Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize)
-}
-
-fn text_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
-    text_from(bytes, number_at(bytes, at * NUMBER_BYTES)?)
+fn split(key: NumberKey) -> (u64, u64) {
+    let [a, b, high @ ..] = key.to_bytes();
+    (u16::from_le_bytes([a, b]).into(), u64::from_le_bytes(high))
 }
 
 #[inline]
-pub fn text_from(bytes: &[u8], start: usize) -> Option<&[u8]> {
-    let len = number_at(bytes, start)?;
-    bytes.get(start + NUMBER_BYTES..)?.get(..len)
+fn join(low: u64, high: u64) -> NumberKey {
+    let ([a, b, ..], [c, d, e, f, g, h, i, j]) = (low.to_le_bytes(), high.to_le_bytes());
+    NumberKey::from_bytes([a, b, c, d, e, f, g, h, i, j])
 }
 
-/// An offset for each key, then each distinct text behind its length.
+/// Unpacked, as in the [`Table`](super::table::Table), so that both can share a block.
+impl Key for MemoryHash {
+    type Query = Self;
+    type List = Vec<Self>;
+
+    #[inline]
+    fn query(&self) -> &Self {
+        self
+    }
+
+    fn encode(keys: &Vec<Self>, bytes: &mut Vec<u8>) {
+        bytes.extend(keys.iter().flat_map(|it| it.0));
+    }
+
+    fn decode(bytes: &[u8], count: usize) -> Option<Vec<Self>> {
+        Some(
+            bytes
+                .as_chunks()
+                .0
+                .get(..count)?
+                .iter()
+                .copied()
+                .map(Self)
+                .collect(),
+        )
+    }
+
+    #[inline]
+    fn search(
+        bytes: &[u8],
+        count: usize,
+        key: &Self,
+        skips: impl Fn(usize) -> bool,
+    ) -> Option<Found> {
+        let keys = bytes.as_chunks().0.get(..count)?;
+        Some(search(count, |at| Self(keys[at]).cmp(key), skips))
+    }
+}
+
+fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+}
+
+/// One byte, or the highest byte and four more.
+fn push_length(bytes: &mut Vec<u8>, length: usize) {
+    bytes.push(u8::try_from(length).unwrap_or(u8::MAX));
+    if length >= usize::from(u8::MAX) {
+        bytes.extend((length as u32).to_le_bytes());
+    }
+}
+
+#[inline]
+fn take_length(rest: &mut &[u8]) -> Option<usize> {
+    Some(match *rest.split_off_first()? {
+        u8::MAX => u32::from_le_bytes(*rest.split_off(..size_of::<u32>())?.first_chunk()?) as usize,
+        short => short.into(),
+    })
+}
+
+/// Takes how many bytes a text shares with the one before, and its other bytes.
+#[inline]
+fn take_text<'a>(rest: &mut &'a [u8]) -> Option<(usize, &'a [u8])> {
+    let (shared, own) = (take_length(rest)?, take_length(rest)?);
+    Some((shared, rest.split_off(..own)?))
+}
+
+/// Front coding: the offsets of the texts that are stored whole, then what [`take_text`] reads for each key.
 impl Key for Arc<str> {
     type Query = str;
     type List = TextList;
@@ -99,23 +201,65 @@ impl Key for Arc<str> {
     }
 
     fn encode(keys: &TextList, bytes: &mut Vec<u8>) {
-        let first = (keys.starts.len() * NUMBER_BYTES) as u32;
-        bytes.extend(keys.starts.iter().flat_map(|it| (first + it).to_le_bytes()));
-        bytes.extend(&keys.texts);
+        let (mut restarts, mut texts, mut before) = (Vec::new(), Vec::new(), &[][..]);
+        for (at, text) in keys.iter().enumerate() {
+            if at % RESTART_INTERVAL.get() == 0 {
+                restarts.push(texts.len() as u64);
+                before = &[];
+            }
+            let shared = common_prefix(before, text);
+            push_length(&mut texts, shared);
+            push_length(&mut texts, text.len() - shared);
+            texts.extend_from_slice(&text[shared..]);
+            before = text;
+        }
+        Numbers::pack(restarts.iter().copied(), bytes);
+        bytes.extend(texts);
     }
 
-    fn decode(bytes: &[u8], count: usize) -> Option<TextList> {
-        let (offsets, texts) = bytes.split_at_checked(count * NUMBER_BYTES)?;
-        let start =
-            |it: &[u8; NUMBER_BYTES]| u32::from_le_bytes(*it).wrapping_sub(offsets.len() as u32);
-        let starts = Vec::from_iter(offsets.as_chunks().0.iter().map(start));
-        let texts = texts.to_vec();
-        let is_whole = (starts.iter()).all(|start| text_from(&texts, *start as usize).is_some());
-        is_whole.then_some(TextList { starts, texts })
+    fn decode(mut bytes: &[u8], count: usize) -> Option<TextList> {
+        Numbers::take(&mut bytes, count.div_ceil(RESTART_INTERVAL.get()))?;
+        let (mut keys, mut text) = (TextList::default(), Vec::new());
+        for _ in 0..count {
+            let (shared, own) = take_text(&mut bytes)?;
+            text.truncate(shared);
+            text.extend_from_slice(own);
+            keys.push_bytes(&text);
+        }
+        keys.shrink_to_fit();
+        Some(keys)
     }
 
-    #[inline]
-    fn compare(bytes: &[u8], at: usize, other: &str) -> Option<Ordering> {
-        Some(text_at(bytes, at)?.cmp(other.as_bytes()))
+    fn search(
+        mut bytes: &[u8],
+        count: usize,
+        key: &str,
+        skips: impl Fn(usize) -> bool,
+    ) -> Option<Found> {
+        let (key, interval) = (key.as_bytes(), RESTART_INTERVAL.get());
+        let groups = count.div_ceil(interval);
+        let restarts = Numbers::take(&mut bytes, groups)?;
+        let from = |group| {
+            bytes
+                .get(restarts.get(group) as usize..)
+                .unwrap_or_default()
+        };
+        let group = bisect(groups, |group| {
+            let (_, next) = take_text(&mut from(group + 1)).unwrap_or_default();
+            is_before(next.cmp(key), || skips((group + 1) * interval))
+        });
+        let (mut rest, mut matched, mut order) = (from(group), 0, Ordering::Less);
+        for at in group * interval..count {
+            let (shared, own) = take_text(&mut rest)?;
+            // Otherwise it differs from the key where the text before it does.
+            if shared <= matched {
+                matched = shared + common_prefix(own, &key[shared..]);
+                order = own.get(matched - shared).cmp(&key.get(matched));
+            }
+            if !is_before(order, || skips(at)) {
+                return Some((at, order.is_eq()));
+            }
+        }
+        None
     }
 }

@@ -3,15 +3,27 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::key::{Key, NUMBER_BYTES, text_from};
+use super::key::Key;
 
-/// Keys in ascending order.
+const NUMBER_BYTES: usize = size_of::<u32>();
+
+/// Memory of a text, which its pairs share.
+pub fn text_bytes(len: usize) -> usize {
+    (NUMBER_BYTES + len) * 9 / 8
+}
+
+/// Keys in ascending order. A list that is only pushed to and read may have any order.
 pub trait KeyList<K: Key>: Clone + Default {
     /// Memory of a key, without a text's characters.
     const KEY_BYTES: usize;
 
     fn key(&self, at: usize) -> K;
     fn compare(&self, at: usize, other: &K::Query) -> Ordering;
+    fn order(&self, at: usize, other: &Self, other_at: usize) -> Ordering;
+    /// Memory that the pairs of a key share.
+    fn shared_bytes(&self, at: usize) -> usize;
+    fn push(&mut self, key: &K::Query);
+    fn push_from(&mut self, other: &Self, at: usize);
     fn insert(&mut self, at: usize, key: &K::Query);
     fn remove(&mut self, at: usize);
     fn split_off(&mut self, at: usize) -> Self;
@@ -23,8 +35,7 @@ pub trait KeyList<K: Key>: Clone + Default {
         K: 'a,
     {
         let mut list = Self::default();
-        keys.enumerate()
-            .for_each(|(at, key)| list.insert(at, key.query()));
+        keys.for_each(|key| list.push(key.query()));
         list
     }
 }
@@ -46,6 +57,23 @@ impl<K: Key<Query = K>> KeyList<K> for Vec<K> {
     #[inline]
     fn compare(&self, at: usize, other: &K) -> Ordering {
         self[at].cmp(other)
+    }
+
+    #[inline]
+    fn order(&self, at: usize, other: &Self, other_at: usize) -> Ordering {
+        self[at].cmp(&other[other_at])
+    }
+
+    fn shared_bytes(&self, _: usize) -> usize {
+        0
+    }
+
+    fn push(&mut self, key: &K) {
+        Vec::push(self, key.clone());
+    }
+
+    fn push_from(&mut self, other: &Self, at: usize) {
+        Vec::push(self, other[at].clone());
     }
 
     fn insert(&mut self, at: usize, key: &K) {
@@ -70,19 +98,36 @@ impl<K: Key<Query = K>> KeyList<K> for Vec<K> {
     }
 }
 
-/// Texts in one buffer, as a checkpoint has them. Reading, cloning and saving a chunk are then plain copies.
+/// Texts in one buffer, so that cloning a chunk is a plain copy.
 #[derive(Clone, Default)]
 pub struct TextList {
     /// Equal keys have the same start.
-    pub starts: Vec<u32>,
+    starts: Vec<u32>,
     /// Each text behind its length, in any order. It has no removed text, which may have been purged.
-    pub texts: Vec<u8>,
+    texts: Vec<u8>,
 }
 
 impl TextList {
     #[inline]
     fn text(&self, start: u32) -> &[u8] {
-        text_from(&self.texts, start as usize).unwrap_or_default()
+        let entry = self.texts[start as usize..].split_first_chunk();
+        entry.map_or(&[], |(len, rest)| {
+            &rest[..u32::from_le_bytes(*len) as usize]
+        })
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &[u8]> {
+        self.starts.iter().map(|start| self.text(*start))
+    }
+
+    pub fn push_bytes(&mut self, text: &[u8]) {
+        let held = self
+            .starts
+            .last()
+            .copied()
+            .filter(|start| self.text(*start) == text);
+        let start = held.unwrap_or_else(|| self.append(text));
+        self.starts.push(start);
     }
 
     /// The starts of the keys on both sides of a gap.
@@ -118,6 +163,24 @@ impl KeyList<Arc<str>> for TextList {
     #[inline]
     fn compare(&self, at: usize, other: &str) -> Ordering {
         self.text(self.starts[at]).cmp(other.as_bytes())
+    }
+
+    #[inline]
+    fn order(&self, at: usize, other: &Self, other_at: usize) -> Ordering {
+        self.text(self.starts[at])
+            .cmp(other.text(other.starts[other_at]))
+    }
+
+    fn shared_bytes(&self, at: usize) -> usize {
+        text_bytes(self.text(self.starts[at]).len())
+    }
+
+    fn push(&mut self, key: &str) {
+        self.push_bytes(key.as_bytes());
+    }
+
+    fn push_from(&mut self, other: &Self, at: usize) {
+        self.push_bytes(other.text(other.starts[at]));
     }
 
     fn insert(&mut self, at: usize, key: &str) {

@@ -4,6 +4,7 @@ use super::Attributes;
 use super::column::{Column, Unvalued};
 use super::compile::rows_of;
 use super::key::Key;
+use super::packed::Run;
 use super::properties::ANY_KEY;
 use super::rows::Row;
 use super::sorted::{Place, Sorted};
@@ -19,16 +20,22 @@ const ROWS_PER_TESTED_ROW: usize = if cfg!(test) { 2 } else { 32 };
 const MERGED_ROWS_MIN: usize = if cfg!(test) { 3 } else { 64 };
 
 /// The rows that have one key of an index, as the index holds them.
-fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<&'a [Row]> {
+fn runs_of<'a, K: Key>(sorted: &'a Sorted<K>, key: &K::Query) -> Vec<Run<'a>> {
     sorted.rows(sorted.before(key), sorted.after(key)).collect()
 }
 
-fn len(runs: &[&[Row]]) -> usize {
+fn len(runs: &[Run<'_>]) -> usize {
     runs.iter().map(|run| run.len()).sum()
 }
 
+fn concat(runs: Vec<Run<'_>>) -> Vec<Row> {
+    let mut rows = Vec::with_capacity(len(&runs));
+    runs.into_iter().flatten().for_each(|row| rows.push(row));
+    rows
+}
+
 impl Column {
-    fn runs_of(&self, value: &Value) -> Vec<&[Row]> {
+    fn runs_of(&self, value: &Value) -> Vec<Run<'_>> {
         match value.view() {
             ValueRef::Boolean(key) => runs_of(&self.booleans, &key),
             ValueRef::Number(number) => runs_of(&self.numbers, &number.key()),
@@ -113,9 +120,9 @@ impl Attributes {
             None => {
                 let rows = match self.fewest_rows(lookup) {
                     Some(runs) if lookup.labels.len() + lookup.scope.iter().len() == 1 => {
-                        runs.concat()
+                        concat(runs)
                     }
-                    Some(runs) => runs.concat().into_iter().filter(fits).collect(),
+                    Some(runs) => runs.into_iter().flatten().filter(fits).collect(),
                     None => self.in_order(None).collect(),
                 };
                 return Ok((rows, Vec::new()));
@@ -149,7 +156,7 @@ impl Attributes {
             column.numbers.lone_rows(&mut rows);
             column.texts.lone_rows(&mut rows);
         }
-        let mut shared = self.runs_with(key, others).concat();
+        let mut shared = concat(self.runs_with(key, others));
         shared.sort_unstable();
         rows.retain(|row| shared.binary_search(row).is_err());
         rows.sort_unstable();
@@ -169,9 +176,11 @@ impl Attributes {
             let runs = index.rows(index.before(name), index.after(name));
             let mut runs = runs.peekable();
             rows.retain(|row| {
-                while runs.next_if(|run| run.last() < Some(row)).is_some() {}
-                runs.peek()
-                    .is_some_and(|run| run.binary_search(row).is_ok())
+                while runs
+                    .next_if(|run| run.clone().next_back() < Some(*row))
+                    .is_some()
+                {}
+                runs.peek().is_some_and(|run| run.has(*row))
             });
         }
     }
@@ -211,7 +220,7 @@ impl Attributes {
     }
 
     /// The rows of the scope or the label that has the fewest.
-    fn fewest_rows(&self, lookup: &Lookup) -> Option<Vec<&[Row]>> {
+    fn fewest_rows(&self, lookup: &Lookup) -> Option<Vec<Run<'_>>> {
         let scope = lookup.scope.iter().map(|it| runs_of(&self.scopes, it));
         let labels = lookup.labels.iter().map(|it| runs_of(&self.labels, it));
         scope.chain(labels).min_by_key(|runs| len(runs))
@@ -221,7 +230,7 @@ impl Attributes {
         self.properties.paths.get(path).map(|it| &it.values)
     }
 
-    fn runs_with(&self, path: &str, values: &[Value]) -> Vec<&[Row]> {
+    fn runs_with(&self, path: &str, values: &[Value]) -> Vec<Run<'_>> {
         let columns = self.column(path).into_iter();
         columns
             .flat_map(|column| values.iter().flat_map(|it| column.runs_of(it)))
@@ -239,9 +248,9 @@ impl Attributes {
         let mut rows = match fewer.zip(self.column(path)) {
             Some((fewer, column)) => {
                 let has_value = |row: &Row| values.iter().any(|it| column.has(it, *row));
-                fewer.concat().into_iter().filter(has_value).collect()
+                fewer.into_iter().flatten().filter(has_value).collect()
             }
-            None => runs.concat(),
+            None => concat(runs),
         };
         rows.sort_unstable();
         rows.dedup();

@@ -4,22 +4,27 @@
 //! every applied command, so it adds nothing to digests, snapshots or backups. Readers keep the
 //! version that belongs to their view. See ADR 0020.
 
+mod chunk;
 mod column;
 mod compile;
 mod key;
 mod key_list;
 mod lookup;
+mod packed;
 mod properties;
 mod rows;
 mod saved;
 mod sorted;
+mod sorter;
 mod steps;
 mod table;
+#[cfg(test)]
+mod tests;
 mod turns;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use self::column::{Edit, Texts};
 pub(in crate::partition) use self::compile::Matches;
@@ -33,24 +38,21 @@ pub(in crate::partition) use self::steps::Steps;
 use self::table::{Entry, Table};
 use crate::index::VectorId;
 use crate::keys;
+use crate::partition::records::borrowed::{BorrowedMemory, Fields};
 use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::{Scope, split_id};
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{MemoryHash, MemoryId, PartitionId, PropertyValue, Unit, Values};
+use crate::types::{MemoryHash, MemoryId, PartitionId, Unit};
 
-/// The parts of a memory that the index holds.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+/// The parts of a memory that the index holds. Encoding them takes one allocation, where a clone takes one per text.
+#[derive(Clone, Debug, PartialEq)]
 pub struct Indexed {
     /// The journal leaves it out: a removal does not need it.
-    #[serde(skip)]
     id: String,
-    labels: BTreeSet<String>,
-    properties: BTreeMap<String, PropertyValue>,
-    values: Values,
-    confidence: Unit,
-    expires_at_millis: Option<u64>,
-    vector: Option<VectorId>,
+    /// Valid [`Fields`].
+    encoded: Vec<u8>,
+    entries: usize,
 }
 
 impl Indexed {
@@ -58,42 +60,44 @@ impl Indexed {
         let memory = &record.memory;
         Self {
             id: memory.id.as_str().to_owned(),
-            labels: memory.labels.clone(),
-            properties: memory.properties.clone(),
-            values: memory.values.clone(),
-            confidence: memory.confidence,
-            expires_at_millis: memory.expires_at_millis,
-            vector: record.vector,
+            encoded: Fields::encode(record),
+            entries: memory.labels.len() + memory.properties.len() + memory.values.len(),
         }
     }
 
     /// Roughly its entries in the index.
     pub fn entries(&self) -> usize {
-        self.labels.len() + self.properties.len() + self.values.len()
+        self.entries
     }
 
-    fn differs_only_in_properties(&self, other: &Self) -> bool {
-        let fields = |it: &Self| (it.confidence, it.expires_at_millis, it.vector);
-        self.labels == other.labels && fields(self) == fields(other)
+    fn fields(&self) -> Fields<'_> {
+        Fields::decode(&self.encoded)
+            .unwrap_or_else(|| unreachable!("they were encoded or checked here"))
     }
+}
 
-    /// Without the labels, and without the properties that `other` has with the same value.
-    fn properties_not_in(&self, other: &Self) -> Self {
-        fn rest<V: Clone + PartialEq>(
-            own: &BTreeMap<String, V>,
-            other: &BTreeMap<String, V>,
-        ) -> BTreeMap<String, V> {
-            let rest = own.iter().filter(|(key, it)| other.get(*key) != Some(it));
-            rest.map(|(key, it)| (key.clone(), it.clone())).collect()
-        }
-        Self {
+impl Serialize for Indexed {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(&self.encoded)
+    }
+}
+
+impl<'de> Deserialize<'de> for Indexed {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let encoded = <&[u8]>::deserialize(deserializer)?;
+        let fields =
+            Fields::decode(encoded).ok_or_else(|| de::Error::custom("malformed fields"))?;
+        Ok(Self {
             id: String::new(),
-            labels: BTreeSet::new(),
-            properties: rest(&self.properties, &other.properties),
-            values: rest(&self.values, &other.values),
-            ..*self
-        }
+            encoded: encoded.to_vec(),
+            entries: fields.labels.len() + fields.properties().count(),
+        })
     }
+}
+
+fn differ_only_in_properties(one: &Fields<'_>, other: &Fields<'_>) -> bool {
+    let scalars = |it: &Fields<'_>| (it.confidence, it.expires_at_millis, it.vector);
+    one.labels == other.labels && scalars(one) == scalars(other)
 }
 
 /// A memory is written or removed.
@@ -107,7 +111,7 @@ pub struct MemoryChange {
 #[derive(Clone, Default)]
 pub struct Attributes {
     table: Table,
-    live: RowSet,
+    live: Arc<RowSet>,
     /// Rows of removed memories.
     free: Sorted<()>,
     by_hash: Sorted<MemoryHash>,
@@ -124,32 +128,40 @@ pub struct Attributes {
 impl Attributes {
     /// The index of the memories that storage holds.
     pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
-        Self::read_with(reader, partition, |_, _| {})
+        Self::default().filled(reader, partition, |_, _| Ok(()))
     }
 
     /// As [`Self::read`], and shows each record to `visit`, so that one pass fills other indexes too.
     pub fn read_with(
         reader: &dyn Reader,
         partition: PartitionId,
-        visit: impl FnMut(MemoryHash, &MemoryRecord),
+        mut visit: impl FnMut(MemoryHash, &MemoryRecord),
     ) -> Result<Self, StorageError> {
-        Self::default().filled(reader, partition, visit)
+        Self::default().filled(reader, partition, |hash, bytes| {
+            MemoryRecord::decode(bytes).map(|record| visit(hash, &record))
+        })
     }
 
     fn filled(
         mut self,
         reader: &dyn Reader,
         partition: PartitionId,
-        mut visit: impl FnMut(MemoryHash, &MemoryRecord),
+        mut visit: impl FnMut(MemoryHash, &[u8]) -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
         let ranges = [keys::partition_records(partition)];
         read::visit::<StorageError>(reader, Family::Memories, &ranges, |_, key, value| {
             let hash = keys::parse_hash(key).ok_or_else(|| read::bad_key("a memory"))?;
-            let record = MemoryRecord::decode(value)?;
-            self.insert(hash, &Indexed::of(&record));
-            visit(hash, &record);
-            Ok(())
+            let memory = BorrowedMemory::decode(value)?;
+            self.insert(Edit::Stage, (hash, memory.id), &memory.fields);
+            visit(hash, value)
         })?;
+        self.by_hash.finish(&mut self.bytes);
+        self.by_vector.finish(&mut self.bytes);
+        self.confidences.finish(&mut self.bytes);
+        self.expiries.finish(&mut self.bytes);
+        self.labels.finish(&mut self.bytes);
+        self.scopes.finish(&mut self.bytes);
+        self.properties.finish();
         Ok(self)
     }
 
@@ -158,30 +170,34 @@ impl Attributes {
         let mut empty = Self::default();
         empty.properties.budget = budget;
         empty
-            .filled(reader, partition, |_, _| {})
+            .filled(reader, partition, |_, _| Ok(()))
             .expect("readable")
     }
 
     pub fn apply(&mut self, change: &MemoryChange) {
-        let both = change.before.as_ref().zip(change.after.as_ref());
-        if change.before == change.after
-            || planted!("attribute-index-keeps-old-values")
-                && both.is_some_and(|(before, after)| before.labels == after.labels)
+        if change.before == change.after {
+            return;
+        }
+        let [before, after] =
+            [&change.before, &change.after].map(|it| it.as_ref().map(Indexed::fields));
+        let both = before.as_ref().zip(after.as_ref());
+        if planted!("attribute-index-keeps-old-values")
+            && both.is_some_and(|(before, after)| before.labels == after.labels)
         {
             return;
         }
         let row = (change.before.as_ref()).and_then(|_| self.row_of(change.hash));
         if let (Some((before, after)), Some(row)) = (both, row)
-            && before.differs_only_in_properties(after)
+            && differ_only_in_properties(before, after)
             && self.properties.is_separable(before, after, row)
         {
-            (self.properties).edit(Edit::Remove, &before.properties_not_in(after), row);
-            (self.properties).edit(Edit::Insert, &after.properties_not_in(before), row);
+            (self.properties).edit(Edit::Remove, before.properties_not_in(after), row);
+            (self.properties).edit(Edit::Insert, after.properties_not_in(before), row);
             return;
         }
-        if let (Some(before), Some(row)) = (&change.before, row) {
+        if let (Some(before), Some(row)) = (&before, row) {
             self.edit(Edit::Remove, change.hash, before, row);
-            self.live.remove(row);
+            Arc::make_mut(&mut self.live).remove(row);
             let id = self.table.id_and_confidence(row).map_or("", |(id, _)| id);
             if let (Some(scope), _) = split_id(id) {
                 Edit::Remove.apply_text(&mut self.scopes, scope, row, &mut self.bytes);
@@ -191,24 +207,24 @@ impl Attributes {
             self.table.set(row, Entry::default(), ("", Unit::ONE));
             Edit::Insert.apply(&mut self.free, (), row, &mut self.bytes);
         }
-        if let Some(after) = &change.after {
-            self.insert(change.hash, after);
+        if let (Some(memory), Some(fields)) = (&change.after, &after) {
+            self.insert(Edit::Insert, (change.hash, &memory.id), fields);
         }
     }
 
-    fn insert(&mut self, hash: MemoryHash, memory: &Indexed) {
+    fn insert(&mut self, edit: Edit, (hash, id): (MemoryHash, &str), memory: &Fields<'_>) {
         let row = self.take_row();
         let entry = Entry {
             hash: hash.0,
             vector: memory.vector.map_or(0, |id| id.0 + 1),
         };
-        self.table.set(row, entry, (&memory.id, memory.confidence));
-        self.bytes += memory.id.len();
-        if let (Some(scope), _) = split_id(&memory.id) {
-            Edit::Insert.apply_text(&mut self.scopes, scope, row, &mut self.bytes);
+        self.table.set(row, entry, (id, memory.confidence));
+        self.bytes += id.len();
+        if let (Some(scope), _) = split_id(id) {
+            edit.apply_text(&mut self.scopes, scope, row, &mut self.bytes);
         }
-        self.live.insert(row);
-        self.edit(Edit::Insert, hash, memory, row);
+        Arc::make_mut(&mut self.live).insert(row);
+        self.edit(edit, hash, memory, row);
     }
 
     fn take_row(&mut self) -> Row {
@@ -219,11 +235,11 @@ impl Attributes {
         let row = self.table.len();
         self.bytes += Table::ROW_BYTES;
         let row = Row::try_from(row).unwrap_or_else(|_| panic!("{row} memories in one partition"));
-        self.live.reserve(row);
+        Arc::make_mut(&mut self.live).reserve(row);
         row
     }
 
-    fn edit(&mut self, edit: Edit, hash: MemoryHash, memory: &Indexed, row: Row) {
+    fn edit(&mut self, edit: Edit, hash: MemoryHash, memory: &Fields<'_>, row: Row) {
         let bytes = &mut self.bytes;
         edit.apply(&mut self.by_hash, hash, row, bytes);
         edit.apply(&mut self.confidences, memory.confidence, row, bytes);
@@ -236,7 +252,7 @@ impl Attributes {
         for label in &memory.labels {
             edit.apply_text(&mut self.labels, label, row, bytes);
         }
-        self.properties.edit(edit, memory, row);
+        self.properties.edit(edit, memory.properties(), row);
     }
 
     /// Memories in the index, expired ones included.
@@ -258,12 +274,12 @@ impl Attributes {
     }
 
     pub fn hash(&self, row: Row) -> MemoryHash {
-        MemoryHash(self.table.get(row).hash)
+        MemoryHash(self.table.hash(row))
     }
 
     #[inline]
     pub fn vector(&self, row: Row) -> Option<VectorId> {
-        self.table.get(row).vector.checked_sub(1).map(VectorId)
+        self.table.vector(row).checked_sub(1).map(VectorId)
     }
 
     /// The memory of a vector.
@@ -299,15 +315,12 @@ impl Attributes {
     /// All rows in the order of their hashes, behind `after`.
     pub fn in_order(&self, after: Option<MemoryHash>) -> impl Iterator<Item = Row> + '_ {
         let from = after.map_or(Place::default(), |after| self.by_hash.after(&after));
-        self.by_hash
-            .rows(from, self.by_hash.end())
-            .flatten()
-            .copied()
+        self.by_hash.rows(from, self.by_hash.end()).flatten()
     }
 
     /// The rows that have expired by this time, the oldest first.
     pub fn expired(&self, now_millis: u64) -> impl Iterator<Item = Row> + '_ {
         let to = self.expiries.after(&now_millis);
-        self.expiries.rows(Place::default(), to).flatten().copied()
+        self.expiries.rows(Place::default(), to).flatten()
     }
 }

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::Indexed;
 use super::column::{Column, Edit, Texts};
 use super::rows::Row;
 use crate::limits::{
     INDEXED_BYTES_MAX, INDEXED_PATHS_MAX, INDEXED_TEXT_BYTES_MAX, INDEXED_VALUES_MAX,
 };
-use crate::value::{ListRef, PropertiesRef, ValueRef};
+use crate::partition::records::borrowed::Fields;
+use crate::value::{ListRef, ValueRef};
 
 /// The key in [`Properties::unindexed`] that stands for all keys.
 pub const ANY_KEY: &str = "";
@@ -60,20 +60,32 @@ pub struct Properties {
 impl Properties {
     /// Whether a row's properties can be edited one by one. The key `a.b` shares its path with a field
     /// of `a`, and the mark [`ANY_KEY`] belongs to no single property.
-    pub fn is_separable(&self, before: &Indexed, after: &Indexed, row: Row) -> bool {
-        let mut keys = [before, after]
-            .into_iter()
-            .flat_map(|it| it.properties.keys().chain(it.values.keys()));
+    pub fn is_separable(&self, before: &Fields<'_>, after: &Fields<'_>, row: Row) -> bool {
+        let mut keys = before.properties().chain(after.properties()).map(|it| it.0);
         !self.unindexed.contains(ANY_KEY, row) && keys.all(|key| !key.contains('.'))
     }
 
-    pub fn edit(&mut self, edit: Edit, memory: &Indexed, row: Row) {
-        if edit == Edit::Insert && self.bytes.saturating_sub(self.saved_bytes) >= self.budget.bytes
+    /// Ends a bulk build.
+    pub fn finish(&mut self) {
+        for path in self.paths.values_mut().map(Arc::make_mut) {
+            path.values.finish(&mut self.bytes);
+            path.members.finish(&mut self.bytes);
+        }
+        self.unindexed.finish(&mut self.bytes);
+    }
+
+    pub fn edit<'a>(
+        &mut self,
+        edit: Edit,
+        properties: impl Iterator<Item = (&'a str, ValueRef<'a>)>,
+        row: Row,
+    ) {
+        if edit != Edit::Remove && self.bytes.saturating_sub(self.saved_bytes) >= self.budget.bytes
         {
             self.note_unindexed(edit, ANY_KEY, row);
             return;
         }
-        for (key, value) in PropertiesRef::new(&memory.properties, &memory.values).iter() {
+        for (key, value) in properties {
             self.edit_property(edit, key, value, row);
         }
         if edit == Edit::Remove {
@@ -86,7 +98,7 @@ impl Properties {
     fn edit_property(&mut self, edit: Edit, key: &str, value: ValueRef<'_>, row: Row) {
         let mut walk = Walk {
             values_left: match edit {
-                Edit::Insert => self.budget.values_per_property,
+                Edit::Insert | Edit::Stage => self.budget.values_per_property,
                 Edit::Remove => usize::MAX,
             },
             properties: self,
@@ -159,7 +171,7 @@ impl Walk<'_> {
             budget,
             ..
         } = &mut *self.properties;
-        let may_add = self.edit == Edit::Insert && paths.len() < budget.paths;
+        let may_add = self.edit != Edit::Remove && paths.len() < budget.paths;
         let path = Arc::make_mut(match paths.get_mut(name) {
             Some(path) => path,
             None if may_add => {

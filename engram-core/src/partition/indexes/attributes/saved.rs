@@ -9,17 +9,22 @@ use super::properties::{Budget, Path, Properties};
 use super::rows::RowSet;
 use super::sorted::Sorted;
 use super::table::Table;
-use crate::checkpoint::{Reader, Writer};
+use crate::checkpoint::{Reader, Writer, ensure};
+
+/// Change it with the layout, since builds between two releases share a version.
+const LAYOUT: [u8; 4] = *b"ATR2";
 
 impl Attributes {
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
+        writer.value(&LAYOUT);
         self.table.save(writer)?;
         self.by_vector.save(writer)?;
         // New memories change only the last chunks of the two above.
         writer.separate()?;
         writer.block(&self.live.0)?;
         self.free.save(writer)?;
-        self.by_hash.save(writer)?;
+        self.by_hash
+            .save_except(writer, |rows| self.table.block_of(rows).is_some())?;
         self.confidences.save(writer)?;
         self.expiries.save(writer)?;
         self.labels.save(writer)?;
@@ -30,12 +35,17 @@ impl Attributes {
     }
 
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
+        ensure(
+            reader.value::<[u8; 4]>()? == LAYOUT,
+            "the attribute index has another layout",
+        )?;
+        let table = Table::load(reader)?;
         Ok(Self {
-            table: Table::load(reader)?,
             by_vector: Sorted::load(reader)?,
-            live: RowSet(reader.items()?.to_vec()),
+            live: Arc::new(RowSet(reader.items()?.to_vec())),
             free: Sorted::load(reader)?,
-            by_hash: Sorted::load(reader)?,
+            by_hash: Sorted::load_with(reader, |rows| Some(table.hashes(table.block_of(rows)?)))?,
+            table,
             confidences: Sorted::load(reader)?,
             expiries: Sorted::load(reader)?,
             labels: Sorted::load(reader)?,
@@ -126,27 +136,18 @@ impl Column {
 
 #[cfg(test)]
 mod tests {
-    use super::super::Indexed;
     use super::super::column::Edit;
     use super::super::properties::ANY_KEY;
     use super::*;
     use crate::checkpoint::{Garbage, Health, MemoryFiles, Target};
-    use crate::types::{PropertyValue, Unit};
+    use crate::value::ValueRef;
 
     #[test]
     fn saved_values_leave_the_budget_to_new_ones() {
-        let memory = Indexed {
-            id: String::new(),
-            labels: [].into(),
-            properties: [("done".to_owned(), PropertyValue::Boolean(true))].into(),
-            values: [].into(),
-            confidence: Unit::ONE,
-            expires_at_millis: None,
-            vector: None,
-        };
+        let memory = [("done", ValueRef::Boolean(true))];
         let is_indexed = |properties: &mut Properties, row| {
             properties.budget.bytes = 1;
-            properties.edit(Edit::Insert, &memory, row);
+            properties.edit(Edit::Insert, memory.into_iter(), row);
             !properties.unindexed.contains(ANY_KEY, row)
         };
         let mut properties = Properties::default();

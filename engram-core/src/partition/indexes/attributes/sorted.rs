@@ -1,135 +1,26 @@
 //! An ordered set of (key, row) pairs in chunks that versions of the index and checkpoints share.
 //!
 //! The rows of a key, or of a range of keys, are contiguous, so one structure answers equality and
-//! ranges. A clone copies one pointer per chunk; a change copies the one chunk that is shared or stored.
+//! ranges. A clone shares everything; a change copies the list of chunks and one chunk, if they are shared.
 
-use std::cmp::Ordering;
 use std::io;
 use std::sync::Arc;
 
-use super::key::Key;
+use super::chunk::{CHUNK_PAIRS_MAX, Chunk, Form, Pairs};
+use super::key::{Key, is_before};
 use super::key_list::{KeyList, make_room};
+use super::packed::{Bytes, RowLayout, Run};
 use super::rows::Row;
-use crate::checkpoint::{Block, Reader, Writer, scaled};
-use crate::planted::Limit;
-
-/// A chunk with more pairs is split.
-const CHUNK_PAIRS_MAX: Limit = scaled(512, 8);
-
-#[derive(Clone)]
-struct Pairs<K: Key> {
-    keys: K::List,
-    rows: Vec<Row>,
-}
-
-#[derive(Clone)]
-enum Home<K: Key> {
-    Memory(Arc<Pairs<K>>),
-    /// So many rows, then the keys unless they are all equal.
-    Checkpoint(Block, u32),
-}
-
-/// A chunk with a copy of its last pair, so that a search enters one chunk only.
-#[derive(Clone)]
-struct Chunk<K: Key> {
-    last_key: K,
-    last_row: Row,
-    home: Home<K>,
-}
-
-impl<K: Key> Chunk<K> {
-    fn new(pairs: Pairs<K>) -> Self {
-        let last = pairs.rows.len() - 1;
-        Self {
-            last_key: pairs.keys.key(last),
-            last_row: pairs.rows[last],
-            home: Home::Memory(Arc::new(pairs)),
-        }
-    }
-
-    /// None if the chunk is damaged.
-    #[inline]
-    fn rows(&self) -> &[Row] {
-        match &self.home {
-            Home::Memory(pairs) => &pairs.rows,
-            Home::Checkpoint(block, len) => block.items(0..*len as usize),
-        }
-    }
-
-    /// The position of the first pair for which `is_before` is false, how its key compares with `key`, and its row.
-    /// `is_before` is false for the last pair.
-    #[inline]
-    fn seek(&self, key: &K::Query, is_before: impl Fn(Ordering, Row) -> bool) -> Found {
-        let rows = self.rows();
-        match &self.home {
-            Home::Memory(pairs) => seek(rows, |at| pairs.keys.compare(at, key), is_before),
-            Home::Checkpoint(block, len) => {
-                let (keys, last) = (stored_keys(block, *len), self.last_key.query());
-                let compare = |at| K::compare(keys, at, key).unwrap_or_else(|| last.cmp(key));
-                seek(rows, compare, is_before)
-            }
-        }
-    }
-
-    /// Of a damaged chunk only the last pair is left.
-    fn pairs_mut(&mut self) -> &mut Pairs<K> {
-        if let Home::Checkpoint(block, len) = &self.home {
-            let (rows, keys) = match self.rows() {
-                [] => (vec![self.last_row], None),
-                rows => (
-                    rows.to_vec(),
-                    K::decode(stored_keys(block, *len), rows.len()),
-                ),
-            };
-            let keys = keys.unwrap_or_else(|| K::List::of(rows.iter().map(|_| &self.last_key)));
-            self.home = Home::Memory(Arc::new(Pairs { keys, rows }));
-        }
-        match &mut self.home {
-            Home::Memory(pairs) => Arc::make_mut(pairs),
-            Home::Checkpoint(..) => unreachable!("it was just read into memory"),
-        }
-    }
-
-    fn update_fence(&mut self) {
-        if let Home::Memory(pairs) = &self.home {
-            let last = pairs.rows.len() - 1;
-            self.last_row = pairs.rows[last];
-            if pairs.keys.compare(last, self.last_key.query()).is_ne() {
-                self.last_key = pairs.keys.key(last);
-            }
-        }
-    }
-}
-
-#[inline]
-fn stored_keys(block: &Block, len: u32) -> &[u8] {
-    block.items(len as usize * size_of::<Row>()..block.len())
-}
-
-/// A position, and the row there if its key is the one that was sought.
-type Found = (usize, Option<Row>);
-
-#[inline]
-fn seek(
-    rows: &[Row],
-    compare: impl Fn(usize) -> Ordering,
-    is_before: impl Fn(Ordering, Row) -> bool,
-) -> Found {
-    let (mut low, mut size) = (0, rows.len());
-    while size > 1 {
-        let half = size / 2;
-        let probe = low + half - 1;
-        low += half * usize::from(is_before(compare(probe), rows[probe]));
-        size -= half;
-    }
-    (low, rows.get(low).copied().filter(|_| compare(low).is_eq()))
-}
+use super::sorter::Sorter;
+use crate::checkpoint::{Reader, Writer};
 
 #[derive(Clone)]
 pub struct Sorted<K: Key> {
     /// None is empty.
-    chunks: Vec<Chunk<K>>,
+    chunks: Arc<Vec<Chunk<K>>>,
     len: usize,
+    /// The pairs of a bulk build that is not finished.
+    staged: Option<Box<Sorter<K>>>,
 }
 
 /// A place between two pairs: the chunk, and the pairs before it in that chunk.
@@ -139,7 +30,8 @@ pub struct Place(usize, usize);
 impl<K: Key> Default for Sorted<K> {
     fn default() -> Self {
         Self {
-            chunks: Vec::new(),
+            chunks: Arc::default(),
+            staged: None,
             len: 0,
         }
     }
@@ -155,15 +47,14 @@ impl<K: Key> Sorted<K> {
 
     /// Of a damaged chunk it knows only the last key.
     pub fn first_key(&self) -> Option<K> {
-        Some(self.chunks.first()?.clone().pairs_mut().keys.key(0))
+        Some(self.chunks.first()?.pairs().keys.key(0))
     }
 
     pub fn distinct_keys(&self) -> Vec<K> {
         let mut keys: Vec<K> = Vec::new();
-        for chunk in &self.chunks {
+        for chunk in self.chunks.iter() {
             if keys.last() != Some(&chunk.last_key) {
-                let mut chunk = chunk.clone();
-                let pairs = chunk.pairs_mut();
+                let pairs = chunk.pairs();
                 for at in 0..pairs.rows.len() {
                     if keys
                         .last()
@@ -180,8 +71,8 @@ impl<K: Key> Sorted<K> {
     /// Adds the rows whose key no other row has.
     pub fn lone_rows(&self, found: &mut Vec<Row>) {
         let mut last: Option<(K, Option<Row>)> = None;
-        for mut chunk in self.chunks.iter().cloned() {
-            let Pairs { keys, rows } = chunk.pairs_mut();
+        for pairs in self.chunks.iter().map(Chunk::pairs) {
+            let Pairs { keys, rows } = &*pairs;
             for (at, &row) in rows.iter().enumerate() {
                 match &mut last {
                     Some((held, lone)) if keys.compare(at, held.query()).is_eq() => *lone = None,
@@ -196,34 +87,31 @@ impl<K: Key> Sorted<K> {
         Place(self.chunks.len(), 0)
     }
 
-    /// The place of the first pair for which `is_before` is false, and its row if it has this key.
+    /// The place of the first pair from `key` on, but for the rows of `key` that it `skips`, and its row if it has `key`.
     #[inline]
-    fn seek(
-        &self,
-        key: &K::Query,
-        is_before: impl Fn(Ordering, Row) -> bool,
-    ) -> (Place, Option<Row>) {
-        let all_before = |it: &Chunk<K>| is_before(it.last_key.query().cmp(key), it.last_row);
+    fn seek(&self, key: &K::Query, skips: impl Fn(Row) -> bool) -> (Place, Option<Row>) {
+        let all_before =
+            |it: &Chunk<K>| is_before(it.last_key.query().cmp(key), || skips(it.last_row));
         let number = self.chunks.partition_point(all_before);
         let Some(chunk) = self.chunks.get(number) else {
             return (self.end(), None);
         };
-        let (at, row) = chunk.seek(key, is_before);
+        let (at, row) = chunk.seek(key, skips).unwrap_or_default();
         (Place(number, at), row)
     }
 
     /// The place before all pairs of `key`.
     pub fn before(&self, key: &K::Query) -> Place {
-        self.seek(key, |order, _| order.is_lt()).0
+        self.seek(key, |_| false).0
     }
 
     /// The place behind all pairs of `key`.
     pub fn after(&self, key: &K::Query) -> Place {
-        self.seek(key, |order, _| order.is_le()).0
+        self.seek(key, |_| true).0
     }
 
     fn place_of(&self, key: &K::Query, row: Row) -> (Place, bool) {
-        let (place, found) = self.seek(key, |order, held| order.then(held.cmp(&row)).is_lt());
+        let (place, found) = self.seek(key, |held| held < row);
         (place, found == Some(row))
     }
 
@@ -234,12 +122,30 @@ impl<K: Key> Sorted<K> {
     /// The first row of `key`.
     #[inline]
     pub fn get(&self, key: &K::Query) -> Option<Row> {
-        self.seek(key, |order, _| order.is_lt()).1
+        self.seek(key, |_| false).1
+    }
+
+    /// Adds a pair to the bulk build of an empty set, and counts it in `bytes`. Rows must not descend.
+    pub fn stage(&mut self, key: &K::Query, row: Row, bytes: &mut usize) {
+        let sorter = self.staged.get_or_insert_default();
+        *bytes -= sorter.bytes;
+        sorter.push(key, row);
+        *bytes += sorter.bytes;
+    }
+
+    /// Makes the staged pairs visible.
+    pub fn finish(&mut self, bytes: &mut usize) {
+        if let Some(sorter) = self.staged.take() {
+            *bytes -= sorter.bytes;
+            let packed = sorter.finish();
+            *bytes += packed.bytes;
+            (self.chunks, self.len) = (Arc::new(packed.chunks), packed.len);
+        }
     }
 
     /// Says whether the pair is the first of its key. `None` if it was there.
     pub fn insert(&mut self, key: &K::Query, row: Row) -> Option<bool> {
-        // While a partition opens, most pairs come in order.
+        // The pairs of new memories often come last.
         let is_behind = |last: &Chunk<K>| (last.last_key.query(), last.last_row) < (key, row);
         let (place @ Place(number, at), is_there) = match self.chunks.last().is_none_or(is_behind) {
             true => (self.end(), false),
@@ -248,29 +154,32 @@ impl<K: Key> Sorted<K> {
         if is_there {
             return None;
         }
-        let is_around = self.chunks.get_mut(number).is_some_and(|chunk| {
-            let keys = &chunk.pairs_mut().keys;
-            (at.saturating_sub(1)..=at).any(|at| keys.compare(at, key).is_eq())
-        });
-        let is_before = at == 0 && number > 0 && self.chunks[number - 1].last_key.query() == key;
+        let is_around = Arc::make_mut(&mut self.chunks)
+            .get_mut(number)
+            .is_some_and(|chunk| {
+                let keys = &chunk.pairs_mut().keys;
+                (at.saturating_sub(1)..=at).any(|at| keys.compare(at, key).is_eq())
+            });
+        let is_earlier = at == 0 && number > 0 && self.chunks[number - 1].last_key.query() == key;
         self.insert_at(place, key, row);
-        Some(!is_around && !is_before)
+        Some(!is_around && !is_earlier)
     }
 
     fn insert_at(&mut self, Place(mut number, mut at): Place, key: &K::Query, row: Row) {
         self.len += 1;
-        if self.chunks.is_empty() {
+        let chunks = Arc::make_mut(&mut self.chunks);
+        if chunks.is_empty() {
             let (mut keys, rows) = (K::List::default(), vec![row]);
             keys.insert(0, key);
-            self.chunks.push(Chunk::new(Pairs { keys, rows }));
+            chunks.push(Chunk::new(Pairs { keys, rows }));
             return;
         }
-        let is_last = number == self.chunks.len();
+        let is_last = number == chunks.len();
         if is_last {
             number -= 1;
-            at = self.chunks[number].pairs_mut().rows.len();
+            at = chunks[number].pairs_mut().rows.len();
         }
-        let pairs = self.chunks[number].pairs_mut();
+        let pairs = chunks[number].pairs_mut();
         pairs.keys.insert(at, key);
         make_room(&mut pairs.rows, 1);
         pairs.rows.insert(at, row);
@@ -280,10 +189,10 @@ impl<K: Key> Sorted<K> {
                 rows: pairs.rows.split_off(CHUNK_PAIRS_MAX.get() / 2),
             };
             pairs.shrink();
-            self.chunks[number].update_fence();
-            self.chunks.insert(number + 1, Chunk::new(upper));
+            chunks[number].update_fence();
+            chunks.insert(number + 1, Chunk::new(upper));
         } else if is_last {
-            self.chunks[number].update_fence();
+            chunks[number].update_fence();
         }
     }
 
@@ -292,93 +201,99 @@ impl<K: Key> Sorted<K> {
         let (Place(number, at), true) = self.place_of(key, row) else {
             return false;
         };
-        let pairs = self.chunks[number].pairs_mut();
+        let chunks = Arc::make_mut(&mut self.chunks);
+        let pairs = chunks[number].pairs_mut();
         pairs.keys.remove(at);
         pairs.rows.remove(at);
         if pairs.rows.is_empty() {
-            self.chunks.remove(number);
+            chunks.remove(number);
         } else {
             if pairs.rows.len() < pairs.rows.capacity() * 3 / 4 {
                 pairs.shrink();
             }
-            self.chunks[number].update_fence();
+            chunks[number].update_fence();
         }
         self.len = self.len.saturating_sub(1);
         true
     }
 
     /// The rows between two places, in the order of their keys, a chunk at a time.
-    pub fn rows(&self, from: Place, to: Place) -> impl DoubleEndedIterator<Item = &[Row]> {
+    pub fn rows(&self, from: Place, to: Place) -> impl DoubleEndedIterator<Item = Run<'_>> {
         let chunks = self.chunks.iter().enumerate().take(to.0 + 1).skip(from.0);
         chunks.map(move |(number, chunk)| {
             let rows = chunk.rows();
             let start = if number == from.0 { from.1 } else { 0 };
             let end = if number == to.0 { to.1 } else { rows.len() };
-            rows.get(start..end).unwrap_or_default()
+            rows.within(start..end)
         })
     }
 
     /// Roughly the memory of the pairs that are not in a checkpoint.
     pub fn resident_bytes(&self) -> usize {
-        let pairs = self.chunks.iter().map(|chunk| match &chunk.home {
-            Home::Memory(pairs) => pairs.keys.bytes() + size_of_val(&pairs.rows[..]),
-            Home::Checkpoint(..) => 0,
+        let pairs = self.chunks.iter().map(|chunk| match &chunk.form {
+            Form::Plain(pairs) => pairs.keys.bytes() + size_of_val(&pairs.rows[..]),
+            Form::Packed(_, bytes) => bytes.resident(),
         });
         pairs.sum::<usize>() + size_of_val(&self.chunks[..])
     }
 
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
-        let (mut sizes, mut bytes) = (Vec::new(), Vec::new());
-        for chunk in &self.chunks {
-            match &chunk.home {
-                Home::Checkpoint(block, len) => {
-                    sizes.push((*len, chunk.last_row));
-                    writer.reuse(block)?;
-                }
-                Home::Memory(pairs) => {
-                    sizes.push((pairs.rows.len() as u32, chunk.last_row));
-                    bytes.clear();
-                    bytes.extend_from_slice(bytemuck::cast_slice(&pairs.rows));
-                    if pairs.keys.compare(0, chunk.last_key.query()).is_ne() {
-                        K::encode(&pairs.keys, &mut bytes);
-                    }
-                    writer.block(&bytes)?;
-                }
+        self.save_except(writer, |_| false)
+    }
+
+    /// Leaves out the chunks whose bytes another part of the index has saved.
+    pub fn save_except(
+        &self,
+        writer: &mut Writer<'_>,
+        is_shared: impl Fn(RowLayout) -> bool,
+    ) -> io::Result<()> {
+        let (mut layouts, mut fences) = (Vec::new(), Vec::new());
+        for chunk in self.chunks.iter() {
+            let (layout, bytes) = chunk.packed();
+            layouts.push((layout, chunk.last_row));
+            if !is_shared(layout) {
+                bytes.save(writer)?;
             }
         }
-        bytes.clear();
-        let fences = K::List::of(self.chunks.iter().map(|it| &it.last_key));
-        K::encode(&fences, &mut bytes);
-        writer.value(&(sizes, bytes));
+        K::encode(
+            &K::List::of(self.chunks.iter().map(|it| &it.last_key)),
+            &mut fences,
+        );
+        writer.value(&(layouts, fences));
         Ok(())
     }
 
     /// Reads the last pair of each chunk, and leaves the chunks where they are.
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
-        let (sizes, fences): (Vec<(u32, Row)>, Vec<u8>) = reader.value()?;
-        let fences = K::decode(&fences, sizes.len());
+        Self::load_with(reader, |_| None)
+    }
+
+    /// `shared` returns what [`Self::save_except`] left out.
+    pub fn load_with(
+        reader: &mut Reader<'_>,
+        shared: impl Fn(RowLayout) -> Option<Bytes>,
+    ) -> io::Result<Self> {
+        let (layouts, fences): (Vec<(RowLayout, Row)>, Vec<u8>) = reader.value()?;
+        let fences = K::decode(&fences, layouts.len());
         let fences = fences.ok_or_else(|| io::Error::other("the attribute index is malformed"))?;
-        let len = sizes.iter().map(|(len, _)| *len as usize).sum();
-        let chunk = |(at, (len, last_row))| {
-            Ok(Chunk {
+        let (mut chunks, mut len) = (Vec::with_capacity(layouts.len()), 0);
+        for (at, (layout, last_row)) in layouts.into_iter().enumerate() {
+            let bytes = match shared(layout) {
+                Some(bytes) => bytes,
+                None => Bytes::Checkpoint(reader.block()?),
+            };
+            chunks.push(Chunk {
                 last_key: fences.key(at),
                 last_row,
-                home: Home::Checkpoint(reader.block()?, len),
-            })
-        };
-        let chunks = sizes
-            .into_iter()
-            .enumerate()
-            .map(chunk)
-            .collect::<io::Result<_>>()?;
-        Ok(Self { chunks, len })
-    }
-}
-
-impl<K: Key> Pairs<K> {
-    fn shrink(&mut self) {
-        self.keys.shrink_to_fit();
-        self.rows.shrink_to_fit();
+                form: Form::Packed(layout, bytes),
+            });
+            len += layout.len();
+        }
+        Ok(Self {
+            chunks: Arc::new(chunks),
+            len,
+            staged: None,
+        })
     }
 }
 
@@ -390,6 +305,7 @@ mod tests {
 
     use super::*;
     use crate::checkpoint::{Garbage, Health, MemoryFiles, Target};
+    use crate::value::Number;
 
     fn saved<K: Key>(sorted: &Sorted<K>) -> Sorted<K> {
         let (files, health) = (MemoryFiles::default(), Health::default());
@@ -418,10 +334,18 @@ mod tests {
             }
             versions.push((sorted.clone(), model.clone()));
         }
+        let (mut built, mut bytes) = (Sorted::<K>::default(), 0);
+        let mut pairs = Vec::from_iter(model.iter().chain(&model).copied());
+        pairs.sort_by_key(|it| it.1);
+        for (number, row) in pairs {
+            built.stage(key_of(number).query(), row, &mut bytes);
+        }
+        built.finish(&mut bytes);
+        versions.extend([(saved(&built), model.clone()), (built, model)]);
         for (sorted, model) in versions {
             let from = sorted.before(key_of(low).query());
             let found = sorted.rows(from, sorted.after(key_of(high).query()));
-            let expected = model.range((low, 0)..(high + 1, 0)).map(|(_, row)| row);
+            let expected = model.range((low, 0)..(high + 1, 0)).map(|(_, row)| *row);
             assert!(found.flatten().eq(expected));
             assert_eq!(sorted.len(), model.len());
         }
@@ -435,7 +359,9 @@ mod tests {
             width in 0..6_u64,
         ) {
             check(&changes, [low, low + width], |number| number);
-            check::<Arc<str>>(&changes, [low, low + width], |it| "é".repeat(it as usize).into());
+            check::<Arc<str>>(&changes, [low, low + width], |it| "é".repeat(it as usize * 13).into());
+            check::<Arc<str>>(&changes, [low, low + width], |it| format!("{it:05b}").into());
+            check(&changes, [low, low + width], |it| Number::Integer((1 << 55) + i128::from(it)).key());
         }
     }
 }

@@ -37,7 +37,7 @@ impl Attributes {
             keys.rows(from, keys.after(high).max(from))
         });
         let rows = rows.into_iter().flatten().flatten().rev();
-        rows.map(|row| self.hash(*row))
+        rows.map(|row| self.hash(row))
     }
 
     /// The messages whose turn key may be missing from the index, because that has reached a limit.
