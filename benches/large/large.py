@@ -16,10 +16,10 @@ from http.client import HTTPConnection
 from pathlib import Path
 from typing import Any, NamedTuple
 
-import machine
 import numpy as np
 from measure import Search, in_turns, in_worker, timed, wall_and_processor
 from ours import SPACE, WINDOW, Server, write_memories
+from runner import machine
 from runner.report import print_header, print_row
 from runner.timing import Timer, processor_seconds, turns, with_servers
 from workload import Query, Workload

@@ -10,10 +10,10 @@ from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
 
-import machine
 import numpy as np
 from large import metric, time_local_get
 from ours import Server
+from runner import machine
 from runner.report import print_header, print_row
 from runner.timing import Timer, milliseconds, processor_seconds
 from workload import Workload

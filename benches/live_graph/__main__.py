@@ -15,6 +15,7 @@ from runner.report import Report
 from . import (
     clients,
     compare,
+    large,
     on_engram,
     on_falkordb,
     on_ladybug,
@@ -29,7 +30,8 @@ from .measure import Trial
 from .writes import WRITES
 
 GRAPHS = ("snb", "power-law")
-PARTS = (*GRAPHS, "clients", "similarity", "restart")
+DEFAULT_PARTS = (*GRAPHS, "clients", "similarity", "restart")
+PARTS = (*DEFAULT_PARTS, "large")
 STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
 
 
@@ -39,9 +41,11 @@ def parse_arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("binary", type=Path)
     add("falkordb", type=Path, help="the directory into which the runner installed it")
-    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: all)")
+    add("parts", nargs="*", metavar="PART", help=f"{', '.join(PARTS)} (default: all but large)")
     add("--nodes", nargs="+", type=int, default=[60_000, 600_000], help="the sizes of each graph")
     add("--vectors", type=int, default=30_000, help="nodes of the parts similarity and restart")
+    add("--large-nodes", type=int, default=5_000_000, help="of the part large, with 10 edges each")
+    add("--memory-limit", type=int, default=2048, help="MiB of the node in the part large")
     add("--statements", nargs="+", choices=STATEMENTS, metavar="NAME", help="only these")
     add("--rounds", type=int, default=7, help="timed calls of each statement on each engine")
     add("--operations", type=int, default=1000, help="of each client in a round of clients")
@@ -50,8 +54,8 @@ def parse_arguments() -> argparse.Namespace:
     options = parser.parse_intermixed_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"no part is named {min(unknown)}; use {', '.join(PARTS)}")
-    if min(*options.nodes, options.vectors) < 500:
-        parser.error("--nodes and --vectors must be at least 500")
+    if min(*options.nodes, options.large_nodes, options.vectors) < 500:
+        parser.error("--nodes, --large-nodes and --vectors must be at least 500")
     if not 1 <= options.rounds <= 50 or options.limit < 0.001:
         parser.error("--rounds must be 1 to 50, and --limit at least 0.001")
     if not 100 <= options.operations <= 10_000:
@@ -92,7 +96,7 @@ def run_clients(size: int, options: argparse.Namespace, report: Report) -> None:
 
 def main() -> int:
     options, report, outcomes = parse_arguments(), Report(), []
-    parts = options.parts or (GRAPHS if options.statements else PARTS)
+    parts = options.parts or (GRAPHS if options.statements else DEFAULT_PARTS)
     report.line("# A graph that is being written to")
     try:
         for size in options.nodes:
@@ -104,6 +108,8 @@ def main() -> int:
             similarity.run(options.binary.resolve(), options.vectors, options.rounds, report)
         if "restart" in parts:
             restart.run(options.binary.resolve(), options.vectors, report)
+        if "large" in parts:
+            large.run(options.binary.resolve(), options, report)
     finally:
         if outcomes:
             summary.show(outcomes, report)

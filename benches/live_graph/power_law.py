@@ -14,6 +14,8 @@ EDGES_PER_NODE = {"LINKS": 4, "CITES": 1}
 # A node is drawn in proportion to its rank to the power of these.
 SOURCE_EXPONENT, TARGET_EXPONENT = -0.5, -0.9
 WORDS = ("amber", "birch", "cedar", "delta", "ember", "fjord", "grove", "heath", "inlet", "jade")
+ITEM_HEADER = ["id:ID(Item)", "name:STRING", "kind:STRING", "score:LONG", "summary:STRING"]
+EDGE_HEADER = [":START_ID(Item)", ":END_ID(Item)", "strength:LONG", "reason:STRING"]
 
 INDEXES = [("Item", "id"), ("Item", "name"), ("Item", "score")]
 # FalkorDB is much slower with a cycle in one pattern, and with a pattern after NOT.
@@ -54,8 +56,7 @@ def items(count: int, chance: random.Random, directory: Path) -> Table:
         summary = " ".join(chance.choices(WORDS, k=6))
         return [str(id), f"item-{id}", f"kind-{kind}", str(score), summary]
 
-    header = ["id:ID(Item)", "name:STRING", "kind:STRING", "score:LONG", "summary:STRING"]
-    return Table(directory / "Item.csv", "Item", header, [row(id) for id in range(count)])
+    return Table(directory / "Item.csv", "Item", ITEM_HEADER, [row(id) for id in range(count)])
 
 
 def edges(type: str, ranked: list[int], chance: random.Random, directory: Path) -> Table:
@@ -72,8 +73,7 @@ def edges(type: str, ranked: list[int], chance: random.Random, directory: Path) 
         for source, target in pairs
         if source != target
     ]
-    header = [":START_ID(Item)", ":END_ID(Item)", "strength:LONG", "reason:STRING"]
-    return Table(directory / f"Item_{type.lower()}_Item.csv", type, header, rows)
+    return Table(directory / f"Item_{type.lower()}_Item.csv", type, EDGE_HEADER, rows)
 
 
 def build(size: int, seed: int, directory: Path) -> Graph:

@@ -116,7 +116,7 @@ BENCHMARKS = {
             Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
             FALKORDB,
         ),
-        parts=("snb", "power-law", "similarity", "restart", "clients"),
+        parts=("snb", "power-law", "similarity", "restart", "clients", "large"),
     ),
     "bolt": Benchmark(
         "a short read over Bolt beside the same over gRPC",
