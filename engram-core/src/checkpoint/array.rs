@@ -6,15 +6,18 @@
 
 use std::ops::Deref;
 use std::ptr::NonNull;
+use std::sync::Arc;
 
 use bytemuck::Pod;
 
 use super::Block;
 
+/// A clone shares the items.
+#[derive(Clone)]
 pub(crate) struct Array<T: Pod> {
     items: NonNull<[T]>,
     /// One of the two holds the items.
-    owner: (Vec<T>, Option<Block>),
+    owner: (Option<Arc<Vec<T>>>, Option<Block>),
 }
 
 // SAFETY: the items are plain data that nobody changes, and both owners may be shared and sent.
@@ -32,7 +35,7 @@ impl<T: Pod> Array<T> {
     pub fn of_block(block: &Block) -> Option<Self> {
         Some(Self {
             items: NonNull::from(block.checked()?),
-            owner: (Vec::new(), Some(block.clone())),
+            owner: (None, Some(block.clone())),
         })
     }
 }
@@ -42,7 +45,7 @@ impl<T: Pod> From<Vec<T>> for Array<T> {
         items.shrink_to_fit();
         Self {
             items: NonNull::from(items.as_slice()),
-            owner: (items, None),
+            owner: (Some(Arc::new(items)), None),
         }
     }
 }

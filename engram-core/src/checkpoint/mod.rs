@@ -14,6 +14,7 @@ mod mapping;
 mod pages;
 mod part;
 mod segment;
+mod spill;
 #[cfg(test)]
 mod tests;
 mod writer;
@@ -25,6 +26,7 @@ pub use mapping::Mapping;
 pub(crate) use pages::Pages;
 pub(crate) use part::{Part, Reader, ensure};
 pub(crate) use segment::{Block, Health, Segment, without_loading};
+pub(crate) use spill::{NoSpill, Spill, Spiller, Spool, write_array, write_items};
 pub(crate) use writer::{Garbage, Target, Writer};
 
 /// `usual`, or `small` in tests and in the simulation, whose indexes must span many pieces, pages and segments.

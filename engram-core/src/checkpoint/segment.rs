@@ -13,7 +13,7 @@ use crate::planted::Limit;
 use crate::storage::StorageError;
 
 /// Bytes under one checksum.
-const PIECE_BYTES: Limit = scaled(16 << 10, 256);
+pub(super) const PIECE_BYTES: Limit = scaled(16 << 10, 256);
 /// Pieces in a word of the bitmap.
 const WORD_PIECES: usize = u64::BITS as usize;
 
@@ -191,6 +191,13 @@ impl Block {
     /// In bytes.
     pub fn len(&self) -> usize {
         self.len
+    }
+
+    /// Has the system read ahead in a block that is a file of its own. A scan would otherwise wait for each evicted page.
+    pub fn expect_scans(&self) {
+        if self.len == self.segment.len() {
+            self.segment.set_kept(true);
+        }
     }
 
     /// Some of the block's bytes, as items. `None` if they are damaged or not in the block.

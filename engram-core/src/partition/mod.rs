@@ -67,7 +67,9 @@ pub use history::{
 };
 pub(crate) use history::{loaded_changes, loaded_undo};
 #[doc(hidden)]
-pub use indexes::columns::{CellOrder, ColumnView, EdgeSample, JoinedColumns, Name};
+pub use indexes::columns::{
+    CellOrder, ColumnView, EdgeSample, JoinedColumns, Name, PendingColumns,
+};
 #[doc(hidden)]
 pub use indexes::declared;
 pub use indexes::graph::{BuiltGraph, GraphError, GraphJob, InEdge};

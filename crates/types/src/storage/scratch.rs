@@ -18,6 +18,14 @@ pub trait Scratch: Send + Sync + RefUnwindSafe {
     /// # Errors
     /// When the disk fails.
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()>;
+
+    /// Opens its file, so that it can be mapped. `None` if it has none.
+    ///
+    /// # Errors
+    /// When the file cannot be opened.
+    fn open_native(&self) -> io::Result<Option<std::fs::File>> {
+        Ok(None)
+    }
 }
 
 impl<F: Read + Write + Seek + Send> Scratch for Mutex<F> {

@@ -128,6 +128,11 @@ fn take_version(bytes: &mut &[u8], newest: u8) -> Result<u8, BadRecord> {
     }
 }
 
+/// Whether an encoded [`MemoryRecord`] has `text`.
+pub fn has_text(record: &[u8]) -> bool {
+    record.first() == Some(&MemoryRecord::WITH_TEXT)
+}
+
 impl<'a> BorrowedMemory<'a> {
     pub fn decode(mut bytes: &'a [u8]) -> Result<Self, StorageError> {
         Self::take(&mut bytes).map_err(|error| error.at("a memory record"))

@@ -1,5 +1,7 @@
 //! The columns answer as the records of their snapshot do, and are kept up without reading all records again.
 
+mod upkeep;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -578,7 +580,10 @@ impl World {
             }
             8..11 => {
                 partition
-                    .maintain_columns(Duration::from_secs(10 * step), 2_000)
+                    .maintain_columns(
+                        Duration::from_secs(10 * step),
+                        [2_000, 20_000][step as usize % 2],
+                    )
                     .unwrap();
             }
             11..14 => family.run_jobs(),

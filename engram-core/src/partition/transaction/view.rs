@@ -6,7 +6,7 @@ use super::hidden::Hidden;
 use crate::checkpoint::Health;
 use crate::partition::changes::ChangeTracker;
 use crate::partition::indexes::attributes::{Attributes, Row};
-use crate::partition::indexes::columns::{ColumnView, Name, PinnedColumns, Source};
+use crate::partition::indexes::columns::{ColumnView, Name, PendingColumns, PinnedColumns, Source};
 use crate::partition::indexes::declared::PinnedDeclared;
 use crate::partition::overlay::{Overlay, OverlayView};
 use crate::partition::{Partition, PartitionView, Published};
@@ -132,6 +132,12 @@ impl GraphView {
         };
         let columns = self.pinned.view(source, self.scope.as_deref())?;
         Ok(columns.map(|it| self.columns.get_or_init(|| it)))
+    }
+
+    /// The columns that this view lacks, if a later view will have them.
+    #[must_use]
+    pub fn pending_columns(&self) -> Option<PendingColumns> {
+        self.pinned.pending(&self.view, self.overlay_changes)
     }
 
     /// The columns and the labels of a lookup that asks for nothing else.

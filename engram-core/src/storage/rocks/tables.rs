@@ -102,7 +102,7 @@ impl TableFiles {
 struct ScratchFile {
     /// First, so that it is closed before it is removed.
     file: Mutex<File>,
-    _name: Unfinished,
+    name: Unfinished,
 }
 
 impl Scratch for ScratchFile {
@@ -112,6 +112,10 @@ impl Scratch for ScratchFile {
 
     fn read_at(&self, offset: u64, bytes: &mut [u8]) -> io::Result<()> {
         self.file.read_at(offset, bytes)
+    }
+
+    fn open_native(&self) -> io::Result<Option<File>> {
+        File::open(&self.name.0).map(Some)
     }
 }
 
@@ -244,7 +248,7 @@ impl Tables for RocksStorage {
         self.shared.check_in_place()?;
         let name = self.shared.tables.unfinished();
         let file = Mutex::new(File::create_new(&name.0).map_err(failed(&name.0))?);
-        Ok(Arc::new(ScratchFile { file, _name: name }))
+        Ok(Arc::new(ScratchFile { file, name }))
     }
 
     fn create_for(

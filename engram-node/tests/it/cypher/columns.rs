@@ -555,3 +555,14 @@ fn a_short_command_saves_the_columns_that_it_has_asked_for() {
     shell.json(0, "engram query s 'RETURN 1'");
     assert!(is_saved());
 }
+
+#[test]
+fn a_long_first_read_starts_again_on_the_columns() {
+    let shell = crate::shell::Shell::offline();
+    let lines = (0..9_000).map(|n| format!("{{\"id\": \"n{n}\", \"content\": \"c\"}}\n"));
+    shell.write("nodes.jsonl", String::from_iter(lines));
+    shell.json(0, "engram space create s --partitions 1");
+    shell.json(0, "engram import s nodes.jsonl");
+    let line = "engram query s 'MATCH (n) UNWIND range(1, 20) AS i RETURN count(n._content)'";
+    assert_eq!(shell.json(0, line)["rows"], json!([[180_000]]));
+}

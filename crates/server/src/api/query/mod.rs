@@ -31,6 +31,7 @@ mod statements;
 mod store;
 mod transactions;
 mod turns;
+mod waiting;
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -197,8 +198,7 @@ impl QueryRoom {
             let space = self.space_for(&link.space, &link.freshness, deadline);
             let mut space = space.await?;
             if !statement.prepared.writes() {
-                let running = Running::open(link, space, false).await?;
-                return running.execute_alone(statement).await.map(|it| it.0);
+                return waiting::read_alone(link, space, statement).await;
             }
             if statement.prepared.changes_index() {
                 narrow_to_schema(&mut space);

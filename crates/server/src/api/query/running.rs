@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Pauses;
+use engram_core::partition::PendingColumns;
 use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Transaction};
 use engram_proto::v1;
 
@@ -55,6 +56,19 @@ impl Running {
 
     pub fn token(&self) -> v1::SessionToken {
         self.store.snapshot().positions.token()
+    }
+
+    /// The columns that this node is building for parts of the snapshot.
+    pub fn pending_columns(&self) -> Vec<PendingColumns> {
+        let snapshot = self.store.snapshot();
+        (snapshot.parts.iter())
+            .filter_map(|it| it.view()?.pending_columns())
+            .collect()
+    }
+
+    pub fn with_link(mut self: Box<Self>, link: Link) -> Box<Self> {
+        self.store.link = link;
+        self
     }
 
     /// Runs the only statement, and returns its result with what is left to commit.

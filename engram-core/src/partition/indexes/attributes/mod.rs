@@ -38,7 +38,7 @@ pub(in crate::partition) use self::steps::Steps;
 use self::table::{Entry, Table};
 use crate::index::VectorId;
 use crate::keys;
-use crate::partition::records::borrowed::{BorrowedMemory, Fields};
+use crate::partition::records::borrowed::{BorrowedMemory, Fields, has_text};
 use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::{Scope, split_id};
@@ -131,14 +131,17 @@ impl Attributes {
         Self::default().filled(reader, partition, |_, _| Ok(()))
     }
 
-    /// As [`Self::read`], and shows each record to `visit`, so that one pass fills other indexes too.
+    /// As [`Self::read`], and shows each record with text to `visit`, so that one pass fills the keyword index too.
     pub fn read_with(
         reader: &dyn Reader,
         partition: PartitionId,
         mut visit: impl FnMut(MemoryHash, &MemoryRecord),
     ) -> Result<Self, StorageError> {
         Self::default().filled(reader, partition, |hash, bytes| {
-            MemoryRecord::decode(bytes).map(|record| visit(hash, &record))
+            if has_text(bytes) {
+                visit(hash, &MemoryRecord::decode(bytes)?);
+            }
+            Ok(())
         })
     }
 

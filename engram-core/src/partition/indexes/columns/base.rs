@@ -6,20 +6,24 @@
 
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::RwLock;
 
+use super::derived::{self, Derived};
 use super::names::{Name, Names};
 use super::table::Table;
 use crate::by_hash::{buckets_of, find_in_buckets};
-use crate::checkpoint::{Array, Block, Reader, Writer};
+use crate::checkpoint::{Array, Block, NoSpill, Reader, Spill, Writer, scaled, write_array};
 use crate::kernel::window::{WINDOW, count_below};
+use crate::planted::Limit;
 use crate::types::{MemoryHash, Sequence};
 
 /// No vertex and no edge has this number.
 pub const NOWHERE: u32 = u32::MAX;
-const ARRAYS: usize = 23;
+const ARRAYS: usize = 24;
+/// So many items of lists are sorted in memory at a time, or one longer list.
+const SORTED_ITEMS: Limit<u32> = scaled(16 << 20, 100);
 
 pub struct Base {
     /// The arrays hold nothing that was removed up to this command.
@@ -46,6 +50,8 @@ pub struct Base {
     /// The edges out of, and into, each vertex.
     pub adjacency: [Lists; 2],
     pub edge_table: Table,
+    /// Empty unless the base is [compact](derived).
+    pub packed_sources: Array<u8>,
 }
 
 #[derive(Clone, Copy, Default, bytemuck::Pod, bytemuck::Zeroable)]
@@ -70,10 +76,10 @@ pub struct Hashes {
 }
 
 impl Hashes {
-    pub fn new(sorted: Vec<[u8; 16]>) -> Self {
+    pub fn new(sorted: Array<[u8; 16]>) -> Self {
         Self {
             buckets: buckets_of(&sorted).into(),
-            sorted: sorted.into(),
+            sorted,
         }
     }
 
@@ -89,6 +95,7 @@ impl Hashes {
 }
 
 /// A list of numbers for each of many owners.
+#[derive(Clone)]
 pub struct Lists {
     starts: Array<u32>,
     items: Array<u32>,
@@ -96,22 +103,40 @@ pub struct Lists {
 
 impl Lists {
     /// Sorts pairs of an owner and an item by counting. Each list keeps the order of the pairs.
-    pub fn new(owners: usize, pairs: impl Iterator<Item = (u32, u32)> + Clone) -> Self {
-        let mut starts = vec![0_u32; owners + 2];
+    pub fn new(
+        owners: usize,
+        pairs: &(impl Iterator<Item = (u32, u32)> + Clone),
+        scratch: &dyn Spill,
+    ) -> io::Result<Self> {
+        let mut next = vec![0_u32; owners + 1];
         pairs
             .clone()
-            .for_each(|(owner, _)| starts[owner as usize + 2] += 1);
-        (1..starts.len()).for_each(|at| starts[at] += starts[at - 1]);
-        let mut items = vec![0; starts[owners + 1] as usize];
-        pairs.for_each(|(owner, item)| {
-            let next = &mut starts[owner as usize + 1];
-            items[*next as usize] = item;
-            *next += 1;
-        });
-        Self {
-            starts: starts.into(),
-            items: items.into(),
-        }
+            .for_each(|(owner, _)| next[owner as usize + 1] += 1);
+        (1..next.len()).for_each(|at| next[at] += next[at - 1]);
+        let starts = write_array(scratch, next.len(), &mut |sink| {
+            sink.write_all(bytemuck::cast_slice(&next))
+        })?;
+        let items = write_array(scratch, next[owners] as usize, &mut |sink| {
+            let mut first = 0;
+            while first < owners {
+                let offset = next[first];
+                let fitting =
+                    next[first + 1..].partition_point(|end| end - offset <= SORTED_ITEMS.get());
+                let end = first + fitting.max(1);
+                let mut items = vec![0_u32; (next[end] - offset) as usize];
+                let places = &mut next[first..end];
+                pairs.clone().for_each(|(owner, item)| {
+                    if let Some(place) = places.get_mut((owner as usize).wrapping_sub(first)) {
+                        items[(*place - offset) as usize] = item;
+                        *place += 1;
+                    }
+                });
+                sink.write_all(bytemuck::cast_slice(&items))?;
+                first = end;
+            }
+            Ok(())
+        })?;
+        Ok(Self { starts, items })
     }
 
     #[inline(always)]
@@ -163,6 +188,18 @@ impl Base {
         extent.first..extent.first + extent.counts.all
     }
 
+    fn is_compact(&self) -> bool {
+        !self.packed_sources.is_empty()
+    }
+
+    fn unless_derived<'a>(&self, array: &'a Array<u32>) -> (&'a [u8], Option<&'a Block>) {
+        if self.is_compact() {
+            (&[], None)
+        } else {
+            array.raw()
+        }
+    }
+
     /// In the order in which [`StoredBase::open`] reads them.
     fn arrays(&self) -> [(&[u8], Option<&Block>); ARRAYS] {
         [
@@ -173,25 +210,32 @@ impl Base {
             self.other_ends.buckets.raw(),
             self.label_set_of.raw(),
             self.label_sets.raw(),
-            self.members.starts.raw(),
-            self.members.items.raw(),
+            self.unless_derived(&self.members.starts),
+            self.unless_derived(&self.members.items),
             self.node_table.extents.raw(),
             self.node_table.chunks.raw(),
             self.node_table.bytes.raw(),
             self.types.raw(),
             self.type_of_chunk.raw(),
-            self.ends[0].raw(),
+            self.unless_derived(&self.ends[0]),
             self.ends[1].raw(),
-            self.adjacency[0].starts.raw(),
-            self.adjacency[0].items.raw(),
-            self.adjacency[1].starts.raw(),
-            self.adjacency[1].items.raw(),
+            self.unless_derived(&self.adjacency[0].starts),
+            self.unless_derived(&self.adjacency[0].items),
+            self.unless_derived(&self.adjacency[1].starts),
+            self.unless_derived(&self.adjacency[1].items),
             self.edge_table.extents.raw(),
             self.edge_table.chunks.raw(),
             self.edge_table.bytes.raw(),
+            self.packed_sources.raw(),
         ]
     }
 
+    /// Its size in a checkpoint.
+    pub fn bytes(&self) -> usize {
+        self.arrays().iter().map(|it| it.0.len()).sum()
+    }
+
+    /// The memory that a checkpoint would free.
     pub fn resident_bytes(&self) -> usize {
         let unsaved = self.arrays().into_iter().filter(|it| it.1.is_none());
         unsaved.map(|it| it.0.len()).sum()
@@ -209,13 +253,17 @@ impl Base {
 pub struct StoredBase {
     pub built_at: Sequence,
     blocks: Vec<Block>,
+    /// Branches and past states that open a compact base share them.
+    derived: OnceLock<Option<Derived>>,
 }
 
 struct Blocks<'a>(std::slice::Iter<'a, Block>);
 
 impl Blocks<'_> {
     fn array<T: bytemuck::Pod>(&mut self) -> Option<Array<T>> {
-        Array::of_block(self.0.next()?)
+        let block = self.0.next()?;
+        block.expect_scans();
+        Array::of_block(block)
     }
 
     fn hashes(&mut self) -> Option<Hashes> {
@@ -242,7 +290,11 @@ impl StoredBase {
         let blocks = (0..ARRAYS)
             .map(|_| reader.block())
             .collect::<io::Result<_>>()?;
-        Ok(Self { built_at, blocks })
+        Ok(Self {
+            built_at,
+            blocks,
+            derived: OnceLock::new(),
+        })
     }
 
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
@@ -253,11 +305,19 @@ impl StoredBase {
         self.blocks.iter().map(Block::len).sum()
     }
 
+    /// As [`Self::open`], if `saved` is the base that was written. Derives nothing again.
+    pub fn reopen(&self, saved: &Base) -> Option<Base> {
+        if saved.is_compact() {
+            self.derived.get_or_init(|| Some(Derived::of(saved)));
+        }
+        self.open()
+    }
+
     /// Verifies all arrays. `None` if one is damaged.
     pub fn open(&self) -> Option<Base> {
         let mut blocks = Blocks(self.blocks.iter());
         let encoded_names = blocks.array()?;
-        Some(Base {
+        let mut base = Base {
             built_at: self.built_at,
             position: 0,
             names: Arc::new(RwLock::new(Names::decode(&encoded_names)?)),
@@ -273,7 +333,24 @@ impl StoredBase {
             ends: [blocks.array()?, blocks.array()?],
             adjacency: [blocks.lists()?, blocks.lists()?],
             edge_table: blocks.table()?,
-        })
+            packed_sources: blocks.array()?,
+        };
+        if base.is_compact() {
+            let derive = || {
+                let sources = derived::unpack(&base.packed_sources)?;
+                let labels = (base.types.len(), &*base.label_set_of, &*base.label_sets);
+                Derived::new(
+                    labels,
+                    (base.vertices() as usize, sources, &base.ends[1]),
+                    &NoSpill,
+                )
+                .ok()
+            };
+            let derived = self.derived.get_or_init(derive).clone()?;
+            (base.members, base.ends[0], base.adjacency) =
+                (derived.members, derived.sources, derived.adjacency);
+        }
+        Some(base)
     }
 }
 

@@ -1,20 +1,23 @@
-//! Builds a base in one pass over the memories and one over the edges.
+//! Builds a base in one pass over the memories and one over the edges. What grows with the number of edges or values
+//! goes through spools into arrays, and both move to temporary files when they are large.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
 use rustc_hash::FxHashMap;
 
-use super::base::{Base, EdgeCounts, Hashes, Lists, NOWHERE, TypeExtent, label_set};
+use super::base::{Base, EdgeCounts, Hashes, NOWHERE, TypeExtent};
+use super::derived::{self, Derived};
 use super::names::{Name, Names};
 use super::row::{LiveEdge, Row};
 use super::table::{CHUNK_ROWS, Table, TableBuilder};
 use crate::by_hash::ByHash;
-use crate::edges::Properties;
+use crate::checkpoint::{Array, NoSpill, Spill, Spiller, Spool, write_array, write_items};
 use crate::keys::{self, history};
 use crate::partition::PartitionView;
-use crate::partition::records::MemoryRecord;
+use crate::partition::records::borrowed::BorrowedMemory;
 use crate::partition::records::read::{self, LoggedEdge};
 use crate::storage::{Family, Records, StorageError};
 use crate::transaction::SCHEMA_LABEL;
@@ -23,144 +26,243 @@ use crate::types::{MemoryHash, Values};
 /// Vertices, edges and labels on nodes that a base can number. The upper half of the numbers is left to changes.
 const COLUMN_ROWS_MAX: usize = 1 << 31;
 
-fn check_count(count: usize) -> Result<(), StorageError> {
+#[derive(Debug, thiserror::Error)]
+enum BuildError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("a temporary file in the data directory cannot be written: {0}")]
+    Spill(#[from] io::Error),
+    #[error("they hold at most {COLUMN_ROWS_MAX} nodes, labels or edges; split the partition")]
+    TooLarge,
+}
+
+fn check_count(count: usize) -> Result<(), BuildError> {
     match count < COLUMN_ROWS_MAX {
         true => Ok(()),
-        false => Err(StorageError::Read {
-            family: "the columns",
-            reason: format!(
-                "they hold at most {COLUMN_ROWS_MAX} nodes, labels or edges; split the partition"
-            ),
-        }),
+        false => Err(BuildError::TooLarge),
     }
 }
 
 /// Reads what the log has, with expired memories and without the overlay.
-/// A base is built in memory, so it takes at most `long_bytes` of long texts, lists and vectors.
+/// The base takes at most `long_bytes` of long texts, lists and vectors.
 pub fn build(
     view: &PartitionView,
     position: usize,
-    mut long_bytes: usize,
+    long_bytes: usize,
+    scratch: &dyn Spill,
 ) -> Result<Base, StorageError> {
-    let mut names = Names::default();
-    let nodes = read_nodes(view, &mut names, &mut long_bytes)?;
-    let mut edges = read_edges(view, &nodes.hashes, &mut names, long_bytes)?;
-    let padded = |ends: &[Vec<u32>; 2]| ends[0].len().next_multiple_of(CHUNK_ROWS as usize);
-    let edge_count = edges.by_type.values().map(padded).sum();
-    check_count(edge_count)?;
-    let node_count = nodes.hashes.len();
-    let other_ends = edges.sort_other_ends(node_count);
-    let mut types = vec![TypeExtent::default(); names.len()];
-    let (mut type_of_chunk, mut ends) =
-        (Vec::new(), [0; 2].map(|_| Vec::with_capacity(edge_count)));
-    for (kind, own) in edges.by_type {
-        let (first, end) = (ends[0].len(), ends[0].len() + padded(&own));
-        let dangling = own[0]
-            .iter()
-            .zip(&own[1])
-            .filter(|it| *it.0.max(it.1) >= node_count);
-        let counts = EdgeCounts {
-            all: own[0].len() as u32,
-            dangling: dangling.count() as u32,
-        };
-        types[kind.index()] = TypeExtent {
-            first: first as u32,
-            counts,
-        };
-        types[Name::NODE.index()].counts.all += counts.all;
-        types[Name::NODE.index()].counts.dangling += counts.dangling;
-        type_of_chunk.resize(end / CHUNK_ROWS as usize, kind.0);
-        for (all, own) in ends.iter_mut().zip(own) {
-            all.extend(own);
-            all.resize(end, NOWHERE);
-        }
-    }
-    let edge_table = edges.table.finish(&|kind| types[kind.index()].first);
-    let vertices = (node_count + other_ends.len()) as usize;
-    let adjacency = (ends.each_ref()).map(|ends| {
-        Lists::new(
-            vertices,
-            ends.iter().copied().zip(0..).filter(|it| it.0 != NOWHERE),
-        )
-    });
-    let labelled = (nodes.label_set_of.iter().zip(0..)).flat_map(|(set, node)| {
-        label_set(&nodes.label_sets, *set)
-            .iter()
-            .map(move |label| (*label, node))
-    });
-    Ok(Base {
-        built_at: view.sequence(),
-        position,
-        members: Lists::new(names.len(), labelled),
-        encoded_names: names.encode().into(),
-        names: Arc::new(RwLock::new(names)),
-        nodes: nodes.hashes,
-        other_ends,
-        label_set_of: nodes.label_set_of.into(),
-        label_sets: nodes.label_sets.into(),
-        node_table: nodes.table,
-        types: types.into(),
-        type_of_chunk: type_of_chunk.into(),
-        ends: ends.map(Into::into),
-        adjacency,
-        edge_table,
+    let builder = Builder {
+        view,
+        scratch,
+        names: Names::default(),
+        long_bytes,
+    };
+    builder.build(position).map_err(|error| match error {
+        BuildError::Storage(error) => error,
+        other => StorageError::Read {
+            family: "the columns",
+            reason: other.to_string(),
+        },
     })
+}
+
+struct Builder<'a> {
+    view: &'a PartitionView,
+    scratch: &'a dyn Spill,
+    names: Names,
+    /// The room that is left for long values.
+    long_bytes: usize,
 }
 
 struct Nodes {
     hashes: Hashes,
-    label_set_of: Vec<u32>,
+    label_set_of: Array<u32>,
     label_sets: Vec<u32>,
+    /// On all nodes together.
+    labels: usize,
     table: Table,
-}
-
-fn read_nodes(
-    view: &PartitionView,
-    names: &mut Names,
-    long_bytes: &mut usize,
-) -> Result<Nodes, StorageError> {
-    let (mut hashes, mut label_set_of, mut label_sets) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut table, mut row, mut labels) = (TableBuilder::default(), Row::default(), 0);
-    table.long_bytes = *long_bytes;
-    let mut known = FxHashMap::<Vec<u32>, u32>::default();
-    let ranges = [keys::partition_records(view.partition)];
-    read::visit(&*view.reader, Family::Memories, &ranges, |_, key, value| {
-        let memory = MemoryRecord::decode(value)?.memory;
-        if memory.labels.contains(SCHEMA_LABEL) {
-            return Ok(());
-        }
-        row.set_memory(&memory, names);
-        table.push((Name::NODE, hashes.len() as u32), &row);
-        hashes.push(
-            keys::parse_hash(key)
-                .ok_or_else(|| read::bad_key("a memory"))?
-                .0,
-        );
-        if !known.contains_key(&row.labels) {
-            known.insert(row.labels.clone(), label_sets.len() as u32);
-            label_sets.push(row.labels.len() as u32);
-            label_sets.extend(&row.labels);
-        }
-        label_set_of.push(known[&row.labels]);
-        labels += row.labels.len();
-        check_count(labels)
-    })?;
-    *long_bytes = table.long_bytes;
-    Ok(Nodes {
-        hashes: Hashes::new(hashes),
-        label_set_of,
-        label_sets,
-        table: table.finish(&|_| 0),
-    })
 }
 
 #[derive(Default)]
 struct Edges {
-    /// Sources and targets.
-    by_type: BTreeMap<Name, [Vec<u32>; 2]>,
+    by_type: BTreeMap<Name, EdgesOfType>,
     /// The ends that are no nodes, numbered as they were met.
     other_ends: ByHash<u32>,
     table: TableBuilder,
+}
+
+#[derive(Default)]
+struct EdgesOfType {
+    /// Sources and targets.
+    ends: [Spool; 2],
+    counts: EdgeCounts,
+}
+
+impl Builder<'_> {
+    fn build(mut self, position: usize) -> Result<Base, BuildError> {
+        let (scratch, long_bytes) = (self.scratch, self.long_bytes);
+        let nodes = self.read_nodes()?;
+        let Edges {
+            by_type,
+            other_ends,
+            table,
+        } = self.read_edges(&nodes.hashes)?;
+        let (types, type_of_chunk) = place_types(&by_type, self.names.len())?;
+        let edge_table = table.finish(&|kind| types[kind.index()].first, scratch)?;
+
+        let node_count = nodes.hashes.len();
+        let (other_ends, ranks) = sort_other_ends(other_ends, scratch)?;
+        let vertices = (node_count + other_ends.len()) as usize;
+        let edges = type_of_chunk.len() * CHUNK_ROWS as usize;
+        let is_compact = derived::fits(vertices, edges, nodes.labels, long_bytes);
+        let derived_scratch: &dyn Spill = if is_compact { &NoSpill } else { scratch };
+        let renumbered = |end: u32| {
+            end.checked_sub(node_count)
+                .map_or(end, |it| node_count + ranks[it as usize])
+        };
+        let ends = |side: usize, scratch: &dyn Spill| {
+            write_array(scratch, edges, &mut |sink| {
+                write_items(
+                    sink,
+                    by_type.values().flat_map(|own| {
+                        let padding = own.counts.all.next_multiple_of(CHUNK_ROWS) - own.counts.all;
+                        (own.ends[side].items().map(renumbered))
+                            .chain(std::iter::repeat_n(NOWHERE, padding as usize))
+                    }),
+                )
+            })
+        };
+        let (sources, targets): (Array<u32>, _) = (ends(0, derived_scratch)?, ends(1, scratch)?);
+        drop((by_type, ranks));
+
+        let packed_sources = if is_compact {
+            derived::pack(&sources)
+        } else {
+            Vec::new()
+        };
+        let Derived {
+            members,
+            sources,
+            adjacency,
+        } = Derived::new(
+            (self.names.len(), &nodes.label_set_of, &nodes.label_sets),
+            (vertices, sources, &targets),
+            derived_scratch,
+        )?;
+        Ok(Base {
+            built_at: self.view.sequence(),
+            position,
+            members,
+            encoded_names: self.names.encode().into(),
+            names: Arc::new(RwLock::new(self.names)),
+            nodes: nodes.hashes,
+            other_ends,
+            label_set_of: nodes.label_set_of,
+            label_sets: nodes.label_sets.into(),
+            node_table: nodes.table,
+            types: types.into(),
+            type_of_chunk: type_of_chunk.into(),
+            ends: [sources, targets],
+            adjacency,
+            edge_table,
+            packed_sources: packed_sources.into(),
+        })
+    }
+
+    fn read_nodes(&mut self) -> Result<Nodes, BuildError> {
+        let (mut hashes, mut label_set_of, mut label_sets) =
+            (Spool::default(), Spool::default(), Vec::new());
+        let (mut table, mut row, mut spiller) = (
+            TableBuilder::default(),
+            Row::default(),
+            Spiller::new(self.scratch),
+        );
+        table.long_bytes = self.long_bytes;
+        let (mut known, mut count, mut labels) = (FxHashMap::<Vec<u32>, u32>::default(), 0, 0);
+        let ranges = [keys::partition_records(self.view.partition)];
+        read::visit(
+            &*self.view.reader,
+            Family::Memories,
+            &ranges,
+            |_, key, value| {
+                let memory = BorrowedMemory::decode(value)?;
+                if memory.fields.labels.contains(&SCHEMA_LABEL) {
+                    return Ok(());
+                }
+                row.set_borrowed(&memory, &mut self.names);
+                table.push((Name::NODE, count), &row);
+                hashes.push(
+                    keys::parse_hash(key)
+                        .ok_or_else(|| read::bad_key("a memory"))?
+                        .0,
+                );
+                if !known.contains_key(&row.labels) {
+                    known.insert(row.labels.clone(), label_sets.len() as u32);
+                    label_sets.push(row.labels.len() as u32);
+                    label_sets.extend(&row.labels);
+                }
+                label_set_of.push(known[&row.labels]);
+                if spiller.is_due(row.bytes()) {
+                    spiller.spill(table.spools().chain([&mut hashes, &mut label_set_of]))?;
+                }
+                count += 1;
+                labels += row.labels.len();
+                check_count(labels)
+            },
+        )?;
+        self.long_bytes = table.long_bytes;
+        Ok(Nodes {
+            table: table.finish(&|_| 0, self.scratch)?,
+            label_set_of: label_set_of.into_array(self.scratch)?,
+            hashes: Hashes::new(hashes.into_array(self.scratch)?),
+            label_sets,
+            labels,
+        })
+    }
+
+    fn read_edges(&mut self, nodes: &Hashes) -> Result<Edges, BuildError> {
+        let (view, no_properties) = (self.view, Values::new());
+        let (mut edges, mut row, mut spiller) =
+            (Edges::default(), Row::default(), Spiller::new(self.scratch));
+        edges.table.long_bytes = self.long_bytes;
+        let (mut properties, mut last_from, mut source) = (PropertyCursor::new(view)?, None, 0);
+        read::visit_edges(
+            &*view.reader,
+            &[keys::all_edges(view.partition)],
+            |_, edge| {
+                if !edge.value.is_live() {
+                    return Ok(());
+                }
+                if last_from.replace(edge.from) != Some(edge.from) {
+                    source = edges.vertex(nodes, edge.from);
+                }
+                let target = edges.vertex(nodes, edge.to);
+                let live = LiveEdge {
+                    relation: edge.relation,
+                    target: edge.to_id,
+                    value: &edge.value,
+                    properties: &no_properties,
+                };
+                let kind = row.set_edge(&live, target < nodes.len(), &view.state, &mut self.names);
+                if let Some(encoded) = properties.advance_to(&edge)? {
+                    row.add_edge_properties(&encoded, &mut self.names)?;
+                }
+                let EdgesOfType { ends, counts } = edges.by_type.entry(kind).or_default();
+                edges.table.push((kind, counts.all), &row);
+                ends[0].push(source);
+                ends[1].push(target);
+                counts.all += 1;
+                counts.dangling += u32::from(source.max(target) >= nodes.len());
+                let highest = counts.all.max(source).max(target);
+                if spiller.is_due(row.bytes()) {
+                    let ends = edges.by_type.values_mut().flat_map(|it| &mut it.ends);
+                    spiller.spill(edges.table.spools().chain(ends))?;
+                }
+                check_count(highest as usize)
+            },
+        )?;
+        Ok(edges)
+    }
 }
 
 impl Edges {
@@ -169,58 +271,36 @@ impl Edges {
         (nodes.find(hash))
             .unwrap_or_else(|| nodes.len() + *self.other_ends.entry(hash).or_insert(next))
     }
-
-    /// Renumbers the other ends in the order of their hashes, from `first` on.
-    fn sort_other_ends(&mut self, first: u32) -> Hashes {
-        let mut sorted = Vec::from_iter(std::mem::take(&mut self.other_ends));
-        sorted.sort_unstable();
-        let mut numbers = vec![0; sorted.len()];
-        (sorted.iter().zip(first..)).for_each(|(it, number)| numbers[it.1 as usize] = number);
-        for end in self
-            .by_type
-            .values_mut()
-            .flatten()
-            .flatten()
-            .filter(|it| **it >= first)
-        {
-            *end = numbers[(*end - first) as usize];
-        }
-        Hashes::new(sorted.into_iter().map(|it| it.0.0).collect())
-    }
 }
 
-fn read_edges(
-    view: &PartitionView,
-    nodes: &Hashes,
-    names: &mut Names,
-    long_bytes: usize,
-) -> Result<Edges, StorageError> {
-    let (mut edges, mut row) = (Edges::default(), Row::default());
-    edges.table.long_bytes = long_bytes;
-    let mut properties = PropertyCursor::new(view)?;
-    read::visit_edges(
-        &*view.reader,
-        &[keys::all_edges(view.partition)],
-        |_, edge| {
-            if !edge.value.is_live() {
-                return Ok(());
-            }
-            let [source, target] = [edge.from, edge.to].map(|it| edges.vertex(nodes, it));
-            let live = LiveEdge {
-                relation: edge.relation,
-                target: edge.to_id,
-                value: &edge.value,
-                properties: &properties.advance_to(&edge)?,
-            };
-            let kind = row.set_edge(&live, target < nodes.len(), &view.state, names);
-            let [sources, targets] = edges.by_type.entry(kind).or_default();
-            edges.table.push((kind, sources.len() as u32), &row);
-            sources.push(source);
-            targets.push(target);
-            check_count(sources.len().max(source.max(target) as usize))
-        },
-    )?;
-    Ok(edges)
+/// Returns [`Base::types`] and [`Base::type_of_chunk`].
+fn place_types(
+    by_type: &BTreeMap<Name, EdgesOfType>,
+    names: usize,
+) -> Result<(Vec<TypeExtent>, Vec<u32>), BuildError> {
+    let (mut types, mut type_of_chunk) = (vec![TypeExtent::default(); names], Vec::new());
+    for (kind, &EdgesOfType { counts, .. }) in by_type {
+        let first = type_of_chunk.len() as u32 * CHUNK_ROWS;
+        let end = first + counts.all.next_multiple_of(CHUNK_ROWS);
+        check_count(end as usize)?;
+        types[kind.index()] = TypeExtent { first, counts };
+        types[Name::NODE.index()].counts.all += counts.all;
+        types[Name::NODE.index()].counts.dangling += counts.dangling;
+        type_of_chunk.resize((end / CHUNK_ROWS) as usize, kind.0);
+    }
+    Ok((types, type_of_chunk))
+}
+
+/// Also returns the rank of each end, by the number under which it was met.
+fn sort_other_ends(ends: ByHash<u32>, scratch: &dyn Spill) -> io::Result<(Hashes, Vec<u32>)> {
+    let mut sorted = Vec::from_iter(ends);
+    sorted.sort_unstable();
+    let mut ranks = vec![0; sorted.len()];
+    (sorted.iter().zip(0..)).for_each(|(it, rank)| ranks[it.1 as usize] = rank);
+    let hashes = write_array(scratch, sorted.len(), &mut |sink| {
+        write_items(sink, sorted.iter().map(|it| it.0.0))
+    })?;
+    Ok((Hashes::new(hashes), ranks))
 }
 
 /// A key and a value of the store.
@@ -251,7 +331,7 @@ impl<'a> PropertyCursor<'a> {
         })
     }
 
-    fn advance_to(&mut self, edge: &LoggedEdge<'_>) -> Result<Values, StorageError> {
+    fn advance_to(&mut self, edge: &LoggedEdge<'_>) -> Result<Option<Box<[u8]>>, StorageError> {
         self.key.truncate(self.prefix);
         for part in [&edge.from.0, &edge.to.0, edge.relation.as_str().as_bytes()] {
             self.key.extend_from_slice(part);
@@ -259,10 +339,9 @@ impl<'a> PropertyCursor<'a> {
         while let Some((key, value)) = self.next.take_if(|it| *it.0 <= *self.key) {
             self.next = self.records.next().transpose()?;
             if *key == *self.key {
-                let decoded = keys::decode(&value).map(Properties::into_values);
-                return decoded.map_err(|error| error.at("the properties of an edge"));
+                return Ok(Some(value));
             }
         }
-        Ok(Values::new())
+        Ok(None)
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::version::Version;
 use super::{ColumnIndex, READER_RECORDS_MAX, Source, advance, build};
-use crate::checkpoint::scaled;
+use crate::checkpoint::{Spill, scaled};
 use crate::partition::Partition;
 use crate::planted::Limit;
 use crate::storage::StorageError;
@@ -39,7 +39,6 @@ pub struct Schedule {
     /// Set by a build or a failure. The pause begins when the job next looks.
     must_pause: bool,
     paused_until: Duration,
-    has_failed: bool,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -55,9 +54,18 @@ impl Partition {
     /// A new base takes at most `long_bytes` of long texts, lists and vectors.
     ///
     /// # Errors
-    /// When storage cannot be read. Statements then read the records.
+    /// When storage cannot be read, or a temporary file cannot be written. Statements then read the records.
     #[doc(hidden)]
     pub fn maintain_columns(&self, now: Duration, long_bytes: usize) -> Result<bool, StorageError> {
+        self.maintain_columns_with(now, long_bytes, &self.store)
+    }
+
+    pub(in crate::partition) fn maintain_columns_with(
+        &self,
+        now: Duration,
+        long_bytes: usize,
+        scratch: &dyn Spill,
+    ) -> Result<bool, StorageError> {
         let shared = match &*self.published.read() {
             it if it.columns.is_on() && !it.dropped => Arc::clone(&it.columns.shared),
             _ => return Ok(false),
@@ -69,16 +77,22 @@ impl Partition {
             return Ok(false);
         };
         let outcome = match work {
-            Work::Build => self.build_columns(long_bytes),
+            Work::Build => self.build_columns(long_bytes, scratch),
             Work::Drop => {
                 self.discard_columns();
+                // Only a checkpoint removes the files of the base.
+                let state = shared.state.lock();
+                let bytes = (state.latest.as_ref().map(|it| it.base.bytes()))
+                    .or(state.stored.as_ref().map(|it| it.bytes()));
+                self.checkpoints
+                    .count((bytes.unwrap_or(0) / BYTES_PER_CHANGE) as u64);
                 Ok(())
             }
             Work::Verify | Work::CatchUp => self.advance_columns(),
         };
-        schedule.has_failed = outcome.is_err();
-        schedule.must_pause = work == Work::Build || schedule.has_failed;
+        schedule.must_pause = work == Work::Build || outcome.is_err();
         let mut state = shared.state.lock();
+        state.has_failed = outcome.is_err();
         state.was_missed &= state.latest.is_none();
         outcome.map(|()| true)
     }
@@ -141,7 +155,7 @@ impl Partition {
         if is_wanted {
             schedule.last_read = Some(now);
         }
-        if !(is_wanted || is_quiet) || schedule.has_failed && is_paused {
+        if !(is_wanted || is_quiet) || state.has_failed && is_paused {
             return None;
         }
         let records = (published.state.memories + published.state.edges) as usize;
@@ -210,14 +224,14 @@ impl Partition {
         advance(version, &log, source)
     }
 
-    fn build_columns(&self, long_bytes: usize) -> Result<(), StorageError> {
+    fn build_columns(&self, long_bytes: usize, scratch: &dyn Spill) -> Result<(), StorageError> {
         let (index, view) = {
             let published = self.published.read();
             (published.columns.clone(), self.view_of(&published))
         };
         let Some(log) = &index.log else { return Ok(()) };
-        let base = build::build(&view, log.end(), long_bytes)?;
-        let unsaved = base.resident_bytes() / BYTES_PER_CHANGE;
+        let base = build::build(&view, log.end(), long_bytes, scratch)?;
+        let unsaved = base.bytes() / BYTES_PER_CHANGE;
         drop(view);
         let version = self.advance_to_now(&index, Arc::new(Version::new(base)))?;
         let mut published = self.published.write();

@@ -15,10 +15,12 @@
 mod base;
 mod build;
 mod catch_up;
+mod derived;
 mod follow;
 mod job;
 pub(super) mod log;
 mod names;
+mod pending;
 mod row;
 mod samples;
 mod saved;
@@ -35,11 +37,12 @@ use self::base::StoredBase;
 use self::catch_up::Progress;
 use self::log::ChangeLog;
 pub use self::names::Name;
+pub use self::pending::PendingColumns;
 pub use self::samples::EdgeSample;
 use self::version::Version;
 pub use self::view::{CellOrder, ColumnView, JoinedColumns};
 use super::attributes::Attributes;
-use crate::checkpoint::{Health, scaled};
+use crate::checkpoint::{Health, NoSpill, scaled};
 use crate::history::Subject;
 use crate::partition::PartitionView;
 use crate::planted::Limit;
@@ -88,6 +91,8 @@ struct State {
     was_read: bool,
     /// Whether a reader has had to do without columns since the job last ran.
     was_missed: bool,
+    /// Whether the job's last work has failed.
+    has_failed: bool,
 }
 
 /// The snapshot that a version is to show.
@@ -143,6 +148,7 @@ impl ColumnIndex {
             is_inherited: has_base,
             was_read: false,
             was_missed: false,
+            has_failed: false,
             ..state
         });
         Self {
@@ -272,7 +278,7 @@ impl PinnedColumns {
                 return Ok(None);
             }
             _ => {
-                let base = build::build(source.view, log.end(), READER_LONG_BYTES.get())?;
+                let base = build::build(source.view, log.end(), READER_LONG_BYTES.get(), &NoSpill)?;
                 self.index.shared.state.lock().is_provisional |= latest.is_none();
                 Arc::new(Version::new(base))
             }

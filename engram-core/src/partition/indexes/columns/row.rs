@@ -8,9 +8,11 @@ use crate::checkpoint::scaled;
 use crate::edges::EdgeValue;
 use crate::keys;
 use crate::partition::records::StateRecord;
+use crate::partition::records::borrowed::{BorrowedMemory, visit_edge_properties};
 use crate::planted::Limit;
 use crate::scope::split_id;
-use crate::types::{Decay, HashSlot, Memory, Relation, Unit, Value, Values};
+use crate::storage::StorageError;
+use crate::types::{Decay, HashSlot, Memory, Relation, Sequence, Unit, Value, Values};
 use crate::value::{Cell, Number, PropertiesRef, ValueRef, doubles, singles, tags};
 
 /// A larger value stays in its record.
@@ -105,28 +107,78 @@ impl Row {
     }
 
     pub fn set_memory(&mut self, memory: &Memory, names: &mut Names) {
-        self.clear();
-        self.labels.push(Name::NODE.0);
-        let scope = split_id(memory.id.as_str()).0;
-        self.labels
-            .extend(scope.map(|it| names.intern(Namespace::Scope, it).0));
-        self.labels.extend(
-            memory
-                .labels
-                .iter()
-                .map(|it| names.intern(Namespace::Graph, it).0),
+        self.set_labels(
+            memory.id.as_str(),
+            memory.labels.iter().map(String::as_str),
+            names,
         );
         for (key, value) in PropertiesRef::new(&memory.properties, &memory.values).iter() {
             self.push_value(names.intern(Namespace::Graph, key), value);
         }
-        self.push(Name::VERSION, kind::INTEGER, memory.version.0 as i64);
-        if !memory.content.is_empty() {
-            self.push_bytes(Name::CONTENT, kind::TEXT, memory.content.as_bytes());
+        self.push_fields(
+            memory.version,
+            &memory.content,
+            memory.confidence,
+            memory.expires_at_millis,
+        );
+    }
+
+    pub fn set_borrowed(&mut self, memory: &BorrowedMemory<'_>, names: &mut Names) {
+        let fields = &memory.fields;
+        self.set_labels(memory.id, fields.labels.iter().copied(), names);
+        for (key, value) in fields.properties() {
+            self.push_value(names.intern(Namespace::Graph, key), value);
         }
-        if memory.confidence != Unit::ONE {
-            self.push_float(Name::CONFIDENCE, memory.confidence.to_decimal());
+        self.push_fields(
+            memory.version,
+            memory.content,
+            fields.confidence,
+            fields.expires_at_millis,
+        );
+    }
+
+    pub fn add_edge_properties(
+        &mut self,
+        encoded: &[u8],
+        names: &mut Names,
+    ) -> Result<(), StorageError> {
+        let visited = visit_edge_properties(encoded, |key, value| {
+            self.push_value(names.intern(Namespace::Graph, key), value)
+        });
+        visited.map_err(|error| error.at("the properties of an edge"))
+    }
+
+    fn set_labels<'a>(
+        &mut self,
+        id: &str,
+        labels: impl Iterator<Item = &'a str>,
+        names: &mut Names,
+    ) {
+        self.clear();
+        self.labels.push(Name::NODE.0);
+        (self.labels).extend(
+            split_id(id)
+                .0
+                .map(|it| names.intern(Namespace::Scope, it).0),
+        );
+        (self.labels).extend(labels.map(|it| names.intern(Namespace::Graph, it).0));
+    }
+
+    fn push_fields(
+        &mut self,
+        version: Sequence,
+        content: &str,
+        confidence: Unit,
+        expiry: Option<u64>,
+    ) {
+        self.push(Name::VERSION, kind::INTEGER, version.0 as i64);
+        if !content.is_empty() {
+            self.push_bytes(Name::CONTENT, kind::TEXT, content.as_bytes());
         }
-        if let Some(Ok(millis)) = memory.expires_at_millis.map(i64::try_from) {
+        if confidence != Unit::ONE {
+            self.push_float(Name::CONFIDENCE, confidence.to_decimal());
+        }
+        if let Some(Ok(millis)) = expiry.map(i64::try_from) {
             self.push(Name::EXPIRES_AT, kind::INTEGER, millis);
         }
     }

@@ -62,7 +62,7 @@ impl ColumnIndex {
         let base = Base {
             position: version.base.position,
             names: Arc::clone(&version.base.names),
-            ..stored.open()?
+            ..stored.reopen(&version.base)?
         };
         Some(MovedBase::Open(Arc::clone(&version.base), Arc::new(base)))
     }

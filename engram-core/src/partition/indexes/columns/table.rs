@@ -4,14 +4,16 @@
 //! as its distance from the least, in as few bytes as the largest needs. For a text that value is a position in the
 //! column's heap, where frequent texts stand once.
 
+use std::collections::BTreeMap;
+use std::io;
+
 use bytemuck::{Pod, Zeroable};
 use rustc_hash::FxHashMap;
 
 use super::base::NOWHERE;
 use super::names::Name;
 use super::row::{Entry, Row, bytes_at, cell, kind, push_bytes};
-use crate::checkpoint::Array;
-
+use crate::checkpoint::{Array, Spill, Spool, write_array, write_items};
 use crate::value::Cell;
 
 pub const CHUNK_ROWS: u32 = u64::BITS;
@@ -164,24 +166,24 @@ impl<'a> Column<'a> {
 /// Takes rows in groups, whose places in the table are known only at the end. Rows ascend within a group.
 #[derive(Default)]
 pub struct TableBuilder {
-    columns: FxHashMap<Name, ColumnBuilder>,
-    /// By key and group.
-    open: FxHashMap<(Name, Name), OpenChunk>,
+    columns: FxHashMap<Name, (ColumnBuilder, Groups)>,
     /// The room that is left for long values. Further ones stay in their records.
     pub long_bytes: usize,
 }
 
 #[derive(Default)]
 struct ColumnBuilder {
-    /// Each is numbered within its group.
-    chunks: Vec<(Name, Chunk)>,
-    payloads: Vec<u8>,
-    heap: Vec<u8>,
+    payloads: Spool,
+    heap: Spool,
     dictionary: FxHashMap<Box<[u8]>, i64>,
 }
 
+type Groups = BTreeMap<Name, Box<Group>>;
+
+/// The chunks of one column in one group, numbered within the group. The last one is open.
 #[derive(Default)]
-struct OpenChunk {
+struct Group {
+    closed: Spool,
     number: u32,
     present: u64,
     entries: Vec<Entry>,
@@ -190,10 +192,10 @@ struct OpenChunk {
 impl TableBuilder {
     pub fn push(&mut self, (group, number): (Name, u32), row: &Row) {
         for mut entry in row.entries.iter().copied() {
-            let column = self.columns.entry(entry.key).or_default();
-            let open = self.open.entry((entry.key, group)).or_default();
+            let (column, groups) = self.columns.entry(entry.key).or_default();
+            let open = groups.entry(group).or_default();
             if open.number != number / CHUNK_ROWS {
-                column.close(group, open);
+                column.close(open);
                 open.number = number / CHUNK_ROWS;
             }
             let bit = 1 << (number % CHUNK_ROWS);
@@ -212,53 +214,104 @@ impl TableBuilder {
         }
     }
 
-    /// `first_row` of a group is a multiple of [`CHUNK_ROWS`].
-    pub fn finish(mut self, first_row: &dyn Fn(Name) -> u32) -> Table {
-        for ((key, group), mut open) in self.open {
-            self.columns.entry(key).or_default().close(group, &mut open);
-        }
+    pub fn spools(&mut self) -> impl Iterator<Item = &mut Spool> {
+        self.columns.values_mut().flat_map(|(column, groups)| {
+            (groups.values_mut().map(|it| &mut it.closed))
+                .chain([&mut column.payloads, &mut column.heap])
+        })
+    }
+
+    /// `first_row` of a group is a multiple of [`CHUNK_ROWS`], and ascends with the group.
+    pub fn finish(
+        mut self,
+        first_row: &dyn Fn(Name) -> u32,
+        scratch: &dyn Spill,
+    ) -> io::Result<Table> {
         let keys = self.columns.keys().map(|it| it.index() + 1).max();
         let mut extents = vec![Extent::default(); keys.unwrap_or(0)];
-        let size: usize = self
-            .columns
-            .values()
-            .map(|it| it.payloads.len() + it.heap.len())
-            .sum();
-        let (mut chunks, mut bytes) = (Vec::new(), Vec::with_capacity(size + size_of::<u64>()));
-        for (key, mut column) in self.columns {
-            let first = chunks.len();
-            column.append_chunks(first_row, &mut chunks);
+        let (mut chunks, mut bytes) = (0, 0);
+        for (key, (column, groups)) in &mut self.columns {
+            groups.values_mut().for_each(|it| column.close(it));
+            let end = chunks + chunks_of(groups, first_row).count();
             extents[key.index()] = Extent {
-                chunks: [first as u64, chunks.len() as u64],
-                payloads: bytes.len() as u64,
-                heap: (bytes.len() + column.payloads.len()) as u64,
+                chunks: [chunks as u64, end as u64],
+                payloads: bytes as u64,
+                heap: (bytes + column.payloads.len()) as u64,
             };
-            bytes.extend(column.payloads);
-            bytes.extend(column.heap);
+            chunks = end;
+            bytes += column.payloads.len() + column.heap.len();
         }
-        bytes.extend([0; size_of::<u64>()]);
-        Table::new(extents.into(), chunks.into(), bytes.into())
+        let chunks = write_array(scratch, chunks, &mut |sink| {
+            write_items(
+                sink,
+                self.columns
+                    .values()
+                    .flat_map(|it| chunks_of(&it.1, first_row)),
+            )
+        })?;
+        let bytes = write_array(scratch, bytes + size_of::<u64>(), &mut |sink| {
+            for (column, _) in self.columns.values() {
+                column.payloads.write_to(sink)?;
+                column.heap.write_to(sink)?;
+            }
+            sink.write_all(&[0; size_of::<u64>()])
+        })?;
+        Ok(Table::new(extents.into(), chunks, bytes))
     }
 }
 
+/// The chunks of a column, as its table has them.
+fn chunks_of<'a>(
+    groups: &'a Groups,
+    first_row: &'a dyn Fn(Name) -> u32,
+) -> impl Iterator<Item = Chunk> + 'a {
+    let used = move || {
+        groups.iter().flat_map(move |(name, group)| {
+            let first = first_row(*name) / CHUNK_ROWS;
+            group.closed.items().map(move |it: Chunk| Chunk {
+                number: first + it.number,
+                ..it
+            })
+        })
+    };
+    let mut next = used().next().map_or(0, |it| it.number);
+    let (count, last) = used().fold((0, 0), |(count, _), it| (count + 1, it.number));
+    let is_dense = (last - next) as usize <= count * DENSE_SHARE;
+    used().flat_map(move |chunk| {
+        let gap = if is_dense { next..chunk.number } else { 0..0 };
+        next = chunk.number + 1;
+        gap.map(|number| Chunk {
+            number,
+            ..Chunk::default()
+        })
+        .chain([chunk])
+    })
+}
+
 impl ColumnBuilder {
+    fn append(&mut self, bytes: &[u8]) -> i64 {
+        let position = self.heap.len();
+        push_bytes(&mut self.heap.tail, bytes);
+        position as i64
+    }
+
     /// Returns the position in the heap, unless the table has no room.
     fn store(&mut self, bytes: &[u8], long_bytes: &mut usize) -> Option<i64> {
         if bytes.len() > SHORT_BYTES_MAX {
             *long_bytes = long_bytes.checked_sub(bytes.len())?;
-            return Some(push_bytes(&mut self.heap, bytes));
+            return Some(self.append(bytes));
         }
         if let Some(position) = self.dictionary.get(bytes) {
             return Some(*position);
         }
-        let position = push_bytes(&mut self.heap, bytes);
+        let position = self.append(bytes);
         if self.dictionary.len() < DICTIONARY_MAX {
             self.dictionary.insert(bytes.into(), position);
         }
         Some(position)
     }
 
-    fn close(&mut self, group: Name, open: &mut OpenChunk) {
+    fn close(&mut self, open: &mut Group) {
         let payloads = || open.entries.iter().map(|it| it.payload);
         let Some((least, most)) = payloads().min().zip(payloads().max()) else {
             return;
@@ -275,32 +328,17 @@ impl ColumnBuilder {
         };
         if open.entries.iter().any(|it| it.kind != chunk.kind) {
             chunk.kind = MIXED;
-            self.payloads.extend(open.entries.iter().map(|it| it.kind));
+            self.payloads
+                .tail
+                .extend(open.entries.iter().map(|it| it.kind));
         }
         for entry in open.entries.drain(..) {
+            // A copy of a fixed size needs no call.
+            let end = self.payloads.tail.len() + width as usize;
             self.payloads
-                .extend_from_slice(&entry.payload.abs_diff(least).to_le_bytes()[..width as usize]);
+                .push(entry.payload.abs_diff(least).to_le_bytes());
+            self.payloads.tail.truncate(end);
         }
-        self.chunks.push((group, chunk));
-    }
-
-    fn append_chunks(&mut self, first_row: &dyn Fn(Name) -> u32, all: &mut Vec<Chunk>) {
-        for (group, chunk) in &mut self.chunks {
-            chunk.number += first_row(*group) / CHUNK_ROWS;
-        }
-        self.chunks.sort_unstable_by_key(|it| it.1.number);
-        let [mut next, last] =
-            [self.chunks.first(), self.chunks.last()].map(|it| it.map_or(0, |it| it.1.number));
-        let is_dense = (last - next) as usize <= self.chunks.len() * DENSE_SHARE;
-        for (_, chunk) in &self.chunks {
-            if is_dense {
-                all.extend((next..chunk.number).map(|number| Chunk {
-                    number,
-                    ..Chunk::default()
-                }));
-            }
-            all.push(*chunk);
-            next = chunk.number + 1;
-        }
+        open.closed.push(chunk);
     }
 }

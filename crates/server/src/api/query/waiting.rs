@@ -1,0 +1,65 @@
+//! Lets a long read wait for columns that are being built (ADR 0058).
+//!
+//! Nothing tells beforehand whether a statement reads a few records or all. So it first gets a fraction of the time
+//! that the build takes, and starts again on the columns if that is not enough.
+
+use std::time::Duration;
+
+use engram_cluster::control::SpaceRecord;
+use engram_cluster::routing::Deadline;
+use engram_core::partition::PendingColumns;
+use engram_cypher::ErrorKind;
+
+use super::link::Link;
+use super::running::Running;
+use super::{Reply, Statement};
+use crate::api::base::failure::{Failure, QueryFailure};
+
+/// The first attempt gets this time, and a microsecond more for so many records of the build.
+const FIRST_ATTEMPT: Duration = Duration::from_millis(50);
+const RECORDS_PER_MICROSECOND: usize = 10;
+/// The first attempt gets at most this share of the call's time, and the second at least.
+const ATTEMPT_SHARE: u32 = 4;
+const POLL_PERIOD: Duration = Duration::from_millis(10);
+
+/// Runs a statement that only reads, as a transaction of its own.
+pub async fn read_alone<R: Reply>(
+    link: &Link,
+    space: SpaceRecord,
+    statement: &Statement,
+) -> Result<R, Failure> {
+    let mut running = Running::open(link, space, false).await?;
+    let pending = running.pending_columns();
+    if !pending.is_empty() {
+        let (seams, space) = (link.seams(), running.space());
+        let share = link.deadline.left(seams) / ATTEMPT_SHARE;
+        let records: usize = pending.iter().map(|it| it.records).sum();
+        let time =
+            FIRST_ATTEMPT + Duration::from_micros((records / RECORDS_PER_MICROSECOND) as u64);
+        let deadline = Deadline::after(seams, time.min(share));
+        let (first, _cancel) = Link::new(
+            &link.services,
+            (&link.space, &link.freshness),
+            &link.caller,
+            deadline,
+        );
+        match running.with_link(first).execute_alone(statement).await {
+            Err(failure) if deadline.has_passed(seams) || is_exhaustion(&failure) => {}
+            outcome => return outcome.map(|it| it.0),
+        }
+        while pending.iter().any(PendingColumns::is_pending) && link.deadline.left(seams) > share {
+            seams.clock.sleep(POLL_PERIOD).await;
+        }
+        running = Running::open(link, space, false).await?;
+    }
+    running.execute_alone(statement).await.map(|it| it.0)
+}
+
+/// Whether the statement ran out of time or memory, of which it needs less with columns.
+fn is_exhaustion(failure: &Failure) -> bool {
+    match failure {
+        Failure::Query(QueryFailure::Statement(error)) => error.kind() == ErrorKind::Limit,
+        Failure::Query(QueryFailure::Timeout | QueryFailure::MemoryFull { .. }) => true,
+        _ => false,
+    }
+}
