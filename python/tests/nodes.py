@@ -122,21 +122,33 @@ class Relay:
                     threading.Thread(target=self.pump, args=ends, daemon=True).start()
 
     def pump(self, source, sink, is_from_node):
-        with contextlib.suppress(OSError), source, source.makefile("rb") as frames:
-            if not is_from_node:
-                sink.sendall(frames.read(24))
-            while len(header := frames.read(9)) == 9:
-                body = frames.read(int.from_bytes(header[:3]))
-                is_data = header[3] == 0
-                if is_from_node and is_data and self.answers_to_lose:
+        with contextlib.suppress(OSError), source, source.makefile("rb") as reader:
+            for frame, is_data in frames_of_node(reader) if is_from_node else chunks(reader):
+                if is_data and self.answers_to_lose:
                     self.answers_to_lose -= 1
                     if self.closes_after_loss:
                         self.close()
                     break
-                sink.sendall(header + body)
+                sink.sendall(frame)
         with contextlib.suppress(OSError):
             sink.shutdown(socket.SHUT_RDWR)
 
     def close(self):
         with contextlib.suppress(OSError):
             self.listener.shutdown(socket.SHUT_RDWR)
+
+
+def chunks(reader):
+    while chunk := reader.read1():
+        yield chunk, False
+
+
+def frames_of_node(reader):
+    """Yields each frame of either protocol, and whether it holds an answer."""
+    if reader.peek(1)[:1] == b"\xe5":
+        yield reader.read(12), False
+        while len(header := reader.read(5)) == 5:
+            yield header + reader.read(int.from_bytes(header[1:])), header[0] == 0
+    else:
+        while len(header := reader.read(9)) == 9:
+            yield header + reader.read(int.from_bytes(header[:3])), header[3] == 0

@@ -138,6 +138,9 @@ def _from_numpy(value: Any) -> Any:
 
 def value_of(value: Value) -> Any:
     """Recursion is bounded by the decoder of the message."""
+    # For most values this is faster than asking for their kind.
+    if plain := value.integer or value.text or value.float:
+        return plain
     kind = value.WhichOneof("kind")
     if kind == "object":
         return _object_of(value.object.fields)

@@ -2,6 +2,7 @@
 
 pub(crate) mod bolt;
 pub(crate) mod direct;
+pub(crate) mod framed;
 pub mod grpc;
 #[cfg(feature = "rocksdb")]
 pub mod http;

@@ -1,10 +1,12 @@
-//! The two gRPC servers: the client port, which also serves HTTP/JSON, and the peer port.
+//! The two gRPC servers: the client port, which also serves HTTP/JSON and framed statements, and the peer port.
 //!
 //! Each connection is served by a clone of its port's tonic server: tonic sends GOAWAY only to all connections of
 //! a server at once, and idle ones have to be closed one by one. TLS lies below these servers, in the listeners.
 
 use std::convert::Infallible;
 use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use engram_cluster::config::Config;
@@ -13,12 +15,15 @@ use engram_cluster::telemetry::Observed;
 use engram_cluster::transport::Incoming;
 use engram_cluster::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
 use futures::{StreamExt as _, stream};
+use parking_lot::Mutex;
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tonic::body::Body;
 use tonic::service::Routes;
 use tonic::transport::Server;
+use tonic::transport::server::Connected as _;
 use tower::util::{BoxCloneSyncService, MapResponse};
 use tower::{Layer as _, Service};
 
@@ -28,13 +33,14 @@ use super::together::Pieces;
 use super::tracked::Tracked;
 use super::unsent::count_until_sent;
 use crate::api::Services;
+use crate::doors::framed::{FramedDoor, PREFACE};
 use crate::doors::grpc::guard;
 #[cfg(feature = "rocksdb")]
 use crate::doors::http::HttpDoor;
 use crate::security::Security;
 
 /// An idle client connection is probed after this, and closed when it does not answer in as much.
-const KEEP_ALIVE: std::time::Duration = std::time::Duration::from_secs(30);
+const KEEP_ALIVE: Duration = Duration::from_secs(30);
 /// Largest list of headers that is read, in bytes.
 const HEADER_BYTES_MAX: u32 = 16 << 10;
 /// Bytes of one request stream that may wait to be read: of imports, and of snapshots and logs.
@@ -89,12 +95,35 @@ pub fn client_port(
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
     let service = MapResponse::new(service, |it| count_until_sent(it).map(Pieces::of));
-    serve(
-        seams.clone(),
-        gate,
-        one_by_one(server, service),
-        stops.clone(),
-    )
+    let serve_one = or_framed(one_by_one(server, service), services.clone(), limits.request_timeout);
+    serve(seams.clone(), gate, serve_one, stops.clone())
+}
+
+/// Chooses the protocol of each connection by its first byte.
+fn or_framed(http: ServeOne, services: Services, timeout: Duration) -> ServeOne {
+    let http = Arc::new(Mutex::new(http));
+    Box::new(move |incoming, connection, accepting| {
+        let (http, services) = (Arc::clone(&http), services.clone());
+        Box::pin(async move {
+            let ends = incoming.connect_info();
+            // Later reads bypass so small a buffer.
+            let mut socket = BufReader::with_capacity(1, incoming);
+            let first = accepting.run_until_cancelled(socket.fill_buf()).await;
+            let (Some(Ok(&[first])), Some(remote)) = (first, ends.remote_addr) else {
+                return Ok(());
+            };
+            let incoming = Incoming::new(Box::new(socket), ends.local_addr, remote);
+            if first != PREFACE[0] {
+                let served = http.lock()(incoming, connection, accepting);
+                return served.await;
+            }
+            let served = FramedDoor::serve((services, timeout), incoming, connection, accepting);
+            if let Err(error) = Box::pin(served).await {
+                tracing::debug!(%remote, %error, "a framed connection has ended");
+            }
+            Ok(())
+        })
+    })
 }
 
 /// The services behind the authentication and the timeout of the client port.

@@ -9,6 +9,7 @@ from typing import Any, TypeVar
 
 import grpc
 
+from engram_graph._client.framed import FramedConnections
 from engram_graph._client.status import broken, failure_of, timed_out
 from engram_graph._client.transport import ChannelSettings, closed
 
@@ -44,6 +45,7 @@ class BlockingTransport:
         self._is_closed = False
         self._channels: dict[str, grpc.Channel] = {}
         self._methods: dict[tuple[str, str], Callable[..., Any]] = {}
+        self._framed: dict[str, FramedConnections] = {}
 
     def _method(self, address: str, method: str, kind: str) -> Callable[..., Any]:
         if bound := self._methods.get((address, method)):
@@ -72,6 +74,16 @@ class BlockingTransport:
             raise broken(address, str(error)) from None
         return last
 
+    def query(self, address: str, request: bytes, deadline: float) -> bytes | None:
+        if (framed := self._framed.get(address)) is None:
+            with self._lock:
+                # TLS stays with gRPC, so that one library decides which certificates to trust.
+                if self._is_closed or self._settings.credentials is not None:
+                    return None
+                token = dict(self._settings.metadata or ()).get("authorization", "").encode()
+                framed = self._framed.setdefault(address, FramedConnections(address, token))
+        return framed.query(request, deadline)
+
     def stream(
         self, address: str, method: str, headers: tuple[tuple[str, str], ...] = ()
     ) -> "BlockingStream":
@@ -89,6 +101,8 @@ class BlockingTransport:
         with self._lock:
             self._is_closed = True
             self._methods.clear()
+            while self._framed:
+                self._framed.popitem()[1].close()
             while self._channels:
                 self._channels.popitem()[1].close()
 

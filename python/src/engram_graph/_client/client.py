@@ -66,6 +66,9 @@ class Rpc(Generic[R]):
     """Share of the remaining time that one attempt may take, if that exceeds ATTEMPT_SECONDS."""
     is_streamed: bool = False
     """The node sends several answers, and the last one is the result."""
+    is_framed: bool = False
+    """`call` tries `Transport.query` first. `call_at` does not: behind a load balancer, another
+    connection may lead to another node."""
 
 
 LAYOUT = Rpc("Scaling/GetLayout", scaling.Layout, Safety.READ)
@@ -138,10 +141,15 @@ class Client:
             self.ids.issue(request_id)
         try:
             while True:
-                limit = min(left, max(ATTEMPT_SECONDS, left * rpc.patience))
+                message = request.SerializeToString()
                 try:
+                    if rpc.is_framed:
+                        if (raw := self.transport.query(address, message, deadline)) is not None:
+                            break
+                        left = max(deadline - time.monotonic(), 0.001)
+                    limit = min(left, max(ATTEMPT_SECONDS, left * rpc.patience))
                     raw = await self.transport.call(
-                        address, rpc.name, request.SerializeToString(), limit, rpc.is_streamed
+                        address, rpc.name, message, limit, rpc.is_streamed
                     )
                     break
                 except AttemptFailed as failure:

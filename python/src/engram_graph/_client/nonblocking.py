@@ -54,6 +54,10 @@ class AsyncTransport:
             raise
         return last
 
+    def query(self, address: str, request: bytes, deadline: float) -> bytes | None:
+        """Tasks share one connection, which takes gRPC."""
+        return None
+
     def stream(
         self, address: str, method: str, headers: tuple[tuple[str, str], ...] = ()
     ) -> "ThreadedStream":

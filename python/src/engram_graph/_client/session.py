@@ -14,7 +14,7 @@ class Session:
 
     def merge(self, token: pb.SessionToken) -> None:
         with self._lock:
-            for position in token.positions:
+            for position in token.positions[:]:
                 partition = position.partition
                 if position.sequence > self._sequences.get(partition, -1):
                     self._sequences[partition] = position.sequence

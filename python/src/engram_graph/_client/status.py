@@ -1,5 +1,6 @@
 """Turns a gRPC status into an exception."""
 
+from contextlib import suppress
 from typing import Any
 
 from google.protobuf.message import DecodeError
@@ -89,9 +90,20 @@ def protocol_error(message: str) -> EngramError:
 
 def failure_of(status: Any, address: str) -> AttemptFailed:
     """`status` is the RpcError of a blocking or an asyncio call."""
-    code, message = status.code(), status.details() or ""
+    trailers = status.trailing_metadata() or ()
+    details = next((value for key, value in trailers if key == "grpc-status-details-bin"), b"")
+    return _failure(status.code(), status.details() or "", details, address)
+
+
+def failure_in(frame: bytes, address: str) -> AttemptFailed:
+    failure = pb.CallFailure.FromString(frame)
+    code = next((it for it in StatusCode if it.value[0] == failure.code), StatusCode.UNKNOWN)
+    return _failure(code, failure.message, failure.details, address)
+
+
+def _failure(code: StatusCode, message: str, details: bytes, address: str) -> AttemptFailed:
     error_class = _CLASSES.get(code, errors.InternalError)
-    if detail := _detail_of(status):
+    if detail := _detail_of(details):
         outcome = _OUTCOMES.get(detail.outcome, Outcome.UNKNOWN)
         if detail.code in ("CURSOR_EXPIRED", "CURSOR_DIVERGED"):
             error_class = errors.CursorExpiredError
@@ -125,13 +137,9 @@ def failure_of(status: Any, address: str) -> AttemptFailed:
     return AttemptFailed(error_class(name, message or f"{address} answered {code.name}"))
 
 
-def _detail_of(status: Any) -> pb.ErrorDetail | None:
-    for key, value in status.trailing_metadata() or ():
-        if key == "grpc-status-details-bin":
-            try:
-                for detail in Status.FromString(value).details:
-                    if detail.type_url.endswith("/engram.v1.ErrorDetail"):
-                        return pb.ErrorDetail.FromString(detail.value)
-            except DecodeError:
-                return None
+def _detail_of(status: bytes) -> pb.ErrorDetail | None:
+    with suppress(DecodeError):
+        for detail in Status.FromString(status).details:
+            if detail.type_url.endswith("/engram.v1.ErrorDetail"):
+                return pb.ErrorDetail.FromString(detail.value)
     return None

@@ -1,10 +1,16 @@
 """What the client does differently on Unix and on Windows."""
 
 import os
+import select
+import socket
 import sys
+from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
-from urllib.parse import quote_from_bytes
+from urllib.parse import quote_from_bytes, unquote_to_bytes
+
+# A program may have asked to be ended by SIGPIPE.
+SEND_FLAGS: int = getattr(socket, "MSG_NOSIGNAL", 0)
 
 if sys.platform == "win32":
     import _winapi
@@ -28,8 +34,13 @@ if sys.platform == "win32":
         """A process cannot join another's group here."""
         return None
 
+    def poller(stream: socket.socket) -> Callable[[float], object]:
+        return lambda millis: select.select([stream], [], [], millis / 1000)[0]
+
+    def _unix_socket() -> socket.socket:
+        raise OSError("Python has no Unix sockets on Windows")
+
 else:
-    import select
     import subprocess
 
     BINARY = "engram"
@@ -53,6 +64,15 @@ else:
         stack.callback(watchdog.kill)
         return watchdog.pid
 
+    def poller(stream: socket.socket) -> Callable[[float], object]:
+        """Returns a test of whether the socket has data, or has ended, within some milliseconds."""
+        poll = select.poll()
+        poll.register(stream, select.POLLIN)
+        return poll.poll
+
+    def _unix_socket() -> socket.socket:
+        return socket.socket(socket.AF_UNIX)
+
 
 def socket_address(path: Path) -> str:
     return _SCHEME + quote_from_bytes(os.fsencode(path.as_posix()))
@@ -60,3 +80,18 @@ def socket_address(path: Path) -> str:
 
 def is_socket_address(address: str) -> bool:
     return address.startswith(_SCHEME) and "/" in address.removeprefix(_SCHEME)
+
+
+def connect(address: str, timeout: float) -> socket.socket:
+    with ExitStack() as stack:
+        if is_socket_address(address):
+            stream = stack.enter_context(_unix_socket())
+            stream.settimeout(timeout)
+            stream.connect(unquote_to_bytes(address.removeprefix(_SCHEME)))
+        else:
+            host, _, port = address.rpartition(":")
+            target = (host.strip("[]"), int(port))
+            stream = stack.enter_context(socket.create_connection(target, timeout))
+            stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        stack.pop_all()
+    return stream

@@ -73,6 +73,9 @@ class Transport(Protocol):
     ) -> bytes:
         """Returns the answer, or the last one of a stream. Raises AttemptFailed."""
 
+    def query(self, address: str, request: bytes, deadline: float) -> bytes | None:
+        """Runs a statement without gRPC. Returns None if it was not started, and needs `call`."""
+
     def stream(
         self, address: str, method: str, headers: tuple[tuple[str, str], ...] = ()
     ) -> Stream: ...

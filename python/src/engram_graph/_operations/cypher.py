@@ -8,6 +8,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
+from functools import lru_cache
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
@@ -22,7 +23,7 @@ from engram_graph.errors import EngramError, InvalidError, Outcome, invalid
 
 T = TypeVar("T")
 
-_READ = Rpc("Cypher/Query", pb.QueryResponse, Safety.READ, 1.0)
+_READ = Rpc("Cypher/Query", pb.QueryResponse, Safety.READ, 1.0, is_framed=True)
 _WRITE = replace(_READ, safety=Safety.ONCE)
 # Repeating it at worst leaves an empty transaction to expire.
 _BEGIN = Rpc("Cypher/Begin", pb.BeginResponse, Safety.REPEATABLE)
@@ -33,6 +34,8 @@ _ROLLBACK = Rpc("Cypher/Rollback", pb.RollbackResponse, Safety.READ)
 _WRITING_WORD = re.compile(
     r"(?<![a-z_])(?:create|merge|set|delete|remove|drop|foreach|call)(?![a-z_])", re.IGNORECASE
 )
+_cached_writing_word = lru_cache(256)(_WRITING_WORD.search)
+_CACHED_LENGTH_MAX = 8 << 10
 
 
 class AsyncTransaction:
@@ -162,8 +165,9 @@ class Cypher(SpaceBase):
             joined: AsyncTransaction = transaction
             return await joined.query(text, _merged(parameters, more), read_only=read_only)
         request = _request(text, parameters, more, read_only)
-        request.read_only = read_only or not _WRITING_WORD.search(text)
-        rpc = _READ if request.read_only else _WRITE
+        search = _cached_writing_word if len(text) <= _CACHED_LENGTH_MAX else _WRITING_WORD.search
+        request.read_only = read_only = read_only or not search(text)
+        rpc = _READ if read_only else _WRITE
         try:
             return _result_of(await self._read(rpc, request, timeout=self._query_timeout))
         except EngramError as error:
@@ -199,6 +203,8 @@ class Cypher(SpaceBase):
 
 
 def _merged(parameters: Mapping[str, Any] | None, more: dict[str, Any]) -> Mapping[str, Any]:
+    if type(parameters) is dict and not more:
+        return parameters
     if parameters is not None and not isinstance(parameters, Mapping):
         raise invalid(f"the parameters must be a dictionary, not {parameters!r:.80}")
     return {**(parameters or {}), **more}
@@ -213,7 +219,8 @@ def _request(
 
 
 def _result_of(answer: pb.QueryResponse) -> QueryResult:
-    rows = [[value_of(value) for value in row.values] for row in answer.rows]
+    # A repeated field ends each iteration with an exception, which costs more than a slice.
+    rows = [[*map(value_of, row.values[:])] for row in answer.rows[:]]
     plan = [
         PlanOperator(
             it.depth,
@@ -222,9 +229,11 @@ def _result_of(answer: pb.QueryResponse) -> QueryResult:
             it.estimated_rows,
             it.rows if it.HasField("rows") else None,
         )
-        for it in answer.plan
+        for it in answer.plan[:]
     ]
-    return QueryResult(answer.columns[:], rows, dict(sorted(answer.changes.items())), plan)
+    counts = answer.changes
+    changes = {name: counts[name] for name in sorted(counts)} if counts else {}
+    return QueryResult(answer.columns[:], rows, changes, plan)
 
 
 def _final_if_unknown(error: EngramError) -> EngramError:
