@@ -287,7 +287,8 @@ impl Seams {
         tokio::select! {
             biased;
             value = future => Ok(value),
-            () = self.clock.sleep(limit) => Err(TimedOut(limit)),
+            // A future that is ready at once allocates no timer.
+            () = async { self.clock.sleep(limit).await } => Err(TimedOut(limit)),
         }
     }
 

@@ -107,7 +107,8 @@ impl Group {
             }
             Ok(())
         };
-        self.in_time(wait, barrier).await
+        // Boxed, so that the future of the only voter is small.
+        Box::pin(self.in_time(wait, barrier)).await
     }
 
     /// As the core has it, which knows of a configuration before the log does.

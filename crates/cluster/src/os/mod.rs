@@ -99,6 +99,7 @@ struct TokioTasks {
     follow: OnceLock<LaneThread>,
     /// `None`: that of the runtime, which waits for its work when it is dropped.
     pool: Option<Pool>,
+    cores: OnceLock<usize>,
 }
 
 impl Tasks for TokioTasks {
@@ -124,7 +125,8 @@ impl Tasks for TokioTasks {
     }
 
     fn cores(&self) -> usize {
-        std::thread::available_parallelism().map_or(1, usize::from)
+        // Asking reads the files of the control group.
+        *self.cores.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
     }
 }
 

@@ -8,6 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::limits::PARTITIONS_MAX;
+use engram_core::partition::GraphView;
+use engram_core::scope::Scope;
 use engram_core::types::{EdgeContext, GroupId, NodeId, PartitionId};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::{
@@ -23,6 +25,7 @@ use super::{Deadline, Router};
 use crate::control::scaling::ReaderState;
 use crate::control::{ClusterMap, PartitionRecord};
 use crate::replica::Purpose;
+use crate::telemetry::{self, Step};
 
 /// Groups of one question: a space has no more.
 pub const CONFIRM_GROUPS_MAX: usize = PARTITIONS_MAX as usize;
@@ -78,6 +81,32 @@ impl Router {
                 .then_some((place.id, position))
         });
         ready.collect()
+    }
+
+    /// A linearizable snapshot of a partition that this node leads, and a position that covers it. `None` if the
+    /// caller has to send a [`SnapshotRequest`], which finds the leader and reports failures.
+    #[doc(hidden)]
+    pub async fn leader_view(
+        &self,
+        place: PartitionRecord,
+        scope: Option<&Scope>,
+        deadline: Deadline,
+    ) -> Option<(Arc<GraphView>, EdgeContext)> {
+        let here = self.here();
+        if !here.leads(place.group) {
+            return None;
+        }
+        let _step = telemetry::step(Step::Read(place.id));
+        let (group, replica) = here.replica(place.id, Purpose::Use).await.ok()?;
+        let wait = deadline.left(self.seams()).min(CONFIRM_MAX);
+        self.inner.groups.read_barrier(group, wait).await.ok()?;
+        if !replica.serves_reads() {
+            return None;
+        }
+        here.hide_expired(&replica);
+        let view = Arc::new(replica.graph_view(scope.map(|it| it.name().to_owned())));
+        here.after_snapshot(&replica).ok()?;
+        Some((view, replica.context()))
     }
 
     /// Whether this node's cluster map shows every change that was acknowledged before the call.

@@ -191,7 +191,7 @@ impl Here {
     }
 
     /// The partition's replica and group here.
-    async fn replica(
+    pub(super) async fn replica(
         &self,
         partition: PartitionId,
         purpose: Purpose,
@@ -292,18 +292,28 @@ impl Here {
         mut command: PartitionCommand,
         wait: Duration,
     ) -> Result<Applied, Refusal> {
+        self.propose_in_place(partition, &mut command, wait).await
+    }
+
+    /// As [`Self::propose`]. The command keeps its stamp and contexts, which any further attempt replaces.
+    pub(super) async fn propose_in_place(
+        &self,
+        partition: PartitionId,
+        command: &mut PartitionCommand,
+        wait: Duration,
+    ) -> Result<Applied, Refusal> {
         let _step = telemetry::step(Step::Write(partition));
         let (group, replica) = self.replica(partition, Purpose::Use).await?;
         self.check_leads(group)?;
         self.inner.volatile.count_call(group);
-        self.check_split(&replica, &command)?;
-        self.check_room(group, &replica, &command)?;
+        self.check_split(&replica, command)?;
+        self.check_room(group, &replica, command)?;
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
-        self.pass_gate(&replica, &command, wait).await?;
+        self.pass_gate(&replica, command, wait).await?;
         let left = until.saturating_sub(clock.monotonic());
-        let turn = (self.inner.turns).take(&self.inner.seams, partition, &command, left);
+        let turn = (self.inner.turns).take(&self.inner.seams, partition, command, left);
         let _turn = turn.await?;
         if let Some(write) = command.write_mut() {
             write.stamp = self.next_stamp().await?;
@@ -320,7 +330,7 @@ impl Here {
                 removals = Some(self.removal_starts(&replica, write));
             }
         } else if let PartitionCommand::History { stamp, .. }
-        | PartitionCommand::Sync { stamp, .. } = &mut command
+        | PartitionCommand::Sync { stamp, .. } = &mut *command
         {
             *stamp = self.next_stamp().await?;
             if self.inner.map.borrow().release < Release::SECOND {
@@ -338,13 +348,13 @@ impl Here {
         {
             return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
         }
-        for deltas in replica.adoptions_before_command(&command) {
+        for deltas in replica.adoptions_before_command(command) {
             let adopt = PartitionCommand::Adopt { deltas };
             let entry = encode_group_command(release, partition, &adopt);
             let left = until.saturating_sub(clock.monotonic());
             applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
         }
-        let entry = encode_group_command(release, partition, &command);
+        let entry = encode_group_command(release, partition, command);
         let _tables = match self.inner.locals.staging() {
             None => None,
             Some(staging) => Some(staging.admits(&entry, self.inner.node).await.ok_or_else(
@@ -492,15 +502,7 @@ impl Here {
             && SnapshotRequest::accepts(query)
         {
             let answer = Box::pin(self.inner.snapshots.serve(&replica, query)).await;
-            if replica.has_damaged_index() {
-                self.inner.locals.wake_jobs();
-            }
-            if replica.is_retired() {
-                return Err(Refusal::NoReplica);
-            }
-            if replica.wants_columns() {
-                self.inner.locals.wake_jobs();
-            }
+            self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
         }
         let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());
@@ -551,6 +553,20 @@ impl Here {
             status.purge_done = self.inner.locals.purged(partition).0;
         }
         Ok(served)
+    }
+
+    /// Starts the jobs that a snapshot has made due. Fails if the replica was replaced while it was read.
+    pub(super) fn after_snapshot(&self, replica: &Partition) -> Result<(), Refusal> {
+            if replica.has_damaged_index() {
+                self.inner.locals.wake_jobs();
+            }
+            if replica.is_retired() {
+                return Err(Refusal::NoReplica);
+            }
+            if replica.wants_columns() {
+                self.inner.locals.wake_jobs();
+            }
+Ok(())
     }
 
     /// Adds what the partition itself does not know.

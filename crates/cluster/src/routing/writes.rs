@@ -207,17 +207,17 @@ impl Router {
         &self,
         target: NodeId,
         partition: PartitionId,
-        command: &PartitionCommand,
+        command: &mut PartitionCommand,
         wait: Duration,
     ) -> Result<Result<Applied, Refusal>, LinkError> {
         use propose_response::Answer;
         if target == self.local() {
-            return Ok(self.here().propose(partition, command.clone(), wait).await);
+            return Ok(self.here().propose_in_place(partition, command, wait).await);
         }
         let request = ProposeRequest {
             partition: partition.0,
             wait_millis: wait.as_millis() as u64,
-            command: Some(command.into()),
+            command: Some((&*command).into()),
             // Whoever sends it knows the receiver's time.
             expires: None,
         };

@@ -2,7 +2,6 @@
 
 use engram_cluster::routing::Deadline;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::transaction::DUPLICATES_STATEMENT;
 use engram_core::types::Value as Stored;
 use engram_cypher::procedures::{FieldType, Rows, Signature};
 use engram_cypher::{Error, Outcome, Store as _, Value};
@@ -78,7 +77,7 @@ impl QueryRoom {
         request: &v1::QueryRequest,
         deadline: Deadline,
     ) -> Result<Option<R>, Failure> {
-        if request.text != DUPLICATES_STATEMENT || self.pack().is_some() {
+        if self.pack().is_some() {
             return Ok(None);
         }
         let has_schema = || {

@@ -40,7 +40,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
 use engram_cluster::replica::Hands;
 use engram_cluster::routing::{Deadline, Pauses};
-use engram_core::transaction::SCHEMA_ID;
+use engram_core::transaction::{DUPLICATES_STATEMENT, SCHEMA_ID};
 use engram_core::types::{HashSlot, Release};
 use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
@@ -137,7 +137,7 @@ impl QueryRoom {
         if !request.transaction.is_empty() {
             return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
         }
-        if let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await? {
+        if request.text == DUPLICATES_STATEMENT && let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await? {
             return Ok(none);
         }
         let statement = self.statement(&mut request, caller).await?;

@@ -17,7 +17,7 @@ use super::link::Link;
 use crate::api::WAIT_DEFAULT;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::{Reading, unfit};
-use crate::api::base::token::Positions;
+use crate::api::base::token::{Freshness, Positions};
 
 pub struct Snapshot {
     pub space: SpaceRecord,
@@ -79,6 +79,21 @@ impl Snapshot {
             }
             return Ok(snapshot);
         }
+        // Whatever the leader shows is fresh enough, but weaker reads must not wait for its barrier.
+        if let ([place], None, Freshness::Linearizable) = (&space.partitions[..], &space.as_of, &link.freshness) {
+            let (place, router) = (*place, link.services.router());
+            let view = router.leader_view(place, space.scope(), link.deadline).await;
+            if let Some((view, position)) = view {
+                let mut positions = Positions::default();
+                positions.note(place.id, &position);
+                let parts = vec![Part { place, summary: view.summary(), home: Home::Here(view) }];
+                return Ok(Self { space, parts, positions });
+            }
+        }
+        Box::pin(Self::open_anywhere(link, space)).await
+    }
+
+    async fn open_anywhere(link: &Link, space: SpaceRecord) -> Result<Self, Failure> {
         let (router, mut positions) = (link.services.router(), Positions::default());
         let opened = open_all(
             &link.services,
