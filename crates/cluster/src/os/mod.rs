@@ -126,7 +126,9 @@ impl Tasks for TokioTasks {
 
     fn cores(&self) -> usize {
         // Asking reads the files of the control group.
-        *self.cores.get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
+        *self
+            .cores
+            .get_or_init(|| std::thread::available_parallelism().map_or(1, usize::from))
     }
 }
 

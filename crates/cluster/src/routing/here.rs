@@ -557,16 +557,16 @@ impl Here {
 
     /// Starts the jobs that a snapshot has made due. Fails if the replica was replaced while it was read.
     pub(super) fn after_snapshot(&self, replica: &Partition) -> Result<(), Refusal> {
-            if replica.has_damaged_index() {
-                self.inner.locals.wake_jobs();
-            }
-            if replica.is_retired() {
-                return Err(Refusal::NoReplica);
-            }
-            if replica.wants_columns() {
-                self.inner.locals.wake_jobs();
-            }
-Ok(())
+        if replica.has_damaged_index() {
+            self.inner.locals.wake_jobs();
+        }
+        if replica.is_retired() {
+            return Err(Refusal::NoReplica);
+        }
+        if replica.wants_columns() {
+            self.inner.locals.wake_jobs();
+        }
+        Ok(())
     }
 
     /// Adds what the partition itself does not know.

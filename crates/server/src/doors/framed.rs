@@ -93,7 +93,8 @@ impl FramedDoor {
             headers,
         };
         loop {
-            let head = async { io::Result::Ok((socket.read_u32().await?, socket.read_u32().await?)) };
+            let head =
+                async { io::Result::Ok((socket.read_u32().await?, socket.read_u32().await?)) };
             let (millis, length) = tokio::select! {
                 biased;
                 _ = &mut ending => break,
@@ -111,7 +112,9 @@ impl FramedDoor {
             let why = format!(
                 "the request has {length} bytes; send one of more than {FRAMED_REQUEST_BYTES_MAX} over gRPC"
             );
-            return self.refuse(socket, length, &Status::out_of_range(why)).await;
+            return self
+                .refuse(socket, length, &Status::out_of_range(why))
+                .await;
         }
         let caller = (self.services).authenticate(PATH, &self.headers, self.remote);
         let caller = match caller.await {
@@ -129,7 +132,9 @@ impl FramedDoor {
             self.attend(socket, work).await?
         };
         let (bytes, code, memory) = match reply {
-            Ok(QueryReply { message, memory }) => (frame(Kind::Response, &message), Code::Ok, memory),
+            Ok(QueryReply { message, memory }) => {
+                (frame(Kind::Response, &message), Code::Ok, memory)
+            }
             Err(status) => (failure(&status), status.code(), None),
         };
         if let Some(memory) = &memory {
@@ -185,7 +190,8 @@ impl FramedDoor {
     async fn refuse(&self, socket: &mut Socket, length: u32, status: &Status) -> io::Result<()> {
         let _in_use = self.connection.stream();
         let (mut request, mut sink) = ((&mut *socket).take(length.into()), tokio::io::sink());
-        self.in_time(tokio::io::copy_buf(&mut request, &mut sink)).await?;
+        self.in_time(tokio::io::copy_buf(&mut request, &mut sink))
+            .await?;
         self.send(socket, &failure(status)).await
     }
 
@@ -194,7 +200,11 @@ impl FramedDoor {
     }
 
     async fn in_time<T>(&self, transfer: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-        let done = self.services.router().seams().timeout(self.timeout, transfer);
+        let done = self
+            .services
+            .router()
+            .seams()
+            .timeout(self.timeout, transfer);
         done.await.map_err(|_| io::ErrorKind::TimedOut)?
     }
 }

@@ -95,7 +95,11 @@ pub fn client_port(
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
     let service = MapResponse::new(service, |it| count_until_sent(it).map(Pieces::of));
-    let serve_one = or_framed(one_by_one(server, service), services.clone(), limits.request_timeout);
+    let serve_one = or_framed(
+        one_by_one(server, service),
+        services.clone(),
+        limits.request_timeout,
+    );
     serve(seams.clone(), gate, serve_one, stops.clone())
 }
 

@@ -137,7 +137,9 @@ impl QueryRoom {
         if !request.transaction.is_empty() {
             return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
         }
-        if request.text == DUPLICATES_STATEMENT && let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await? {
+        if request.text == DUPLICATES_STATEMENT
+            && let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await?
+        {
             return Ok(none);
         }
         let statement = self.statement(&mut request, caller).await?;

@@ -80,14 +80,26 @@ impl Snapshot {
             return Ok(snapshot);
         }
         // Whatever the leader shows is fresh enough, but weaker reads must not wait for its barrier.
-        if let ([place], None, Freshness::Linearizable) = (&space.partitions[..], &space.as_of, &link.freshness) {
+        if let ([place], None, Freshness::Linearizable) =
+            (&space.partitions[..], &space.as_of, &link.freshness)
+        {
             let (place, router) = (*place, link.services.router());
-            let view = router.leader_view(place, space.scope(), link.deadline).await;
+            let view = router
+                .leader_view(place, space.scope(), link.deadline)
+                .await;
             if let Some((view, position)) = view {
                 let mut positions = Positions::default();
                 positions.note(place.id, &position);
-                let parts = vec![Part { place, summary: view.summary(), home: Home::Here(view) }];
-                return Ok(Self { space, parts, positions });
+                let parts = vec![Part {
+                    place,
+                    summary: view.summary(),
+                    home: Home::Here(view),
+                }];
+                return Ok(Self {
+                    space,
+                    parts,
+                    positions,
+                });
             }
         }
         Box::pin(Self::open_anywhere(link, space)).await
