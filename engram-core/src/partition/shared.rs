@@ -1,5 +1,8 @@
 //! The parts of a partition's reads that packs run too (ADR 0061). They are internal.
 
+pub use super::reads::matching::{
+    Bound, FilterIndex, Join, Matches, Side, compile, temporal_within,
+};
 pub use super::reads::turns::is_turn_within;
 pub use super::reads::vertex::{WalkVertex, vertex_kind};
 pub use super::transfer::unpacked::{Embeddings, Unpacked, UnpackedRecords};

@@ -1,13 +1,17 @@
-//! From a filter to the rows that pass it. Where the index cannot tell, the filter itself is asked about the record.
+//! The lookups of a filter in the pack's index. Where the index cannot tell, the filter itself is asked about the record.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use engram_core::filter::{Comparison, EdgeTest, Expression, Filter, Literal, TaggedTexts, Test};
 use engram_core::partition::Direction;
+use engram_core::partition::shared::{
+    Bound, FilterIndex, Join, Matches, Side, compile, temporal_within,
+};
 use engram_core::scope::Scope;
 use engram_core::storage::prefix_end;
 use engram_core::transaction::SCHEMA_LABEL;
+use engram_core::types::Unit;
 use engram_core::value::{ValueRef, top_level_keys};
 use futures::future::{BoxFuture, try_join_all};
 use futures::try_join;
@@ -20,60 +24,14 @@ use crate::format::keys::{self, Kind};
 use crate::format::pages::counted_rows;
 
 type Keys = Range<Vec<u8>>;
-
-/// What the index knows of the rows that pass.
-#[derive(Default)]
-struct Matches {
-    /// They pass, or are undecided.
-    possible: RoaringBitmap,
-    undecided: RoaringBitmap,
-}
-
-impl From<RoaringBitmap> for Matches {
-    fn from(possible: RoaringBitmap) -> Self {
-        Self {
-            possible,
-            undecided: RoaringBitmap::new(),
-        }
-    }
-}
-
-impl Matches {
-    fn certain(&self) -> RoaringBitmap {
-        &self.possible - &self.undecided
-    }
-
-    fn and(self, other: Self) -> Self {
-        let possible = self.possible & other.possible;
-        Self {
-            undecided: (self.undecided | other.undecided) & &possible,
-            possible,
-        }
-    }
-
-    fn or(self, other: Self) -> Self {
-        let undecided = (&self.undecided | &other.undecided) - self.certain() - other.certain();
-        Self {
-            possible: self.possible | other.possible,
-            undecided,
-        }
-    }
-
-    fn doubting(self, rows: RoaringBitmap) -> Self {
-        let undecided = rows - &self.possible;
-        Self {
-            possible: self.possible | &undecided,
-            undecided: self.undecided | undecided,
-        }
-    }
-}
+type Found<'a> = BoxFuture<'a, Result<Matches<RoaringBitmap>>>;
 
 fn only(key: Vec<u8>) -> Keys {
     let end = keys::behind(&key);
     key..end
 }
 
-/// Of the keys with a prefix, those that compare so with `key`. If `key` stands for several values, it is left out.
+/// Returns the key range under `prefix` that satisfies the comparison. A cut key stands for several values, and is left out.
 fn compared(prefix: Vec<u8>, how: Comparison, (key, is_cut): (Vec<u8>, bool)) -> Keys {
     let (equal, end) = (only(key), prefix_end(&prefix));
     match (how, is_cut) {
@@ -98,40 +56,6 @@ fn value_keys(kind: Kind, path: &str, how: Comparison, literal: &Literal) -> Key
 fn tagged_keys(candidates: &TaggedTexts) -> Keys {
     let key = |text: &str| keys::valued(Kind::Value, &candidates.path, ValueRef::Text(text));
     key(&candidates.texts.start)..key(&candidates.texts.end)
-}
-
-/// The values within some bounds on a top-level property, which has at most one value for each memory.
-struct Window<'a> {
-    path: &'a str,
-    keys: Keys,
-    /// The temporal values that may be within the bounds.
-    temporal: Vec<TaggedTexts>,
-}
-
-impl Window<'_> {
-    fn narrow(&mut self, other: Self) {
-        let Keys { start, end } = std::mem::take(&mut self.keys);
-        self.keys = start.max(other.keys.start)..end.min(other.keys.end);
-        self.temporal = TaggedTexts::intersection(&self.temporal, &other.temporal);
-    }
-}
-
-fn bound(expression: &Expression) -> Option<Window<'_>> {
-    let Expression::Test(Test::Compare {
-        key,
-        comparison,
-        value,
-    }) = expression
-    else {
-        return None;
-    };
-    let is_plain =
-        *comparison != Comparison::NotEqual && !key.contains('.') && !keys::is_cut(value.view());
-    is_plain.then(|| Window {
-        path: key,
-        keys: value_keys(Kind::Value, key, *comparison, value),
-        temporal: value.temporal_candidates(key, *comparison),
-    })
 }
 
 fn edge_tests<'a>(expression: &'a Expression, found: &mut Vec<&'a EdgeTest>) {
@@ -241,7 +165,8 @@ impl Pack {
         let Matches {
             mut possible,
             undecided,
-        } = self.matches(&filter.expression).await?;
+        } = compile(&Index(self), &filter.expression).await?;
+        let undecided = undecided.unwrap_or_default();
         let (mut tests, mut sources) = (Vec::new(), Vec::new());
         if !undecided.is_empty() {
             edge_tests(&filter.expression, &mut tests);
@@ -259,157 +184,6 @@ impl Pack {
             }
         }
         Ok(possible)
-    }
-
-    /// Recursion is as deep as the parser allows.
-    fn matches<'a>(&'a self, expression: &'a Expression) -> BoxFuture<'a, Result<Matches>> {
-        match expression {
-            Expression::And(parts) => {
-                let parts = try_join_all(self.conditions(parts));
-                Box::pin(async {
-                    Ok(parts
-                        .await?
-                        .into_iter()
-                        .reduce(Matches::and)
-                        .unwrap_or_default())
-                })
-            }
-            Expression::Or(parts) => {
-                let parts = try_join_all(parts.iter().map(|it| self.matches(it)));
-                Box::pin(async {
-                    Ok(parts
-                        .await?
-                        .into_iter()
-                        .reduce(Matches::or)
-                        .unwrap_or_default())
-                })
-            }
-            Expression::Not(inner) => Box::pin(self.negated(self.matches(inner))),
-            Expression::Test(
-                test @ (Test::Compare {
-                    comparison: Comparison::NotEqual,
-                    ..
-                }
-                | Test::Confidence {
-                    comparison: Comparison::NotEqual,
-                    ..
-                }),
-            ) => Box::pin(self.negated(Box::pin(self.test(test)))),
-            Expression::Test(test) => Box::pin(self.test(test)),
-        }
-    }
-
-    /// The bounds on one property become one range, so that a narrow window reads no more than it finds.
-    fn conditions<'a>(&'a self, parts: &'a [Expression]) -> Vec<BoxFuture<'a, Result<Matches>>> {
-        let (mut reads, mut windows) = (Vec::new(), Vec::<Window<'_>>::new());
-        for part in parts {
-            match bound(part) {
-                None => reads.push(self.matches(part)),
-                Some(window) => match windows.iter_mut().find(|it| it.path == window.path) {
-                    Some(known) => known.narrow(window),
-                    None => windows.push(window),
-                },
-            }
-        }
-        for it in windows {
-            let doubtful = it.temporal.iter().map(tagged_keys).collect();
-            reads.push(Box::pin(self.at_path(it.path, vec![it.keys], doubtful)));
-        }
-        reads
-    }
-
-    async fn negated(&self, inner: BoxFuture<'_, Result<Matches>>) -> Result<Matches> {
-        let (inner, all) = try_join!(inner, self.all_records())?;
-        Ok(Matches {
-            possible: &*all - inner.certain(),
-            undecided: inner.undecided,
-        })
-    }
-
-    /// Of an inequality, it finds what is equal.
-    async fn test(&self, test: &Test) -> Result<Matches> {
-        let one = std::slice::from_ref;
-        let rows = match test {
-            Test::Label(labels) => {
-                let labels = Vec::from_iter(labels.iter().map(String::as_str));
-                Arc::unwrap_or_clone(self.labelled(&labels).await?)
-            }
-            Test::Scope(scope) => self.rows_named(Kind::Scope, scope.name()).await?,
-            Test::Edge(test) => self.sources(test).await?,
-            Test::Confidence { comparison, value } => {
-                let key = keys::named(Kind::Confidence, value.bits().to_be_bytes());
-                self.rows_in(&[compared(
-                    keys::named(Kind::Confidence, ""),
-                    *comparison,
-                    (key, false),
-                )])
-                .await?
-            }
-            Test::Exists(path) => {
-                return self
-                    .at_path(
-                        path,
-                        vec![only(keys::named(Kind::Exists, path))],
-                        Vec::new(),
-                    )
-                    .await;
-            }
-            Test::Has { key, item } => {
-                return self
-                    .with_values((Kind::Member, key), Comparison::Equal, one(item))
-                    .await;
-            }
-            Test::In { key, values } => {
-                return self
-                    .with_values((Kind::Value, key), Comparison::Equal, values)
-                    .await;
-            }
-            Test::Compare {
-                key,
-                comparison,
-                value,
-            } => {
-                return self
-                    .with_values((Kind::Value, key), *comparison, one(value))
-                    .await;
-            }
-            Test::Time(test) => {
-                return match test.expanded() {
-                    Some(expression) => self.matches(&expression).await,
-                    None => Ok(Matches::default()
-                        .doubting(Arc::unwrap_or_clone(self.all_records().await?))),
-                };
-            }
-        };
-        Ok(rows.into())
-    }
-
-    async fn with_values(
-        &self,
-        (kind, path): (Kind, &str),
-        how: Comparison,
-        literals: &[Literal],
-    ) -> Result<Matches> {
-        let (mut certain, mut doubtful) = (Vec::new(), Vec::new());
-        for literal in literals {
-            certain.push(value_keys(kind, path, how, literal));
-            doubtful.extend((literal.temporal_candidates(path, how).iter()).map(tagged_keys));
-            if keys::is_cut(literal.view()) {
-                doubtful.push(only(keys::valued(kind, path, literal.view())));
-            }
-        }
-        self.at_path(path, certain, doubtful).await
-    }
-
-    async fn at_path(
-        &self,
-        path: &str,
-        certain: Vec<Keys>,
-        mut doubtful: Vec<Keys>,
-    ) -> Result<Matches> {
-        doubtful.extend(self.unindexed(path));
-        let (certain, doubtful) = try_join!(self.rows_in(&certain), self.rows_in(&doubtful))?;
-        Ok(Matches::from(certain).doubting(doubtful))
     }
 
     /// The keys of the memories that may have values at a path which the index lacks.
@@ -434,5 +208,119 @@ impl Pack {
             .filter(|it| it.kind.relation.is_of(&test.relation))
             .map(|it| it.other)
             .collect())
+    }
+}
+
+struct Index<'a>(&'a Pack);
+
+impl<'a> Index<'a> {
+    fn exactly(&self, keys: Keys) -> Found<'a> {
+        let pack = self.0;
+        Box::pin(async move { Ok(Matches::exactly(pack.rows_in(&[keys]).await?)) })
+    }
+
+    fn at_path(&self, path: &str, certain: Vec<Keys>, mut doubtful: Vec<Keys>) -> Found<'a> {
+        let pack = self.0;
+        doubtful.extend(pack.unindexed(path));
+        Box::pin(async move {
+            let (certain, doubtful) = try_join!(pack.rows_in(&certain), pack.rows_in(&doubtful))?;
+            Ok(match doubtful.is_empty() {
+                true => Matches::exactly(certain),
+                false => Matches::exactly(certain).or(Matches::perhaps(doubtful)),
+            })
+        })
+    }
+}
+
+impl<'a> FilterIndex for Index<'a> {
+    type Rows = RoaringBitmap;
+    type Found = Found<'a>;
+
+    fn labelled(&self, labels: &[String]) -> Found<'a> {
+        let (pack, labels) = (self.0, labels.to_vec());
+        Box::pin(async move {
+            let labels = Vec::from_iter(labels.iter().map(String::as_str));
+            let rows = pack.labelled(&labels).await?;
+            Ok(Matches::exactly(Arc::unwrap_or_clone(rows)))
+        })
+    }
+
+    fn in_scope(&self, name: &str) -> Found<'a> {
+        self.exactly(only(keys::named(Kind::Scope, name)))
+    }
+
+    fn with_confidence(&self, how: Comparison, value: Unit) -> Found<'a> {
+        let prefix = keys::named(Kind::Confidence, "");
+        let key = keys::named(Kind::Confidence, value.bits().to_be_bytes());
+        self.exactly(compared(prefix, how, (key, false)))
+    }
+
+    fn with_edge(&self, test: &EdgeTest) -> Found<'a> {
+        let (pack, test) = (self.0, test.clone());
+        Box::pin(async move { Ok(Matches::exactly(pack.sources(&test).await?)) })
+    }
+
+    fn with_path(&self, path: &str) -> Found<'a> {
+        let keys = only(keys::named(Kind::Exists, path));
+        self.at_path(path, vec![keys], Vec::new())
+    }
+
+    fn with_value(
+        &self,
+        path: &str,
+        side: Side,
+        how: Comparison,
+        literals: &[Literal],
+    ) -> Found<'a> {
+        let kind = match side {
+            Side::Values => Kind::Value,
+            Side::Members => Kind::Member,
+        };
+        let (mut certain, mut doubtful) = (Vec::new(), Vec::new());
+        for literal in literals {
+            certain.push(value_keys(kind, path, how, literal));
+            doubtful.extend((literal.temporal_candidates(path, how).iter()).map(tagged_keys));
+            if keys::is_cut(literal.view()) {
+                doubtful.push(only(keys::valued(kind, path, literal.view())));
+            }
+        }
+        self.at_path(path, certain, doubtful)
+    }
+
+    fn within(&self, path: &str, bounds: &[Bound<'_>]) -> Option<Found<'a>> {
+        if path.contains('.') || bounds.iter().any(|it| keys::is_cut(it.1.view())) {
+            return None;
+        }
+        let ranges = bounds
+            .iter()
+            .map(|(how, value)| value_keys(Kind::Value, path, *how, value));
+        let window = ranges.reduce(|a, b| a.start.max(b.start)..a.end.min(b.end))?;
+        let doubtful = Vec::from_iter(temporal_within(path, bounds).iter().map(tagged_keys));
+        Some(self.at_path(path, vec![window], doubtful))
+    }
+
+    fn all_undecided(&self) -> Found<'a> {
+        let all = self.0.all_records();
+        Box::pin(async move { Ok(Matches::perhaps(Arc::unwrap_or_clone(all.await?))) })
+    }
+
+    fn negated(&self, inner: Found<'a>) -> Found<'a> {
+        let pack = self.0;
+        Box::pin(async move {
+            let (inner, all) = try_join!(inner, pack.all_records())?;
+            Ok(inner.not(&all))
+        })
+    }
+
+    fn joined(
+        &self,
+        parts: impl Iterator<Item = Found<'a>>,
+        join: Join<RoaringBitmap>,
+    ) -> Found<'a> {
+        let parts = try_join_all(Vec::from_iter(parts));
+        Box::pin(async move {
+            let joined = parts.await?.into_iter().reduce(join);
+            Ok(joined.unwrap_or_else(|| Matches::exactly(RoaringBitmap::new())))
+        })
     }
 }

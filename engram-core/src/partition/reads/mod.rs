@@ -3,6 +3,7 @@
 pub(super) mod adjacency;
 pub(super) mod compare;
 mod expand;
+pub(super) mod matching;
 pub(super) mod recall;
 pub(super) mod search;
 pub(super) mod search_edges;

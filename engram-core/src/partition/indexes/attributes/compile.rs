@@ -1,4 +1,4 @@
-//! From a filter to the rows that pass it, by the attribute index.
+//! The lookups of a filter in the attribute index.
 
 use super::column::{Column, Unvalued};
 use super::key::Key;
@@ -6,10 +6,11 @@ use super::properties::{ANY_KEY, Path};
 use super::rows::{Row, RowSet};
 use super::sorted::{Place, Sorted};
 use super::{Attributes, Steps};
-use crate::filter::{Comparison, Expression, Filter, Literal, TaggedTexts, Test};
+use crate::filter::{Comparison, EdgeTest, Expression, Filter, Literal, TaggedTexts, Test};
 use crate::limits::INDEXED_TEXT_BYTES_MAX;
+use crate::partition::reads::matching::{self, Bound, FilterIndex, Join, Side};
 use crate::storage::StorageError;
-use crate::types::{MemoryHash, MemoryId, Relation};
+use crate::types::{MemoryHash, MemoryId, Relation, Unit};
 use crate::value::{ValueRef, top_level_keys};
 
 /// Rows of a set that one step copies and combines.
@@ -20,22 +21,24 @@ const SEEK_STEPS: usize = 300;
 /// The memories of this partition that have an association of a relation to a memory.
 pub type Sources<'a> = &'a dyn Fn(&Relation, &MemoryId) -> Result<Vec<MemoryHash>, StorageError>;
 
-/// What the index knows about the rows that pass a filter.
-pub struct Matches {
-    /// The rows that pass or may pass.
-    possible: RowSet,
-    /// Those of them for which only the stored memory can tell; `None` when there are none.
-    undecided: Option<RowSet>,
+pub type Matches = matching::Matches<RowSet>;
+type Found = Result<Matches, StorageError>;
+
+impl matching::Rows for RowSet {
+    fn intersect(&mut self, other: &Self) {
+        RowSet::intersect(self, other);
+    }
+
+    fn unite(&mut self, other: &Self) {
+        RowSet::unite(self, other);
+    }
+
+    fn complement(&mut self, all: &Self) {
+        RowSet::complement(self, all);
+    }
 }
 
 impl Matches {
-    fn exactly(possible: RowSet) -> Self {
-        Self {
-            possible,
-            undecided: None,
-        }
-    }
-
     /// Whether a row passes; `None` when the index cannot tell.
     #[inline]
     pub fn decide(&self, row: Row) -> Option<bool> {
@@ -66,32 +69,6 @@ impl Matches {
                 self.possible.insert(row);
             }
         }
-    }
-
-    fn not(mut self, live: &RowSet) -> Self {
-        self.possible.complement(live);
-        if let Some(undecided) = &self.undecided {
-            self.possible.unite(undecided);
-        }
-        self
-    }
-
-    fn and(mut self, other: Self) -> Self {
-        self.possible.intersect(&other.possible);
-        if let Some(others) = other.undecided {
-            match &mut self.undecided {
-                Some(undecided) => undecided.unite(&others),
-                None => self.undecided = Some(others),
-            }
-        }
-        if let Some(undecided) = &mut self.undecided {
-            undecided.intersect(&self.possible);
-        }
-        self
-    }
-
-    fn or(self, other: Self, live: &RowSet) -> Self {
-        self.not(live).and(other.not(live)).not(live)
     }
 }
 
@@ -169,7 +146,7 @@ struct Compiler<'a> {
 impl Compiler<'_> {
     fn matches(&self, filter: Option<&Filter>, now_millis: u64) -> Result<Matches, StorageError> {
         let mut matches = match filter {
-            Some(filter) => self.expression(&filter.expression)?,
+            Some(filter) => matching::compile(self, &filter.expression)?,
             None => Matches::exactly(RowSet::clone(&self.index.live)),
         };
         let scope = filter.and_then(Filter::scope);
@@ -184,211 +161,8 @@ impl Compiler<'_> {
         Ok(matches)
     }
 
-    /// Recursion is as deep as the parser allows.
-    fn expression(&self, expression: &Expression) -> Result<Matches, StorageError> {
-        let live = &self.index.live;
-        let part = |part| self.expression(part);
-        match expression {
-            Expression::And(parts) => self.conjunction(parts),
-            Expression::Or(parts) => (parts.iter())
-                .try_fold(Matches::exactly(live.emptied()), |any, next| {
-                    Ok(any.or(part(next)?, live))
-                }),
-            Expression::Not(inner) => Ok(part(inner)?.not(live)),
-            Expression::Test(test) => self.test(test),
-        }
-    }
-
-    fn conjunction(&self, parts: &[Expression]) -> Result<Matches, StorageError> {
-        let mut all = Matches::exactly(RowSet::clone(&self.index.live));
-        let mut left: Vec<&Expression> = parts.iter().collect();
-        while let Some(part) = left.pop() {
-            let mut others = left.iter().enumerate();
-            let window = others.find_map(|(place, other)| Some((place, self.window(part, other)?)));
-            all = all.and(match window {
-                Some((place, window)) => {
-                    left.swap_remove(place);
-                    window
-                }
-                None => self.expression(part)?,
-            });
-        }
-        Ok(all)
-    }
-
-    /// Two bounds on one path as one range, so that a narrow window costs no more than its matches.
-    /// With several values per memory, each bound could be met by another value.
-    fn window(&self, one: &Expression, other: &Expression) -> Option<Matches> {
-        let ((name, how, value), (other_name, other_how, other_value)) =
-            (bound(one)?, bound(other)?);
-        let path = self.index.properties.paths.get(name);
-        let Column {
-            numbers,
-            texts,
-            others,
-            ..
-        } = &path
-            .filter(|path| name == other_name && !path.is_nested)?
-            .values;
-        let mut found = Matches::exactly(self.index.live.emptied());
-        match (value.view(), other_value.view()) {
-            (ValueRef::Number(number), ValueRef::Number(other_number)) => {
-                let both = overlap(
-                    range(numbers, how, &number.key()),
-                    range(numbers, other_how, &other_number.key()),
-                );
-                self.add_range(&mut found.possible, numbers, PerRow::One, both);
-            }
-            (ValueRef::Text(key), ValueRef::Text(other_key)) => {
-                let both = overlap(range(texts, how, key), range(texts, other_how, other_key));
-                self.add_range(&mut found.possible, texts, PerRow::One, both);
-                self.doubt(&mut found, rows_of(others, &Unvalued::LongText));
-                if others.len() > 0 {
-                    let both = TaggedTexts::intersection(
-                        &value.temporal_candidates(name, how),
-                        &other_value.temporal_candidates(name, other_how),
-                    );
-                    self.doubt_tagged(&mut found, &both);
-                }
-            }
-            _ => return None,
-        }
-        Some(self.with_unindexed(found, name))
-    }
-
-    fn test(&self, test: &Test) -> Result<Matches, StorageError> {
-        let mut rows = self.index.live.emptied();
-        match test {
-            Test::Label(labels) => {
-                for label in labels {
-                    let label = label.as_str();
-                    self.add(
-                        &mut rows,
-                        &self.index.labels,
-                        PerRow::Many,
-                        Comparison::Equal,
-                        label,
-                    );
-                }
-            }
-            Test::Confidence {
-                comparison: Comparison::NotEqual,
-                value,
-            } => {
-                self.add(
-                    &mut rows,
-                    &self.index.confidences,
-                    PerRow::One,
-                    Comparison::Equal,
-                    value,
-                );
-                rows.complement(&self.index.live);
-            }
-            Test::Confidence { comparison, value } => {
-                self.add(
-                    &mut rows,
-                    &self.index.confidences,
-                    PerRow::One,
-                    *comparison,
-                    value,
-                );
-            }
-            Test::Scope(scope) => {
-                let (scopes, how) = (&self.index.scopes, Comparison::Equal);
-                self.add(&mut rows, scopes, PerRow::One, how, scope.name());
-            }
-            Test::Exists(path) => return Ok(self.exists(path)),
-            Test::Has { key, item } => {
-                let items = std::slice::from_ref(item);
-                return Ok(self.compare(key, Side::Members, Comparison::Equal, items));
-            }
-            Test::In { key, values } => {
-                return Ok(self.compare(key, Side::Values, Comparison::Equal, values));
-            }
-            Test::Compare {
-                key,
-                comparison,
-                value,
-            } => {
-                let compare =
-                    |how| self.compare(key, Side::Values, how, std::slice::from_ref(value));
-                return Ok(match comparison {
-                    Comparison::NotEqual => compare(Comparison::Equal).not(&self.index.live),
-                    other => compare(*other),
-                });
-            }
-            Test::Time(test) => {
-                let expanded = test.expanded();
-                return expanded
-                    .map_or_else(|| Ok(self.all_undecided()), |it| self.expression(&it));
-            }
-            Test::Edge(edge) => {
-                let Some(to) = &edge.to else {
-                    return Ok(self.all_undecided());
-                };
-                let found = (self.sources)(&edge.relation, to)?.into_iter();
-                (found.filter_map(|hash| self.index.row_of(hash))).for_each(|row| rows.insert(row));
-            }
-        }
-        Ok(Matches::exactly(rows))
-    }
-
-    fn all_undecided(&self) -> Matches {
-        Matches {
-            possible: RowSet::clone(&self.index.live),
-            undecided: Some(RowSet::clone(&self.index.live)),
-        }
-    }
-
-    fn exists(&self, name: &str) -> Matches {
-        let mut rows = self.index.live.emptied();
-        if let Some(path) = self.index.properties.paths.get(name) {
-            self.add_all(&mut rows, &path.values.numbers);
-            self.add_all(&mut rows, &path.values.texts);
-            self.add_all(&mut rows, &path.values.booleans);
-            self.add_all(&mut rows, &path.values.nulls);
-            self.add_all(&mut rows, &path.values.others);
-        }
-        self.with_unindexed(Matches::exactly(rows), name)
-    }
-
     fn add_all<K: Key>(&self, rows: &mut RowSet, sorted: &Sorted<K>) {
         self.add_range(rows, sorted, PerRow::Many, (Place::default(), sorted.end()));
-    }
-
-    /// The rows with an entry at a path that compares so with any of the literals.
-    fn compare(&self, name: &str, side: Side, how: Comparison, literals: &[Literal]) -> Matches {
-        let mut found = Matches::exactly(self.index.live.emptied());
-        if let Some(path) = self.index.properties.paths.get(name) {
-            let (column, per_row) = side.of(path);
-            let mut long_text_may_pass = false;
-            for literal in literals {
-                let rows = &mut found.possible;
-                match literal.view() {
-                    ValueRef::Null => self.add(rows, &column.nulls, per_row, how, &()),
-                    ValueRef::Boolean(key) => self.add(rows, &column.booleans, per_row, how, &key),
-                    ValueRef::Number(number) => {
-                        self.add(rows, &column.numbers, per_row, how, &number.key())
-                    }
-                    ValueRef::Text(key) => {
-                        self.add(rows, &column.texts, per_row, how, key);
-                        long_text_may_pass |=
-                            how != Comparison::Equal || key.len() > INDEXED_TEXT_BYTES_MAX;
-                    }
-                    ValueRef::List(_) | ValueRef::Object(_) => {}
-                }
-            }
-            // A temporal value is an object.
-            if path.values.others.len() > 0 {
-                for literal in literals {
-                    self.doubt_tagged(&mut found, &literal.temporal_candidates(name, how));
-                }
-            }
-            if long_text_may_pass {
-                self.doubt(&mut found, rows_of(&column.others, &Unvalued::LongText));
-            }
-        }
-        self.with_unindexed(found, name)
     }
 
     /// Adds the doubt about memories whose temporal values are among the candidates.
@@ -460,6 +234,128 @@ impl Compiler<'_> {
     }
 }
 
+impl FilterIndex for Compiler<'_> {
+    type Rows = RowSet;
+    type Found = Found;
+
+    fn labelled(&self, labels: &[String]) -> Found {
+        let (mut rows, how) = (self.index.live.emptied(), Comparison::Equal);
+        for label in labels.iter().map(String::as_str) {
+            self.add(&mut rows, &self.index.labels, PerRow::Many, how, label);
+        }
+        Ok(Matches::exactly(rows))
+    }
+
+    fn in_scope(&self, name: &str) -> Found {
+        let (mut rows, how) = (self.index.live.emptied(), Comparison::Equal);
+        self.add(&mut rows, &self.index.scopes, PerRow::One, how, name);
+        Ok(Matches::exactly(rows))
+    }
+
+    fn with_confidence(&self, how: Comparison, value: Unit) -> Found {
+        let mut rows = self.index.live.emptied();
+        self.add(&mut rows, &self.index.confidences, PerRow::One, how, &value);
+        Ok(Matches::exactly(rows))
+    }
+
+    fn with_edge(&self, test: &EdgeTest) -> Found {
+        let Some(to) = &test.to else {
+            return self.all_undecided();
+        };
+        let mut rows = self.index.live.emptied();
+        let found = (self.sources)(&test.relation, to)?.into_iter();
+        (found.filter_map(|hash| self.index.row_of(hash))).for_each(|row| rows.insert(row));
+        Ok(Matches::exactly(rows))
+    }
+
+    fn with_path(&self, name: &str) -> Found {
+        let mut rows = self.index.live.emptied();
+        if let Some(path) = self.index.properties.paths.get(name) {
+            self.add_all(&mut rows, &path.values.numbers);
+            self.add_all(&mut rows, &path.values.texts);
+            self.add_all(&mut rows, &path.values.booleans);
+            self.add_all(&mut rows, &path.values.nulls);
+            self.add_all(&mut rows, &path.values.others);
+        }
+        Ok(self.with_unindexed(Matches::exactly(rows), name))
+    }
+
+    fn with_value(&self, name: &str, side: Side, how: Comparison, literals: &[Literal]) -> Found {
+        let mut found = Matches::exactly(self.index.live.emptied());
+        if let Some(path) = self.index.properties.paths.get(name) {
+            let (column, per_row) = side.of(path);
+            let mut long_text_may_pass = false;
+            for literal in literals {
+                let rows = &mut found.possible;
+                match literal.view() {
+                    ValueRef::Null => self.add(rows, &column.nulls, per_row, how, &()),
+                    ValueRef::Boolean(key) => self.add(rows, &column.booleans, per_row, how, &key),
+                    ValueRef::Number(number) => {
+                        self.add(rows, &column.numbers, per_row, how, &number.key())
+                    }
+                    ValueRef::Text(key) => {
+                        self.add(rows, &column.texts, per_row, how, key);
+                        long_text_may_pass |=
+                            how != Comparison::Equal || key.len() > INDEXED_TEXT_BYTES_MAX;
+                    }
+                    ValueRef::List(_) | ValueRef::Object(_) => {}
+                }
+            }
+            // A temporal value is an object.
+            if path.values.others.len() > 0 {
+                for literal in literals {
+                    self.doubt_tagged(&mut found, &literal.temporal_candidates(name, how));
+                }
+            }
+            if long_text_may_pass {
+                self.doubt(&mut found, rows_of(&column.others, &Unvalued::LongText));
+            }
+        }
+        Ok(self.with_unindexed(found, name))
+    }
+
+    fn within(&self, name: &str, bounds: &[Bound<'_>]) -> Option<Found> {
+        let path = self.index.properties.paths.get(name);
+        let Column {
+            numbers,
+            texts,
+            others,
+            ..
+        } = &path.filter(|path| !path.is_nested)?.values;
+        let is_text = matches!(bounds.first()?.1.view(), ValueRef::Text(_));
+        let ranges = bounds.iter().map(|(how, value)| match value.view() {
+            ValueRef::Number(number) if !is_text => Some(range(numbers, *how, &number.key())),
+            ValueRef::Text(key) if is_text => Some(range(texts, *how, key)),
+            _ => None,
+        });
+        let window = ranges.reduce(|all, next| Some(overlap(all?, next?)))??;
+        let mut found = Matches::exactly(self.index.live.emptied());
+        if is_text {
+            self.add_range(&mut found.possible, texts, PerRow::One, window);
+            self.doubt(&mut found, rows_of(others, &Unvalued::LongText));
+            if others.len() > 0 {
+                self.doubt_tagged(&mut found, &matching::temporal_within(name, bounds));
+            }
+        } else {
+            self.add_range(&mut found.possible, numbers, PerRow::One, window);
+        }
+        Some(Ok(self.with_unindexed(found, name)))
+    }
+
+    fn all_undecided(&self) -> Found {
+        Ok(Matches::perhaps(RowSet::clone(&self.index.live)))
+    }
+
+    fn negated(&self, inner: Found) -> Found {
+        Ok(inner?.not(&self.index.live))
+    }
+
+    fn joined(&self, mut parts: impl Iterator<Item = Found>, join: Join<RowSet>) -> Found {
+        let first = parts.next().unwrap_or_else(|| self.all_undecided())?;
+        parts.try_fold(first, |all, next| Ok(join(all, next?)))
+    }
+}
+
 /// The entries that compare so with `key`.
 fn range<K: Key>(sorted: &Sorted<K>, how: Comparison, key: &K::Query) -> (Place, Place) {
     let (start, end) = (Place::default(), sorted.end());
@@ -475,25 +371,6 @@ fn range<K: Key>(sorted: &Sorted<K>, how: Comparison, key: &K::Query) -> (Place,
 
 fn overlap(one: (Place, Place), other: (Place, Place)) -> (Place, Place) {
     (one.0.max(other.0), one.1.min(other.1))
-}
-
-/// The path, the comparison and the value of a test that is one range of entries.
-fn bound(expression: &Expression) -> Option<(&str, Comparison, &Literal)> {
-    match expression {
-        Expression::Test(Test::Compare {
-            key,
-            comparison,
-            value,
-        }) if *comparison != Comparison::NotEqual => Some((key, *comparison, value)),
-        _ => None,
-    }
-}
-
-/// Which entries of a path a test looks at.
-#[derive(Clone, Copy)]
-enum Side {
-    Values,
-    Members,
 }
 
 impl Side {
