@@ -6,3 +6,4 @@ pub use super::reads::matching::{
 pub use super::reads::turns::is_turn_within;
 pub use super::reads::vertex::{WalkVertex, vertex_kind};
 pub use super::transfer::unpacked::{Embeddings, Unpacked, UnpackedRecords};
+pub use crate::partition::indexes::text_index::{Hits, Posting, Ranker};

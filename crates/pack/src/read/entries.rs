@@ -61,7 +61,7 @@ impl EntryPage {
 }
 
 /// A number for each of [`COLUMN_ROWS`] rows.
-pub struct ColumnPage(Vec<u32>);
+pub struct ColumnPage(pub Vec<u32>);
 
 impl Block for ColumnPage {
     fn decode(bytes: &[u8], _: &Pack) -> Result<(Self, usize)> {

@@ -2,12 +2,13 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap};
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY, MESSAGE_LABEL, TURN_PATH};
 use engram_core::filter::Filter;
 use engram_core::partition::Scored;
-use engram_core::partition::shared::is_turn_within;
+use engram_core::partition::shared::{Hits, Posting, Ranker, is_turn_within};
 use engram_core::scope::Scope;
 use engram_core::text::{KeywordQuery, Statistics, Term};
 use engram_core::types::{Memory, MemoryHash, MemoryId};
@@ -20,7 +21,7 @@ use super::entries::{ColumnPage, EntryPage};
 use crate::Result;
 use crate::format::keys::{self, Kind};
 use crate::format::pages::{Presence, counted_rows, take_number};
-use crate::format::{COLUMN_ROWS, Row};
+use crate::format::{COLUMN_ROWS, Row, ensure};
 
 /// Pages of lengths that are held at once.
 const WINDOWS_AT_ONCE: usize = 512;
@@ -43,28 +44,47 @@ impl Postings {
 
 /// The best scores. Hashes decide between equal ones, so all rows with the worst of them are kept.
 #[derive(Default)]
-struct Best {
+struct Best<'a> {
+    limit: usize,
+    selection: Option<&'a RoaringBitmap>,
+    /// The documents that are offered count from this row.
+    first_row: Row,
     /// Positive floats are ordered like their bits.
     kept: BinaryHeap<Reverse<(u64, Row)>>,
     tied: RoaringBitmap,
 }
 
-impl Best {
-    fn floor(&self) -> u64 {
-        self.kept.peek().map_or(0, |it| it.0.0)
+impl Best<'_> {
+    fn worst(&self) -> u64 {
+        self.kept.peek().map_or(f64::MAX.to_bits(), |it| it.0.0)
+    }
+}
+
+impl Hits for Best<'_> {
+    type Error = Infallible;
+
+    fn floor(&self) -> f64 {
+        match self.kept.len() < self.limit {
+            true => f64::MIN_POSITIVE,
+            false => f64::from_bits(self.worst()),
+        }
     }
 
-    fn offer(&mut self, score: u64, row: Row, limit: usize) {
-        self.kept.push(Reverse((score, row)));
-        if self.kept.len() > limit
+    fn offer(&mut self, document: u32, score: f64) -> Result<(), Infallible> {
+        let row = self.first_row + document;
+        if self.selection.is_none_or(|it| it.contains(row)) {
+            self.kept.push(Reverse((score.to_bits(), row)));
+        }
+        if self.kept.len() > self.limit
             && let Some(Reverse((score, row))) = self.kept.pop()
         {
-            if score == self.floor() {
+            if score == self.worst() {
                 self.tied.insert(row);
             } else {
                 self.tied.clear();
             }
         }
+        Ok(())
     }
 }
 
@@ -135,7 +155,7 @@ impl Pack {
         let mut best = self
             .best((query, &lists), limit, selection.as_deref())
             .await?;
-        let (floor, mut rows, mut scores) = (best.floor(), Vec::new(), Vec::new());
+        let (floor, mut rows, mut scores) = (best.worst(), Vec::new(), Vec::new());
         for Reverse((score, row)) in best.kept {
             if score == floor {
                 best.tied.insert(row);
@@ -159,13 +179,13 @@ impl Pack {
             .collect())
     }
 
-    /// Sums a page of lengths at a time, in the query's order of terms, as the engine does.
-    async fn best(
+    /// Ranks the rows of one page of lengths at a time.
+    async fn best<'a>(
         &self,
         (query, lists): (&KeywordQuery, &[Postings]),
         limit: usize,
-        selection: Option<&RoaringBitmap>,
-    ) -> Result<Best> {
+        selection: Option<&'a RoaringBitmap>,
+    ) -> Result<Best<'a>> {
         let (mut windows, mut cursors) = (BTreeSet::new(), Vec::new());
         for list in lists {
             let mut last = None;
@@ -173,32 +193,34 @@ impl Pack {
             windows.extend(pages.filter(|page| last.replace(*page) != Some(*page)));
             cursors.push(list.read().1.peekable());
         }
-        let (scorer, mut best) = (query.scorer(), Best::default());
-        let (mut sums, mut touched) = (vec![0.0_f64; COLUMN_ROWS as usize], Vec::new());
+        let mut best = Best {
+            limit,
+            selection,
+            ..Best::default()
+        };
+        let (mut ranker, mut decoded) =
+            (Ranker::new(query), vec![Vec::<Posting>::new(); lists.len()]);
         for windows in Vec::from_iter(windows).chunks(WINDOWS_AT_ONCE) {
             let pages = self
                 .load::<ColumnPage>(&self.lengths.extents(windows.to_vec()))
                 .await?;
             for (window, lengths) in windows.iter().zip(pages) {
-                for (cursor, (_, weight)) in cursors.iter_mut().zip(&query.terms) {
+                for (cursor, postings) in cursors.iter_mut().zip(&mut decoded) {
+                    postings.clear();
                     while let Some((row, count)) =
                         cursor.next_if(|it| (it.0 / COLUMN_ROWS) as usize == *window)
                     {
-                        sums[(row % COLUMN_ROWS) as usize] +=
-                            scorer.score(*weight, count as u16, lengths.get(row)?);
-                        touched.push(row);
+                        let (document, count) = (row % COLUMN_ROWS, count as u16);
+                        postings.push(Posting { document, count });
                     }
+                    ensure(
+                        postings
+                            .last()
+                            .is_none_or(|it| (it.document as usize) < lengths.0.len()),
+                    )?;
                 }
-                for row in touched.drain(..) {
-                    let score = std::mem::take(&mut sums[(row % COLUMN_ROWS) as usize]);
-                    let may_enter = best.kept.len() < limit || score.to_bits() >= best.floor();
-                    if score >= f64::MIN_POSITIVE
-                        && may_enter
-                        && selection.is_none_or(|it| it.contains(row))
-                    {
-                        best.offer(score.to_bits(), row, limit);
-                    }
-                }
+                best.first_row = *window as Row * COLUMN_ROWS;
+                let Ok(()) = ranker.rank(&decoded, &lengths.0, &mut best);
             }
         }
         Ok(best)

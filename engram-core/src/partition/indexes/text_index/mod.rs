@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 
 use self::recent::Recent;
 use self::run::Run;
+pub use self::top::{Hits, Ranker};
 use self::top::{List, Top};
 use crate::partition::records::MemoryRecord;
 use crate::planted;
@@ -98,9 +99,9 @@ impl TextChange {
 /// A term's occurrences in one document.
 #[derive(Clone, Copy, Pod, Zeroable)]
 #[repr(C, packed(2))]
-struct Posting {
-    document: u32,
-    count: u16,
+pub struct Posting {
+    pub document: u32,
+    pub count: u16,
 }
 
 /// What the index knows of a memory beside its terms.

@@ -108,37 +108,56 @@ impl<'a> List<'a> {
     }
 }
 
-type Accept<'a> = &'a dyn Fn(MemoryHash) -> Result<bool, StorageError>;
+/// Keeps the best documents. A pack breaks ties only at the end, because each hash costs it a read.
+pub trait Hits {
+    type Error;
 
-pub struct Top<'a> {
+    /// A lower score is no result. It is positive.
+    fn floor(&self) -> f64;
+
+    fn offer(&mut self, document: u32, score: f64) -> Result<(), Self::Error>;
+}
+
+/// Scores the postings of a partition or a pack.
+pub struct Ranker<'a> {
     query: &'a KeywordQuery,
-    limit: usize,
-    accept: Accept<'a>,
-    /// Positive floats are ordered like their bits. The worst is on top.
-    best: BinaryHeap<(Reverse<u64>, MemoryHash)>,
-    /// A lower score is no result.
-    floor: f64,
     /// By document of the window; zero between windows.
     sums: Vec<f64>,
 }
 
-impl<'a> Top<'a> {
-    pub fn new(query: &'a KeywordQuery, limit: usize, accept: Accept<'a>) -> Self {
-        Self {
-            query,
-            limit,
-            accept,
-            best: BinaryHeap::new(),
-            floor: f64::MIN_POSITIVE,
-            sums: vec![0.0; WINDOW.get()],
-        }
+impl<'a> Ranker<'a> {
+    #[must_use]
+    pub fn new(query: &'a KeywordQuery) -> Self {
+        let sums = vec![0.0; WINDOW.get()];
+        Self { query, sums }
     }
 
-    pub(super) fn search(&mut self, layer: &impl Layer) -> Result<(), StorageError> {
-        let (scorer, lengths) = (self.query.scorer(), layer.lengths());
-        // They are missing if the file is damaged.
-        let terms = self.query.terms.iter().filter(|_| !lengths.is_empty());
-        let mut lists = Vec::from_iter(terms.map(|(term, weight)| (layer.list(*term), *weight)));
+    /// Offers the documents that reach the floor. `lists` has the ascending postings of each term of the query, and
+    /// `lengths` covers their documents.
+    ///
+    /// # Errors
+    /// Those of `hits`.
+    pub fn rank<H: Hits>(
+        &mut self,
+        lists: &[Vec<Posting>],
+        lengths: &[u32],
+        hits: &mut H,
+    ) -> Result<(), H::Error> {
+        let lists = lists.iter().map(|postings| List {
+            postings,
+            ..List::default()
+        });
+        self.search(lists, lengths, hits)
+    }
+
+    fn search<'l, H: Hits>(
+        &mut self,
+        lists: impl Iterator<Item = List<'l>>,
+        lengths: &[u32],
+        hits: &mut H,
+    ) -> Result<(), H::Error> {
+        let scorer = self.query.scorer();
+        let mut lists = Vec::from_iter(lists.zip(self.query.terms.iter().map(|it| it.1)));
         let (mut shares, mut order) = (Vec::new(), Vec::new());
         loop {
             let heads = lists.iter().filter_map(|(list, _)| list.postings.first());
@@ -150,20 +169,20 @@ impl<'a> Top<'a> {
                 .iter_mut()
                 .map(|(list, weight)| list.take(start + WINDOW.get(), (scorer, *weight)));
             shares.extend(each.filter(|share| !share.postings.is_empty()));
-            let skipped = self.skip(&mut shares, &mut order);
-            self.score_window(layer, (start, lengths), &shares, skipped)?;
+            let skipped = Self::skip(hits.floor(), &mut shares, &mut order);
+            self.score_window(hits, (start, lengths), &shares, skipped)?;
         }
     }
 
     /// Marks the terms that cannot make a result by themselves, and returns what they can add at most.
-    fn skip(&self, shares: &mut [Share<'_>], order: &mut Vec<usize>) -> Option<f64> {
+    fn skip(floor: f64, shares: &mut [Share<'_>], order: &mut Vec<usize>) -> Option<f64> {
         order.clear();
         order.extend(0..shares.len());
         order.sort_unstable_by(|one, other| shares[*one].bound.total_cmp(&shares[*other].bound));
         let mut skipped = None;
         for place in order {
             let sum = skipped.unwrap_or(0.0) + shares[*place].bound;
-            if sum * SLACK >= self.floor {
+            if sum * SLACK >= floor {
                 break;
             }
             (shares[*place].is_skipped, skipped) = (true, Some(sum));
@@ -171,13 +190,13 @@ impl<'a> Top<'a> {
         skipped
     }
 
-    fn score_window(
+    fn score_window<H: Hits>(
         &mut self,
-        layer: &impl Layer,
+        hits: &mut H,
         (start, lengths): (usize, &[u32]),
         shares: &[Share<'_>],
         skipped: Option<f64>,
-    ) -> Result<(), StorageError> {
+    ) -> Result<(), H::Error> {
         let scorer = self.query.scorer();
         let part = |share: &Share<'_>, posting: &Posting| {
             scorer.score(
@@ -201,6 +220,7 @@ impl<'a> Top<'a> {
             });
             parts.fold(0.0, |sum, part| sum + part)
         };
+        let mut floor = hits.floor();
         for document in read()
             .flat_map(|share| share.postings)
             .map(|it| it.document)
@@ -208,19 +228,50 @@ impl<'a> Top<'a> {
             let sum = std::mem::take(&mut self.sums[document as usize - start]);
             let score = match skipped {
                 // Zero: an earlier term has brought it here.
-                Some(most) if sum != 0.0 && (sum + most) * SLACK >= self.floor => whole(document),
+                Some(most) if sum != 0.0 && (sum + most) * SLACK >= floor => whole(document),
                 Some(_) => continue,
                 None => sum,
             };
-            if score >= self.floor
-                && let Some(document) = layer.document(document)
-            {
-                self.offer(MemoryHash(document.hash), score)?;
+            if score >= floor {
+                hits.offer(document, score)?;
+                floor = hits.floor();
             }
         }
         Ok(())
     }
+}
 
+type Accept<'a> = &'a dyn Fn(MemoryHash) -> Result<bool, StorageError>;
+
+/// The best memories of the layers that were searched.
+pub struct Top<'a> {
+    ranker: Ranker<'a>,
+    kept: Kept<'a>,
+}
+
+struct Kept<'a> {
+    limit: usize,
+    accept: Accept<'a>,
+    /// Positive floats are ordered like their bits. The worst is on top.
+    best: BinaryHeap<(Reverse<u64>, MemoryHash)>,
+    floor: f64,
+}
+
+struct LayerHits<'a, 'b, L>(&'a L, &'a mut Kept<'b>);
+
+impl<L: Layer> Hits for LayerHits<'_, '_, L> {
+    type Error = StorageError;
+
+    fn floor(&self) -> f64 {
+        self.1.floor
+    }
+
+    fn offer(&mut self, number: u32, score: f64) -> Result<(), StorageError> {
+        (self.0.document(number)).map_or(Ok(()), |it| self.1.offer(MemoryHash(it.hash), score))
+    }
+}
+
+impl Kept<'_> {
     fn offer(&mut self, hash: MemoryHash, score: f64) -> Result<(), StorageError> {
         if (self.accept)(hash)? {
             self.best.push((Reverse(score.to_bits()), hash));
@@ -236,10 +287,32 @@ impl<'a> Top<'a> {
         }
         Ok(())
     }
+}
+
+impl<'a> Top<'a> {
+    pub fn new(query: &'a KeywordQuery, limit: usize, accept: Accept<'a>) -> Self {
+        Self {
+            ranker: Ranker::new(query),
+            kept: Kept {
+                limit,
+                accept,
+                best: BinaryHeap::new(),
+                floor: f64::MIN_POSITIVE,
+            },
+        }
+    }
+
+    pub(super) fn search(&mut self, layer: &impl Layer) -> Result<(), StorageError> {
+        let (query, lengths) = (self.ranker.query, layer.lengths());
+        // They are missing if the file is damaged.
+        let terms = query.terms.iter().filter(|_| !lengths.is_empty());
+        let lists = terms.map(|(term, _)| layer.list(*term));
+        (self.ranker).search(lists, lengths, &mut LayerHits(layer, &mut self.kept))
+    }
 
     /// Best first; equal scores are ordered by hash.
     pub fn finish(self) -> Vec<(MemoryHash, f64)> {
-        let best = self.best.into_sorted_vec().into_iter();
+        let best = self.kept.best.into_sorted_vec().into_iter();
         best.map(|(score, hash)| (hash, f64::from_bits(score.0)))
             .collect()
     }
