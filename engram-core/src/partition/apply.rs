@@ -307,10 +307,7 @@ impl Partition {
         batch.put(Family::Metadata, keys::state(self.id), state);
         let mut loaded = None;
         if last.changes.load.is_some() {
-            loaded = Some(super::checkpoint::records::RecordIndexes::read(
-                &*self.storage,
-                self.id,
-            )?);
+            loaded = Some(self.index_load(applier)?);
             durability = Durability::Sync;
         }
         self.note_usage(applier, &batch, last.changes.load.is_some());
@@ -329,7 +326,7 @@ impl Partition {
         self.storage.write(batch, durability)?;
         applier.advance(last);
         if let Some(indexes) = loaded {
-            self.show_load(indexes, applier, &mut published)?;
+            self.show_load(indexes, &last.state, &mut published);
         }
         published.frozen = None;
         published.conflicts = applier.conflicts;

@@ -209,16 +209,14 @@ impl Partition {
         self.storage.tables().ingest(&load.tables)
     }
 
-    /// Fills the indexes after a load was written. `published` still has the state before it.
-    pub(in crate::partition) fn show_load(
+    /// Indexes the records of a load that is not published yet. Searches skip vectors that are newer than their view.
+    pub(in crate::partition) fn index_load(
         &self,
-        indexes: RecordIndexes,
         applier: &mut Applier,
-        published: &mut Published,
-    ) -> Result<(), StorageError> {
+    ) -> Result<RecordIndexes, StorageError> {
+        let indexes = RecordIndexes::read(&*self.storage, self.id)?;
         let mut range = keys::partition_records(self.id);
-        range.start = keys::vector(self.id, published.state.next_vector);
-        let mut has_vectors = false;
+        range.start = keys::vector(self.id, self.published.read().state.next_vector);
         read::visit(
             &*self.storage,
             Family::Vectors,
@@ -233,17 +231,25 @@ impl Partition {
                     components: &record.components,
                 });
                 applier.alive.insert(id);
-                has_vectors = true;
                 Ok::<_, StorageError>(())
             },
         )?;
-        if has_vectors {
+        Ok(indexes)
+    }
+
+    /// Publishes what [`Self::index_load`] has made, and lets the vectors be linked.
+    pub(in crate::partition) fn show_load(
+        &self,
+        indexes: RecordIndexes,
+        state: &StateRecord,
+        published: &mut Published,
+    ) {
+        if state.next_vector > published.state.next_vector {
             let due = self.index.applied(LOAD_SEQUENCE);
             assert!(due.is_none(), "a load kills no vector");
         }
         published.attributes = indexes.attributes;
         *self.text.write() = indexes.text;
-        Ok(())
     }
 
     /// Deletes the vectors of an unfinished load. Unlike its other records they must go before the partition opens,

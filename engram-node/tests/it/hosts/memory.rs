@@ -1,7 +1,6 @@
 //! Loads on a node with little memory.
 
 use engram_client::{Client, Error, types as v1};
-use engram_core::limits::LABELS_MAX;
 
 use crate::hosts::{Node, run};
 
@@ -31,16 +30,16 @@ async fn bulk_load(client: &Client, id: u8, mebibytes: usize) -> Result<u64, Err
 #[tokio::test]
 async fn a_bulk_load_spills_its_rows_and_is_refused_only_if_its_indexes_would_not_fit() {
     let (node, client) = small_node("--dimension 2 --partitions 8").await;
-    let labelled = |row| v1::Memory {
-        id: format!("m{row}"),
-        labels: (0..LABELS_MAX).map(|it| it.to_string()).collect(),
+    let named = |row: u32| v1::Memory {
+        id: format!("{row:0>500}"),
         ..Default::default()
     };
     let too_large = async {
         let mut load = client.space("s").bulk_load([1; 16]).await?;
-        let rows = 720_000 / LABELS_MAX;
-        load.send((0..rows).map(labelled).collect(), Vec::new())
-            .await?;
+        for first in (0..32_000).step_by(2_000) {
+            load.send((first..first + 2_000).map(named).collect(), Vec::new())
+                .await?;
+        }
         load.finish(|_| {}).await
     };
     assert_eq!(

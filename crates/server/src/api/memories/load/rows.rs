@@ -13,9 +13,10 @@ use engram_core::storage::{Scratch, Storage};
 use engram_core::text::{BatchAnalyser, MemoryText};
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{
-    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, Release, check_parts_with_values,
+    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, PropertyValue, Release,
+    check_parts_with_values,
 };
-use engram_core::value::split_properties;
+use engram_core::value::{ListRef, ValueRef, split_properties};
 use engram_core::{kernel, limits, planted};
 use engram_proto::v1;
 
@@ -32,9 +33,10 @@ use crate::api::memories::content::text_writes::with_terms;
 const PART_ROWS_MAX: usize = 65_536;
 /// Rows are spilled at this size, or at a third of the load's memory if that is less.
 const UNSPILLED_BYTES_MAX: planted::Limit = planted::limit(1 << 30, 2 << 10);
-/// Estimates of what the indexes need for a memory or one of its labels and properties, for a term with its
-/// form, and for a vector beside its components.
-const ATTRIBUTE_BYTES: usize = 24;
+/// Estimates of what the indexes need for a memory beside its id, for a label or a value beside its text, for a term
+/// with its form, and for a vector beside its components.
+const MEMORY_BYTES: usize = 48;
+const ATTRIBUTE_BYTES: usize = 12;
 const TERM_BYTES: usize = 24;
 const VECTOR_BYTES: usize = 256;
 
@@ -261,10 +263,27 @@ impl Rows {
 }
 
 fn index_bytes(memory: &Remember, text: Option<&MemoryText>) -> usize {
-    let attributes = 1 + memory.labels.len() + memory.properties.len() + memory.values.len();
+    let simple = memory.properties.values().map(|value| match value {
+        PropertyValue::Text(text) => value_bytes(ValueRef::Text(text)),
+        PropertyValue::List(texts) => value_bytes(ValueRef::List(ListRef::Texts(texts))),
+        PropertyValue::Number(_) | PropertyValue::Boolean(_) => ATTRIBUTE_BYTES,
+    });
+    let exact = memory.values.values().map(|it| value_bytes(it.view()));
     // Codes take up to one byte for each component.
     let vector = |it: &Embedding| VECTOR_BYTES + it.components().len() * (size_of::<f32>() + 1);
-    attributes * ATTRIBUTE_BYTES
+    MEMORY_BYTES
+        + memory.id.as_str().len()
+        + memory.labels.len() * ATTRIBUTE_BYTES
+        + simple.chain(exact).sum::<usize>()
         + text.map_or(0, |it| it.terms.iter().count() * TERM_BYTES)
         + memory.embedding.as_ref().map_or(0, vector)
+}
+
+fn value_bytes(value: ValueRef<'_>) -> usize {
+    match value {
+        ValueRef::Text(text) => ATTRIBUTE_BYTES + text.len().min(limits::INDEXED_TEXT_BYTES_MAX),
+        ValueRef::List(_) => value.members().map(value_bytes).sum(),
+        ValueRef::Object(fields) => fields.values().map(|it| value_bytes(it.view())).sum(),
+        ValueRef::Null | ValueRef::Boolean(_) | ValueRef::Number(_) => ATTRIBUTE_BYTES,
+    }
 }
