@@ -38,6 +38,8 @@ const AWAIT_SECONDS: i64 = 300;
 const SPARE_CANDIDATES: usize = 4;
 /// Candidates that are checked at a time, at most.
 const CHECKED_HITS: usize = 1_024;
+/// A search asks for at most so many at first, so that the statement's memory is charged before more are fetched.
+const FIRST_HITS: usize = 128 << 10;
 /// What a candidate takes until it is a row.
 const HIT_BYTES: usize = 192;
 
@@ -197,7 +199,7 @@ fn best_shown(
     context: &mut Context<'_, '_>,
 ) -> Result<Vec<(Hit, f64)>> {
     let (mut shown, mut passed) = (Vec::new(), BTreeSet::new());
-    request.limit = wanted;
+    request.limit = wanted.min(FIRST_HITS);
     // Candidates that have expired or lost an end are passed over, and twice as many asked for.
     while shown.len() < wanted {
         let mut candidates = store.candidates(&request, &|units| context.work(units))?;
