@@ -31,6 +31,13 @@ fn child<T: Clone + Default>(node: &mut Node<T>, at: usize) -> &mut T {
     &mut Arc::make_mut(node.get_or_insert_default())[at]
 }
 
+/// The children of the node with this start of a key, each with its own.
+fn present<T>(key: usize, children: &[Option<T>]) -> impl Iterator<Item = (usize, &T)> {
+    (key * FANOUT..)
+        .zip(children)
+        .filter_map(|(key, it)| Some((key, it.as_ref()?)))
+}
+
 impl<T: Clone> Sparse<T> {
     #[inline(always)]
     pub fn get(&self, key: u32) -> Option<&T> {
@@ -44,6 +51,15 @@ impl<T: Clone> Sparse<T> {
         let [a, b, c, _] = path(key);
         let leaves = self.0.get(a).and_then(|it| it.as_ref()?[b].as_ref());
         leaves.is_some_and(|it| it[c].is_some() || it[c ^ 1].is_some())
+    }
+
+    /// Ascending.
+    pub fn keys(&self) -> impl Iterator<Item = u32> {
+        let level = present(0, &self.0[..]).flat_map(|(key, it)| present(key, &it[..]));
+        let level = level.flat_map(|(key, it)| present(key, &it[..]));
+        level
+            .flat_map(|(key, it)| present(key, &it[..]))
+            .map(|it| it.0 as u32)
     }
 
     pub fn entry(&mut self, key: u32) -> &mut Option<T> {

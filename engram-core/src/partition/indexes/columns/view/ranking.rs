@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-use super::{CHUNK_ROWS, ColumnView, JoinedColumns, Name};
+use super::{ColumnView, JoinedColumns, Name};
 use crate::checkpoint::scaled;
 use crate::planted::Limit;
 use crate::value::Cell;
@@ -16,6 +16,8 @@ const RANKED_NODES_MAX: Limit = scaled(2_048, 16);
 /// Bounds the memory of making a ranking.
 const RANKED_VALUE_BYTES_MAX: usize = 1 << 10;
 const RANKINGS_KEPT: usize = 64;
+/// A changed node costs as much as scanning so many, if the sort has to ask again.
+const SCANNED_PER_CHANGED: usize = 16;
 const NODES_PER_CHECK: usize = 4_096;
 
 /// The order of `ORDER BY`, which the executor defines. Rankings are shared, so there must be only one.
@@ -111,14 +113,6 @@ impl ColumnView {
     fn is_changed(&self, node: u32) -> bool {
         self.version.delta.nodes.get(node).is_some()
     }
-
-    fn changed_nodes(&self) -> impl Iterator<Item = u32> {
-        let chunks = (0..self.vertex_end()).step_by(CHUNK_ROWS as usize);
-        let chunks = chunks.filter(|it| self.version.delta.nodes.has_any_near(*it));
-        chunks
-            .flat_map(|it| it..it + CHUNK_ROWS)
-            .filter(|it| self.is_changed(*it))
-    }
 }
 
 impl JoinedColumns {
@@ -141,6 +135,12 @@ impl JoinedColumns {
             let label = *labels
                 .iter()
                 .min_by_key(|it| view.version.members(**it).len())?;
+            let changes_max = RANKED_NODES_MAX
+                .get()
+                .max(view.version.members(label).len() / SCANNED_PER_CHANGED);
+            if view.version.delta.nodes.keys().nth(changes_max).is_some() {
+                return None;
+            }
             let ranking = view.ranking((label, key[part], descends), order)?;
             cutoffs.extend(
                 ranking
@@ -162,7 +162,7 @@ impl JoinedColumns {
                 .iter()
                 .copied()
                 .filter(|it| !view.is_changed(*it));
-            for node in unchanged.chain(view.changed_nodes()) {
+            for node in unchanged.chain(view.version.delta.nodes.keys()) {
                 if labels.iter().all(|it| view.has_label(node, *it))
                     && passes(view.node_cell(node, key[part]))?
                 {
