@@ -383,6 +383,10 @@ impl Partition {
         if !changes.killed.is_empty() || changes.hides_inherited {
             published.last_kill = sequence;
         }
+        let mut edges = changes.edges.values().filter_map(|it| it.now());
+        if edges.any(|it| it.state.contributions().nth(1).is_some()) {
+            published.last_foldable = sequence;
+        }
         if !changes.adopting.is_empty() {
             published.overlay.adopt(&changes.adopting);
         }

@@ -214,6 +214,8 @@ struct Published {
     purges: PurgeRecord,
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
+    /// See [`Partition::last_foldable`].
+    last_foldable: Sequence,
     split: SplitState,
     health: Health,
     dropped: bool,

@@ -457,6 +457,11 @@ impl Partition {
         let published = Published {
             // Nobody has searched yet, so no kill can have been missed.
             last_kill: Sequence(0),
+            last_foldable: if state.edges > 0 {
+                state.sequence
+            } else {
+                Sequence(0)
+            },
             overlay: Overlay::new(adopted.clone()),
             log: Arc::new(EdgeContext {
                 sequence: state.sequence,

@@ -696,7 +696,7 @@ impl Duty {
             .heard(now, local, position.sequence, position.seen);
         self.frontier.grown(now, view.log_context());
         if self.fold.frontier.is_none() {
-            if self.fold.next_at > now {
+            if self.fold.next_at > now || place.partition.last_foldable() <= self.fold.last {
                 return Ok(None);
             }
             let replicas = || place.others.iter().copied().chain([local]);

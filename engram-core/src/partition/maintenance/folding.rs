@@ -3,10 +3,11 @@
 
 use crate::keys;
 use crate::limits;
+use crate::partition::Partition;
 use crate::partition::reads::view::PartitionView;
 use crate::partition::records::{ConflictRecord, read};
 use crate::storage::{Family, Record, StorageError};
-use crate::types::{EdgeContext, EdgeKey, MemoryHash, MemoryId, PartitionId};
+use crate::types::{EdgeContext, EdgeKey, MemoryHash, MemoryId, PartitionId, Sequence};
 
 /// A part of the way through a partition's edges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,16 @@ pub struct FoldScan {
 pub struct NumberedConflict {
     pub number: u64,
     pub record: ConflictRecord,
+}
+
+impl Partition {
+    /// No later command has left an edge with several contributions. So a search for edges to fold that has reached
+    /// this one need not be repeated.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn last_foldable(&self) -> Sequence {
+        self.published.read().last_foldable
+    }
 }
 
 impl PartitionView {

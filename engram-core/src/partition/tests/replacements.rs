@@ -242,3 +242,14 @@ fn snapshots_and_backups_hold_the_properties() {
     assert!(backed_up.unwrap());
     assert_eq!(shown(&restored.partition, "b"), expected);
 }
+
+#[test]
+fn only_a_repeated_observation_makes_a_search_for_foldable_edges_due() {
+    let mut driven = graph();
+    driven.op(associate("a", "b", 0.5));
+    assert_eq!(driven.partition.last_foldable().0, 0);
+    driven.op(associate("a", "b", 0.5));
+    let repeated = driven.partition.sequence();
+    driven.op(associate("a", "c", 0.5));
+    assert_eq!(driven.partition.last_foldable(), repeated);
+}
