@@ -47,13 +47,17 @@ impl Pack {
             .fetch_add(items as u64, Ordering::Relaxed);
     }
 
+    pub fn is_local(&self) -> bool {
+        self.source.is_local()
+    }
+
     /// Whether statements have read enough to pay for [`Self::unpack`], and that would fetch nothing from a server.
     pub fn is_worth_unpacking(&self) -> bool {
         let records = self.edge_count().saturating_add(self.memory_count());
         let is_fetched =
             || self.holds::<VertexPage>(&self.vertices) && self.holds::<RecordPage>(&self.records);
         self.answered_items.load(Ordering::Relaxed) > records / RECORDS_PER_ANSWERED_ITEM
-            && (self.source.is_local() || is_fetched())
+            && (self.is_local() || is_fetched())
     }
 
     /// Returns all memories and associations as the records of a partition, unless they take more than `bytes_max`.

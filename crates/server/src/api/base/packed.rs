@@ -98,7 +98,8 @@ impl Base {
         now_millis: u64,
     ) -> Option<GraphView> {
         let served = self.state.pack.get()?;
-        let unpacked = served.unpacking.get(&served.pack, self.router().seams())?;
+        let (seams, room) = (self.router().seams(), self.inner.room.open_bytes_max());
+        let unpacked = served.unpacking.get(&served.pack, seams, room)?;
         unpacked.view(space.scope().map(|it| it.name().to_owned()), now_millis)
     }
 
