@@ -110,6 +110,11 @@ async fn every_reader_finds_what_its_own_state_has() {
     let node = node.restart().await;
     let space = node.space("s");
     assert_eq!((checked(&space).await, scores(&space).await), changed);
+    node.command("pack s s.pack");
+    let pack = engram_node::open_pack(node.db.at("s.pack")).await.unwrap();
+    let packed = pack.with_deadline(LIMIT).space("s");
+    assert_eq!((checked(&packed).await, scores(&packed).await), changed);
+    pack.close().await;
     node.close().await;
 }
 
