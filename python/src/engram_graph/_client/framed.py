@@ -168,7 +168,8 @@ class FramedConnections:
                 if connection.greet(self._credentials, now + limit):
                     self._all.add(connection)
                     return None if self._is_closed else connection
-            self._avoided_until = now + AVOIDED_SECONDS
+            # A hurried attempt proves less.
+            self._avoided_until = now + AVOIDED_SECONDS * limit / CONNECT_SECONDS
             return None
         finally:
             self._opening.release()
