@@ -146,13 +146,21 @@ impl Sorter {
 
     /// Copies one block of records, from the entry `next` on.
     fn gather(&self, next: &mut usize, block: &mut Vec<u8>) {
-        block.clear();
-        while block.len() < BLOCK_BYTES.get()
+        // The records are scattered. In a loop that only measures them, their cache misses overlap.
+        let (start, mut total) = (*next, 0);
+        while total < BLOCK_BYTES.get()
             && let Some(entry) = self.entries.get(*next)
         {
             let bytes = entry.bytes_in(&self.chunks);
-            block.extend_from_slice(&bytes[..record_bytes(bytes)]);
+            let length = record_bytes(bytes);
+            std::hint::black_box(bytes[length - 1]);
+            total += length;
             *next += 1;
+        }
+        block.clear();
+        for entry in &self.entries[start..*next] {
+            let bytes = entry.bytes_in(&self.chunks);
+            block.extend_from_slice(&bytes[..record_bytes(bytes)]);
         }
     }
 }
