@@ -16,7 +16,7 @@ use super::{IndexError, Indexer, Progress, Stage, in_parallel};
 
 /// Fewer records take only a moment through the log.
 const LOADED_RECORDS_MIN: usize = 2_048;
-/// The node holds a load in memory, and indexes it in one step. Further records take the log.
+/// A replica indexes a load in memory, in one step. Further records take the log.
 const LOADED_RECORDS_MAX: usize = 1 << 20;
 
 /// What a load has been given.
