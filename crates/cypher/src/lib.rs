@@ -44,6 +44,8 @@ pub mod transaction;
 pub mod value;
 
 pub use error::{Error, ErrorKind, Position, Result};
+#[doc(hidden)]
+pub use execute::share_small_scans;
 pub use limits::Limits;
 pub use memory::MemoryStore;
 pub use options::{COMMIT_TOO_LARGE, Databases, Options};

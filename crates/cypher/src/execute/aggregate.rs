@@ -1,6 +1,7 @@
 //! Groups rows and aggregates them.
 
 use engram_types::value::Cell;
+use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, Consumer, Partial, Task};
 use super::entities::IdOrder;
@@ -8,9 +9,10 @@ use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
-use crate::functions::{Aggregation, Aggregator};
+use crate::functions::{Aggregation, Aggregator, GraphFunction, Kind};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Aggregate, AggregateCall};
+use crate::store::{Store, Token};
 use crate::value::Value;
 
 impl<'a> Executor<'a> {
@@ -47,8 +49,36 @@ impl<'a> Executor<'a> {
         if keys.is_empty() {
             return Ok(Some(vec![0; batch.len]));
         }
+        if let [(_, Expr::Function(function, arguments))] = keys
+            && let (Kind::Graph(GraphFunction::Type), [Expr::Slot(slot)]) =
+                (function.kind, &arguments[..])
+            && let Some(types) = batch
+                .relationships(*slot)
+                .and_then(|it| self.columns?.types(it))
+        {
+            return self.group_types(&types, groups).map(Some);
+        }
         let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
         columns.map(|it| groups.numbers(&it)).transpose()
+    }
+
+    /// The groups of `type(r)`. It looks up each name once.
+    fn group_types(&self, types: &[Token], groups: &mut Groups<'_>) -> Result<Vec<usize>> {
+        let (mut known, mut numbers) = (
+            FxHashMap::<Token, usize>::default(),
+            Vec::with_capacity(types.len()),
+        );
+        for kind in types {
+            numbers.push(match known.get(kind).copied() {
+                Some(number) => number,
+                None => {
+                    let number = groups.number(&mut vec![Value::from(self.graph.name(*kind)?)])?;
+                    known.insert(*kind, number);
+                    number
+                }
+            });
+        }
+        Ok(numbers)
     }
 
     /// Returns the bytes that the aggregator has gained. `arguments` is empty before and after.

@@ -25,6 +25,7 @@ mod writes;
 
 use rustc_hash::FxHashMap;
 
+pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
 use self::lists::MemberSet;
 use self::table::{Collecting, Table};

@@ -122,7 +122,7 @@ impl<'q> Planner<'q> {
         let procedure = Procedure::find(name, self.sources.procedures)
             .ok_or_else(|| unsupported(format!("there is no procedure `{name}`")))?;
         let signature = procedure.signature();
-        self.calls_procedures = true;
+        self.may_wait = true;
         if signature.writes {
             self.begin_write()?;
         }

@@ -41,7 +41,7 @@ pub(crate) struct Program {
     /// For each slot, whether anything reads it.
     pub is_read: Vec<bool>,
     pub operator_count: usize,
-    /// Whether it draws no random number and calls no procedure, so that other threads can run parts of it.
+    /// Whether it draws no random number and waits for no task, so that other threads can run parts of it.
     pub is_pure: bool,
 }
 
@@ -138,7 +138,8 @@ struct Planner<'q> {
     /// Every read of a slot so far, from which [`Planner::term`] takes an expression's share.
     reads: Vec<Slot>,
     random_calls: usize,
-    calls_procedures: bool,
+    /// Whether the plan calls a procedure or reads a declared index, which may wait for the caller's tasks.
+    may_wait: bool,
     /// Subqueries of expressions that the next operator takes.
     subqueries: Vec<Arc<Subquery>>,
     /// A path reads its parts only if it is read itself.
@@ -163,7 +164,7 @@ impl<'q> Planner<'q> {
             pinned: Vec::new(),
             reads: Vec::new(),
             random_calls: 0,
-            calls_procedures: false,
+            may_wait: false,
             subqueries: Vec::new(),
             paths: Vec::new(),
             labels_seen: Vec::new(),
@@ -187,7 +188,7 @@ impl<'q> Planner<'q> {
             columns: columns.iter().map(|it| (it.0.to_owned(), it.1)).collect(),
             is_read,
             operator_count: self.operator_count,
-            is_pure: self.random_calls == 0 && !self.calls_procedures,
+            is_pure: self.random_calls == 0 && !self.may_wait,
         }
     }
 

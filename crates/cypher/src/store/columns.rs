@@ -79,6 +79,9 @@ pub trait Columns {
         visit: &mut dyn FnMut(usize, &[f32]) -> Option<()>,
     ) -> Option<()>;
 
+    /// The type of each relationship. `None` if one is not in the store.
+    fn types(&self, relationships: &[u32]) -> Option<Vec<Token>>;
+
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool>;
 
     /// Expands `nodes[first..]` until it has found `enough`. Returns the position of the first node that is left.

@@ -1,6 +1,6 @@
 //! Statements that read columns in batches answer as they do row by row, and a commit validates what they have read.
 //!
-//! `PROFILE` takes no shortcut of the executor, and an unoptimised build shares even these small scans among threads.
+//! `PROFILE` takes no shortcut of the executor, and uses one thread.
 
 use engram_client::{SpaceClient, types as v1};
 use engram_node::harness::wait::until;
@@ -182,6 +182,7 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a:All) RETURN a.n ORDER BY a.n #order LIMIT #limit",
     "MATCH (a:All) RETURN a.n, a.mixed AS x ORDER BY x #order SKIP 1 LIMIT #limit",
     "MATCH (a) WHERE NOT a.g = 1 RETURN a.n ORDER BY a.plain #order, a.text LIMIT 5",
+    "MATCH (:A)-[r]->() RETURN type(r), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
     "MATCH (a) RETURN a.n ORDER BY coalesce(vector.similarity.cosine(a._embedding, [1, 9]), 0) DESC LIMIT 5",
@@ -209,7 +210,7 @@ const EQUIVALENTS: &[[&str; 2]] = &[
 /// What a transaction has written before it reads.
 const WRITES: &[&str] = &[
     "MATCH (a:A) WHERE a.n < 9 SET a.g = 2.0, a.text = 'é1', a.n = 1000 - a.n, a:B REMOVE a:A, a.plain",
-    "MATCH (a {n: 0}) CREATE (a)-[:S {g: 1}]->(b:All:A {_id: 'new', n: 5000, g: 2})-[:R]->(b)",
+    "MATCH (a {_id: 'm0'}) CREATE (a)-[:S {g: 1}]->(b:All:A {_id: 'new', n: 5000, g: 2})-[:R]->(b)",
     "MATCH (a:All)-[r:S]->() WHERE a.n < 20 SET r.g = 9, r._weight = 0.5",
     "MATCH (a:All)-[r:S|R]->() WHERE a.n < 20 DELETE r",
     "MATCH (a:All) WHERE 1 < a.n < 7 DETACH DELETE a",
@@ -397,6 +398,7 @@ async fn split_and_change(node: &Node, space: &SpaceClient) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
+    engram_cypher::share_small_scans();
     let factor = std::env::var("ENGRAM_CASES_FACTOR").ok();
     for seed in 0..factor.and_then(|it| it.parse().ok()).unwrap_or(1_u64) {
         let (node, random) = (Node::open().await, &mut StdRng::seed_from_u64(seed));

@@ -17,6 +17,7 @@ use std::rc::Rc;
 
 use engram_types::value::Cell;
 
+pub use self::parallel::share_small_scans;
 pub(super) use self::parallel::{Partial, Task};
 use self::pipeline::Pipeline;
 use super::{Executor, Flow, Input, Sink, proceed};

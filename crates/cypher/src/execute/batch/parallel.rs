@@ -7,6 +7,7 @@
 //! memory limit are those of one thread.
 
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Consumer;
 use crate::budget::Budget;
@@ -24,21 +25,35 @@ use crate::store::{Nodes, Piece};
 use crate::transaction::{Buffer, Graph};
 use crate::value::Value;
 
-/// Unoptimised builds share small scans too, so that every test of a statement tests the merging.
-const fn scaled(usual: usize, small: usize) -> usize {
-    if cfg!(debug_assertions) { small } else { usual }
+static SHARES_SMALL_SCANS: AtomicBool = AtomicBool::new(false);
+
+/// For tests: from now on this process shares even small scans among threads. No answer changes.
+pub fn share_small_scans() {
+    SHARES_SMALL_SCANS.store(true, Ordering::Relaxed);
+}
+
+/// The usual size, and the one for tests and the simulation.
+struct Scaled(usize, usize);
+
+impl Scaled {
+    fn get(self) -> usize {
+        match SHARES_SMALL_SCANS.load(Ordering::Relaxed) {
+            true => self.1,
+            false => engram_types::planted::limit(self.0, self.1).get(),
+        }
+    }
 }
 
 /// The nodes between two decisions.
-const MEASURED_NODES: usize = scaled(4_096, 64);
+const MEASURED_NODES: Scaled = Scaled(4_096, 64);
 /// The units of work in a piece: a millisecond or two, beside which starting a thread costs little.
-const PIECE_WORK: usize = scaled(1 << 17, 256);
+const PIECE_WORK: Scaled = Scaled(1 << 17, 256);
 /// Each piece builds its own groups, so the consumer may keep only so many bytes for a piece's worth of work.
 const KEPT_BYTES_PER_PIECE: usize = 64 << 10;
-const PIECE_BYTES: usize = scaled(4 << 20, 96 << 10);
+const PIECE_BYTES: usize = 4 << 20;
 /// Pieces differ in their work, so each thread gets several.
 const PIECES_PER_THREAD: usize = 4;
-const PIECES_PER_ROUND: usize = scaled(64, 8);
+const PIECES_PER_ROUND: usize = 64;
 
 /// The consumer that a piece feeds.
 pub(in crate::execute) enum Task<'v> {
@@ -81,13 +96,13 @@ impl<'a: 'v, 'v> Executor<'a> {
             if nodes.len() < size {
                 return Ok(());
             }
-            (scanned, size) = (scanned + size as u64, MEASURED_NODES.min(8 * size));
+            (scanned, size) = (scanned + size as u64, MEASURED_NODES.get().min(8 * size));
             let work = (self.budget.work_done() - work_before).max(scanned);
-            let room =
-                KEPT_BYTES_PER_PIECE as u64 * work.min(PIECE_WORK as u64) / PIECE_WORK as u64;
+            let room = KEPT_BYTES_PER_PIECE as u64 * work.min(PIECE_WORK.get() as u64)
+                / PIECE_WORK.get() as u64;
             let kept = bytes_before.saturating_sub(self.budget.bytes_left()) as u64;
-            if may_share && size == MEASURED_NODES && kept <= room && self.pieces() > 1 {
-                let piece_nodes = (PIECE_WORK as u64 * scanned).div_ceil(work) as usize;
+            if may_share && size == MEASURED_NODES.get() && kept <= room && self.pieces() > 1 {
+                let piece_nodes = (PIECE_WORK.get() as u64 * scanned).div_ceil(work) as usize;
                 while self.share_round(
                     (&mut candidates, piece_nodes),
                     scan.slot,

@@ -102,6 +102,7 @@ impl Emitter<'_, '_> {
         let Some((number, condition, fact, by)) = self.relationship_seek(part) else {
             return Ok(false);
         };
+        self.planner.may_wait |= matches!(by, LookupKey::RelationshipProperty { .. });
         self.pattern.conditions[condition].is_served = true;
         let text = self.pattern.conditions[condition].text;
         self.planner

@@ -93,6 +93,15 @@ impl Columns for EngineStore {
         Some(())
     }
 
+    fn types(&self, edges: &[u32]) -> Option<Vec<Token>> {
+        let mut handles = self.handles.borrow_mut();
+        let types = edges.iter().map(|&edge| {
+            let (part, view, position) = self.lent().view.locate(edge);
+            (edge.leading_ones() == 0).then(|| handles.token_of((part, view.kind(position))))
+        });
+        types.collect()
+    }
+
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool> {
         self.observe_batch(Kind::Label(label), nodes);
         let (view, name) = (&self.lent().view, self.name_in(self.lent(), label));

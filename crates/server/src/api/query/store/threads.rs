@@ -16,7 +16,8 @@ impl EngineStore {
 
     /// The statement's own thread, and the cores that no other statement uses. Pieces do not list their reads.
     pub(super) fn idle_threads(&self) -> usize {
-        if self.is_observing() || !self.snapshot().is_local() {
+        // A pack reads embeddings in tasks, which only the runtime's own threads can start.
+        if self.is_observing() || self.link.services.pack().is_some() {
             return 1;
         }
         let others = self.link.services.queries.places.taken().saturating_sub(1);
