@@ -352,6 +352,7 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(crate::cases::cases(96))]
         #[test]
         fn it_is_an_ordered_set_whose_clones_do_not_change(
             changes in prop::collection::vec((0..4, 0..12_u64, 0..12_u32), 0..300),
