@@ -114,7 +114,10 @@ fn run_one(shared: &Shared) -> bool {
 
 /// Blocks. Returns whether the declared indexes of a partition needed any work.
 fn maintain_declared(shared: &Shared, partition: &Partition) -> bool {
-    let outcome = partition.maintain_declared(shared.seams.clock.monotonic());
+    let now = shared.seams.clock.monotonic();
+    let outcome = partition
+        .start_declared(now, shared.declared_index_bytes.load(Ordering::Relaxed))
+        .and_then(|()| partition.maintain_declared(now));
     outcome.unwrap_or_else(|error| {
         tracing::error!(partition = %partition.id(), %error, "cannot build a declared index");
         false

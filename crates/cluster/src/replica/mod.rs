@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use engram_core::command::OverlayDelta;
 use engram_core::keys;
-use engram_core::partition::{Partition, PartitionSnapshot};
+use engram_core::partition::{Partition, PartitionSnapshot, declared};
 use engram_core::storage::{Batch, Durability, Family, Storage, StorageError, WritePosition};
 use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence};
 use parking_lot::Mutex;
@@ -115,6 +115,7 @@ struct Shared {
     has_linked: AtomicBool,
     /// See [`Replicas::set_data_bytes`].
     long_column_bytes: AtomicUsize,
+    declared_index_bytes: AtomicUsize,
     cleared: Cleared,
     abandoned: Abandoned,
     findings: Findings,
@@ -156,6 +157,7 @@ impl Replicas {
             gate: LinkGate::new(index_tail_max),
             has_linked: AtomicBool::new(false),
             long_column_bytes: AtomicUsize::new(LONG_COLUMN_BYTES_MAX),
+            declared_index_bytes: AtomicUsize::new(declared::bytes_max(None)),
             cleared: Cleared::default(),
             abandoned: Abandoned::default(),
             findings: Findings::default(),
@@ -407,13 +409,17 @@ impl Replicas {
         self.shared.resident_bytes()
     }
 
-    /// Tells the replicas how much memory the node has for data, which bounds the long values in their columns.
+    /// Tells the replicas how much memory the node has for data, which bounds the long values in their columns
+    /// and the merges of their declared indexes.
     #[doc(hidden)]
     pub fn set_data_bytes(&self, bytes: u64) {
         let share = (bytes / LONG_COLUMN_SHARE).min(LONG_COLUMN_BYTES_MAX as u64);
         self.shared
             .long_column_bytes
             .store(share as usize, Ordering::Relaxed);
+        self.shared
+            .declared_index_bytes
+            .store(declared::bytes_max(Some(bytes)), Ordering::Relaxed);
     }
 
     /// Has the system keep the files of the open vector indexes in memory, if they have at most so many bytes.

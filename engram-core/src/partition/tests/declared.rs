@@ -43,6 +43,10 @@ impl Language for Plain {
         false
     }
 
+    fn eager_shapes(&self, _: Values) -> Vec<Shape> {
+        vec![equal(false, "").shape]
+    }
+
     fn statistics(&self, index: &Version, _: &TextSearch, _: Work<'_>) -> Option<Statistics> {
         Some(Statistics {
             totals: index.totals.clone(),
@@ -361,6 +365,37 @@ fn the_job_finishes_a_first_build_beside_a_writer_and_drops_what_is_not_declared
         driven.partition.published.read().declared.is_on()
     };
     assert_eq!([1, 30, 61].map(is_on), [true, true, false]);
+}
+
+#[test]
+fn the_job_builds_what_the_schema_declares_before_its_first_use() {
+    let starts = |partition: &Partition, seconds: u64| {
+        partition
+            .start_declared(Duration::from_secs(seconds), 1 << 30)
+            .unwrap();
+        partition.published.read().declared.is_on()
+    };
+    let (mut driven, schema) = (Driven::new(), schema());
+    driven.op(node(3, "red"));
+    assert_eq!([0, 1].map(|it| starts(&driven.partition, it)), [false; 2]);
+    driven.op(schema);
+    assert_eq!(
+        [2, 3].map(|it| starts(&driven.partition, it)),
+        [false, true]
+    );
+    run_job(&driven.partition);
+    ANALYSED.set(0);
+    assert_eq!(
+        found(&driven.partition.graph_view(None), equal(false, "red")),
+        [memory(3)]
+    );
+    assert_eq!(ANALYSED.get(), 1, "only the question");
+
+    driven.partition.discard_declared();
+    assert_eq!(
+        [4, 5].map(|it| starts(&driven.partition, it)),
+        [false, true]
+    );
 }
 
 #[test]

@@ -9,7 +9,7 @@ use std::process::Command;
 use engram_core::transaction::SCHEMA_LABEL;
 use engram_core::types::Release;
 use engram_node::harness::ledger::Ledger;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::contract::archives::{self, Times};
 use crate::contract::command_line::{CommandLine, cluster_of, difference};
@@ -18,6 +18,17 @@ use crate::contract::{CURRENT_BINARY, VERSION, frozen, program};
 use crate::rig::Rig;
 
 const UNIQUE_NUMBER: &str = "CREATE CONSTRAINT one_number FOR (n:Step) REQUIRE n.number IS UNIQUE";
+/// Each index with a call that finds all notes in it.
+const NOTE_INDEXES: [(&str, &str); 2] = [
+    (
+        "CREATE FULLTEXT INDEX texts FOR (n:Note) ON EACH [n.text]",
+        "db.index.fulltext.queryNodes('texts', 'lighthouse')",
+    ),
+    (
+        "CREATE VECTOR INDEX places FOR (n:Note) ON n.place OPTIONS {indexConfig: {`vector.dimensions`: 2}}",
+        "db.index.vector.queryNodes('places', 10, [1.0, 0.0])",
+    ),
+];
 
 /// A program that `scripts/test-compat.sh` has built from the release.
 fn built(version: &str, program: &str) -> PathBuf {
@@ -261,7 +272,27 @@ fn use_features_of_0_3(engram: &CommandLine, step: usize) {
     query(engram, 0, &create);
     let refused = query(engram, 4, &create);
     assert!(refused.to_string().contains("one_number"), "{refused}");
+    search_declared_indexes(engram, step);
     engram.run("verify graph --deep");
+}
+
+/// Takes the earlier notes out of the indexes that the release declared, adds one, and finds only that.
+fn search_declared_indexes(engram: &CommandLine, step: usize) {
+    query(
+        engram,
+        0,
+        "MATCH (n:Note) SET n.text = 'harbour', n.place = null",
+    );
+    let create = format!("CREATE (:Note {{step: {step}, text: 'lighthouse', place: [1.0, 0.5]}})");
+    query(engram, 0, &create);
+    for (_, call) in NOTE_INDEXES {
+        let found = query(
+            engram,
+            0,
+            &format!("CALL {call} YIELD node RETURN node.step"),
+        );
+        assert_eq!(found["rows"], json!([[step]]), "{call}");
+    }
 }
 
 async fn upgrade_under_load(released: &str) {
@@ -281,6 +312,9 @@ async fn upgrade_under_load(released: &str) {
     if has_cypher {
         engram.run("space create graph --keywords --replicas 3");
         query(&engram, 0, UNIQUE_NUMBER);
+        for (create, _) in NOTE_INDEXES {
+            query(&engram, 0, create);
+        }
     }
     let spread = "spread kept --seed m0 --explain";
     let spread_before = engram.run(spread);

@@ -1,4 +1,4 @@
-//! The background work on declared indexes: building, catching up, merging, linking, and dropping unused ones.
+//! The background work on declared indexes: starting, building, catching up, merging, linking, and dropping unused ones.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,7 +12,10 @@ use super::{Answer, Index, LOG_KEPT, Language, Shape, Shared, Version};
 use crate::checkpoint::scaled;
 use crate::partition::{GraphView, Partition};
 use crate::planted::Limit;
+use crate::split::SplitStage;
 use crate::storage::StorageError;
+use crate::transaction::schema_hash;
+use crate::types::Sequence;
 
 /// Fewer changes are left to the readers.
 const LAG_MIN: Limit = scaled(1 << 10, 16);
@@ -26,6 +29,18 @@ const DECLARED_INDEX_IDLE_MAX: Duration = Duration::from_secs(7 * 24 * 3_600);
 /// many changes for each entry without a use: building it again costs less.
 const SMALL_SCOPE_ENTRIES: usize = 4 << 10;
 const CHANGES_PER_ENTRY: usize = 32;
+/// The job reads the schema so long after it notices a command. That bounds the reads beside a writer, and each part of a
+/// bulk load, which discards the indexes, begins the wait again.
+const SCHEMA_DELAY: Duration = Duration::from_secs(1);
+
+/// What the job knows of the space's schema.
+#[derive(Default)]
+pub struct SchemaWatch {
+    read_at: Option<Sequence>,
+    due: Option<Duration>,
+    /// Each is started only once, so a build that fails is not repeated until a statement asks for it.
+    started: Vec<Shape>,
+}
 
 #[derive(Default)]
 pub struct Schedule {
@@ -79,6 +94,50 @@ impl Pin {
 }
 
 impl Partition {
+    /// May block. If this partition holds the space's schema, adds the indexes that are new in it, which
+    /// [`Self::maintain_declared`] then builds. Reads nothing unless a command was applied since it last did.
+    ///
+    /// # Errors
+    /// When the schema cannot be read.
+    #[doc(hidden)]
+    pub fn start_declared(&self, now: Duration, bytes_max: usize) -> Result<(), StorageError> {
+        let (shared, sequence) = {
+            let published = self.published.read();
+            // A branch would have to hold the index in memory.
+            let is_branch = published.history.settings.fork.is_some();
+            if is_branch || published.dropped || published.split.stage == SplitStage::Filling {
+                return Ok(());
+            }
+            (
+                Arc::clone(&published.declared.shared),
+                published.state.sequence,
+            )
+        };
+        let Some((mut watch, language)) = shared.schema.try_lock().zip(language()) else {
+            return Ok(());
+        };
+        if watch.read_at == Some(sequence) || now < *watch.due.get_or_insert(now + SCHEMA_DELAY) {
+            return Ok(());
+        }
+        watch.read_at = Some(sequence);
+        watch.due = None;
+        let row = self.published.read().attributes.row_of(schema_hash(None));
+        if row.is_none() {
+            watch.started.clear();
+            return Ok(());
+        }
+        let view = self.declared_view(None);
+        if let Some((pin, schema)) = view.declared.pin.as_ref().zip(view.own_schema()?) {
+            let shapes = language.eager_shapes(schema);
+            for shape in shapes.iter().filter(|it| !watch.started.contains(it)) {
+                pin.shared
+                    .get_or_insert(shape, || pin.begin(&view, shape, bytes_max));
+            }
+            watch.started = shapes;
+        }
+        Ok(())
+    }
+
     /// Blocks. Does a bounded piece of work on each declared index, and returns whether there was any. `now` never goes
     /// back.
     ///

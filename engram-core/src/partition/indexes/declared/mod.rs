@@ -1,7 +1,7 @@
 //! The indexes that Cypher declares: on vectors, on texts, and on the properties of relationships (ADR 0060).
 //!
 //! ```text
-//! first use -> all keys ------------+
+//! schema or first use -> all keys --+
 //! commands -> log of changed keys --+-> stale -> step -> runs (immutable, in the checkpoint) -> search
 //! ```
 //!
@@ -41,6 +41,20 @@ const DECLARED_INDEXES_HELD_MAX: usize = 4_096;
 const DECLARED_INDEX_LAG_MAX: Limit = scaled(2 << 20, 4 << 10);
 /// The log keeps so many changes that all indexes have read, for older snapshots.
 const LOG_KEPT: Limit = scaled(64 << 10, 64);
+const MEMORY_SHARE: u64 = 4;
+const INDEX_BYTES_MIN: usize = 32 << 20;
+/// Memory for a declared index that no checkpoint holds, or a quarter of the node's memory for data: in a pack, or in a
+/// branch or a past state whose origin lacks the index.
+const DECLARED_INDEX_BYTES_MAX: usize = 64 << 30;
+
+/// The [`Request::bytes_max`] of a node that has so much memory for data, or no limit.
+#[must_use]
+pub fn bytes_max(data_bytes: Option<u64>) -> usize {
+    let share = data_bytes.and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok());
+    share
+        .unwrap_or(usize::MAX)
+        .clamp(INDEX_BYTES_MIN, DECLARED_INDEX_BYTES_MAX)
+}
 
 /// The declared indexes of a partition.
 #[derive(Clone, Default)]
@@ -59,6 +73,7 @@ struct Shared {
     uses: AtomicU64,
     /// Held by the job, and while a checkpoint is written. Only its holder replaces large runs or trims the log.
     working: Mutex<()>,
+    schema: Mutex<job::SchemaWatch>,
 }
 
 struct Index {
@@ -106,7 +121,7 @@ impl Shared {
         drop(removed);
     }
 
-    /// The index of a shape, for a statement.
+    /// The index of a shape. It counts as used.
     fn get_or_insert(&self, shape: &Shape, new: impl FnOnce() -> Version) -> Arc<Index> {
         let mut indexes = self.indexes.lock();
         let index = indexes.get(shape).cloned().unwrap_or_else(|| {

@@ -80,7 +80,7 @@ impl Pin {
         self.unsaved.fetch_add(changes, Ordering::Relaxed);
     }
 
-    fn begin(&self, view: &GraphView, shape: &Shape, bytes_max: usize) -> Version {
+    pub fn begin(&self, view: &GraphView, shape: &Shape, bytes_max: usize) -> Version {
         Version {
             log: self.log.clone(),
             clean_upto: view.summary().sequence,

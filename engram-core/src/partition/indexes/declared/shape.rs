@@ -62,6 +62,9 @@ pub trait Language: Sync {
     /// Whether the properties of a schema still ask for an index of this shape.
     fn declares(&self, schema: Values, shape: &Shape) -> bool;
 
+    /// The indexes in the properties of a space's schema that are built before their first use.
+    fn eager_shapes(&self, schema: Values) -> Vec<Shape>;
+
     /// `None` if it was stopped.
     fn statistics(
         &self,

@@ -20,11 +20,6 @@ use super::parts::PAUSE;
 use crate::api::query::QueryRoom;
 use crate::api::query::store::EngineStore;
 
-const MEMORY_SHARE: u64 = 4;
-const INDEX_BYTES_MIN: usize = 32 << 20;
-/// Memory for a declared index that no checkpoint holds, or a quarter of the node's memory for data: in a pack, or in a
-/// branch or a past state whose origin lacks the index.
-const DECLARED_INDEX_BYTES_MAX: usize = 64 << 30;
 /// The least that a copy counts as, which bounds their number.
 const COPY_BYTES: usize = 16 << 10;
 /// An unused copy is freed after one to two such periods.
@@ -65,14 +60,9 @@ impl Indexes {
     /// Also gives the partitions of this process what they need of Cypher.
     pub fn new(budget: MemoryBudget) -> Self {
         declared::install(&Cypher);
-        let share = budget
-            .data_bytes()
-            .and_then(|bytes| usize::try_from(bytes / MEMORY_SHARE).ok());
         Self {
             state: Mutex::default(),
-            bytes_max: share
-                .unwrap_or(usize::MAX)
-                .clamp(INDEX_BYTES_MIN, DECLARED_INDEX_BYTES_MAX),
+            bytes_max: declared::bytes_max(budget.data_bytes()),
         }
     }
 

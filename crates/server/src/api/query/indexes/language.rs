@@ -111,6 +111,15 @@ impl Language for Cypher {
         })
     }
 
+    fn eager_shapes(&self, properties: Values) -> Vec<Shape> {
+        let schema = schema::decode(properties);
+        let shapes = schema.definitions.iter().filter_map(|it| {
+            let method = method_of(it, None).ok().flatten()?;
+            Some(shape_of(it, None, method))
+        });
+        shapes.collect()
+    }
+
     fn statistics(
         &self,
         index: &Version,
