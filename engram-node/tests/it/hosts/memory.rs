@@ -2,7 +2,7 @@
 
 use engram_client::{Client, Error, types as v1};
 
-use crate::hosts::{Node, run};
+use crate::hosts::{Node, run, wait};
 
 /// The smallest limit leaves 16 MiB for data.
 async fn small_node(space: &str) -> (Node, Client) {
@@ -52,6 +52,31 @@ async fn a_bulk_load_spills_its_rows_and_is_refused_only_if_its_indexes_would_no
         "{}",
         node.log()
     );
+}
+
+#[tokio::test]
+async fn concurrent_bulk_loads_are_refused_until_the_first_has_ended() {
+    let (node, client) = small_node("--dimension 2 --partitions 8").await;
+    let mut first = client.space("s").bulk_load([1; 16]).await.unwrap();
+    let memory = v1::Memory {
+        id: "first".into(),
+        ..Default::default()
+    };
+    first.send(vec![memory], Vec::new()).await.unwrap();
+    let has_rows = async || {
+        let rows = node.metric("engram_bulk_load_rows_total").await;
+        rows.filter(|it| *it > 0.0)
+    };
+    wait("the first load did not begin", has_rows).await;
+
+    let others = futures::future::join_all((2..=3).map(|id| bulk_load(&client, id, 24))).await;
+    for other in others {
+        assert_eq!(other.unwrap_err().code, "TOO_MANY_REQUESTS");
+    }
+    assert_eq!(first.finish(|_| {}).await.unwrap().memories, 1);
+    // The next load is admitted, and finds the space filled.
+    let next = bulk_load(&client, 4, 1).await;
+    assert_eq!(next.unwrap_err().code, "NOT_FRESH");
 }
 
 #[tokio::test]
