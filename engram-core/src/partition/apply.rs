@@ -343,8 +343,10 @@ impl Partition {
         let columns = last.changes.is_commit.then(|| published.columns.clone());
         // Readers need not wait while the records are freed.
         drop(published);
-        if let (Some(columns), [only]) = (columns, &mut run[..]) {
-            columns.follow(std::mem::take(&mut only.changes), &only.state);
+        if let (Some(columns), [only]) = (columns, &mut run[..])
+            && let Some(records) = only.changes.take_new_records()
+        {
+            columns.follow(records, &only.state);
         }
         Ok(run.into_iter().map(|done| done.applied).collect())
     }

@@ -20,6 +20,7 @@ pub(super) use touched::Touched;
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
 use super::indexes::attributes::MemoryChange;
+use super::indexes::columns::NewRecords;
 use super::indexes::text_index::TextChange;
 use super::overlay::edge_of;
 use super::records::history::Entry;
@@ -188,6 +189,23 @@ impl ChangeSet {
         let memories = self.memories.iter().filter(|(_, it)| it.is_changed());
         let edges = self.changed_edge_keys().cloned();
         (memories.map(|(hash, _)| Subject::Memory(*hash))).chain(edges.map(Subject::Edge))
+    }
+
+    /// The records of [`Self::subjects`], if the command has read both of each edge. It takes the edges' properties.
+    pub fn take_new_records(&mut self) -> Option<NewRecords<'_>> {
+        if !self.edges.keys().eq(self.edge_properties.keys()) {
+            return None;
+        }
+        let properties = std::mem::take(&mut self.edge_properties).into_values();
+        let edges = (self.edges.iter().zip(properties))
+            .filter(|((_, edge), it)| edge.is_changed() || it.is_changed());
+        let memories = self.memories.iter().filter(|it| it.1.is_changed());
+        Some(NewRecords {
+            memories: memories.map(|(hash, it)| (*hash, it.now())).collect(),
+            edges: edges
+                .map(|((key, edge), it)| (key, edge.now(), it.into_now()))
+                .collect(),
+        })
     }
 
     /// Memories that come, go, or whose out-edges change.

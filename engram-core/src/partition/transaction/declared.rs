@@ -27,22 +27,24 @@ pub struct Records<'a> {
     is_logged: bool,
 }
 
-impl<'a> Records<'a> {
-    pub fn logged(graph: &'a GraphView) -> Self {
-        Self {
-            graph,
+impl GraphView {
+    pub(in crate::partition) fn logged_records(&self) -> Records<'_> {
+        Records {
+            graph: self,
             is_logged: true,
         }
     }
 
-    pub fn shown(graph: &'a GraphView) -> Self {
-        Self {
-            graph,
+    pub(in crate::partition) fn shown_records(&self) -> Records<'_> {
+        Records {
+            graph: self,
             is_logged: false,
         }
     }
+}
 
-    /// The subjects in which the two may differ. Neither expiry nor the overlay adds a property.
+impl Records<'_> {
+    /// The subjects in which the logged and the shown records may differ. Neither expiry nor the overlay adds a property.
     pub fn unlogged_changes(&self, shape: &Shape) -> Vec<Subject> {
         let GraphView {
             view, attributes, ..

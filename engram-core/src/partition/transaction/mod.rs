@@ -13,7 +13,6 @@ mod records;
 mod unique;
 mod view;
 
-pub(super) use declared::Records;
 pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};

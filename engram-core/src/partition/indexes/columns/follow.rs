@@ -5,24 +5,29 @@ use std::sync::Arc;
 
 use super::ColumnIndex;
 use super::version::Version;
-use crate::partition::changes::ChangeSet;
-use crate::partition::records::StateRecord;
+use crate::edges::{EdgeRecord, Properties};
+use crate::partition::records::{MemoryRecord, StateRecord};
+use crate::types::{EdgeKey, MemoryHash};
+
+/// Each subject that a command has changed, with its records as the command has left them.
+pub struct NewRecords<'a> {
+    pub memories: Vec<(MemoryHash, Option<&'a MemoryRecord>)>,
+    pub edges: Vec<(&'a EdgeKey, Option<&'a EdgeRecord>, Option<Properties>)>,
+}
 
 impl ColumnIndex {
-    /// `changes` must be the last that were noted. Never waits: whatever it leaves out, the next reader catches up on.
-    pub fn follow(&self, changes: ChangeSet, state: &StateRecord) {
+    /// The subjects must be the last that were noted. Never waits: whatever it leaves out, the next reader catches up on.
+    pub fn follow(&self, records: NewRecords<'_>, state: &StateRecord) {
         let (Some(log), Some(_advancing)) = (&self.log, self.shared.advancing.try_lock()) else {
             return;
         };
-        let count = changes.subjects().count();
+        let count = records.memories.len() + records.edges.len();
         let is_next = |it: &Arc<Version>| {
             count > 0 && it.progress.position + count == log.end() && !it.progress.has_overlay()
         };
-        if let Some(mut version) = self.latest().filter(is_next)
-            && changes.edges.keys().eq(changes.edge_properties.keys())
-        {
+        if let Some(mut version) = self.latest().filter(is_next) {
             let next = Arc::make_mut(&mut version);
-            next.take_in(changes, state);
+            next.take_in(records, state);
             next.progress.position = log.end();
             self.offer(&version);
         }
@@ -31,25 +36,19 @@ impl ColumnIndex {
 
 impl Version {
     /// Removed edges come first, so that the removal of a hub need not visit them.
-    fn take_in(&mut self, changes: ChangeSet, state: &StateRecord) {
+    fn take_in(&mut self, records: NewRecords<'_>, state: &StateRecord) {
         let mut live = Vec::new();
-        let edges = changes
-            .edges
-            .iter()
-            .zip(changes.edge_properties.into_values());
-        for ((key, edge), properties) in edges {
-            if edge.is_changed() || properties.is_changed() {
-                let value = edge.now().map(|it| (&it.to, it.state.value()));
-                match value.filter(|it| it.1.is_live()) {
-                    Some(value) => live.push((key, value, properties.into_now())),
-                    None => self.remove_edge(key),
-                }
+        for (key, edge, properties) in records.edges {
+            let value = edge.map(|it| (&it.to, it.state.value()));
+            match value.filter(|it| it.1.is_live()) {
+                Some(value) => live.push((key, value, properties)),
+                None => self.remove_edge(key),
             }
         }
-        for (hash, touched) in changes.memories.iter().filter(|it| it.1.is_changed()) {
+        for (hash, record) in records.memories {
             // A reader corrects this where its time says otherwise.
-            let record = touched.now().filter(|_| !self.progress.has_expired(*hash));
-            self.set_memory(*hash, record);
+            let record = record.filter(|_| !self.progress.has_expired(hash));
+            self.set_memory(hash, record);
         }
         for (key, (target, value), properties) in live {
             let properties = properties.unwrap_or_default().into_values();

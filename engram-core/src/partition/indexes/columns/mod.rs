@@ -35,6 +35,7 @@ use parking_lot::Mutex;
 
 use self::base::StoredBase;
 use self::catch_up::Progress;
+pub use self::follow::NewRecords;
 use self::log::ChangeLog;
 pub use self::names::Name;
 pub use self::pending::PendingColumns;

@@ -12,7 +12,6 @@ use super::{
     Answer, ChangeLog, DECLARED_INDEX_LAG_MAX, Index, Language, Probe, Request, Shape, Shared,
     Version, Work,
 };
-use crate::partition::transaction::Records;
 use crate::partition::{GraphView, Partition, Published};
 use crate::storage::StorageError;
 use crate::transaction::SCHEMA_LABEL;
@@ -110,7 +109,7 @@ impl Pin {
             .moved_to(&self.log)
             .filter(|it| it.stale_count() <= DECLARED_INDEX_LAG_MAX.get());
         let moved = moved.unwrap_or_else(|| self.begin(view, &latest.shape, latest.bytes_max));
-        let (next, changes) = moved.step(&Records::logged(view), language)?;
+        let (next, changes) = moved.step(&view.logged_records(), language)?;
         view.check()?;
         let next = Arc::new(next);
         *index.latest.lock() = Arc::clone(&next);
@@ -187,7 +186,7 @@ impl GraphView {
             },
             (None, None) => Arc::new(Version::new(request.shape.clone(), request.bytes_max)),
         };
-        let (mut version, records) = (Arc::unwrap_or_clone(start), Records::shown(self));
+        let (mut version, records) = (Arc::unwrap_or_clone(start), self.shown_records());
         if place.is_none() {
             let mut unlogged = records.unlogged_changes(&request.shape);
             unlogged.retain(|it| version.shape.follows(it) && version.contains(it));
