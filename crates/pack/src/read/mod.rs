@@ -26,7 +26,7 @@ use rustc_hash::FxHashMap;
 
 use self::blocks::Pages;
 pub use self::graph::{Follow, Neighbors};
-pub use self::unpack::UNPACKED_BYTES_MAX;
+pub use self::unpack::UNPACKED_PACK_BYTES_MAX;
 use crate::format::{
     self, DIRECTORY_OFFSET, Directory, HEADER_BYTES, Header, Origin, Row, Totals, VectorTables,
     ensure,

@@ -14,7 +14,7 @@ use crate::format::Row;
 use crate::{Error, Result};
 
 /// Bytes of records that a scanned pack is unpacked to in memory. Cypher reads a larger pack page by page.
-pub const UNPACKED_BYTES_MAX: usize = 512 << 20;
+pub const UNPACKED_PACK_BYTES_MAX: usize = 512 << 20;
 /// The least that an unpacked memory and an unpacked association take.
 const MEMORY_BYTES_MIN: u64 = 64;
 const EDGE_BYTES_MIN: u64 = 144;

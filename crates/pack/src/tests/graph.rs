@@ -8,7 +8,7 @@ use engram_core::types::{EdgeKey, MemoryHash, Values};
 use engram_core::walk::Ask;
 
 use super::*;
-use crate::{Follow, UNPACKED_BYTES_MAX};
+use crate::{Follow, UNPACKED_PACK_BYTES_MAX};
 
 const MEMORIES: u32 = 60;
 const EXPIRY_MILLIS: u64 = 9_000_000;
@@ -139,7 +139,7 @@ fn a_pack_answers_as_its_partition_before_and_after_unpacking() {
             name.map(|it| Scope::new(it).unwrap()),
         );
         assert!(pack.edge_count() > 200);
-        let copy = unpacked(&pack, UNPACKED_BYTES_MAX).unwrap();
+        let copy = unpacked(&pack, UNPACKED_PACK_BYTES_MAX).unwrap();
         let view = copy.view(name.map(String::from), NOW_MILLIS).unwrap();
         assert!(view.columns().unwrap().is_some());
         let original = partition.graph_view(name.map(String::from));
@@ -156,7 +156,7 @@ fn a_pack_answers_as_its_partition_before_and_after_unpacking() {
 fn nothing_expires_in_an_unpacked_pack() {
     for (decay, exists) in [(Decay::None, Some(true)), (HALVING, None)] {
         let pack = Arc::new(open(&graph(decay).1).unwrap());
-        let view = unpacked(&pack, UNPACKED_BYTES_MAX)
+        let view = unpacked(&pack, UNPACKED_PACK_BYTES_MAX)
             .unwrap()
             .view(None, 2 * EXPIRY_MILLIS);
         assert_eq!(view.map(|it| it.exists(id(7).hash())), exists);

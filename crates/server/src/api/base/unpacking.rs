@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, mpsc};
 
 use engram_cluster::seams::Seams;
 use engram_core::partition::shared::{Embeddings, Unpacked};
-use engram_pack::{Pack, UNPACKED_BYTES_MAX};
+use engram_pack::{Pack, UNPACKED_PACK_BYTES_MAX};
 use futures::FutureExt as _;
 
 use super::packed::PackFailure;
@@ -27,7 +27,7 @@ impl Unpacking {
             && pack.is_worth_unpacking()
             && !self.has_begun.swap(true, Ordering::Relaxed)
         {
-            let bytes_max = (open_bytes_max / RECORDS_SHARE).min(UNPACKED_BYTES_MAX as u64);
+            let bytes_max = (open_bytes_max / RECORDS_SHARE).min(UNPACKED_PACK_BYTES_MAX as u64);
             let (work, done) = (
                 unpack(Arc::clone(pack), seams.clone(), bytes_max as usize),
                 Arc::clone(&self.done),
