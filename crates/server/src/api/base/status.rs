@@ -638,7 +638,9 @@ fn judge_query(failure: &QueryFailure) -> Verdict {
     const BATCHES: &str = "write in batches, with CALL { ... } IN TRANSACTIONS OF 1000 ROWS";
     match failure {
         QueryFailure::Statement(error) => judge_statement(error.kind()),
-        QueryFailure::Timeout => judge_statement(ErrorKind::Interrupted),
+        QueryFailure::Timeout | QueryFailure::ColumnsPending => {
+            judge_statement(ErrorKind::Interrupted)
+        }
         QueryFailure::ReadOnly => refused(
             Code::FailedPrecondition,
             "READ_ONLY",

@@ -52,7 +52,20 @@ pub async fn read_alone<R: Reply>(
         }
         running = Running::open(link, space, false).await?;
     }
-    running.execute_alone(statement).await.map(|it| it.0)
+    let lacks_columns = pending.iter().any(PendingColumns::is_pending);
+    let outcome = running.execute_alone(statement).await;
+    outcome
+        .map(|it| it.0)
+        .map_err(|it| with_cause(it, lacks_columns))
+}
+
+fn with_cause(failure: Failure, lacks_columns: bool) -> Failure {
+    match failure {
+        Failure::Query(QueryFailure::Timeout) if lacks_columns => {
+            QueryFailure::ColumnsPending.into()
+        }
+        other => other,
+    }
 }
 
 /// Whether the statement ran out of time or memory, of which it needs less with columns.
@@ -61,5 +74,22 @@ fn is_exhaustion(failure: &Failure) -> bool {
         Failure::Query(QueryFailure::Statement(error)) => error.kind() == ErrorKind::Limit,
         Failure::Query(QueryFailure::Timeout | QueryFailure::MemoryFull { .. }) => true,
         _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_timeout_without_columns_blames_their_build() {
+        let blames = |failure: QueryFailure, lacks_columns| {
+            with_cause(failure.into(), lacks_columns)
+                .to_string()
+                .contains("still being built")
+        };
+        assert!(blames(QueryFailure::Timeout, true));
+        assert!(!blames(QueryFailure::Timeout, false));
+        assert!(!blames(QueryFailure::ReadOnly, true));
     }
 }

@@ -12,6 +12,10 @@ pub enum QueryFailure {
     Statement(engram_cypher::Error),
     #[error("the statement did not finish before its deadline")]
     Timeout,
+    #[error(
+        "the statement did not finish before its deadline, because the space's columns are still being built; try again later"
+    )]
+    ColumnsPending,
     #[error("the statement can write, but the call is read-only")]
     ReadOnly,
     #[error(
