@@ -120,7 +120,10 @@ impl<'a> Executor<'a> {
         let Some(selection) = self.selection(scan)? else {
             return Ok(Some(Vec::new()));
         };
-        if self.graph.estimate(&selection)? > count_max as u64 {
+        // Counting a common value at each hub would cost the square of the graph's size.
+        if self.graph.store.surely_exceeds(&selection, count_max)?
+            || self.graph.estimate(&selection)? > count_max as u64
+        {
             return Ok(None);
         }
         let candidates = self.graph.nodes(&selection)?.take(count_max + 1);

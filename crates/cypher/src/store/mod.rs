@@ -112,6 +112,12 @@ pub trait Store {
     /// answer depends on it, so it is not a read.
     fn estimate(&self, selection: &Selection) -> Result<u64>;
 
+    /// True only if [`Store::estimate`] is above `count`, where the store can tell that at less cost.
+    #[doc(hidden)]
+    fn surely_exceeds(&self, _selection: &Selection, _count: usize) -> Result<bool> {
+        Ok(false)
+    }
+
     /// About how many relationships there are, in all or of one type. Like [`Store::estimate`], not a read.
     fn estimate_relationships(&self, kind: Option<Token>) -> Result<u64>;
 

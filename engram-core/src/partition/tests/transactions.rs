@@ -355,3 +355,25 @@ fn the_pages_of_a_small_and_of_a_large_scope_hold_each_member_once() {
         assert!(found == expected && pages > 1, "{scope:?}");
     }
 }
+
+#[test]
+fn a_sample_shows_that_a_value_is_common_and_never_overcounts() {
+    let mut driven = Driven::new();
+    for number in 0..40 {
+        driven.op(aged(&format!("m{number}"), number % 2));
+    }
+    let view = driven.partition.graph_view(None);
+    let one = || Value::Integer(1);
+    for test in [
+        ValueTest::OneOf(vec![one(), one()]),
+        ValueTest::Between(Some(one()), None),
+    ] {
+        let mut lookup = people(test);
+        assert_eq!(
+            [1, 19, 20].map(|it| view.surely_exceeds(&lookup, it)),
+            [true, true, false]
+        );
+        lookup.labels.push("unused".into());
+        assert!(!view.surely_exceeds(&lookup, 1));
+    }
+}

@@ -14,6 +14,9 @@ use crate::storage::StorageError;
 use crate::transaction::Lookup;
 use crate::types::{MemoryHash, MemoryId};
 
+/// A sample has so many entries for each that it needs, since some are of other labels or scopes.
+const SAMPLE_FACTOR: usize = 8;
+
 static NO_OVERLAY: LazyLock<OverlayView> =
     LazyLock::new(|| Overlay::new(Default::default()).view());
 
@@ -263,6 +266,19 @@ impl GraphView {
             _ => self.rows(lookup)?.len(),
         };
         Ok(count as u64)
+    }
+
+    /// Whether a sample of the index shows that a lookup finds more than `count` memories.
+    #[must_use]
+    pub fn surely_exceeds(&self, lookup: &Lookup, count: usize) -> bool {
+        let sample = self
+            .attributes
+            .sample(lookup, count.saturating_mul(SAMPLE_FACTOR));
+        let mut shown = sample
+            .into_iter()
+            .flatten()
+            .filter(|row| !self.is_hidden(*row));
+        shown.nth(count).is_some()
     }
 
     pub(super) fn rows(&self, lookup: &Lookup) -> Result<Vec<Row>, StorageError> {

@@ -44,6 +44,24 @@ impl Column {
         }
     }
 
+    /// `None` unless the ends are numbers.
+    fn number_range(&self, ends: [&Option<Value>; 2]) -> Option<(Place, Place)> {
+        let numbers = &self.numbers;
+        let key = |value: &Value| match value.view() {
+            ValueRef::Number(number) => Some(number.key()),
+            _ => None,
+        };
+        let from = match ends[0] {
+            Some(low) => numbers.before(&key(low)?),
+            None => Place::default(),
+        };
+        let to = match ends[1] {
+            Some(high) => numbers.after(&key(high)?),
+            None => ends[0].as_ref().map(|_| numbers.end())?,
+        };
+        Some((from, to))
+    }
+
     fn has(&self, value: &Value, row: Row) -> bool {
         match value.view() {
             ValueRef::Boolean(key) => self.booleans.contains(&key, row),
@@ -108,6 +126,31 @@ impl Attributes {
             Some((path, ValueTest::OneOf(values))) => len(&self.runs_with(path, values)),
             _ => self.len(),
         }
+    }
+
+    /// Some of the rows that a lookup finds, from at most `entries` entries of the index. Expired ones are among them.
+    pub fn sample(&self, lookup: &Lookup, entries: usize) -> Option<Vec<Row>> {
+        let (path, test) = lookup.property.as_ref().filter(|it| !it.0.contains('.'))?;
+        let column = self.column(path)?;
+        let mut rows: Vec<Row> = match test {
+            ValueTest::OneOf(values) => (self.runs_with(path, values).into_iter().flatten())
+                .take(entries)
+                .collect(),
+            ValueTest::Between(low, high) => {
+                let (from, to) = column.number_range([low, high]).filter(|it| it.0 <= it.1)?;
+                column
+                    .numbers
+                    .rows(from, to)
+                    .flatten()
+                    .take(entries)
+                    .collect()
+            }
+            ValueTest::Exists => return None,
+        };
+        rows.sort_unstable();
+        rows.dedup();
+        self.retain_members(&mut rows, lookup);
+        Some(rows)
     }
 
     /// The rows that a lookup finds, and those for which only the stored memory can tell. Expired ones are among them.
@@ -188,18 +231,7 @@ impl Attributes {
     /// Ascending: the rows with a number in a range, if the index has all of them, and a compiled filter would cost more.
     fn few_between(&self, path: &str, ends: [&Option<Value>; 2]) -> Option<Vec<Row>> {
         let numbers = &self.column(path)?.numbers;
-        let key = |value: &Value| match value.view() {
-            ValueRef::Number(number) => Some(number.key()),
-            _ => None,
-        };
-        let from = match ends[0] {
-            Some(low) => numbers.before(&key(low)?),
-            None => Place::default(),
-        };
-        let to = match ends[1] {
-            Some(high) => numbers.after(&key(high)?),
-            None => ends[0].as_ref().map(|_| numbers.end())?,
-        };
+        let (from, to) = self.column(path)?.number_range(ends)?;
         let not_finite = format!("{path}.{}", tags::key(tags::FLOAT));
         if from > to
             || path.contains('.')

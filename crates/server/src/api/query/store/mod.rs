@@ -270,6 +270,15 @@ impl Store for EngineStore {
         }
     }
 
+    fn surely_exceeds(&self, selection: &Selection, count: usize) -> Result<bool> {
+        if self.element_ids_of(selection).is_some() {
+            return Ok(false);
+        }
+        let (lookup, snapshot) = (self.lookup(selection)?, self.snapshot());
+        let mut views = snapshot.parts.iter().filter_map(|it| it.view());
+        Ok(views.any(|it| it.surely_exceeds(&lookup, count)))
+    }
+
     fn estimate_relationships(&self, kind: Option<Token>) -> Result<u64> {
         self.estimate_all(kind)
     }
