@@ -26,6 +26,8 @@ from .power_law import READS
 SAMPLE_SECONDS = 0.02
 # It arrives before the columns are built.
 FIRST_READ = "filter-edges"
+# A node gives a call one minute, and the build may take longer.
+ATTEMPTS_MAX = 10
 
 SET = "MATCH (n:Item {id: $ordinary}) SET n.score = n.score + 1"
 LINK = """MATCH (a:Item {id: $stranger}), (b:Item {id: $hub})
@@ -79,6 +81,15 @@ def checked_reader(graph: ArrayGraph, ask: Ask) -> Callable[[str, Timer, float],
     return read
 
 
+def repeat_after_timeouts(attempt: Callable[[], None]) -> int:
+    """Returns how many attempts have timed out."""
+    for timeouts in range(ATTEMPTS_MAX):
+        with suppress(TimeoutError):
+            attempt()
+            return timeouts
+    raise TimeoutError
+
+
 def run(binary: Path, options: argparse.Namespace, report: Report) -> None:
     size, mebibytes = options.large_nodes, options.memory_limit
     with ExitStack() as stack:
@@ -102,9 +113,10 @@ def run(binary: Path, options: argparse.Namespace, report: Report) -> None:
         if len(report.failures) > failures:
             return
         ask = stack.enter_context(connected(node.client))
-        read = checked_reader(graph, ask)
+        read, timeouts = checked_reader(graph, ask), ATTEMPTS_MAX
         with step("First scan, with the build of the columns", node.pid, report) as timer:
-            read(FIRST_READ, timer, BUSY_SECONDS_MAX)
+            attempt = partial(read, FIRST_READ, Timer(timer.clock), BUSY_SECONDS_MAX)
+            timeouts = timer.call(partial(repeat_after_timeouts, attempt))
         with step("Background work, and the wait until idle", node.pid, report) as timer:
             timer.call(partial(await_idle, timer.clock))
         for name in (it for it in READS if it in (options.statements or READS)):
@@ -116,4 +128,5 @@ def run(binary: Path, options: argparse.Namespace, report: Report) -> None:
                     change(graph, ask)
                     read(name, timer, options.limit)
                 discard_first(timer)
+        report.paragraph(f"Timeouts of the first scan: {timeouts}.")
         report.paragraph(f"The data directory has {disk_bytes(scratch / 'node') >> 20:,} MiB.")
