@@ -1,4 +1,4 @@
-"""A short read with Neo4j's Python driver over Bolt, beside the same with Engram's over gRPC."""
+"""A short read with Neo4j's Python driver over Bolt, beside the same with Engram's client."""
 
 import argparse
 import random
@@ -72,7 +72,7 @@ def main() -> None:
         load(session, arguments.people)
         space = client.space(SPACE)
         ways: dict[str, Way] = {
-            "gRPC": lambda text, id: [tuple(it) for it in space.query(text, {"id": id})],
+            "Engram": lambda text, id: [tuple(it) for it in space.query(text, {"id": id})],
             "Bolt, `session.run`": lambda text, id: [tuple(it) for it in session.run(text, id=id)],
             "Bolt, `execute_query` (a transaction)": lambda text, id: [
                 tuple(it) for it in driver.execute_query(text, id=id, database_=SPACE).records
@@ -80,10 +80,10 @@ def main() -> None:
         }
         ids = random.Random(0).choices(range(arguments.people), k=WARM_UP + arguments.reads)
         times = ("p50, ms", "p99, ms", "Processor ms")
-        print_header("Short reads", "Read", "Way", *times, "p50 to gRPC's", "Processor ratio")
+        print_header("Short reads", "Read", "Way", *times, "p50 to Engram's", "Processor ratio")
         for read, text in READS.items():
             timers = measure(ways, text, ids, with_servers(node.pid))
-            base = timers["gRPC"]
+            base = timers["Engram"]
             for way, it in timers.items():
                 ratios = f"{it.wall / base.wall:.2f}", f"{it.processor / base.processor:.2f}"
                 print_row(read, way, *milliseconds(it.wall, it.p99, it.processor), *ratios)
