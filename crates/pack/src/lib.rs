@@ -18,7 +18,9 @@ mod write;
 
 pub use error::{Error, Result};
 pub use format::Origin;
-pub use read::{CACHE_BYTES_DEFAULT, Follow, Neighbors, Pack, UNPACKED_PACK_BYTES_MAX};
+#[doc(hidden)]
+pub use read::UNPACKED_PACK_BYTES_MAX;
+pub use read::{CACHE_BYTES_DEFAULT, Follow, Neighbors, Pack};
 pub use source::Source;
 #[cfg(not(target_family = "wasm"))]
 pub use write::{Finished, Writer, Written};

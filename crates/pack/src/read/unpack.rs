@@ -47,11 +47,13 @@ impl Pack {
             .fetch_add(items as u64, Ordering::Relaxed);
     }
 
+    #[doc(hidden)]
     pub fn is_local(&self) -> bool {
         self.source.is_local()
     }
 
     /// Whether statements have read enough to pay for [`Self::unpack`], and that would fetch nothing from a server.
+    #[doc(hidden)]
     pub fn is_worth_unpacking(&self) -> bool {
         let records = self.edge_count().saturating_add(self.memory_count());
         let is_fetched =
@@ -62,6 +64,7 @@ impl Pack {
 
     /// Returns all memories and associations as the records of a partition, unless they take more than `bytes_max`.
     /// `embeddings` is to call [`Self::embedding`].
+    #[doc(hidden)]
     pub async fn unpack(
         &self,
         embeddings: Embeddings,
@@ -109,6 +112,7 @@ impl Pack {
         Ok(Some(records))
     }
 
+    #[doc(hidden)]
     pub async fn embedding(&self, row: Row) -> Result<Option<Vec<f32>>> {
         Ok(self.embeddings(&[row]).await?.pop().flatten())
     }

@@ -23,6 +23,7 @@ pub trait Source: Send + Sync {
     fn size(&self) -> Option<u64>;
 
     /// Whether reads cause no traffic, so that reading ahead costs only time.
+    #[doc(hidden)]
     fn is_local(&self) -> bool {
         false
     }
