@@ -1,4 +1,4 @@
-//! The history of a recorded load (ADR 0059): its change log, its date, and the few undo records that
+//! The history of a recorded load (ADR 0059) beside its change log: its date, and the few undo records that
 //! readers cannot derive. History counts towards the memory digest.
 
 use std::io;
@@ -6,11 +6,9 @@ use std::io;
 use super::LOAD_SEQUENCE;
 use super::edges::Observation;
 use super::jobs::{LoadPart, Record, Source};
-use super::memories::hash_of;
 use crate::command::Load;
-use crate::history::Subject;
 use crate::keys::{self, history::Table};
-use crate::partition::{ENTRIES_PER_RECORD, loaded_changes, loaded_undo, record_digest};
+use crate::partition::{loaded_changes, loaded_undo, record_digest};
 use crate::sort::Merge;
 use crate::storage::{Family, Storage, StorageError};
 use crate::types::{ClientId, Hlc, MemoryHash, MemoryId, PartitionId};
@@ -28,65 +26,16 @@ pub fn dated(
     storage: &dyn Storage,
 ) -> Result<Load, StorageError> {
     let key = keys::history::log(partition, LOAD_SEQUENCE, 0);
-    let value = loaded_changes(writer, stamp, std::iter::empty());
+    let value = loaded_changes(writer, stamp, Vec::new());
     let table = (storage.tables()).create(Family::Edges, &mut |sink| sink.put(&key, &value))?;
     load.tables.push(table);
     load.memory_digest = (load.memory_digest).wrapping_add(record_digest(&key, &value, &[]));
     Ok(load)
 }
 
-fn add_digest(record: &Record, part: &mut LoadPart) {
+pub fn add_digest(record: &Record, part: &mut LoadPart) {
     let digest = record_digest(&record.key, &record.value, &[]);
     part.memory_digest = part.memory_digest.wrapping_add(digest);
-}
-
-pub struct ChangeLog {
-    pub partition: PartitionId,
-    pub writer: ClientId,
-    pub stamp: Hlc,
-    pub memories: Merge,
-    pub edges: Merge,
-    /// The position of the last record. Position 0 is left to [`dated`].
-    pub position: u32,
-}
-
-impl ChangeLog {
-    /// Watchers see the memories before the edges that join them.
-    fn next_subject(&mut self, key: &mut Vec<u8>) -> io::Result<Option<Subject>> {
-        if self.memories.next_group(key, |_| Ok(()))? {
-            return Ok(Some(Subject::Memory(hash_of(key)?)));
-        }
-        if !self.edges.next_group(key, |_| Ok(()))? {
-            return Ok(None);
-        }
-        let edge = keys::history::parse_edge_name(Table::Edges, key);
-        Ok(Some(Subject::Edge(edge.ok_or(io::ErrorKind::InvalidData)?)))
-    }
-}
-
-impl Source for ChangeLog {
-    fn next(&mut self, record: &mut Record, part: &mut LoadPart) -> io::Result<bool> {
-        let size = ENTRIES_PER_RECORD.get();
-        let mut subjects = Vec::with_capacity(size);
-        while subjects.len() < size
-            && let Some(subject) = self.next_subject(&mut record.group)?
-        {
-            subjects.push(subject);
-        }
-        if subjects.is_empty() {
-            return Ok(false);
-        }
-        if self.position.checked_add(2 * size as u32).is_none() {
-            return Err(io::Error::other(
-                "one partition has more rows than its history can number",
-            ));
-        }
-        self.position += size as u32;
-        record.key = keys::history::log(self.partition, LOAD_SEQUENCE, self.position);
-        record.value = loaded_changes(self.writer, self.stamp, subjects.into_iter());
-        add_digest(record, part);
-        Ok(true)
-    }
 }
 
 /// Undo records for the edges whose source is not a memory. Nothing else holds the id of such a source.

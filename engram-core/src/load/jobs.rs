@@ -4,8 +4,9 @@ use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 
 use super::Loader;
+use super::change_log::ChangeLog;
 use super::edges::{Edges, Properties, ReverseEdges};
-use super::history::{ChangeLog, Undos};
+use super::history::Undos;
 use super::memories::{Memories, Vectors};
 use crate::command::{Load, LoadId};
 use crate::limits::TABLE_BYTES_MAX;
@@ -114,14 +115,12 @@ impl Rows {
                 partition,
                 rows: self.reverse_edges.merge()?,
             }),
-            Kind::ChangeLog(writer) => Box::new(ChangeLog {
-                partition,
-                writer,
+            Kind::ChangeLog(writer) => Box::new(ChangeLog::new(
+                (partition, writer),
                 stamp,
-                memories: self.memories.merge()?,
-                edges: self.edges.merge()?,
-                position: 0,
-            }),
+                self.memories.merge()?,
+                self.edges.merge()?,
+            )?),
             Kind::Undos => Box::new(Undos {
                 partition,
                 memories: self.memories.merge()?,
@@ -242,8 +241,9 @@ impl LoadJob {
             Kind::Memories => (Family::Memories, TableUse::Lookups { records }),
             Kind::Vectors => (Family::Vectors, TableUse::Lookups { records }),
             Kind::Edges | Kind::Properties => (Family::Edges, TableUse::Lookups { records }),
-            Kind::ReverseEdges | Kind::Undos => (Family::Edges, TableUse::ShortScans),
-            Kind::ChangeLog(_) => (Family::Edges, TableUse::LongScans),
+            Kind::ReverseEdges | Kind::Undos | Kind::ChangeLog(_) => {
+                (Family::Edges, TableUse::ShortScans)
+            }
         };
         let table = storage
             .tables()

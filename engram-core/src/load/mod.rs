@@ -9,6 +9,7 @@
 //! that `RestoreMemory` and `RestoreEdge` of the same rows would leave at [`LOAD_SEQUENCE`]. A memory
 //! that comes twice is as it came last; evidence for one edge adds up, and its properties merge.
 
+mod change_log;
 mod edges;
 mod history;
 mod jobs;

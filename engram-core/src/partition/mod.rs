@@ -92,7 +92,8 @@ pub use reads::view::{
     PartitionView, ReadError,
 };
 pub use records::ConflictRecord;
-pub(crate) use records::history::ENTRIES_PER_RECORD;
+pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
+pub(crate) use records::numbered::{HASHES_POSITION, Numbered};
 pub use records::requests::RequestBounds;
 pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};

@@ -43,7 +43,6 @@ pub enum TableUse {
         records: u64,
     },
     ShortScans,
-    LongScans,
 }
 
 /// Takes the records of a new table.

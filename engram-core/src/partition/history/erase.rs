@@ -29,12 +29,13 @@ impl Step<'_> {
             self.reader,
             keys::history::log_from(self.partition, oldest, 0),
         );
-        let (mut count, mut last) = (0, None);
+        let (mut count, mut records, mut last) = (0_usize, 0, None);
         for record in read::range(reader, Family::Edges, &range) {
             let (key, value) = record?;
             let (sequence, record) = (parse_log(&key)?.0, decode::<LogRecord>(&value)?);
             let is_due = sequence <= floor || sequence <= pinned && record.millis < before_millis;
-            if !is_due || count >= CHANGES_PER_TRIM.get() {
+            // The hashes of a load are records without changes.
+            if !is_due || count.max(records) >= CHANGES_PER_TRIM.get() {
                 self.history.totals.oldest = Some((sequence, record.millis));
                 break;
             }
@@ -45,6 +46,7 @@ impl Step<'_> {
             }
             self.delete_history(&key, &value);
             count += record.changes();
+            records += 1;
             // The first record of a load has the latest time.
             last = last.max(Some((sequence, record.millis)));
         }

@@ -336,7 +336,9 @@ impl Timeline {
                     after: self.edge(key, sequence)?,
                 }
             }
-            Entry::Elsewhere => unreachable!("the change log passes over such entries"),
+            Entry::Elsewhere | Entry::Numbered(_) => {
+                unreachable!("the change log yields no such entries")
+            }
             &Entry::Conflict {
                 hash,
                 ours,

@@ -6,7 +6,7 @@
 use super::past::parse_undo;
 use super::split::recount;
 use super::timeline::Timeline;
-use crate::history::{Origin, Subject};
+use crate::history::Origin;
 use crate::keys::{self, history::Table};
 use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::history::{EdgeUndo, Entry, LogRecord};
@@ -19,16 +19,12 @@ use crate::types::{ClientId, EdgeKey, Hlc, MemoryId, PartitionId, Sequence};
 pub(super) const BEFORE_LOAD: Sequence = Sequence(LOAD_SEQUENCE.0 - 1);
 
 /// Encodes one record of a load's change log.
-pub(crate) fn loaded_changes(
-    writer: ClientId,
-    stamp: Hlc,
-    subjects: impl Iterator<Item = Subject>,
-) -> Vec<u8> {
+pub(crate) fn loaded_changes(writer: ClientId, stamp: Hlc, entries: Vec<Entry>) -> Vec<u8> {
     keys::encode(&LogRecord {
         millis: stamp.millis(),
         writer,
         origin: Origin::Write,
-        entries: subjects.map(|it| Entry::Changed(it, None)).collect(),
+        entries,
     })
 }
 

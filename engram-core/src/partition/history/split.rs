@@ -3,7 +3,7 @@
 use super::past::decode;
 use crate::keys::{self, history::Table};
 use crate::partition::records::history::{EdgeUndo, Entry, LogRecord, MemoryUndo, Totals};
-use crate::partition::records::{MemoryRecord, read};
+use crate::partition::records::{MemoryRecord, numbered, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{HashSlot, MemoryHash, PartitionId};
 
@@ -32,6 +32,7 @@ pub fn slot_in_history(
 /// A record of the change log for each child that has an entry in it. `child_of` answers `None` for
 /// a memory that may belong to any.
 pub fn own_entries(
+    (store, parent): (&dyn Reader, PartitionId),
     record: &[u8],
     children: usize,
     mut child_of: impl FnMut(MemoryHash) -> Result<Option<usize>, StorageError>,
@@ -42,7 +43,8 @@ pub fn own_entries(
         return Ok((0..children).map(|it| (it, record.to_vec())).collect());
     }
     let mut entries = vec![Vec::new(); children];
-    for (index, entry) in std::mem::take(&mut whole.entries).into_iter().enumerate() {
+    let all = numbered::expand(std::mem::take(&mut whole.entries), store, parent)?;
+    for (index, entry) in all.into_iter().enumerate() {
         let Some(home) = entry.home() else { continue };
         for child in child_of(home)?.map_or(0..children, |child| child..child + 1) {
             entries[child].resize(index, Entry::Elsewhere);

@@ -13,7 +13,7 @@ use crate::partition::records::LOAD_SEQUENCE;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, Settings,
 };
-use crate::partition::records::{MemoryRecord, StateRecord, read};
+use crate::partition::records::{MemoryRecord, StateRecord, numbered, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
 
@@ -48,7 +48,7 @@ impl Logged {
     pub fn subject(&self) -> Option<&Subject> {
         match &self.entry {
             Entry::Changed(subject, _) => Some(subject),
-            Entry::Conflict { .. } | Entry::Elsewhere => None,
+            Entry::Conflict { .. } | Entry::Elsewhere | Entry::Numbered(_) => None,
         }
     }
 }
@@ -269,6 +269,7 @@ fn entries(
         entries,
     } = decode(value)?;
     let millis = timeline.date_of_load(sequence)?.unwrap_or(millis);
+    let entries = numbered::expand(entries, &*timeline.reader, timeline.partition)?;
     let own = (first..)
         .zip(entries)
         .filter(|(_, it)| *it != Entry::Elsewhere);

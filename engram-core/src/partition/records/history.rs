@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::numbered::Numbered;
 use super::{digest, read};
 use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
 use crate::index::VectorId;
@@ -77,6 +78,8 @@ pub enum Entry {
     },
     /// Stands for an entry that a split gave to another partition, so that positions stay valid.
     Elsewhere,
+    /// Only a load has these. Readers [expand](super::numbered::expand) them.
+    Numbered(Box<Numbered>),
 }
 
 impl Entry {
@@ -85,7 +88,7 @@ impl Entry {
         match self {
             Self::Changed(subject, _) => Some(subject.home()),
             Self::Conflict { hash, .. } => Some(*hash),
-            Self::Elsewhere => None,
+            Self::Elsewhere | Self::Numbered(_) => None,
         }
     }
 }
@@ -93,8 +96,12 @@ impl Entry {
 impl LogRecord {
     /// The entries that belong to this partition.
     pub fn changes(&self) -> usize {
-        let entries = self.entries.iter();
-        entries.filter(|it| **it != Entry::Elsewhere).count()
+        let changes = self.entries.iter().map(|entry| match entry {
+            Entry::Changed(..) | Entry::Conflict { .. } => 1,
+            Entry::Elsewhere => 0,
+            Entry::Numbered(numbered) => numbered.changes(),
+        });
+        changes.sum()
     }
 }
 

@@ -114,7 +114,11 @@ impl Routes {
             }
             (Kind::SyncQueue, Some(value)) => self.children_of(home_of_queued(value)?)?,
             (Kind::ChangeLog, Some(value)) => {
-                for (child, own) in own_entries(value, all.len(), |hash| self.child_of(hash))? {
+                let store = self.store();
+                let records = own_entries((&*store, parent), value, all.len(), |hash| {
+                    self.child_of(hash)
+                })?;
+                for (child, own) in records {
                     send(child, record(family, name, Some(&own)));
                 }
                 return Ok(());

@@ -108,12 +108,17 @@ impl SplitSource {
         let mut records = vec![Vec::new(); self.routes.children()];
         let mut bytes = 0;
         let mut add = |family, key: &[u8], value: Option<&[u8]>| {
-            bytes += key.len() + value.map_or(0, <[u8]>::len);
+            let mut largest = value.map_or(0, <[u8]>::len);
             // The batch of a command also has keys of its group.
             if let Some(name) = key.strip_prefix(keys::split::prefix(id, family).as_slice()) {
-                let mut send = |child: usize, record| records[child].push(record);
+                let mut send = |child: usize, record: CopiedRecord| {
+                    // The change log of a load grows on its way.
+                    largest = largest.max(record.value.as_ref().map_or(0, Vec::len));
+                    records[child].push(record);
+                };
                 self.routes.route(id, (family, name), value, &mut send)?;
             }
+            bytes += key.len() + largest;
             Ok::<_, StorageError>(bytes >= crate::planted::limit(SPLIT_PAGE_BYTES, 512).get())
         };
         let mut rest = None;

@@ -35,7 +35,6 @@ const DICTIONARY_BYTES: i32 = 64 << 10;
 const DICTIONARY_RECORDS_MIN: u64 = 30_000;
 /// Hashes order a table, so its start is a fair sample. The crate has no setter for this option.
 const SAMPLE_THE_START: &str = "compression_opts={max_dict_buffer_bytes=262144}";
-const LONG_SCAN_BLOCK_BYTES: usize = 64 << 10;
 const SCAN_RESTART_INTERVAL: i32 = 64;
 /// How much a table grows between two checks of the free disk space.
 const ROOM_CHECK_BYTES: usize = 4 << 20;
@@ -201,15 +200,12 @@ impl Shared {
                 dictionary_bytes = DICTIONARY_BYTES;
             }
             // Scans use no filter.
-            TableUse::ShortScans | TableUse::LongScans => {
+            TableUse::ShortScans => {
                 let mut table = BlockBasedOptions::default();
                 table.set_block_cache(&self.cache);
                 table.set_format_version(6);
                 table.set_index_type(BlockBasedIndexType::TwoLevelIndexSearch);
                 table.set_block_restart_interval(SCAN_RESTART_INTERVAL);
-                if table_use == TableUse::LongScans {
-                    table.set_block_size(LONG_SCAN_BLOCK_BYTES);
-                }
                 options.set_block_based_table_factory(&table);
             }
         }
@@ -394,7 +390,6 @@ mod tests {
             TableUse::Lookups { records: 0 },
             TableUse::Lookups { records },
             TableUse::ShortScans,
-            TableUse::LongScans,
         ];
         let mut sizes = Vec::new();
         for (number, table_use) in (0_u64..).zip(uses) {

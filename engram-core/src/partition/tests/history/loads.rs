@@ -86,7 +86,7 @@ fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
     Ok(sealed.finish(LoadId([3; 16]), parts))
 }
 
-fn load(family: Family) -> Family {
+pub(super) fn load(family: Family) -> Family {
     load_at(family, 1_001)
 }
 
@@ -219,6 +219,27 @@ fn a_load_is_dated_when_it_is_proposed_also_after_a_trim() {
         },
     );
     assert!(family.get(P).sequence_at(4_999).is_err());
+}
+
+#[test]
+fn the_log_of_a_load_has_one_hash_for_a_memory_and_none_for_an_edge() {
+    let (family, names) = (
+        Family::new(),
+        Vec::from_iter((0..30).map(|n| format!("m{n}"))),
+    );
+    let mut rows = Vec::from_iter(names.iter().map(|it| Op::Remember(remember(it, None))));
+    for from in &names {
+        rows.extend(
+            names
+                .iter()
+                .map(|to| put(from, to, relation("r"), ("n", 0))),
+        );
+    }
+    let load = staged(&family, rows).expect("fits");
+    family.apply(P, &PartitionCommand::Load(load));
+    let status = family.get(P).history_status();
+    assert_eq!(status.changes, 930);
+    assert!(status.bytes < 30 * 16 + 900 * 4, "{}", status.bytes);
 }
 
 #[test]

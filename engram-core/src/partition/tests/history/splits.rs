@@ -263,6 +263,26 @@ fn a_purge_and_a_repeated_request_reach_one_child_and_a_sealed_parent_takes_noth
     assert_eq!(contents(&roots), contents(&[Arc::clone(parent)]));
 }
 
+#[test]
+fn children_share_the_change_log_of_a_load() {
+    let mut run = Run::new(0);
+    run.family = super::loads::load(Family::new());
+    // It keeps the trims during the copy from taking the load.
+    run.family.pin(P, Some(Sequence(1)));
+    let mut children = Children::new(&run.family, 2);
+    children.copy(&mut run);
+    let roots = Vec::from_iter(children.families.iter().map(|it| Arc::clone(it.get(P))));
+    for skip in [0, 400, 700] {
+        let after = Position {
+            sequence: Sequence(crate::load::LOAD_SEQUENCE.0 - 1),
+            skip,
+        };
+        let wanted = changes(&[Arc::clone(run.family.get(P))], after);
+        assert!(wanted.len() > 100);
+        assert_eq!(changes(&roots, after), wanted);
+    }
+}
+
 /// Digests cover keys, and with them the partition's id, which the other tests keep.
 #[test]
 fn a_child_with_another_id_travels_in_a_snapshot() {
