@@ -13,6 +13,7 @@ pub mod time;
 
 pub use signals::signals;
 
+use std::cell::Cell;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -217,13 +218,30 @@ pub fn next_look(now: Duration, period: Duration) -> Duration {
     now + period - Duration::from_nanos(past as u64)
 }
 
+thread_local! {
+    static IS_DELIVERING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether this thread is handing over the result of blocking work, and so is about to be free.
+#[doc(hidden)]
+#[must_use]
+pub fn is_delivering() -> bool {
+    IS_DELIVERING.get()
+}
+
 /// Work for another thread, and what it will come to.
-fn with_result<T: Send + 'static>(
+#[doc(hidden)]
+pub fn with_result<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> (Work, impl Future<Output = T>) {
     let (done, result) = tokio::sync::oneshot::channel();
-    // The receiver is gone only when the caller was cancelled: nobody wants the result.
-    let work = Box::new(move || drop(done.send(work())));
+    let work = Box::new(move || {
+        let value = work();
+        IS_DELIVERING.set(true);
+        // The receiver is gone only when the caller was cancelled: nobody wants the result.
+        let _unwanted = done.send(value);
+        IS_DELIVERING.set(false);
+    });
     let result = async {
         result
             .await

@@ -1,6 +1,6 @@
 //! Where Raft's own tasks and timers run: on tokio, as openraft's own adapter has it, except for
 //! the random numbers (election timeouts, jitter of ticks). Those can be seeded for a thread, so
-//! that a simulation decides them.
+//! that a simulation decides them. Blocking threads may also poll the tasks (`seams::relay`).
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -10,6 +10,8 @@ use openraft::async_runtime::AsyncRuntime;
 use openraft_rt_tokio::TokioRuntime;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
+
+use crate::seams::relay;
 
 thread_local! {
     /// State of this thread's seeds; none where they are the system's.
@@ -46,7 +48,7 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        TokioRuntime::spawn(future)
+        TokioRuntime::spawn(relay::hosted(Box::pin(future)))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 
+use crate::seams::relay::{self, Duty};
 use crate::seams::{Lane, Turn, Work};
 
 /// The thread of one lane. It ends when this is dropped.
@@ -19,15 +20,14 @@ pub struct LaneThread {
 }
 
 impl LaneThread {
-    pub fn start(lane: Lane) -> Self {
+    pub fn start(lane: Lane, duty: Duty) -> Self {
         let (queue, mut waiting) = mpsc::unbounded_channel::<(Handle, Work)>();
         let serve = move || {
             if lane == Lane::Follow {
                 give_way();
             }
             while let Some((runtime, work)) = waiting.blocking_recv() {
-                let _inside = runtime.enter();
-                work();
+                relay::run(&runtime, work, duty);
             }
         };
         let thread = std::thread::Builder::new().name(format!("lane-{lane:?}").to_lowercase());
@@ -40,7 +40,7 @@ impl LaneThread {
         }
     }
 
-    /// Begins `work`, or gives it back: the lane is taken, or has lost its thread to a panic.
+    /// Begins `work`, or gives it back: the lane is taken, or has no thread.
     pub fn offer(&self, work: Work) -> Result<Turn, Work> {
         let Ok(turn) = Arc::clone(&self.free).try_acquire_owned() else {
             metrics::counter!("engram_lane_overflows_total").increment(1);

@@ -24,6 +24,7 @@ use self::lanes::LaneThread;
 use self::pool::Pool;
 use crate::repair;
 use crate::seams::private::create_private;
+use crate::seams::relay::{self, Duty};
 use crate::seams::{
     BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Lane, Listener, Net, Seams, Stream,
     Tasks, Turn, Work,
@@ -104,10 +105,13 @@ struct TokioTasks {
 
 impl Tasks for TokioTasks {
     fn spawn(&self, _name: &'static str, future: BoxFuture<()>) {
-        tokio::spawn(future);
+        relay::spawn(future);
     }
 
     fn spawn_blocking(&self, work: Work) {
+        let Some(work) = relay::keep(work) else {
+            return;
+        };
         match &self.pool {
             Some(pool) => pool.run(work),
             None => drop(tokio::task::spawn_blocking(work)),
@@ -115,12 +119,19 @@ impl Tasks for TokioTasks {
     }
 
     fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {
+        // Tasks must not run at a follower's low priority, and a program that embeds a node owns its runtime.
+        let (work, duty) = match lane != Lane::Follow && self.pool.is_some() {
+            true => (relay::keep(work)?, Duty::Tasks),
+            false => (work, Duty::Nothing),
+        };
         let thread = match lane {
             Lane::Log => &self.log,
             Lane::Apply => &self.apply,
             Lane::Follow => &self.follow,
         };
-        let offered = thread.get_or_init(|| LaneThread::start(lane)).offer(work);
+        let offered = thread
+            .get_or_init(|| LaneThread::start(lane, duty))
+            .offer(work);
         offered.map_err(|work| self.spawn_blocking(work)).ok()
     }
 

@@ -5,7 +5,6 @@
 //! that became idle last, so those of a burst end soon after it.
 
 use std::collections::VecDeque;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::runtime::Handle;
 
 use crate::seams::Work;
+use crate::seams::relay::{self, Duty};
 
 /// Threads for blocking work. Further work waits.
 const BLOCKING_THREADS_MAX: usize = 512;
@@ -55,9 +55,7 @@ impl Pool {
         loop {
             while let Some((runtime, work)) = state.waiting.pop_front() {
                 MutexGuard::unlocked(&mut state, move || {
-                    let _inside = runtime.enter();
-                    // The caller that waits for the work reports its panic.
-                    drop(catch_unwind(AssertUnwindSafe(work)));
+                    relay::run(&runtime, work, Duty::TasksAndWork);
                 });
             }
             state.idle.push(Arc::clone(&wake));
