@@ -7,14 +7,17 @@ import argparse
 import gc
 import sys
 import tempfile
-from contextlib import AbstractContextManager, ExitStack
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from query.cluster import running
 from runner.report import Report
 
 from . import (
     clients,
     compare,
+    contexts,
     large,
     on_engram,
     on_falkordb,
@@ -25,12 +28,13 @@ from . import (
     snb,
     summary,
 )
-from .engine import Engine
+from .engine import Engine, Server
+from .graph import Graph
 from .measure import Trial
 from .writes import WRITES
 
 GRAPHS = ("snb", "power-law")
-DEFAULT_PARTS = (*GRAPHS, "clients", "similarity", "restart")
+DEFAULT_PARTS = (*GRAPHS, "clients", "contexts", "similarity", "restart")
 PARTS = (*DEFAULT_PARTS, "large")
 STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
 
@@ -63,35 +67,73 @@ def parse_arguments() -> argparse.Namespace:
     return options
 
 
-def run(name: str, size: int, options: argparse.Namespace, report: Report) -> summary.Outcome:
-    with ExitStack() as stack:
-        scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        if name == "snb":
-            graph = snb.build(size, scratch / "files")
-        else:
-            graph = power_law.build(size, options.seed, scratch / "files")
-        loaders: tuple[AbstractContextManager[Engine], ...] = (
-            on_engram.loaded(graph, options.binary.resolve()),
-            on_ladybug.loaded(graph, scratch / "ladybug"),
-            on_falkordb.loaded(graph, options.falkordb.resolve(), scratch / "falkordb"),
-        )
-        engines = [stack.enter_context(it) for it in loaders]
-        # A garbage collection that visits our copy of the graph would count as Ladybug's time.
+@contextmanager
+def without_collections() -> Iterator[None]:
+    """Garbage collections of our rows would slow their making, and count as Ladybug's time."""
+    gc.unfreeze()
+    gc.collect()
+    gc.disable()
+    try:
+        yield
+    finally:
         gc.freeze()
-        stack.callback(gc.unfreeze)
+        gc.enable()
+
+
+@contextmanager
+def built(name: str, size: int, seed: int) -> Iterator[Graph]:
+    with tempfile.TemporaryDirectory() as scratch:
+        with without_collections():
+            files = Path(scratch)
+            graph = snb.build(size, files) if name == "snb" else power_law.build(size, seed, files)
+        yield graph
+
+
+@contextmanager
+def loaded(graph: Graph, options: argparse.Namespace, with_ladybug: bool) -> Iterator[list[Engine]]:
+    with ExitStack() as stack:
+        scratch, peers = Path(stack.enter_context(tempfile.TemporaryDirectory())), list[Engine]()
+
+        def load_peers() -> None:
+            if with_ladybug:
+                peers.append(stack.enter_context(on_ladybug.loaded(graph, scratch / "ladybug")))
+            falkordb = on_falkordb.loaded(graph, options.falkordb.resolve(), scratch / "falkordb")
+            peers.append(stack.enter_context(falkordb))
+
+        with without_collections():
+            ours = stack.enter_context(
+                on_engram.loaded(graph, options.binary.resolve(), load_peers)
+            )
+        yield [ours, *peers]
+
+
+def run(name: str, size: int, options: argparse.Namespace, report: Report) -> summary.Outcome:
+    with (
+        built(name, size, options.seed) as graph,
+        loaded(graph, options, with_ladybug=True) as engines,
+    ):
         trial = Trial(graph, engines, options.rounds, options.limit, report)
         return compare.run(trial, options.statements or STATEMENTS)
 
 
 def run_clients(size: int, options: argparse.Namespace, report: Report) -> None:
-    with tempfile.TemporaryDirectory() as scratch:
-        graph = power_law.build(size, options.seed, Path(scratch, "files"))
-        with (
-            on_engram.loaded(graph, options.binary.resolve()) as ours,
-            on_falkordb.loaded(graph, options.falkordb.resolve(), Path(scratch, "peer")) as theirs,
-        ):
-            trial = Trial(graph, [ours, theirs], options.rounds, options.limit, report)
-            clients.run(trial, [ours, theirs], options.operations, options.seed)
+    with (
+        built("power-law", size, options.seed) as graph,
+        loaded(graph, options, with_ladybug=False) as engines,
+    ):
+        trial = Trial(graph, engines, options.rounds, options.limit, report)
+        servers = [it for it in engines if isinstance(it, Server)]
+        clients.run(trial, servers, options.operations, options.seed)
+
+
+def run_contexts(size: int, options: argparse.Namespace, report: Report) -> None:
+    with (
+        built("power-law", size, options.seed) as graph,
+        running(options.binary.resolve()) as cluster,
+    ):
+        sides = contexts.load(graph, cluster)
+        trial = Trial(graph, list(sides), options.rounds, options.limit, report)
+        contexts.run(trial, sides, options.statements or STATEMENTS)
 
 
 def main() -> int:
@@ -104,6 +146,8 @@ def main() -> int:
                 outcomes.append(run(name, size, options, report))
             if "clients" in parts:
                 run_clients(size, options, report)
+        if "contexts" in parts:
+            run_contexts(min(options.nodes), options, report)
         if "similarity" in parts:
             similarity.run(options.binary.resolve(), options.vectors, options.rounds, report)
         if "restart" in parts:

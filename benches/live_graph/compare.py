@@ -2,8 +2,6 @@
 
 from collections.abc import Callable, Collection
 
-from runner.report import Report
-
 from .engine import Cost
 from .graph import Statement
 from .measure import UNWRITTEN, Costs, Diverged, Trial
@@ -16,21 +14,22 @@ COUNTS = {
 }
 
 
-def cell(cost: Cost | None, clock: str) -> str:
+def cell(cost: Cost | None, clock: str, is_retired: bool) -> str:
     if cost is None:
-        return "FAILED"
+        return "" if is_retired else "FAILED"
     text = f"{getattr(cost, clock) * 1e3:.2f}"
     return f"timeout ({text})" if cost.timed_out else text
 
 
 def fill(
-    results: dict[str, Costs], measure: Callable[[str], Costs], sides: list[str], report: Report
+    results: dict[str, Costs], measure: Callable[[str], Costs], sides: list[str], trial: Trial
 ) -> None:
     columns = [(side, clock) for clock in ("processor", "wall") for side in sides]
-    report.table("Statement", *(f"{side}, {clock} ms" for side, clock in columns))
+    trial.report.table("Statement", *(f"{side}, {clock} ms" for side, clock in columns))
     for name in results:
         costs = results[name] = measure(name)
-        report.row([name, *(cell(costs.get(side), clock) for side, clock in columns)])
+        cells = (cell(costs.get(side), clock, side in trial.retired) for side, clock in columns)
+        trial.report.row([name, *cells])
 
 
 def show_load(trial: Trial) -> None:
@@ -59,14 +58,16 @@ def run(trial: Trial, selected: Collection[str]) -> Outcome:
     try:
         if outcome.reads:
             report.paragraph(f"## {outcome.graph}: reads")
-            fill(outcome.reads, trial.time_read, [UNWRITTEN, *sides], report)
+            fill(outcome.reads, trial.time_read, [UNWRITTEN, *sides], trial)
         if outcome.writes:
             report.paragraph(f"## {outcome.graph}: writes")
-            fill(outcome.writes, trial.time_write, sides, report)
+            fill(outcome.writes, trial.time_write, sides, trial)
             for name, statement in (COUNTS | reads).items():
                 trial.check(f"{name} after the writes", statement)
     except Diverged as error:
         trial.fail("stopped at a write", str(error))
+    for side, reason in trial.retired.items():
+        report.paragraph(f"{side} left the run, because {reason}.")
     if trial.uncompared:
         names = ", ".join(sorted(trial.uncompared))
         report.paragraph(f"Not compared, because of a timeout or an error: {names}.")

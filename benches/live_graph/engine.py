@@ -85,13 +85,12 @@ def late_work(clock: Clock, seconds: float) -> Cost:
     return Cost(wall, processor)
 
 
-def cost_of_load(load: Callable[[], object], server: Clock, late_seconds: float = 0) -> Cost:
+def cost_of_load(load: Callable[[], object], server: Clock) -> Cost:
     """Counts the loader's process, and the server until its last work."""
     began, before = time.monotonic(), server() + children_seconds()
     load()
     ended, used = await_idle(server)
-    late = late_work(server, late_seconds)
-    return Cost(ended - began + late.wall, used + children_seconds() - before + late.processor)
+    return Cost(ended - began, used + children_seconds() - before)
 
 
 def disk_bytes(directory: Path) -> int:

@@ -12,7 +12,7 @@ from runner.report import Report
 from runner.timing import Clock, Timer, turns
 
 from . import writes
-from .engine import ENGRAM, Cost, Engine, await_idle
+from .engine import ENGRAM, LADYBUG, Cost, Engine, await_idle
 from .graph import Graph, Statement
 
 UNWRITTEN = "Engram without writes"
@@ -20,6 +20,8 @@ UNWRITTEN = "Engram without writes"
 PAUSE_SECONDS = 0.002
 # A write gets longer than a read, because the graphs may differ once one has timed out.
 WRITE_SECONDS_MAX = 600
+# No target uses Ladybug's writes, and one takes it over a minute on a large graph.
+LADYBUG_WRITE_SECONDS_MAX = 10
 
 # By the name of an engine, or UNWRITTEN. An engine that failed is absent.
 Costs = dict[str, Cost]
@@ -92,6 +94,8 @@ class Trial:
     # The rounds of reads so far, which number the writes before them.
     rounds_done: int = 0
     uncompared: set[str] = field(default_factory=set)
+    # Why an engine takes part no longer.
+    retired: dict[str, str] = field(default_factory=dict)
 
     def fail(self, name: str, reason: str) -> None:
         self.report.fail(f"{self.graph.workload.name}, {name}: {reason}")
@@ -147,8 +151,11 @@ class Trial:
             spelled = partial(writes.in_round, network=self.graph.network, number=number)
             self.apply_to_all(spelled(write.before))
             statement = spelled(write.text)
-            for _, engine in sides:
+            for engine in (it for _, it in sides if it in self.engines):
                 timers[engine].call(partial(apply, engine, statement))
+                if engine.name == LADYBUG and timers[engine].walls[-1] > LADYBUG_WRITE_SECONDS_MAX:
+                    self.engines.remove(engine)
+                    self.retired[engine.name] = f"{name} took {timers.pop(engine).walls[-1]:.0f} s"
             if number == self.rounds:
                 is_right = self.check(name, spelled(write.check))
             self.apply_to_all(spelled(write.after))
