@@ -47,10 +47,10 @@ class Cluster:
 
 
 @contextmanager
-def running(binary: Path, count: int = 1) -> Iterator[Cluster]:
+def running(binary: Path, count: int = 1, *options: str) -> Iterator[Cluster]:
     with ExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        nodes = stack.enter_context(start_cluster(binary, scratch, count))
+        nodes = stack.enter_context(start_cluster(binary, scratch, count, *options))
         database = stack.enter_context(engram_graph.connect(nodes[0].client, timeout=60))
         yield Cluster(binary, scratch, nodes, database)
 

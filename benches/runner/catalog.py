@@ -57,6 +57,7 @@ def driver(name: str, summary: str, *needs: Need, parts: tuple[str, ...] = ()) -
     return Benchmark(summary, command, server_and(name), needs, parts)
 
 
+BASELINE = FileVariable("BASELINE", "Set it to another engram binary.")
 LADYBUG = Packages("Ladybug, igraph", folder="query")
 ONNX = Packages("onnxruntime", folder="embed")
 QDRANT = Packages("Qdrant Edge", folder="filter")
@@ -74,6 +75,18 @@ BENCHMARKS = {
         variables={"NODES": "3"},
     ),
     "etcd": driver("peer", "replicated writes beside etcd's", ETCD),
+    "baseline": Benchmark(
+        "recall, search, spreads and replicated writes beside another binary",
+        "env OPENBLAS_NUM_THREADS=1 {python} -m baseline {bin}/engram {BASELINE}",
+        needs=(
+            BASELINE,
+            WORDNET.only_for("recall", "search", "spread"),
+            RETRIEVAL.only_for("search"),
+            Packages("grpcio, numpy", folder="baseline"),
+        ),
+        parts=("recall", "search", "spread", "writes"),
+        variables={"BASELINE": ""},
+    ),
     "scale": driver("scale", "throughput of five nodes beside one, and a call on nine", WORDNET),
     "failover": driver("failover", "time without writes after kill -9 of a primary"),
     "move": driver("moves", "a replica moves while clients write and read"),
@@ -116,7 +129,7 @@ BENCHMARKS = {
             Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
             FALKORDB,
         ),
-        parts=("snb", "power-law", "similarity", "restart", "clients", "large"),
+        parts=("snb", "power-law", "similarity", "restart", "clients", "contexts", "large"),
     ),
     "bolt": Benchmark(
         "a short read over Bolt beside the same over gRPC",
@@ -167,7 +180,7 @@ BENCHMARKS = {
     "filter-writes": Benchmark(
         "an import with many properties, beside another binary",
         "{python} benches/filter/writes.py {BASELINE} {bin}/engram",
-        needs=(WORDNET, FileVariable("BASELINE", "Set it to another engram binary."), GRPC),
+        needs=(WORDNET, BASELINE, GRPC),
         variables={"BASELINE": ""},
     ),
     "large": Benchmark(

@@ -63,10 +63,11 @@ def start_node(
 
 
 @contextmanager
-def start_cluster(binary: Path, scratch: Path, count: int) -> Iterator[list[Node]]:
+def start_cluster(binary: Path, scratch: Path, count: int, *options: str) -> Iterator[list[Node]]:
     with ExitStack() as stack:
         nodes: list[Node] = []
         for number in range(count):
             join = [f"--join={it.addresses['peer']}" for it in nodes[:1]]
-            nodes.append(stack.enter_context(start_node(binary, scratch / f"node{number}", *join)))
+            node = start_node(binary, scratch / f"node{number}", *join, *options)
+            nodes.append(stack.enter_context(node))
         yield nodes

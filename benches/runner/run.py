@@ -23,7 +23,7 @@ PR_SET_CHILD_SUBREAPER = 36
 # How long a server may take to end after its benchmark, and still have its time counted.
 ORPHAN_SECONDS_MAX = 5
 SETTINGS = {
-    "PYTHONPATH": f"{ROOT}/python/src:{ROOT}/benches:{ROOT}/benches/filter",
+    "PYTHONPATH": f"{ROOT}/python/src:{ROOT}/benches:{ROOT}/benches/filter:{ROOT}/benches/quality",
     "PYTHONDONTWRITEBYTECODE": "1",
     "PYTHONUNBUFFERED": "1",
     "DO_NOT_TRACK": "1",

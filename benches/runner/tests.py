@@ -85,6 +85,11 @@ class Timing(unittest.TestCase):
         self.assertEqual(sorted(order[::3]), sorted(order[2::3]))
         self.assertEqual(set(order[1::3]), set("abc"))
 
+    def test_a_ratio_has_the_interval_of_the_sign_test(self) -> None:
+        cases = {5: (3, 0, float("inf")), 6: (3.5, 1, 6), 20: (10.5, 6, 15)}
+        for rounds, expected in cases.items():
+            self.assertEqual(timing.paired_ratio(range(2 * rounds, 0, -2), [2] * rounds), expected)
+
     def test_waiting_is_no_processor_time(self) -> None:
         timer = timing.Timer()
         timer.call(lambda: time.sleep(0.1))

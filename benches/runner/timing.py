@@ -1,6 +1,7 @@
 """Wall and processor time of several ways to do the same work, in turns."""
 
 import itertools
+import math
 import random
 import resource
 import statistics
@@ -108,6 +109,18 @@ class Side(Timer):
 def in_turns(sides: Sequence[Side], seconds: float) -> None:
     for _, side in turns(sides, seconds=seconds):
         side.run(side.calls)
+
+
+def paired_ratio(ours: Sequence[float], theirs: Sequence[float]) -> tuple[float, float, float]:
+    """Returns the median of the rounds' ratios, and the ends of its 95 % interval by the sign test.
+
+    Fewer than six rounds bound nothing.
+    """
+    ratios = sorted(our / their for our, their in zip(ours, theirs, strict=True))
+    tails = itertools.accumulate(math.comb(len(ratios), it) for it in range(len(ratios)))
+    rank = sum(it / 2 ** len(ratios) <= 0.025 for it in tails)
+    low, high = (ratios[rank - 1], ratios[-rank]) if rank else (0, math.inf)
+    return statistics.median(ratios), low, high
 
 
 def milliseconds(*seconds: float) -> list[str]:

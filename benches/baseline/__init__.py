@@ -1,0 +1,1 @@
+"""Recall, search, spreads and replicated writes beside another binary."""
