@@ -32,14 +32,17 @@ pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
         text = decoded.ok_or(NotText::Binary)?.into_owned();
     }
     // DOS editors end a file with Ctrl-Z.
-    let text = text.trim_end_matches('\x1a');
-    if is_binary(text) {
+    text.truncate(text.trim_end_matches('\x1a').len());
+    if is_binary(&text) {
         return Err(NotText::Binary);
     }
     if foreign > FOREIGN_BYTES_FREE.max(bytes.len() / 3) {
         return Err(NotText::Encoding);
     }
-    Ok(unix_lines(text).replace('\0', ""))
+    Ok(match memchr::memchr2(b'\r', 0, text.as_bytes()) {
+        Some(_) => unix_lines(&text).replace('\0', ""),
+        None => text,
+    })
 }
 
 pub fn unix_lines(text: &str) -> String {
@@ -69,13 +72,20 @@ fn unmarked(bytes: &[u8]) -> &'static Encoding {
 }
 
 pub fn is_binary(text: &str) -> bool {
-    let is_unusual = |byte: &u8| *byte < b' ' && !b"\t\n\x0b\x0c\r\x1b".contains(byte);
-    text.starts_with("%PDF-") || text.bytes().filter(is_unusual).count() > 1 + text.len() / 50
+    let is_unusual = |byte: &u8| u8::from(matches!(byte, 0..=8 | 0x0e..=0x1a | 0x1c..=0x1f));
+    // A sum that fits a byte is vectorised.
+    let unusual = |block: &[u8]| usize::from(block.iter().map(is_unusual).sum::<u8>());
+    let blocks = text.as_bytes().chunks(128);
+    text.starts_with("%PDF-") || blocks.map(unusual).sum::<usize>() > 1 + text.len() / 50
 }
 
 /// Appends UTF-8 as it is and any other byte as Windows-1252, so that one pasted character does not
 /// change how the rest is read. Returns the number of other bytes.
 fn push_mixed(text: &mut String, bytes: &[u8]) -> usize {
+    if let Ok(valid) = str::from_utf8(bytes) {
+        text.push_str(valid);
+        return 0;
+    }
     let mut foreign = 0;
     for chunk in bytes.utf8_chunks() {
         text.push_str(chunk.valid());

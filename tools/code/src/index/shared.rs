@@ -267,7 +267,7 @@ impl Tree {
         self.project = Project::new();
         self.project.hold_repositories();
         for (path, file) in &self.files {
-            self.project.insert(path, Arc::clone(&file.facts));
+            self.project.add(path, Arc::clone(&file.facts));
         }
     }
 }

@@ -82,7 +82,8 @@ impl SourceFile {
     pub fn parse(path: &str, text: &str, hash: String) -> Result<Self, String> {
         let language = Language::of_path(path);
         let is_code = language.is_some_and(Language::is_code);
-        let lines = text.lines().count().max(1);
+        let lines = memchr::memchr_iter(b'\n', text.as_bytes()).count()
+            + usize::from(!text.ends_with('\n'));
         if is_code && text.len() >= MINIFIED_BYTES_MIN && text.len() / lines > MEAN_LINE_BYTES_MAX {
             return Err(format!(
                 "it looks generated: its lines average over {MEAN_LINE_BYTES_MAX} bytes"

@@ -65,7 +65,7 @@ impl Tree {
     pub fn of(files: BTreeMap<String, SourceFile>) -> Self {
         let mut project = Project::new();
         for (path, file) in &files {
-            project.insert(path, Arc::clone(&file.facts));
+            project.add(path, Arc::clone(&file.facts));
         }
         Self {
             files,
@@ -148,6 +148,8 @@ impl Tree {
             self.directories = scan.directories;
         }
         let (mut keys, mut came_or_went) = (HashSet::new(), BTreeSet::new());
+        // In a first run no file depends on any key.
+        let is_first = self.files.is_empty();
         for (Candidate { path, stamp, .. }, reading) in readings {
             let stamp = stamp.is_settled(now_millis).then_some(stamp);
             match reading {
@@ -159,7 +161,11 @@ impl Tree {
                 }
                 Reading::Parsed(file) => {
                     came_or_went.extend((!self.files.contains_key(&path)).then(|| path.clone()));
-                    keys.extend(self.project.insert(&path, Arc::clone(&file.facts)));
+                    let facts = Arc::clone(&file.facts);
+                    match is_first {
+                        true => self.project.add(&path, facts),
+                        false => keys.extend(self.project.insert(&path, facts)),
+                    }
                     self.files
                         .insert(path.clone(), SourceFile { stamp, ..*file });
                     changes.parsed.insert(path);

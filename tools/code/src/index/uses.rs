@@ -1,6 +1,7 @@
 //! What the resolution of a file leaves open, by the position of the memory that it belongs to.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::fmt::Write as _;
 
 use crate::languages::ir::UseKind;
 use crate::languages::{FileFacts, Language, SymbolKind};
@@ -38,10 +39,13 @@ pub(super) fn open_names(
 
 /// The form of [`property::CALL_LINES`].
 pub(super) fn lines(names: &Names, start_line: u32) -> String {
-    let mut text = String::new();
+    let (mut text, mut group) = (String::new(), String::new());
     for lines in names.values() {
-        let offset = |line: &u32| (i64::from(*line) - i64::from(start_line)).to_string();
-        let group = Vec::from_iter(lines.iter().map(offset)).join(",");
+        group.clear();
+        for line in lines {
+            _ = write!(group, "{},", i64::from(*line) - i64::from(start_line));
+        }
+        group.pop();
         if text.len() + group.len() >= LINES_BYTES_MAX {
             break;
         }

@@ -225,6 +225,8 @@ impl<'t> Tree<'t> {
         mut previous: u32,
     ) -> u32 {
         let mut open = Vec::new();
+        // The named siblings to come. Counting them saves the steps to punctuation after the last.
+        let mut left = cursor.node().named_child_count();
         if !cursor.goto_first_child() {
             return previous;
         }
@@ -244,22 +246,23 @@ impl<'t> Tree<'t> {
                     after: index + 1,
                     previous,
                 });
-                previous = index;
+                (previous, left) = (index, left.saturating_sub(1));
+                let children = node.named_child_count();
                 if open.len() + 1 == MAX_SYNTAX_DEPTH {
                     self.is_truncated |= has_names(node);
-                } else if cursor.goto_first_child() {
-                    open.push(index);
-                    previous = 0;
+                } else if children > 0 && cursor.goto_first_child() {
+                    open.push((index, left));
+                    (previous, left) = (0, children);
                     continue;
                 }
             }
-            while !cursor.goto_next_sibling() {
-                let Some(parent) = open.pop() else {
+            while left == 0 || !cursor.goto_next_sibling() {
+                let Some((parent, siblings)) = open.pop() else {
                     return previous;
                 };
                 cursor.goto_parent();
                 self.items[parent as usize].after = self.items.len() as u32;
-                previous = parent;
+                (previous, left) = (parent, siblings);
             }
         }
     }
@@ -388,5 +391,37 @@ impl<'t> Node<'t> {
             })
         };
         std::iter::successors(before(&self), before)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn named_below(node: tree_sitter::Node, starts: &mut Vec<u32>) {
+        for child in node.children(&mut node.walk()).filter(|it| it.is_named()) {
+            starts.push(child.start_byte() as u32);
+            named_below(child, starts);
+        }
+    }
+
+    /// In the wrong language, the text is full of errors.
+    #[test]
+    fn the_copy_has_every_named_node() {
+        let text = include_str!("prose.rs");
+        for language in [
+            Language::Rust,
+            Language::Python,
+            Language::Tsx,
+            Language::Go,
+        ] {
+            let grammar = Grammar::of(language).unwrap();
+            let (parsed, mut expected) = (grammar.parse(text.as_bytes()).unwrap(), vec![0]);
+            named_below(parsed.root_node(), &mut expected);
+            let mut tree = Tree::parse(language, "").unwrap();
+            tree.copy(grammar, parsed.walk(), 0, 0);
+            let starts = Vec::from_iter(tree.items.iter().map(|it| it.bytes.start));
+            assert_eq!(starts, expected, "{language:?}");
+        }
     }
 }

@@ -37,7 +37,13 @@ impl<'p> Resolver<'p> {
     }
 
     fn cargo_manifest(&mut self, file: &'p File) -> Option<&'p File> {
-        (self.directories_around(file)).find_map(|at| self.file_in(at, "Cargo.toml"))
+        let place = std::ptr::from_ref(file);
+        if let Some(&known) = self.cargo_manifests.get(&place) {
+            return known;
+        }
+        let found = (self.directories_around(file)).find_map(|at| self.file_in(at, "Cargo.toml"));
+        self.cargo_manifests.insert(place, found);
+        found
     }
 
     fn library(&mut self, manifest: &File) -> Option<&'p File> {

@@ -3,10 +3,11 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
 use super::calls::Signature;
 use super::file::{Item, Namespace};
+use super::items::Items;
 use super::library::Library;
 use super::types::Lists;
 use super::value::{Def, Found, Value};
@@ -58,6 +59,7 @@ pub(super) struct Resolver<'p> {
     pub members: FxHashMap<(Found<'p>, Name), Found<'p>>,
     pub signatures: FxHashMap<Found<'p>, Rc<[Signature<'p>]>>,
     pub lineages: FxHashMap<Def<'p>, Rc<[Found<'p>]>>,
+    pub cargo_manifests: FxHashMap<*const File, Option<&'p File>>,
     depth: usize,
     steps: usize,
     /// The least depth of an evaluation in progress that the current one has run into.
@@ -66,16 +68,18 @@ pub(super) struct Resolver<'p> {
 
 impl<'p> Resolver<'p> {
     pub fn new(project: &'p Project, origin: &'p File) -> Self {
+        let exprs = origin.facts.program.exprs.len();
         Self {
             project,
             origin,
-            keys: FxHashSet::default(),
-            memo: FxHashMap::default(),
+            keys: FxHashSet::with_capacity_and_hasher(exprs / 2, FxBuildHasher),
+            memo: FxHashMap::with_capacity_and_hasher(exprs, FxBuildHasher),
             library: Library::of(origin),
             lists: Lists::new(),
             members: FxHashMap::default(),
             signatures: FxHashMap::default(),
             lineages: FxHashMap::default(),
+            cargo_manifests: FxHashMap::default(),
             depth: 0,
             steps: 0,
             cycle: usize::MAX,
@@ -95,7 +99,7 @@ impl<'p> Resolver<'p> {
     fn items(&mut self, key: Key) -> &'p [(Arc<File>, Item)] {
         self.library_items(key).unwrap_or_else(|| {
             self.keys.insert(key);
-            self.project.table.get(&key).map_or(&[], Vec::as_slice)
+            self.project.table.get(&key).map_or(&[], Items::as_slice)
         })
     }
 

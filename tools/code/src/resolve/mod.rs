@@ -14,6 +14,7 @@ mod fixtures;
 mod go;
 mod inference;
 mod inheritance;
+mod items;
 mod library;
 mod markdown;
 mod members;
@@ -29,11 +30,11 @@ mod tests;
 mod types;
 mod value;
 
-use std::collections::HashMap;
 use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use file::{Home, Item};
+use items::Items;
 pub(crate) use markdown::OpenLink;
 pub use output::{How, Key, Reason, Reference, Relation, Resolved, Target, Unresolved};
 use rustc_hash::FxHashMap;
@@ -51,9 +52,8 @@ struct File {
 /// Results do not depend on the order of insertion.
 #[derive(Clone, Debug, Default)]
 pub struct Project {
-    files: HashMap<String, Arc<File>>,
-    /// The items of one file are in source order; files are in no order.
-    table: FxHashMap<Key, Vec<(Arc<File>, Item)>>,
+    files: FxHashMap<String, Arc<File>>,
+    table: FxHashMap<Key, Items>,
     has_repositories: bool,
 }
 
@@ -70,25 +70,24 @@ impl Project {
     /// Adds or replaces a file, and returns the keys whose answers changed, sorted. The file
     /// itself must be resolved again, and so must each file whose [`Resolved::keys`] has one of them.
     pub fn insert(&mut self, path: &str, facts: Arc<FileFacts>) -> Vec<Key> {
-        let old = self.take(path);
+        let changed = changed_keys(path, self.facts(path).map(|it| &**it), Some(&*facts));
+        self.add(path, facts);
+        changed
+    }
+
+    /// As [`Self::insert`], while no file is resolved.
+    pub(crate) fn add(&mut self, path: &str, facts: Arc<FileFacts>) {
+        self.take(path);
         let file = Arc::new(File {
             path: path.to_owned(),
             home: Home::new(path, &facts),
             facts,
         });
-        let items = file::published(path, &file.facts);
-        for &(key, item) in &items {
-            self.table
-                .entry(key)
-                .or_insert_with(|| Vec::with_capacity(1))
-                .push((file.clone(), item));
+        for (key, item) in file::published(path, &file.facts) {
+            let items = self.table.entry(key).or_default();
+            items.push((Arc::clone(&file), item));
         }
-        let changed = match old {
-            Some(old) => changed_keys(path, Some(&old.facts), Some(&file.facts)),
-            None => distinct_keys(items),
-        };
         self.files.insert(path.to_owned(), file);
-        changed
     }
 
     /// Removes a file, and returns the keys whose answers changed, sorted.
@@ -101,8 +100,8 @@ impl Project {
         let old = self.files.remove(path)?;
         for key in distinct_keys(file::published(path, &old.facts)) {
             if let Entry::Occupied(mut slots) = self.table.entry(key) {
-                slots.get_mut().retain(|(file, _)| !Arc::ptr_eq(file, &old));
-                if slots.get().is_empty() {
+                slots.get_mut().remove(&old);
+                if slots.get().as_slice().is_empty() {
                     slots.remove();
                 }
             }

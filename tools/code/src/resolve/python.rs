@@ -132,7 +132,12 @@ impl<'p> Resolver<'p> {
     /// Unlike [`Self::files_of`], in no order and however many there are.
     fn all_files_of(&mut self, key: Key) -> impl Iterator<Item = &'p File> + use<'p> {
         self.has(key);
-        let slots = self.project.table.get(&key).into_iter().flatten();
+        let slots = self
+            .project
+            .table
+            .get(&key)
+            .into_iter()
+            .flat_map(|it| it.as_slice());
         slots.map(|(file, _)| &**file)
     }
 

@@ -218,7 +218,7 @@ pub fn file_id(path: &str) -> String {
 /// The id of a symbol: `src/auth.ts:AuthService.login`. One that is too long is cut and ends in
 /// `~` and a hash.
 pub fn symbol_id(path: &str, qualified: &str) -> String {
-    let id = format!("{}:{qualified}", file_id(path));
+    let id = [file_id(path).as_str(), ":", qualified].concat();
     match id.len() <= ID_BYTES_MAX {
         true => id,
         false => shortened(&id, '~', &id, ID_BYTES_MAX),
@@ -237,7 +237,11 @@ fn shortened(readable: &str, separator: char, unique: &str, bytes_max: usize) ->
 
 /// The form of all hashes in properties: 16 hexadecimal digits of BLAKE3.
 pub fn hash_text(text: &str) -> String {
-    blake3::hash(text.as_bytes()).to_hex()[..HASH_DIGITS].to_owned()
+    let hash = blake3::hash(text.as_bytes());
+    let digit = |at: usize| (hash.as_bytes()[at / 2] >> (4 - at % 2 * 4)) & 0xf;
+    String::from_iter(
+        (0..HASH_DIGITS).map(|at| char::from(b"0123456789abcdef"[usize::from(digit(at))])),
+    )
 }
 
 /// All that could be a name, also in strings and comments.
@@ -404,6 +408,11 @@ mod tests {
         assert_ne!(ids[0], ids[1]);
         assert!(ids[0].len() <= ID_BYTES_MAX);
         assert_eq!(file_id_of(&ids[0]), file_id(&long));
+    }
+
+    #[test]
+    fn the_hash_of_a_text_is_the_start_of_its_blake3() {
+        assert_eq!(hash_text("a"), blake3::hash(b"a").to_hex()[..HASH_DIGITS]);
     }
 
     #[test]

@@ -5,6 +5,7 @@ mod tokens;
 
 use std::collections::BTreeSet;
 
+use rustc_hash::FxHashSet;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::shape::{BANDS, Shape};
@@ -90,9 +91,11 @@ impl Outline {
 }
 
 fn more_words(body: &str, content: &str) -> String {
-    let known = BTreeSet::from_iter(words(content));
+    let mut seen = FxHashSet::from_iter(words(content));
+    let mut new = Vec::from_iter(words(body).filter(|word| seen.insert(*word)));
+    new.sort_unstable();
     let mut more = String::new();
-    for word in BTreeSet::from_iter(words(body).filter(|word| !known.contains(word))) {
+    for word in new {
         if more.len() + word.len() < MORE_WORDS_BYTES_MAX {
             more.extend([if more.is_empty() { "" } else { " " }, word]);
         }
@@ -100,12 +103,13 @@ fn more_words(body: &str, content: &str) -> String {
     more
 }
 
+/// `more_words` are sorted.
 fn quoted(body: &str, more_words: &str) -> Vec<String> {
-    let more = BTreeSet::from_iter(more_words.split(' '));
+    let more = Vec::from_iter(more_words.split(' '));
     let strings = body.split(['"', '\'', '`']).skip(1);
     let strings = strings.filter(|it| !it.contains(char::is_whitespace));
     let names = strings.filter_map(|it| words(it).last().filter(|last| it.ends_with(last)));
-    let names = BTreeSet::from_iter(names.filter(|it| more.contains(it)));
+    let names = BTreeSet::from_iter(names.filter(|it| more.binary_search(it).is_ok()));
     names
         .into_iter()
         .take(QUOTED_MAX)

@@ -35,8 +35,12 @@ pub(crate) struct Shape {
 impl Shape {
     pub fn of(language: Language, text: &str) -> Option<Self> {
         let (tokens, lines) = tokens(language, text);
+        if tokens.len() < TOKENS_MIN {
+            return None;
+        }
         let (mut structure, mut names, mut first_indent) = (0, 0, None);
         let mut numbers = FxHashMap::<u64, u64>::default();
+        numbers.reserve(tokens.len() / 4);
         let mut blind = Vec::with_capacity(tokens.len());
         for (at, &(kind, text)) in tokens.iter().enumerate() {
             if kind == Kind::Indent {

@@ -20,16 +20,18 @@ fn is_word_byte(byte: u8) -> bool {
 /// Leaves out white space, comments and docstrings. Also returns how many lines begin a token.
 pub(super) fn tokens(language: Language, text: &str) -> (Vec<(Kind, &[u8])>, u32) {
     let is_python = language == Language::Python;
-    let (mut rest, mut tokens) = (text.as_bytes(), Vec::<(Kind, &[u8])>::new());
+    let mut rest = text.as_bytes();
+    let mut tokens = Vec::<(Kind, &[u8])>::with_capacity(text.len() / 4);
     let (mut depth, mut indent) = (0_usize, None);
     let (mut lines, mut is_new_line) = (0, true);
     while let Some(&first) = rest.first() {
-        let until = |end: &[u8]| memchr::memmem::find(rest, end).unwrap_or(rest.len());
+        let line_end = || memchr::memchr(b'\n', rest).unwrap_or(rest.len());
+        let comment_end = || memchr::memmem::find(rest, b"*/").map_or(rest.len(), |at| at + 2);
         let run = |is_part: fn(u8) -> bool| rest.iter().take_while(|it| is_part(**it)).count();
         let (kind, length) = match (first, rest.get(1).copied()) {
-            (b'#', _) if is_python => (None, until(b"\n")),
-            (b'/', Some(b'/')) if !is_python => (None, until(b"\n")),
-            (b'/', Some(b'*')) if !is_python => (None, until(b"*/") + 2),
+            (b'#', _) if is_python => (None, line_end()),
+            (b'/', Some(b'/')) if !is_python => (None, line_end()),
+            (b'/', Some(b'*')) if !is_python => (None, comment_end()),
             (b'"' | b'\'' | b'`', _) => match string_length(language, rest) {
                 Some(length) if indent.is_some() && rest.starts_with(&[first; 3]) => (None, length),
                 Some(length) => (Some(Kind::Literal), length),

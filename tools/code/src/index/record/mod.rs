@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use engram_client::types::value::Kind;
 use engram_client::types::{Value, ValueList};
+use rustc_hash::FxHashMap;
 
 pub(super) use self::digests::{Digests, edge_digest};
 use self::digests::{link_digest, property_digests, thousandths};
@@ -72,7 +73,7 @@ pub(super) fn records(path: &str, file: &SourceFile, resolved: &Resolved) -> Vec
     let Some(language) = Language::of_path(path).filter(|_| !ids.is_empty()) else {
         return Vec::new();
     };
-    let positions: HashMap<&str, usize> = symbols
+    let positions: FxHashMap<&str, usize> = symbols
         .iter()
         .map(|it| it.qualified.as_str())
         .zip(1..)
@@ -142,7 +143,7 @@ impl Record {
         let mut record = Self {
             id,
             label: label::SYMBOL,
-            properties: Vec::with_capacity(12),
+            properties: Vec::with_capacity(16),
             content: text.content.clone(),
             content_digest: text.content_digest,
             marks: Vec::new(),

@@ -361,10 +361,12 @@ impl<'t> Builder<'t> {
             )
         };
         let mut namesakes = FxHashMap::<_, u32>::default();
+        namesakes.reserve(symbols.len());
         for (symbol, qualifier) in symbols.iter().zip(&self.qualifiers) {
             *namesakes.entry(plain(symbol, qualifier)).or_default() += 1;
         }
         let mut taken = FxHashMap::<Name, u32>::default();
+        taken.reserve(symbols.len());
         for (id, qualifier) in self.qualifiers.iter().enumerate() {
             let container = qualifier
                 .container

@@ -1,6 +1,6 @@
 //! Records the places that call, import, extend or name something.
 
-use rustc_hash::FxHashSet;
+use rustc_hash::{FxBuildHasher, FxHashSet};
 
 use super::{Builder, MAX_NAME_BYTES};
 use crate::languages::ir::{Expr, ExprId, Name, Owner, SymbolId, TextId, Use, UseKind};
@@ -117,17 +117,21 @@ impl<'t> Builder<'t> {
     pub(super) fn settle_uses(&mut self) {
         let mut uses = std::mem::take(&mut self.program.uses);
         let is_mention = |used: &Use| matches!(used.kind, UseKind::Reference(_));
-        let others = || uses.iter().filter(|used| !is_mention(used));
-        let targets: FxHashSet<_> = others().map(|used| used.target).collect();
-        let mut places: FxHashSet<_> = others().map(|used| (used.line, used.column)).collect();
+        let mut is_target = vec![false; self.program.exprs.len()];
+        let mut places = FxHashSet::with_capacity_and_hasher(uses.len(), FxBuildHasher);
+        for used in uses.iter().filter(|used| !is_mention(used)) {
+            is_target[used.target as usize] = true;
+            places.insert((used.line, used.column));
+        }
         uses.retain(|used| {
             !is_mention(used)
-                || !targets.contains(&used.target)
+                || !is_target[used.target as usize]
                     && !self.is_local(used.target)
                     && places.insert((used.line, used.column))
         });
         for used in &mut uses {
             if let UseKind::Call(text) | UseKind::Reference(text) = used.kind
+                && !self.aliases.is_empty()
                 && let Expr::Unlinked(_) = self.program.exprs[used.target as usize]
                 && let Some(&original) = self
                     .aliases

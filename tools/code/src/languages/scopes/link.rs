@@ -1,6 +1,6 @@
 //! Replaces each local name by what it is bound to.
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
 use super::{Flow, Mention, ScopeId, ScopeKind, Scopes};
 use crate::languages::ir::{Expr, ExprId, Name, Program};
@@ -25,7 +25,7 @@ impl Scopes {
             source: &program.exprs,
             linked: vec![None; program.exprs.len()],
             exprs: Vec::new(),
-            ids: FxHashMap::default(),
+            ids: FxHashMap::with_capacity_and_hasher(program.exprs.len() / 2, FxBuildHasher),
         };
         for entry in &mut program.entries {
             entry.value = linker.link(entry.value, 0);

@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 
 use super::evaluate::Resolver;
 use super::file::{Item, Namespace};
+use super::items::Items;
 use super::value::{Def, Found, Value};
 use super::{File, Key, Project, Reason};
 use crate::languages::ir::{Name, Space};
@@ -29,13 +30,13 @@ impl Library {
         let (mut project, path) = (Project::new(), format!("{DIRECTORY}{name}"));
         let facts = extract(&path, text);
         debug_assert!(!facts.has_syntax_errors, "{path}");
-        project.insert(&path, Arc::new(facts));
+        project.add(&path, Arc::new(facts));
         let file = project.files[&path].clone();
         for symbol in &file.facts.symbols {
             let key = Namespace::METHODS.key(Name::of(&symbol.name));
             project.table.remove(&key);
         }
-        (project.table).retain(|_, items| matches!(items[0].1, Item::Expr(_)));
+        (project.table).retain(|_, items| matches!(items.as_slice()[0].1, Item::Expr(_)));
         Self {
             project,
             file,
@@ -75,7 +76,7 @@ impl Def<'_> {
 
 impl<'p> Resolver<'p> {
     pub fn library_items(&self, key: Key) -> Option<&'p [(Arc<File>, Item)]> {
-        self.library?.project.table.get(&key).map(Vec::as_slice)
+        self.library?.project.table.get(&key).map(Items::as_slice)
     }
 
     /// The definition that a name from outside the project is taken for.
