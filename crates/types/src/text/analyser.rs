@@ -3,6 +3,8 @@
 //! Stored postings depend on every rule here, so any change of output needs a new
 //! [`ANALYSER_VERSION`].
 
+use std::borrow::Cow;
+
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_segmentation::UnicodeSegmentation as _;
 
@@ -104,8 +106,19 @@ fn token<T>(word: &str, make: fn(&str) -> T) -> Option<Token<T>> {
     if is_stop_word(&term) && !is_acronym {
         return Some(Token::StopWord(make(&term)));
     }
-    let stemmer = Stemmer::create(Algorithm::English);
-    (!term.is_empty()).then(|| Token::Word(make(&stemmer.stem(&term))))
+    (!term.is_empty()).then(|| Token::Word(make(&stem(&term))))
+}
+
+/// The stemmer changes only a leading apostrophe, and suffixes that end in one of these bytes.
+fn stem(term: &str) -> Cow<'_, str> {
+    match term.as_bytes() {
+        [b'\'', ..]
+        | [
+            ..,
+            b'\'' | b'c'..=b'e' | b'g' | b'i' | b'l'..=b'n' | b'r'..=b't' | b'y',
+        ] => Stemmer::create(Algorithm::English).stem(term),
+        _ => term.into(),
+    }
 }
 
 fn characters_and_pairs(run: &str, mut visit: impl FnMut(&str)) {
@@ -240,6 +253,14 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn a_word_that_skips_the_stemmer_is_its_own_stem(start in "[a-z'é]{0,9}") {
+            for last in ('a'..='z').chain(['1', '\'', 'é']) {
+                let word = format!("{start}{last}");
+                prop_assert_eq!(stem(&word), Stemmer::create(Algorithm::English).stem(&word));
+            }
+        }
+
         #[test]
         fn tokens_are_neither_empty_nor_too_long(
             text in prop_oneof![any::<String>(), "[aBs1_.:,' \n東é\u{301}]{0,200}"],

@@ -16,9 +16,8 @@ use super::{Term, Terms};
 
 /// The punctuation that can be part of a compound.
 const MARKS: &str = r".-_+#@&/\:=%*'$€£¥";
-/// The marks that belong to the word after them, and to the word before them. Longer ones are first.
+/// The marks that belong to the word after them. Longer ones are first.
 const PREFIXES: [&str; 12] = ["--", "__", "-", "_", "+", "#", "@", ".", "$", "€", "£", "¥"];
-const SUFFIXES: [&str; 5] = ["++", "+", "#", "%", "€"];
 /// Bits that the hash of every form has, so that most other terms are known not to be one.
 const FORM_BITS: u64 = 0xff << 56;
 
@@ -42,7 +41,7 @@ pub(super) fn forms_with(text: &str, cache: &mut WordCache<Term>) -> Terms {
         cache.extend(&mut forms, run, |forms| {
             if let Some(compound) = Compound::of(run) {
                 forms.push(compound.whole());
-                forms.extend(compound.pieces());
+                compound.for_each_piece(|piece| forms.push(form('~', piece)));
             }
         });
     });
@@ -138,6 +137,18 @@ fn prefix(before: &str, after: &str) -> &'static str {
     }
 }
 
+/// The marks at the start of `after` that belong to any word before them.
+fn plain_suffix(after: &str) -> Option<&'static str> {
+    Some(match after.chars().next()? {
+        '+' if after.starts_with("++") => "++",
+        '+' => "+",
+        '#' => "#",
+        '%' => "%",
+        '€' => "€",
+        _ => return None,
+    })
+}
+
 /// What belongs to a word of the marks after it.
 fn suffix(before: &str, body: &str, after: &str) -> &'static str {
     let conditional = [
@@ -151,8 +162,8 @@ fn suffix(before: &str, body: &str, after: &str) -> &'static str {
         ),
     ];
     let allowed = conditional.into_iter().filter(|(_, applies)| *applies);
-    let mut suffixes = SUFFIXES.into_iter().chain(allowed.map(|(it, _)| it));
-    let found = suffixes.find(|it| after.starts_with(it));
+    let found =
+        plain_suffix(after).or_else(|| allowed.map(|(it, _)| it).find(|it| after.starts_with(it)));
     found.unwrap_or_default()
 }
 
@@ -181,37 +192,38 @@ impl<'a> Compound<'a> {
 
     /// Match the compound within a longer one, as "main.rs" is in "src/main.rs".
     pub fn pieces(&self) -> Vec<Term> {
-        let pieces = self.piece_texts().into_iter();
-        pieces.map(|piece| form('~', piece)).collect()
+        let mut pieces = Vec::new();
+        self.for_each_piece(|piece| pieces.push(form('~', piece)));
+        pieces
     }
 
-    fn piece_texts(&self) -> Vec<&'a str> {
+    fn for_each_piece(&self, mut visit: impl FnMut(&'a str)) {
         let (text, words) = (self.text, self.words());
-        let mut pieces = Vec::new();
         for (place, word) in words.iter().enumerate() {
             let (alone, next) = (&text[word.clone()], words.get(place + 1));
-            pieces.extend(next.map(|next| &text[word.start..next.end]));
-            let mut suffixes = SUFFIXES.into_iter();
-            let suffix = suffixes.find(|it| text[word.end..].starts_with(it));
-            pieces.extend(suffix.map(|it| &text[word.start..word.end + it.len()]));
+            if let Some(next) = next {
+                visit(&text[word.start..next.end]);
+            }
+            if let Some(suffix) = plain_suffix(&text[word.end..]) {
+                visit(&text[word.start..word.end + suffix.len()]);
+            }
             if place == 0 && word.start > 0 {
-                pieces.push(&text[..word.end]);
+                visit(&text[..word.end]);
             } else if next.is_none() && text[..word.start].ends_with('.') {
-                pieces.push(&text[word.start - 1..word.end]);
+                visit(&text[word.start - 1..word.end]);
             }
             // The number in "v1.2.3" and "python3.11".
             if alone.contains('.') {
-                pieces.push(alone.trim_start_matches(char::is_alphabetic));
+                visit(alone.trim_start_matches(char::is_alphabetic));
             }
         }
-        pieces
     }
 
     /// The places of the words between the marks. A number such as 1.2.3 is one word.
     fn words(&self) -> Vec<Range<usize>> {
         let bytes = self.text.as_bytes();
         let is_digit = |at: usize| bytes.get(at).is_some_and(u8::is_ascii_digit);
-        let (mut words, mut start) = (Vec::new(), self.body.start);
+        let (mut words, mut start) = (Vec::with_capacity(8), self.body.start);
         for (at, character) in self.text[self.body.clone()].char_indices() {
             let at = self.body.start + at;
             let is_in_number = at > 0 && is_digit(at - 1) && is_digit(at + 1);
@@ -275,7 +287,9 @@ mod tests {
     fn shown(text: &str) -> String {
         let mut found = Vec::new();
         for_each_compound(text, |it| {
-            found.push(format!("{}[{}]", it.text, it.piece_texts().join(" ")));
+            let mut pieces = Vec::new();
+            it.for_each_piece(|piece| pieces.push(piece));
+            found.push(format!("{}[{}]", it.text, pieces.join(" ")));
         });
         found.join(" ")
     }

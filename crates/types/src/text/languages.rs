@@ -19,6 +19,8 @@ use super::{TOKEN_BYTES_MAX, Term};
 const SAMPLE_WORDS: usize = 64;
 /// Common words of a language that a text needs at least.
 const MARKERS_MIN: usize = 2;
+/// No common word in ASCII is longer.
+const ASCII_MARKER_BYTES_MAX: usize = 6;
 
 /// The languages in Latin letters, with their commonest words. The order breaks ties, and is part of the forms.
 #[rustfmt::skip]
@@ -49,38 +51,49 @@ static MARKERS: LazyLock<FxHashMap<&str, u16>> = LazyLock::new(|| {
     markers
 });
 
-/// In lower case, with their diacritics, which the stemmers need.
-fn words(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
+fn words(text: &str) -> impl Iterator<Item = &str> {
     let words =
         text.split(|it: char| !it.is_alphabetic() && !('\u{300}'..='\u{36f}').contains(&it));
-    let words = words.filter(|word| (1..=TOKEN_BYTES_MAX).contains(&word.len()));
-    words.map(|word| match word.is_ascii() {
+    words.filter(|word| (1..=TOKEN_BYTES_MAX).contains(&word.len()))
+}
+
+/// Keeps the diacritics, which the stemmers need.
+fn lower_case(word: &str) -> Cow<'_, str> {
+    match word.is_ascii() {
         true if word.bytes().all(|it| it.is_ascii_lowercase()) => word.into(),
         true => word.to_ascii_lowercase().into(),
         false => word.to_lowercase().nfc().collect(),
-    })
+    }
 }
 
-/// The likeliest other language with the number of its common words, and the number of English ones.
-fn count_markers(text: &str) -> ((usize, usize), usize) {
-    let (mut counts, mut english) = ([0; LANGUAGES.len()], 0);
-    for word in words(text).take(SAMPLE_WORDS) {
-        let languages = MARKERS.get(&*word).copied().unwrap_or_default();
-        (counts.iter_mut().enumerate())
-            .for_each(|(place, it)| *it += usize::from(languages >> place & 1));
-        // Short ones such as "a", "i", "in" and "was" are words of other languages too.
-        english += usize::from(
-            is_stop_word(&word)
-                && languages == 0
-                && !["a", "i", "in", "was", "an", "on", "me"].contains(&&*word),
-        );
+fn may_be_marker(word: &&str) -> bool {
+    word.len() <= ASCII_MARKER_BYTES_MAX || !word.is_ascii()
+}
+
+/// Returns the likeliest language other than English, and the number of its common words.
+fn count_markers(text: &str) -> (usize, usize) {
+    let mut counts = [0; LANGUAGES.len()];
+    for word in words(text).take(SAMPLE_WORDS).filter(may_be_marker) {
+        if let Some(&languages) = MARKERS.get(&*lower_case(word)) {
+            (counts.iter_mut().enumerate())
+                .for_each(|(place, it)| *it += usize::from(languages >> place & 1));
+        }
     }
-    let best = counts
-        .into_iter()
-        .enumerate()
-        .rev()
-        .max_by_key(|(_, count)| *count);
-    (best.unwrap_or_default(), english)
+    let languages = counts.into_iter().enumerate().rev();
+    languages
+        .max_by_key(|(_, count)| *count)
+        .unwrap_or_default()
+}
+
+fn count_english(text: &str) -> usize {
+    // Short ones such as "a", "i", "in" and "was" are words of other languages too.
+    let is_english = |word: &str| {
+        is_stop_word(word)
+            && !MARKERS.contains_key(word)
+            && !["a", "i", "in", "was", "an", "on", "me"].contains(&word)
+    };
+    let sample = words(text).take(SAMPLE_WORDS);
+    sample.filter(|word| is_english(&lower_case(word))).count()
 }
 
 /// These scripts say the language by themselves. The library's Greek stemmer panics on ordinary words.
@@ -97,7 +110,10 @@ fn stems(text: &str, latin: &[usize]) -> Vec<Term> {
     if latin.is_empty() && text.is_ascii() {
         return stems;
     }
-    for word in words(text).filter(|word| word.len() > 2 && !MARKERS.contains_key(&**word)) {
+    let candidates = words(text)
+        .filter(|word| !latin.is_empty() || !word.is_ascii())
+        .map(lower_case);
+    for word in candidates.filter(|word| word.len() > 2 && !MARKERS.contains_key(&**word)) {
         let mut add = |(number, algorithm): (usize, Algorithm)| {
             // This runs on committed entries, so a fault of the library must not stop every replica.
             let stem =
@@ -117,17 +133,17 @@ fn stems(text: &str, latin: &[usize]) -> Vec<Term> {
 }
 
 pub(super) fn stems_of_text(text: &str) -> Vec<Term> {
-    let ((language, count), english) = count_markers(text);
+    let (language, count) = count_markers(text);
     stems(
         text,
-        (count >= MARKERS_MIN && count > english)
+        (count >= MARKERS_MIN && count > count_english(text))
             .then_some(language)
             .as_slice(),
     )
 }
 
 pub(super) fn stems_of_question(text: &str) -> Vec<Term> {
-    let ((_, count), english) = count_markers(text);
+    let ((_, count), english) = (count_markers(text), count_english(text));
     let all: [usize; LANGUAGES.len()] = std::array::from_fn(|place| place);
     stems(text, if english > count { &[] } else { &all })
 }
@@ -153,6 +169,11 @@ mod tests {
                 "{text}"
             );
         }
+    }
+
+    #[test]
+    fn no_marker_is_skipped_for_its_length() {
+        assert!(MARKERS.keys().all(may_be_marker));
     }
 
     #[test]
