@@ -188,6 +188,18 @@ impl Default for Block {
 }
 
 impl Block {
+    /// A block in memory. The next checkpoint copies it to a file.
+    pub fn resident<T: Pod>(items: &[T]) -> Self {
+        let mapping = Mapping::copy_of(bytemuck::cast_slice(items));
+        let segment = Segment::new(u64::MAX, mapping, Vec::new(), &Health::default());
+        segment.unverified.store(0, Ordering::Relaxed);
+        Self {
+            segment: Arc::new(segment),
+            offset: 0,
+            len: size_of_val(items),
+        }
+    }
+
     /// In bytes.
     pub fn len(&self) -> usize {
         self.len

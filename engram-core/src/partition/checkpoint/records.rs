@@ -10,11 +10,10 @@ use crate::partition::indexes::attributes::Attributes;
 use crate::partition::indexes::columns::ColumnIndex;
 use crate::partition::indexes::declared::DeclaredIndexes;
 use crate::partition::indexes::graph::GraphVersion;
-use crate::partition::indexes::text_index::{IndexedText, TextIndex};
+use crate::partition::indexes::text_index::{TextBuilder, TextIndex};
 use crate::partition::records::MemoryRecord;
 use crate::partition::{Partition, Published};
 use crate::storage::{Reader, StorageError};
-use crate::text::BatchAnalyser;
 use crate::types::{MemoryHash, PartitionId, Sequence};
 
 /// A clone shares nearly everything.
@@ -42,13 +41,11 @@ impl Partition {
 impl RecordIndexes {
     /// Reads all memories. There are no arrays.
     pub fn read(reader: &dyn Reader, partition: PartitionId) -> Result<Self, StorageError> {
-        let (mut text, mut analyser) = (TextIndex::default(), BatchAnalyser::default());
-        let attributes = Attributes::read_with(reader, partition, |hash, record| {
-            IndexedText::analysed(record, &mut analyser).inspect(|it| text.insert(hash, it));
-        })?;
+        let mut text = TextBuilder::default();
+        let attributes = Attributes::read_with(reader, partition, |hash, it| text.add(hash, it))?;
         Ok(Self {
             attributes: Arc::new(attributes),
-            text,
+            text: text.finish(),
             graph: GraphVersion::default(),
             columns: ColumnIndex::default(),
             declared: DeclaredIndexes::default(),

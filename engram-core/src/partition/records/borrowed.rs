@@ -4,10 +4,11 @@
 
 use serde::Deserialize;
 
-use super::MemoryRecord;
+use super::{MemoryRecord, StoredTerms};
 use crate::index::VectorId;
 use crate::keys::BadRecord;
 use crate::storage::StorageError;
+use crate::text::MemoryText;
 use crate::types::{Hlc, Sequence, Unit, Value, Values};
 use crate::value::{ListRef, Number, ValueRef};
 
@@ -111,6 +112,7 @@ pub struct BorrowedMemory<'a> {
     pub content: &'a str,
     pub version: Sequence,
     pub fields: Fields<'a>,
+    encoded_text: Option<&'a [u8]>,
 }
 
 fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, BadRecord> {
@@ -126,11 +128,6 @@ fn take_version(bytes: &mut &[u8], newest: u8) -> Result<u8, BadRecord> {
         found if (PLAIN..=newest).contains(&found) => Ok(found),
         found => Err(BadRecord::Version { found }),
     }
-}
-
-/// Whether an encoded [`MemoryRecord`] has `text`.
-pub fn has_text(record: &[u8]) -> bool {
-    record.first() == Some(&MemoryRecord::WITH_TEXT)
 }
 
 impl<'a> BorrowedMemory<'a> {
@@ -160,7 +157,17 @@ impl<'a> BorrowedMemory<'a> {
             content,
             version,
             fields,
+            encoded_text: (format == MemoryRecord::WITH_TEXT).then_some(*bytes),
         })
+    }
+
+    pub fn text(&self) -> Result<Option<MemoryText>, StorageError> {
+        let Some(mut bytes) = self.encoded_text else {
+            return Ok(None);
+        };
+        let (analyser, StoredTerms(terms), vector_key) =
+            take(&mut bytes).map_err(|error| error.at("a memory record"))?;
+        Ok(Some(MemoryText::new(analyser, terms, vector_key)))
     }
 }
 

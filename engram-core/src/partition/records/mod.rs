@@ -68,6 +68,7 @@ impl MemoryRecord {
     pub fn encode(&self) -> Vec<u8> {
         let (values, expiry) = (&self.memory.values, self.memory.expires_at_millis);
         if let Some(text) = &self.text {
+            let text = (text.analyser, TermBytes(&text.terms), text.vector_key);
             return keys::encode_as(Self::WITH_TEXT, &((self, values, expiry), text));
         }
         if values.is_empty() && expiry.is_none() {
@@ -91,6 +92,15 @@ impl MemoryRecord {
             _ => keys::decode(bytes),
         };
         record.map_err(|error| error.at("a memory record"))
+    }
+}
+
+/// Writes [`Terms`] in one piece.
+struct TermBytes<'a>(&'a Terms);
+
+impl Serialize for TermBytes<'_> {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.0.as_bytes())
     }
 }
 

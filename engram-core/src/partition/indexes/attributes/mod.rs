@@ -38,7 +38,7 @@ pub(in crate::partition) use self::steps::Steps;
 use self::table::{Entry, Table};
 use crate::index::VectorId;
 use crate::keys;
-use crate::partition::records::borrowed::{BorrowedMemory, Fields, has_text};
+use crate::partition::records::borrowed::{BorrowedMemory, Fields};
 use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::scope::{Scope, split_id};
@@ -131,32 +131,27 @@ impl Attributes {
         Self::default().filled(reader, partition, |_, _| Ok(()))
     }
 
-    /// As [`Self::read`], and shows each record with text to `visit`, so that one pass fills the keyword index too.
+    /// As [`Self::read`], and shows each record to `visit`, so that one pass fills the keyword index too.
     pub fn read_with(
         reader: &dyn Reader,
         partition: PartitionId,
-        mut visit: impl FnMut(MemoryHash, &MemoryRecord),
+        visit: impl FnMut(MemoryHash, &BorrowedMemory<'_>) -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
-        Self::default().filled(reader, partition, |hash, bytes| {
-            if has_text(bytes) {
-                visit(hash, &MemoryRecord::decode(bytes)?);
-            }
-            Ok(())
-        })
+        Self::default().filled(reader, partition, visit)
     }
 
     fn filled(
         mut self,
         reader: &dyn Reader,
         partition: PartitionId,
-        mut visit: impl FnMut(MemoryHash, &[u8]) -> Result<(), StorageError>,
+        mut visit: impl FnMut(MemoryHash, &BorrowedMemory<'_>) -> Result<(), StorageError>,
     ) -> Result<Self, StorageError> {
         let ranges = [keys::partition_records(partition)];
         read::visit::<StorageError>(reader, Family::Memories, &ranges, |_, key, value| {
             let hash = keys::parse_hash(key).ok_or_else(|| read::bad_key("a memory"))?;
             let memory = BorrowedMemory::decode(value)?;
             self.insert(Edit::Stage, (hash, memory.id), &memory.fields);
-            visit(hash, value)
+            visit(hash, &memory)
         })?;
         self.by_hash.finish(&mut self.bytes);
         self.by_vector.finish(&mut self.bytes);

@@ -12,7 +12,7 @@ use crate::planted::Limit;
 
 /// Runs are not merged beyond so many documents and postings. This bounds the memory of a merge, and what a purge
 /// rewrites.
-const MERGED_SIZE_MAX: Limit = scaled(4 << 20, 2_000);
+pub(super) const MERGED_SIZE_MAX: Limit = scaled(4 << 20, 2_000);
 /// A run is rewritten when more than one of so many documents is removed.
 const REMOVED_SHARE: usize = 8;
 
@@ -30,7 +30,6 @@ impl TextIndex {
             merged.push(run);
             size += run.size();
         }
-        // After a rebuild from the records, all documents are recent.
         let pieces = size.div_ceil(MERGED_SIZE_MAX.get());
         writer.value(&(self.totals, runs.len() + pieces));
         for run in runs {
@@ -56,7 +55,7 @@ impl TextIndex {
 }
 
 /// One of so many equal pieces of each layer, without the removed documents.
-fn merge(layers: &[&dyn Layer], (piece, pieces): (usize, usize)) -> NewRun {
+fn merge(layers: &[&dyn Layer], (piece, pieces): (usize, usize)) -> Run {
     let (mut run, mut numbers, mut lists) = (NewRun::default(), Vec::new(), Vec::new());
     for (place, layer) in layers.iter().enumerate() {
         let lengths = layer.lengths();
@@ -92,5 +91,5 @@ fn merge(layers: &[&dyn Layer], (piece, pieces): (usize, usize)) -> NewRun {
         }
     }
     run.starts.push(run.postings.len() as u64);
-    run
+    run.finish()
 }

@@ -3,9 +3,10 @@
 //! It is derived from the terms in the memory records, and follows every applied command (ADR 0024). It also holds the
 //! forms of the words with punctuation, which it derives from the contents (ADR 0038).
 //!
-//! Each memory is a document of one layer: of a [`run`] in the checkpoint, or of the [`recent`] ones in memory.
-//! [`merge`] makes new runs, and [`top`] finds the best scores. A clone shares all layers.
+//! Each memory is a document of one layer: of an immutable [`run`], or of the [`recent`] ones.
+//! [`build`] and [`merge`] make new runs, and [`top`] finds the best scores. A clone shares all layers.
 
+mod build;
 mod merge;
 mod recent;
 mod run;
@@ -19,6 +20,7 @@ use std::sync::Arc;
 use bytemuck::{Pod, Zeroable};
 use serde::{Deserialize, Serialize};
 
+pub use self::build::TextBuilder;
 use self::recent::Recent;
 use self::run::Run;
 pub use self::top::{Hits, Ranker};
@@ -50,13 +52,17 @@ impl IndexedText {
         Self::analysed(record, &mut BatchAnalyser::default())
     }
 
-    pub fn analysed(record: &MemoryRecord, analyser: &mut BatchAnalyser) -> Option<Self> {
+    fn analysed(record: &MemoryRecord, analyser: &mut BatchAnalyser) -> Option<Self> {
         let (text, content, is_name) = source(record)?;
-        Some(Self {
-            text: text.clone(),
+        Some(Self::new(text.clone(), content, is_name, analyser))
+    }
+
+    fn new(text: MemoryText, content: &str, is_name: bool, analyser: &mut BatchAnalyser) -> Self {
+        Self {
+            text,
             forms: analyser.forms(if is_name { "" } else { content }),
             is_name,
-        })
+        }
     }
 
     pub fn postings(&self) -> impl Iterator<Item = (Term, u16)> + '_ {
@@ -153,6 +159,14 @@ struct Totals {
     length: u64,
 }
 
+impl Totals {
+    fn add(&mut self, length: u32) {
+        self.memories += 1;
+        self.with_terms += u64::from(length > 0);
+        self.length += u64::from(length);
+    }
+}
+
 #[derive(Clone, Default)]
 pub struct TextIndex {
     runs: Vec<Run>,
@@ -177,9 +191,7 @@ impl TextIndex {
     pub fn insert(&mut self, hash: MemoryHash, indexed: &IndexedText) {
         let length = indexed.text.terms.length();
         Arc::make_mut(&mut self.recent).insert(hash, indexed, length);
-        self.totals.memories += 1;
-        self.totals.with_terms += u64::from(length > 0);
-        self.totals.length += u64::from(length);
+        self.totals.add(length);
     }
 
     fn remove(&mut self, hash: MemoryHash, indexed: &IndexedText) {
@@ -205,12 +217,13 @@ impl TextIndex {
     }
 
     pub fn bytes(&self) -> usize {
-        self.resident_bytes() + self.runs.iter().map(Run::bytes).sum::<usize>()
+        self.recent.bytes() + self.runs.iter().map(Run::bytes).sum::<usize>()
     }
 
     /// The part of [`Self::bytes`] that is not in a checkpoint.
     pub fn resident_bytes(&self) -> usize {
-        self.recent.bytes()
+        let runs = self.runs.iter().filter(|run| run.is_resident);
+        self.recent.bytes() + runs.map(Run::bytes).sum::<usize>()
     }
 
     /// `None`: the memory is not in the index.

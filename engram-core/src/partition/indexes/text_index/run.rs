@@ -1,4 +1,4 @@
-//! An immutable layer of the keyword index in a checkpoint, and the documents that were removed from it since.
+//! An immutable layer of the keyword index, and the documents that were removed from it since.
 //!
 //! Terms, memory hashes and vector keys are all hashes, so each is found in a sorted array near where its value says.
 
@@ -18,6 +18,8 @@ use crate::types::MemoryHash;
 pub struct Run {
     blocks: Arc<Blocks>,
     removed: Arc<Removed>,
+    /// It is in memory, and in no checkpoint yet.
+    pub is_resident: bool,
 }
 
 struct Blocks {
@@ -42,7 +44,7 @@ struct Removed {
     frequencies: BTreeMap<u64, u32>,
 }
 
-/// A run before it is written.
+/// A run while it is filled.
 #[derive(Default)]
 pub struct NewRun {
     pub(super) documents: Vec<Document>,
@@ -71,26 +73,31 @@ fn first_at_least(sorted: &[u64], value: u64) -> usize {
 }
 
 impl NewRun {
-    pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
-        let sorted = |hash: fn(&Document) -> Option<[u8; 16]>| {
-            let documents = (0..).zip(&self.documents);
-            let entries = documents.filter_map(|(number, it)| Some(entry(hash(it)?, number)));
-            let mut entries = Vec::from_iter(entries);
-            entries.sort_unstable();
-            entries
-        };
+    fn entries(&self, hash: fn(&Document) -> Option<[u8; 16]>) -> Vec<u64> {
+        let documents = (0..).zip(&self.documents);
+        let entries = documents.filter_map(|(number, it)| Some(entry(hash(it)?, number)));
+        let mut entries = Vec::from_iter(entries);
+        entries.sort_unstable();
+        entries
+    }
+
+    pub fn finish(self) -> Run {
         let blocks = self.postings.chunks(BLOCK_POSTINGS.get());
-        Removed::default().save(writer)?;
-        writer.block(&self.documents)?;
-        writer.block(&self.lengths)?;
-        writer.block(&sorted(|it| Some(it.hash)))?;
-        writer.block(&sorted(|it| Some(it.key()?.0)))?;
-        writer.block(&self.terms)?;
-        writer.block(&self.starts)?;
-        writer.block(&self.postings)?;
-        writer.block(&Vec::from_iter(
-            blocks.map(|it| Bound::of(it, &self.lengths)),
-        ))
+        let bounds = Vec::from_iter(blocks.map(|it| Bound::of(it, &self.lengths)));
+        Run {
+            blocks: Arc::new(Blocks {
+                documents: Block::resident(&self.documents),
+                lengths: Block::resident(&self.lengths),
+                by_hash: Block::resident(&self.entries(|it| Some(it.hash))),
+                by_key: Block::resident(&self.entries(|it| Some(it.key()?.0))),
+                terms: Block::resident(&self.terms),
+                starts: Block::resident(&self.starts),
+                postings: Block::resident(&self.postings),
+                bounds: Block::resident(&bounds),
+            }),
+            removed: Arc::default(),
+            is_resident: true,
+        }
     }
 }
 
@@ -128,6 +135,7 @@ impl Run {
     pub fn load(reader: &mut Reader<'_>) -> io::Result<Self> {
         let (documents, frequencies): (Vec<u8>, _) = reader.value()?;
         Ok(Self {
+            is_resident: false,
             removed: Arc::new(Removed {
                 documents: RoaringBitmap::deserialize_from(&documents[..])?,
                 frequencies,

@@ -14,6 +14,14 @@ fn saved(index: &TextIndex, garbage: Garbage) -> (TextIndex, MemoryFiles) {
     (TextIndex::load(&mut part.reader()).unwrap(), files)
 }
 
+fn built(memories: &BTreeMap<MemoryHash, IndexedText>) -> TextIndex {
+    let mut builder = TextBuilder::default();
+    memories
+        .iter()
+        .for_each(|(hash, it)| builder.insert(*hash, it));
+    builder.finish()
+}
+
 fn indexed(words: &[u8]) -> IndexedText {
     let content: String = words.iter().map(|word| format!("{word} ")).collect();
     let mut text = MemoryText::of(&content);
@@ -46,9 +54,13 @@ proptest! {
         query in prop::collection::vec(0..45_u8, 1..5),
         limit in 1..30_usize,
         saves_every in prop_oneof![20..400_usize, Just(usize::MAX)],
+        rebuilt_at in 1..4_000_usize,
     ) {
         let (mut index, mut model) = (TextIndex::default(), BTreeMap::new());
         for (step, (number, words)) in (1..).zip(writes) {
+            if step == rebuilt_at {
+                index = built(&model);
+            }
             if step % saves_every == 0 {
                 index = saved(&index, Garbage::UpToHalf).0;
             }
@@ -148,6 +160,24 @@ fn a_common_term_beside_a_rare_one_is_not_read() {
     let mut top = Top::new(&query, 3, &|_| Ok(true));
     top.search(&layer).unwrap();
     assert_eq!(top.finish(), index.best(&query, 3, |_| Ok(true)).unwrap());
+}
+
+#[test]
+fn a_built_index_finds_forms_and_is_resident_until_it_is_saved() {
+    let index = built(&(0..900).map(|it| (hash(it), indexed(&[1]))).collect());
+    let stored = saved(&index, Garbage::None).0;
+    assert!(index.runs.len() > 1);
+    assert_eq!(
+        (index.resident_bytes(), stored.resident_bytes()),
+        (stored.bytes(), 0)
+    );
+    let terms = Vec::from_iter(indexed(&[1]).postings().map(|(term, _)| term));
+    for index in [index, stored] {
+        assert_eq!(
+            index.statistics(&terms, 900).frequencies,
+            vec![900; terms.len()]
+        );
+    }
 }
 
 #[test]
