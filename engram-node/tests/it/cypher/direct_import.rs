@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use crate::db::Db;
 use crate::rig::rig;
 use crate::shell::Shell;
+use crate::text::provider::Provider;
 
 /// With four edges each, enough for a direct import.
 const NODES: usize = 10_000;
@@ -216,4 +217,41 @@ async fn texts_and_embeddings_are_found_and_reach_a_device_and_a_backup() {
     device.run("dissociate direct m3 m1 --relation r\nsync all direct");
     let count = db.json(&format!("query direct \"{COUNT}\""));
     assert_eq!(count["rows"], json!([[11]]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_space_with_an_embedder_takes_a_load_unless_it_would_have_to_embed() {
+    let (provider, config) = (Provider::listen(), tempfile::NamedTempFile::new().unwrap());
+    std::fs::write(&config, &provider.config).unwrap();
+    let rig = rig(1, 1, &["--config", config.path().to_str().unwrap()]).await;
+    let db = Db::of(&rig);
+    db.run("space create s --embedder mock --partitions 1");
+    let described = rig.client.describe_space("s").await.unwrap().space.unwrap();
+    let space = rig.client.space("s");
+    for (embedding, stored) in [
+        (Vec::new(), None),
+        (vec![1.0; described.dimension as usize], Some(2)),
+    ] {
+        let mut packed = Vec::new();
+        for (id, content, embedding) in [("blank", " ", Vec::new()), ("text", "tea", embedding)] {
+            let row = MemoryRow {
+                id,
+                content,
+                embedding,
+                ..Default::default()
+            };
+            PackedRow::Memory(row).pack(&mut packed);
+        }
+        let mut load = space.direct_import(rig.seams.random_id(), 0).await.unwrap();
+        let done = match load.send_packed(packed).await {
+            Ok(()) => load.finish(|_| {}).await,
+            Err(error) => Err(error),
+        };
+        let found = done
+            .map(|it| it.memories)
+            .map_err(|it| it.code == "NOT_FRESH");
+        assert_eq!(found, stored.ok_or(true));
+    }
+    assert!(provider.billed().is_empty());
+    assert_eq!(db.json("search s tea")["hits"][0]["id"], "text");
 }

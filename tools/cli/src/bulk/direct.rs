@@ -138,7 +138,7 @@ impl Loader {
                 .flat_map(|it| &it.embeddings)
                 .any(Rows::is_pipe)
             && self.on_error == OnError::Skip
-            && !(rules.keep_times || rules.replace || rules.has_embedder)
+            && !(rules.keep_times || rules.replace)
     }
 
     /// Returns `None` if nothing was stored. The inputs are borrowed mutably because their files are read.

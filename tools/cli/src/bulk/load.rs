@@ -331,7 +331,7 @@ impl Loader {
                 rows,
                 embeddings: self.embeddings,
                 model: rules.embedding_model.clone(),
-                embeds: rules.has_embedder && !rules.keep_times,
+                embeds: rules.has_embedder && !rules.keep_times && rules.way != Way::Direct,
                 is_bulk: totals.bulk.is_some() && rules.way != Way::Direct,
                 on_error: self.on_error,
             };

@@ -85,15 +85,17 @@ impl MemoriesRoom {
     }
 }
 
-/// What [`MemoriesRoom::prepare`] does to one operation, in a space with keywords but no embedder.
+/// What [`MemoriesRoom::prepare`] does to one operation, in a space with keywords.
+/// Returns `None` if the operation needs the embedder.
 pub(in crate::api) fn with_terms(
     space: &SpaceRecord,
     mut op: Op,
     analyser: &mut BatchAnalyser,
-) -> Result<Op, InputError> {
+) -> Result<Option<Op>, InputError> {
     require_model_of(space, &op)?;
     read_validity(&mut op)?;
-    Ok(analysed(op, analyser))
+    let op = analysed(op, analyser);
+    Ok((space.embedder().is_none() || text_to_embed(&op).is_none()).then_some(op))
 }
 
 fn is_name(memory: &Remember) -> bool {

@@ -143,7 +143,7 @@ impl MemoriesRoom {
         let (id, mode) = Mode::parse(&first.load)?;
         let deadline = self.router().deadline(LOOK_WAIT);
         let space = self.space(&first.space, deadline).await?;
-        if space.embedder().is_some() {
+        if space.embedder().is_some() && !mode.is_import() {
             return Err(InputError::BulkLoadWithEmbedder.into());
         }
         if mode.is_import() {

@@ -176,7 +176,9 @@ impl Rows {
         let (mut memory, text) = match self.is_import && self.space.text.is_some() {
             false => (memory, None),
             true => match with_terms(&self.space, Op::Remember(memory), &mut self.analyser)? {
-                Op::RememberText(memory, text) => (memory, Some(text)),
+                Some(Op::RememberText(memory, text)) => (memory, Some(text)),
+                // A load that does not finish stores nothing, and embeddings cost too much to lose.
+                None => return Err(declined("a memory needs the embedder")),
                 _ => return Err(Failure::Internal("a memory got no terms".into())),
             },
         };
