@@ -271,7 +271,7 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
     table.set_pin_top_level_index_and_filter(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
     let mut options = Options::default();
-    if matches!(family, Family::Memories | Family::Edges) {
+    if matches!(family, Family::Memories | Family::Edges | Family::Vectors) {
         let parsed = options.get_options_from_string(DELAYED_REWRITES);
         options = parsed.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
     }
@@ -470,10 +470,10 @@ impl Reader for RocksStorage {
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         let handle = self.shared.family(family);
-        let records = self
-            .shared
-            .db
-            .iterator_cf_opt(handle, bounded(start, end), mode(order));
+        let mut options = bounded(start, end);
+        // Vectors are scanned to build an index, and would displace all else.
+        options.fill_cache(family != Family::Vectors);
+        let records = self.shared.db.iterator_cf_opt(handle, options, mode(order));
         Box::new(records.map(move |record| record.map_err(read_error(family))))
     }
 }

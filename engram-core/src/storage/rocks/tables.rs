@@ -220,6 +220,10 @@ impl Shared {
             let (path, link) = (self.tables.path(&table.name), self.tables.unfinished());
             fs::hard_link(&path, &link.0).map_err(failed(&path))?;
             links.push(link);
+            // Recalls need little of what such a load leaves in the cache. A graph's next writes do need its blocks.
+            if family == Family::Vectors {
+                self.tidiness.note_write(table.bytes);
+            }
         }
         if links.is_empty() {
             return Ok(());
@@ -374,7 +378,7 @@ fn name_of(path: &Path) -> Option<TableName> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::{Reader as _, RocksOptions};
+    use crate::storage::{Batch, Durability, Order, Reader as _, RocksOptions, Storage as _};
 
     #[test]
     fn every_layout_is_read_back_and_a_dictionary_shrinks_edges_to_hubs() {
@@ -405,6 +409,41 @@ mod tests {
             sizes.push(table.bytes);
         }
         assert!(sizes[1] < sizes[0] / 4 * 3, "{sizes:?}");
+    }
+
+    #[test]
+    fn loaded_vectors_are_on_disk_once_and_leave_the_cache_empty() {
+        let directory = tempfile::tempdir().unwrap();
+        let sizes = RocksOptions {
+            block_cache_bytes: 256 << 10,
+            ..RocksOptions::default()
+        };
+        let (store, family) = (
+            RocksStorage::open(directory.path(), sizes).unwrap(),
+            Family::Vectors,
+        );
+        let table = store.create(family, &mut |sink| {
+            (0..200_u8).try_for_each(|n| sink.put(&[n], &[n; 1_536]))
+        });
+        store.ingest(&[table.unwrap()]).unwrap();
+        let db = &store.shared.db;
+        let files = || Vec::from_iter(db.live_files().unwrap().into_iter().map(|it| it.name));
+        let (ingested, mut batch) = (files(), Batch::new());
+        // RocksDB looks for tables to rewrite when a later view ends.
+        batch.put(Family::Metadata, vec![1_u8], vec![1_u8]);
+        store.write(batch, Durability::Buffered).unwrap();
+        let is_cached = || store.view().get_cached(family, &[199]).is_some();
+        assert_eq!(
+            store.scan(family, &[0], &[200], Order::Ascending).count(),
+            200
+        );
+        assert!(!is_cached());
+        db.wait_for_compact(&rocksdb::WaitForCompactOptions::default())
+            .unwrap();
+        assert_eq!(files(), ingested);
+        assert!(store.get(family, &[199]).unwrap().is_some() && is_cached());
+        (0..2).for_each(|_| store.tidy().unwrap());
+        assert!(!is_cached());
     }
 
     #[test]
