@@ -9,7 +9,7 @@ use rustc_hash::FxHashSet;
 use super::Aggregation;
 use crate::temporal::Duration;
 use crate::value::EntityOrder;
-use crate::value::cell::{group_hash, plain};
+use crate::value::cell::{group_hash, order_alike, plain};
 use crate::value::equivalence::exact_int;
 use crate::value::operators::integer_overflow;
 use crate::{Error, ErrorKind, Result, Value};
@@ -221,8 +221,15 @@ impl Aggregator {
 
     #[inline(never)]
     fn add_other_cell(&mut self, cell: &Cell<'_>, entities: &dyn EntityOrder) -> Result<usize> {
+        if let State::Extreme { best, .. } = &self.state
+            && let Some(order) = best.cell().and_then(|best| order_alike(cell, &best))
+            && order.is_ne()
+            && order.is_lt() != (self.aggregation == Aggregation::Min)
+        {
+            return Ok(0);
+        }
         match (cell, &self.seen) {
-            (Cell::Text(_), Some(seen))
+            (Cell::Text(_) | Cell::DateTime(..), Some(seen))
                 if seen
                     .others
                     .find(group_hash(cell), |it| it.is_equivalent(cell))

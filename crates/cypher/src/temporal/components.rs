@@ -1,8 +1,13 @@
 //! The components of temporal values, which are read like properties: `date.year`, `duration.minutesOfHour`.
 
+use engram_types::value::Cell;
+
 use super::construct::Parts;
 use super::zone::Offset;
-use super::{Date, Duration, LocalTime, NANOS_PER_MILLI, Zone, invalid, overflow};
+use super::{
+    Date, Duration, LocalTime, NANOS_PER_DAY, NANOS_PER_MILLI, NANOS_PER_SECOND, Zone, invalid,
+    overflow,
+};
 use crate::value::excerpt;
 use crate::{Result, Value};
 
@@ -38,6 +43,28 @@ pub(crate) fn component(value: &Value, name: &str) -> Result<Value> {
             value.type_name(),
             excerpt(name)
         ))
+    })
+}
+
+/// As [`component`], for the calendar and the clock of a cell. `key` is in lower case.
+pub(crate) fn cell_component(cell: &Cell<'_>, key: &str) -> Option<i64> {
+    let nanos = match *cell {
+        Cell::Date(days) => return of_date(Date::from_epoch_days(days).ok()?, key),
+        Cell::LocalDateTime(nanos) => nanos,
+        Cell::DateTime(nanos, steps) => {
+            nanos.checked_add(i64::from(steps) * Cell::OFFSET_STEP_SECONDS * NANOS_PER_SECOND)?
+        }
+        _ => return None,
+    };
+    of_date(
+        Date::from_epoch_days(nanos.div_euclid(NANOS_PER_DAY)).ok()?,
+        key,
+    )
+    .or_else(|| {
+        of_time(
+            LocalTime::from_nanos_of_day(nanos.rem_euclid(NANOS_PER_DAY)).ok()?,
+            key,
+        )
     })
 }
 

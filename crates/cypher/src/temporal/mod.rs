@@ -17,7 +17,7 @@ mod truncate;
 mod zone;
 
 pub(crate) use arithmetic::{Span, between, shift};
-pub(crate) use components::component;
+pub(crate) use components::{cell_component, component};
 pub(crate) use construct::{Kind, construct, current};
 pub use date::Date;
 pub use duration::Duration;

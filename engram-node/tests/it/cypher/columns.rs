@@ -19,6 +19,11 @@ const SCOPED_NODES: usize = 60;
 const PLAIN: &str = "[1, 1.0, 0, -0.0, 2.5, -7, 9007199254740993, 9007199254740992.0, 'a', '', true, false, null][i % 13]";
 const ANY: &str = "[1, 'a', null, [1, 2], [0.5], date('2024-02-29'), 0.0 / 0.0, -1.0 / 0.0, {x: 1.5}, 2.0, []][i % 11]";
 
+/// Two are the same instant.
+const TIMES: &str = "[datetime('2024-01-01T00:30+01:00'), datetime('2023-12-31T23:30Z'), datetime('1960-05-05T01:00-03:30'),
+    date('2024-02-29'), date('1969-12-31'), localdatetime('1969-12-31T23:59'), null, null][i % 8]";
+const LISTS: &str = "[['a', 'é'], [], [1, 2, -7], null, [true]][i % 5]";
+
 /// A grammar of statements. Each `#name` stands for one of its choices, and uses only rules below its own.
 const RULES: &[(&str, &[&str])] = &[
     (
@@ -182,6 +187,8 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a:All) RETURN a.n ORDER BY a.n #order LIMIT #limit",
     "MATCH (a:All) RETURN a.n, a.mixed AS x ORDER BY x #order SKIP 1 LIMIT #limit",
     "MATCH (a) WHERE NOT a.g = 1 RETURN a.n ORDER BY a.plain #order, a.text LIMIT 5",
+    "MATCH (a) RETURN a.at, a.at.YEAR, a.at #compare datetime('2023-12-31T23:30Z'), min(id(a))",
+    "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
     "MATCH (:A)-[r]->() RETURN type(r), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
@@ -199,6 +206,10 @@ const EQUIVALENTS: &[[&str; 2]] = &[
     [
         "MATCH (a:A:B) RETURN count(*)",
         "MATCH (a) RETURN sum(toInteger(a:A AND a:B))",
+    ],
+    [
+        "MATCH (a {at: datetime('1960-05-05T01:00-03:30'), list: [1, 2, -7]}) RETURN count(*)",
+        "MATCH (a) WHERE a._id STARTS WITH 'm' AND toInteger(substring(a._id, 1)) % 40 = 2 RETURN count(*)",
     ],
     ["MATCH (a:A) RETURN count(*)", "MATCH (a:A) RETURN sum(1)"],
     [
@@ -237,7 +248,9 @@ async fn for_each(space: &SpaceClient, numbers: &str, change: &str) {
 
 /// Adds the nodes with these numbers. `R` leads to three hubs, `S` has loops and parallels, and `HUB` leaves node 0.
 async fn add(space: &SpaceClient, numbers: &str, size: usize) {
-    let values = format!("g: [0, 1, 2, 3, 4, 2.0, null][i % 7], plain: {PLAIN}, mixed: {ANY}");
+    let values = format!(
+        "g: [0, 1, 2, 3, 4, 2.0, null][i % 7], plain: {PLAIN}, mixed: {ANY}, at: {TIMES}, list: {LISTS}"
+    );
     let create = format!(
         "UNWIND {numbers} AS i
          CREATE (:All {{_id: 'm' + i, n: i, text: 'é' + (i % 23), v: [[1.0, i / 10.0], [0.5, 2.0], null][i % 3], {values}}})"

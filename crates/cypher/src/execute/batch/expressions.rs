@@ -12,10 +12,11 @@ use super::{Batch, Column, positions, similarity};
 use crate::execute::Executor;
 use crate::execute::evaluate::{calculate, compare};
 use crate::execute::lists::HASHED_LENGTH_MIN;
-use crate::functions::Function;
+use crate::functions::{Function, GraphFunction, Kind};
 use crate::plan::expression::{Case, Expr, Labels, Name, Slot, SubqueryResult};
-use crate::store::NO_HANDLE;
+use crate::store::{NO_HANDLE, Store};
 use crate::syntax::ast::{ArithmeticOp, ComparisonOp, LogicalOp, PredicateOp, UnaryOp};
+use crate::temporal::cell_component;
 use crate::transaction::{Entity, widen};
 use crate::value::cell::{order_alike, plain};
 use crate::value::{NodeId, Value};
@@ -23,13 +24,17 @@ use crate::value::{NodeId, Value};
 /// The result of a predicate for each row. None is null.
 type Truths = Vec<Option<bool>>;
 
+fn is_id(function: &Function) -> bool {
+    matches!(function.kind, Kind::Graph(GraphFunction::Id))
+}
+
 impl Expr {
     /// Whether its value can usually be computed on columns.
     pub(super) fn has_batch_form(&self) -> bool {
         match self {
-            Self::Slot(_) => true,
+            Self::Slot(_) | Self::Once(..) => true,
             Self::Constant(value) => value.cell().is_some(),
-            Self::Property(target, _) => matches!(**target, Self::Slot(_)),
+            Self::Property(target, _) => target.has_batch_form(),
             Self::Arithmetic(first, rest) => {
                 first.has_batch_form() && rest.iter().all(|it| it.1.has_batch_form())
             }
@@ -39,7 +44,8 @@ impl Expr {
             Self::Coalesce(choices) => choices.iter().all(Self::has_batch_form),
             Self::Function(function, arguments) => {
                 similarity::of(function).is_some()
-                    || function.is_constant() && arguments.iter().all(Self::has_batch_form)
+                    || (function.is_constant() || is_id(function))
+                        && arguments.iter().all(Self::has_batch_form)
             }
             Self::Logical(_, operands) => operands.iter().all(Self::has_batch_form),
             Self::Unary(_, it) | Self::Predicate(_, it, ..) => it.has_batch_form(),
@@ -68,9 +74,15 @@ impl<'a: 'v, 'v> Executor<'a> {
             _ if let Some(value) = self.invariant(expr, batch) => {
                 vec![value.owned_cell()?; batch.len]
             }
-            Expr::Property(..) => self
-                .stored_cells(expr, batch)
-                .filter(|it| it.iter().all(Cell::is_plain))?,
+            Expr::Property(target, key) => match self.stored_cells(expr, batch) {
+                Some(cells) => cells.iter().all(Cell::is_plain).then_some(cells)?,
+                None => {
+                    let name = key.name.to_ascii_lowercase();
+                    map_present(&self.cells(target, batch)?, |it| {
+                        cell_component(it, &name).map(Cell::Integer)
+                    })?
+                }
+            },
             Expr::Arithmetic(first, rest) => {
                 let mut cells = self.cells(first, batch)?.into_owned();
                 for (op, operand) in rest {
@@ -139,6 +151,25 @@ impl<'a: 'v, 'v> Executor<'a> {
         arguments: &'v [Expr],
         batch: &Batch<'v>,
     ) -> Option<Vec<Cell<'v>>> {
+        if is_id(function) {
+            return map_present(&self.cells(arguments.first()?, batch)?, |cell| match cell {
+                Cell::Node(it) => self.graph.id(NodeId(*it)).ok().map(Cell::Integer),
+                _ => None,
+            });
+        }
+        if let ("size", [argument]) = (function.name, arguments)
+            && let Some(cells) = self.stored_cells(argument, batch)
+        {
+            let mut items = Vec::new();
+            self.budget.note_work(batch.len);
+            return map_present(&cells, |cell| {
+                let size = match cell {
+                    Cell::Text(it) => str::from_utf8(it).ok()?.chars().count(),
+                    _ => cell.read_list(&mut items).map(|()| items.len())?,
+                };
+                Some(Cell::Integer(size as i64))
+            });
+        }
         let columns = function
             .is_constant()
             .then_some(arguments)?
@@ -205,6 +236,29 @@ impl<'a: 'v, 'v> Executor<'a> {
             _ => members.contains(&plain(cell)).then_some(true).or(absent),
         });
         Some(truths.collect())
+    }
+
+    /// For each stored list, whether it has the item of its row.
+    fn list_memberships(&self, wanted: &[Cell<'_>], lists: &[Cell<'_>]) -> Option<Truths> {
+        let (mut items, mut truths) = (Vec::new(), vec![None; lists.len()]);
+        for ((truth, wanted), list) in truths.iter_mut().zip(wanted).zip(lists) {
+            if matches!(list, Cell::Null) {
+                continue;
+            }
+            list.read_list(&mut items)?;
+            self.budget.note_work(items.len());
+            *truth = Some(false);
+            for item in &items {
+                let is_equal = match (wanted, item) {
+                    (Cell::Text(a), Cell::Text(b)) => Some(a == b),
+                    _ => compare_values(wanted, ComparisonOp::Equal, *item),
+                };
+                if is_equal != Some(false) && *truth != Some(true) {
+                    *truth = is_equal;
+                }
+            }
+        }
+        Some(truths)
     }
 
     /// For each row, whether the expression is null.
@@ -330,8 +384,11 @@ impl<'a: 'v, 'v> Executor<'a> {
                     .collect()
             }
             Expr::Predicate(PredicateOp::In, item, list, set) => {
-                let list = self.invariant(list, batch)?;
-                self.memberships(&self.cells(item, batch)?, &list, *set)?
+                let items = self.cells(item, batch)?;
+                match self.invariant(list, batch) {
+                    Some(list) => self.memberships(&items, &list, *set)?,
+                    None => self.list_memberships(&items, &self.stored_cells(list, batch)?)?,
+                }
             }
             Expr::Predicate(op, left, right, _) => {
                 let part = self.invariant(right, batch)?;
@@ -342,6 +399,21 @@ impl<'a: 'v, 'v> Executor<'a> {
             _ => return None,
         })
     }
+}
+
+/// Null stays null.
+fn map_present<'c>(
+    cells: &[Cell<'c>],
+    mut map: impl FnMut(&Cell<'c>) -> Option<Cell<'static>>,
+) -> Option<Vec<Cell<'static>>> {
+    let mut mapped = Vec::with_capacity(cells.len());
+    for cell in cells {
+        mapped.push(match cell {
+            Cell::Null => Cell::Null,
+            _ => map(cell)?,
+        });
+    }
+    Some(mapped)
 }
 
 #[inline]

@@ -24,13 +24,22 @@ pub mod kind {
     pub const FLOAT: u8 = 1;
     pub const BOOLEAN: u8 = 2;
     pub const OMITTED: u8 = 3;
-    /// From here on, the payload is a position in a heap.
     pub const TEXT: u8 = 4;
     pub const ENCODED: u8 = 5;
     /// The next two are flags on it.
     pub const VECTOR: u8 = 8;
     pub const DOUBLE: u8 = 1;
     pub const PACKED: u8 = 2;
+    pub const DATE: u8 = 16;
+    pub const LOCAL_DATE_TIME: u8 = 17;
+    /// In UTC. The steps of any other offset are added to it.
+    pub const DATE_TIME: u8 = 128;
+
+    /// Whether the payload is a position in a heap.
+    #[inline]
+    pub fn is_in_heap(kind: u8) -> bool {
+        (TEXT..DATE).contains(&kind)
+    }
 }
 
 /// Appends bytes after their length, and returns the position.
@@ -56,6 +65,11 @@ pub fn cell(kind: u8, payload: i64, heap: &[u8]) -> Cell<'_> {
         kind::OMITTED => Cell::Omitted,
         kind::TEXT => Cell::Text(bytes_at(heap, payload)),
         kind::ENCODED => Cell::Encoded(bytes_at(heap, payload)),
+        kind::DATE => Cell::Date(payload),
+        kind::LOCAL_DATE_TIME => Cell::LocalDateTime(payload),
+        _ if !kind::is_in_heap(kind) => {
+            Cell::DateTime(payload, kind.wrapping_sub(kind::DATE_TIME) as i8)
+        }
         _ => Cell::Vector {
             bytes: bytes_at(heap, payload),
             is_double: kind & kind::DOUBLE != 0,
@@ -246,11 +260,28 @@ impl Row {
             }
             ValueRef::Number(Number::Float(it)) => self.push_float(key, it),
             ValueRef::Text(it) => self.push_bytes(key, kind::TEXT, it.as_bytes()),
+            _ if let Some((kind, payload)) = time(value) => self.push(key, kind, payload),
             _ => match packed_vector(value).or_else(|| listed_vector(value)) {
                 Some((flags, bytes)) => self.push_bytes(key, kind::VECTOR | flags, &bytes),
                 None => self.push_bytes(key, kind::ENCODED, &keys::encode(&value.to_value())),
             },
         }
+    }
+}
+
+/// The kind and the payload of a time that fits a cell.
+fn time(value: ValueRef<'_>) -> Option<(u8, i64)> {
+    let ValueRef::Object(fields) = value else {
+        return None;
+    };
+    let (tag, Value::Text(text)) = tags::of(fields)? else {
+        return None;
+    };
+    match Cell::of_time(tag, text)? {
+        Cell::Date(days) => Some((kind::DATE, days)),
+        Cell::LocalDateTime(nanos) => Some((kind::LOCAL_DATE_TIME, nanos)),
+        Cell::DateTime(nanos, steps) => Some((kind::DATE_TIME.wrapping_add_signed(steps), nanos)),
+        _ => None,
     }
 }
 

@@ -203,7 +203,7 @@ impl TableBuilder {
             if open.present & bit != 0 {
                 continue;
             }
-            if entry.kind >= kind::TEXT {
+            if kind::is_in_heap(entry.kind) {
                 match column.store(bytes_at(&row.heap, entry.payload), &mut self.long_bytes) {
                     Some(position) => entry.payload = position,
                     None => (entry.kind, entry.payload) = (kind::OMITTED, 0),

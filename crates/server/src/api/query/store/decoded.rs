@@ -27,7 +27,14 @@ struct Entry {
 #[inline]
 pub fn decoded(cell: Cell<'_>) -> Option<Value> {
     match cell {
-        Cell::Encoded(bytes) => decode(bytes).ok().map(from_stored),
+        Cell::Encoded(bytes) => {
+            let mut items = Vec::new();
+            if cell.read_list(&mut items).is_none() {
+                return decode(bytes).ok().map(from_stored);
+            }
+            let values: Option<Vec<Value>> = items.into_iter().map(Value::from_cell).collect();
+            values.map(Value::from)
+        }
         _ => Value::from_cell(cell),
     }
 }
