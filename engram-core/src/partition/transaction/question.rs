@@ -217,7 +217,11 @@ impl GraphView {
             }
             GraphQuestion::Schema => {
                 let schema = schema_hash(self.scope.as_deref());
-                GraphAnswer::Nodes(vec![self.node(schema, false)?])
+                // Each write asks, and the store would search every level for a record that most spaces lack.
+                GraphAnswer::Nodes(vec![match self.attributes.row_of(schema) {
+                    Some(_) => self.node(schema, false)?,
+                    None => None,
+                }])
             }
             GraphQuestion::Neighbors {
                 memories,
