@@ -48,6 +48,7 @@ pub(super) struct Inner {
     pub damages: Damages,
     pub(super) rebuild: Mutex<Option<super::rebuild::RebuildRequest>>,
     pub(super) fences: Fences,
+    pub(super) ample_room: super::room::AmpleRoom,
     /// Snapshots of which a part was received.
     pub parts: Arc<Parts>,
     /// Once the heartbeats run.
@@ -113,6 +114,7 @@ impl Consensus {
             damages: Damages::default(),
             rebuild: Mutex::default(),
             fences,
+            ample_room: Default::default(),
             parts: Arc::default(),
             writer: LogWriter::start(&seams, Arc::clone(&storage), marks),
             links: Links::new(seams.clone(), peers, local),

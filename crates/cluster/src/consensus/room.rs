@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::Path;
+use std::time::Duration;
 
 use engram_core::command::{InternalCommand, Op, PartitionCommand, Write as ClientWrite};
 use engram_core::device_sync::SyncCommand;
@@ -13,6 +14,7 @@ use engram_core::storage::{DiskRoom, Fullness};
 use engram_core::transaction::EdgeEdit;
 use engram_core::types::GroupId;
 use engram_proto::convert::decode_group_command;
+use parking_lot::Mutex;
 
 use super::node::{Consensus, Inner};
 
@@ -20,6 +22,9 @@ use super::node::{Consensus, Inner};
 const SNAPSHOT_WAITS_MAX: u32 = 6;
 /// A log below this share of its state stays: it spares a lagging replica the snapshot.
 const LONG_LOG_DIVISOR: u64 = 16;
+/// A disk with so many spare bytes counts as unchanged for this time. The store still measures it at each sync.
+const AMPLE_BYTES: u64 = 4 << 30;
+const AMPLE_FOR: Duration = Duration::from_millis(250);
 
 /// The fullness at which a disk refuses a command; `None` if it adds no data.
 ///
@@ -113,9 +118,36 @@ impl Write for ByteCounter {
     }
 }
 
+/// The last measurement that found ample room, and when it expires. It spares each write several system calls.
+#[derive(Default)]
+pub(super) struct AmpleRoom(Mutex<Option<(DiskRoom, Duration)>>);
+
+impl AmpleRoom {
+    fn or_measure(
+        &self,
+        now: Duration,
+        measure: impl FnOnce() -> Option<DiskRoom>,
+    ) -> Option<DiskRoom> {
+        let known = *self.0.lock();
+        if let Some((room, until)) = known
+            && now < until
+        {
+            return Some(room);
+        }
+        let room = measure()?;
+        *self.0.lock() = (room.spare_bytes >= AMPLE_BYTES).then_some((room, now + AMPLE_FOR));
+        Some(room)
+    }
+}
+
 impl Inner {
+    fn recent_room(&self) -> Option<DiskRoom> {
+        let now = self.seams.clock.monotonic();
+        self.ample_room.or_measure(now, || self.storage.room())
+    }
+
     pub(super) fn is_exhausted(&self) -> bool {
-        let room = self.storage.room();
+        let room = self.recent_room();
         room.is_some_and(|room| room.fullness == Fullness::Exhausted)
     }
 
@@ -132,9 +164,14 @@ impl Consensus {
         self.inner.storage.room()
     }
 
+    /// As [`Self::disk_room`], but ample room may be a moment old.
+    pub(crate) fn recent_room(&self) -> Option<DiskRoom> {
+        self.inner.recent_room()
+    }
+
     #[must_use]
     pub fn fullness(&self) -> Fullness {
-        self.disk_room().unwrap_or_default().fullness
+        self.recent_room().unwrap_or_default().fullness
     }
 
     /// Whether the log of a group without a snapshot file is worth cutting.
@@ -182,5 +219,24 @@ impl Consensus {
         let asked = group.raft.trigger().purge_log(applied).await;
         group.comes_to(asked, |_, purged| purged >= applied).await
             && self.inner.settle_log(group.id).await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ample_room_is_remembered_and_only_briefly() {
+        let ample = AmpleRoom::default();
+        let spare = |now, measured| {
+            let mut room = DiskRoom::default();
+            room.spare_bytes = measured;
+            ample.or_measure(now, || Some(room)).unwrap().spare_bytes
+        };
+        assert_eq!(spare(Duration::ZERO, AMPLE_BYTES), AMPLE_BYTES);
+        assert_eq!(spare(AMPLE_FOR / 2, 7), AMPLE_BYTES);
+        assert_eq!(spare(AMPLE_FOR, 7), 7);
+        assert_eq!(spare(AMPLE_FOR, 0), 0);
     }
 }

@@ -208,6 +208,14 @@ impl Heartbeats {
         full
     }
 
+    /// Whether this node's disk has so many bytes to spare.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_room_for(&self, bytes: u64) -> bool {
+        let room = self.shared.consensus.recent_room();
+        room.is_none_or(|room| room.spare_bytes >= bytes)
+    }
+
     fn is_full(&self) -> bool {
         self.shared.consensus.fullness() != Fullness::Roomy
     }

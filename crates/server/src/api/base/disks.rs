@@ -16,12 +16,16 @@ const ROOM_WAIT: Duration = Duration::from_secs(1);
 const COPIES_OF_A_WRITE: u64 = 3;
 
 impl Base {
+    pub(in crate::api) fn has_room_to_write(&self, bytes: u64) -> bool {
+        let needed = bytes.saturating_mul(COPIES_OF_A_WRITE);
+        self.inner.beats.has_room_for(needed)
+    }
+
     /// Refuses to add `bytes` to a space if one of its partitions has no majority of replicas with room, or to a
     /// space that does not exist yet if no node has any.
     pub(in crate::api) fn check_disks(&self, space: &str, bytes: u64) -> Result<(), Failure> {
         let mut full = self.inner.beats.full_nodes();
-        let room = self.inner.staging.storage().room();
-        if room.is_some_and(|room| room.spare_bytes < bytes.saturating_mul(COPIES_OF_A_WRITE)) {
+        if !self.has_room_to_write(bytes) {
             full.insert(self.router().local());
         }
         if full.is_empty() {

@@ -22,12 +22,21 @@ use crate::api::memories::update::over_limit;
 
 /// What the leader adds to a command: its envelope, and a context for each removal.
 const LEADER_BYTES: usize = 64 << 10;
+/// More than the estimate of any commit that fits into the log.
+const ROOMY_BYTES: u64 = 16 * COMMAND_BYTES_MAX as u64;
 
 impl Link {
     pub async fn commit(&self, draft: Draft) -> Result<Positions, Failure> {
         let services = &self.services;
         let ops = draft.ops.iter().chain(&draft.revised);
-        let need = rules::commits(&self.space, ops, &draft.edges);
+        // The exact size takes a copy of each operation, and matters only near a limit.
+        let is_limited =
+            services.has_quota(&draft.space) || !services.has_room_to_write(ROOMY_BYTES);
+        let bytes_of: fn(&Op) -> usize = match is_limited {
+            true => |op| log::op::Op::from(op).encoded_len(),
+            false => Op::estimated_bytes,
+        };
+        let need = rules::commits(&self.space, ops, &draft.edges, bytes_of);
         let receipt = services.authorize_step(&self.caller, need).await?;
         let committed = Box::pin(services.commit_draft(draft, self.deadline)).await;
         if matches!(committed, Err(Failure::Query(QueryFailure::Conflict))) {

@@ -9,7 +9,6 @@ use engram_core::device_sync::{DeviceId, Model};
 use engram_core::scope::split_space as split_scope;
 use engram_core::transaction::EdgeEdit;
 use engram_core::types::{EdgeKey, values_bytes};
-use engram_proto::log;
 use engram_proto::v1::*;
 use prost::Message;
 
@@ -347,6 +346,7 @@ pub(crate) fn commits<'a, 'o>(
     space: &'a str,
     ops: impl Iterator<Item = &'o Op>,
     edges: &[(EdgeKey, EdgeEdit)],
+    bytes_of: fn(&Op) -> usize,
 ) -> Need<'a> {
     let (mut memories, mut rewritten, mut forgotten) = (0, 0, 0);
     let (mut records, mut bytes) = (0, 0);
@@ -369,7 +369,7 @@ pub(crate) fn commits<'a, 'o>(
             }
             _ => {}
         }
-        (records, bytes) = (records + 1, bytes + log::op::Op::from(op).encoded_len());
+        (records, bytes) = (records + 1, bytes + bytes_of(op));
     }
     for (_, edit) in edges {
         if let EdgeEdit::Properties(values) = edit {
