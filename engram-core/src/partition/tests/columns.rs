@@ -22,8 +22,8 @@ use crate::command::{
 use crate::keys;
 use crate::partition::indexes::attributes::{Attributes, Budget};
 use crate::partition::{
-    ColumnView, EdgeSample, GraphAnswer, GraphNode, GraphQuestion, GraphView, Name, Partition,
-    Verify,
+    ColumnView, EdgeSample, GraphAnswer, GraphNode, GraphQuestion, GraphView, JoinedColumns, Name,
+    Partition, Verify,
 };
 use crate::scope::split_id;
 use crate::storage::{
@@ -254,7 +254,8 @@ impl Views {
                 }
                 sample
             };
-            let kept = columns.sample((names.first().copied(), heading), || Ok::<_, ()>(take()));
+            let joined = JoinedColumns::new(vec![columns.clone()], vec![0]).unwrap();
+            let kept = joined.sample((&names, heading), || Ok::<_, ()>(take()));
             let (kept, fresh) = (kept.unwrap(), take());
             assert_eq!(
                 (&kept.by_type, kept.nodes, kept.last),
@@ -312,10 +313,11 @@ impl Views {
             );
         }
         for (types, total) in TYPES.into_iter().zip(totals) {
-            match columns.count_edges(&names_in(columns, types)) {
-                Some(count) => assert_eq!(count, total, "{types:?}"),
-                None => assert!(self.scope.is_some()),
-            }
+            assert_eq!(
+                columns.count_edges(&names_in(columns, types)),
+                total,
+                "{types:?}"
+            );
         }
     }
 

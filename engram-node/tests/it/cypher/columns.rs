@@ -218,6 +218,9 @@ const EQUIVALENTS: &[[&str; 2]] = &[
     ],
 ];
 
+/// Its estimates come from samples of values and of edges.
+const ESTIMATED: &str = "EXPLAIN MATCH (a:All)-[:R]-(b:A) WHERE a.n > 100 RETURN a";
+
 /// What a transaction has written before it reads.
 const WRITES: &[&str] = &[
     "MATCH (a:A) WHERE a.n < 9 SET a.g = 2.0, a.text = 'é1', a.n = 1000 - a.n, a:B REMOVE a:A, a.plain",
@@ -378,6 +381,16 @@ async fn compare(
     with_rows
 }
 
+async fn estimate(space: &SpaceClient) -> f64 {
+    space
+        .run(ESTIMATED)
+        .await
+        .plan
+        .last()
+        .unwrap()
+        .estimated_rows
+}
+
 /// Leaves three partitions, whose edges cross in their bases and in their deltas. Some have lost their target, and
 /// others have found it again.
 async fn split_and_change(node: &Node, space: &SpaceClient) {
@@ -406,7 +419,12 @@ async fn split_and_change(node: &Node, space: &SpaceClient) {
         }
     }
     dissociate(space, edge("m0", "R", "y")).await;
+    space.run(ESTIMATED).await;
     space.forget("m2").await.unwrap();
+    space.run(ESTIMATED).await;
+    for n in 3..20 {
+        associate(space, edge(&format!("m{n}"), "R", "m4"), 0.5).await;
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -456,6 +474,7 @@ async fn batches_give_the_rows_and_errors_of_running_row_by_row() {
         node.command(&format!("pack s {}", path.display()));
         let opened = engram_node::open_pack(&path).await.unwrap();
         let pack = opened.with_deadline(LIMIT).space("s");
+        assert_eq!(estimate(&whole).await, estimate(&pack).await);
         Box::pin(compare(&whole, Some(&pack), 25, random)).await;
         Box::pin(compare(&scope, Some(&pack.scope("small")), 30, random)).await;
         node.close().await;

@@ -169,7 +169,10 @@ impl Version {
                     .set(vertex, place, is_present);
             }
         }
+        self.samples.drop_joined();
         if before.is_empty() || after.is_empty() {
+            self.count_scoped_node(vertex, before, -1);
+            self.count_scoped_node(vertex, after, 1);
             self.count_dangling(vertex, if after.is_empty() { 1 } else { -1 });
         }
     }
@@ -255,5 +258,6 @@ impl Version {
         let step = if is_present { 1 } else { -1 };
         let is_dangling = !ends.iter().all(|it| self.has_label(*it, Name::NODE));
         self.count(kind, step, step * i32::from(is_dangling));
+        self.count_scoped_edge(ends, kind, step.into());
     }
 }

@@ -24,6 +24,7 @@ mod pending;
 mod row;
 mod samples;
 mod saved;
+mod scopes;
 mod sparse;
 mod table;
 mod version;

@@ -21,8 +21,14 @@ pub struct EdgeSample {
     pub last: Option<MemoryHash>,
 }
 
-/// A scope and a label, and the heading of the edges.
-pub type SampleKey = ([Name; 2], Heading);
+#[derive(Clone, Copy, PartialEq)]
+pub struct SampleKey {
+    /// A scope and a label.
+    pub labels: [Name; 2],
+    pub heading: Heading,
+    /// A sample of several parts serves as long as each of them keeps it.
+    pub parts: usize,
+}
 
 #[derive(Default)]
 pub struct Samples(Mutex<Vec<(SampleKey, Arc<EdgeSample>)>>);
@@ -34,21 +40,33 @@ impl Clone for Samples {
 }
 
 impl Samples {
-    pub fn get(&self, key: SampleKey) -> Option<Arc<EdgeSample>> {
-        (self.0.lock().iter()).find_map(|it| (it.0 == key).then(|| Arc::clone(&it.1)))
+    /// All labels that this part lacks have the same key.
+    pub fn get(&self, key: SampleKey) -> Vec<Arc<EdgeSample>> {
+        let kept = self.0.lock();
+        kept.iter()
+            .filter(|it| it.0 == key)
+            .map(|it| Arc::clone(&it.1))
+            .collect()
     }
 
     pub fn keep(&self, key: SampleKey, sample: Arc<EdgeSample>) {
         let mut kept = self.0.lock();
+        kept.retain(|it| it.0 != key || key.labels.contains(&Name::UNUSED));
         kept.truncate(SAMPLES_KEPT - 1);
         kept.insert(0, (key, sample));
     }
 
+    /// For a node that comes, goes or changes its labels. Any part may have edges to it.
+    pub fn drop_joined(&self) {
+        self.0.lock().retain(|it| it.0.parts == 1);
+    }
+
     /// Drops the samples that hold this node, or would.
     pub fn touch(&self, hash: MemoryHash, labels: &[u32]) {
-        self.0.lock().retain(|((wanted, _), sample)| {
+        self.0.lock().retain(|(key, sample)| {
+            let may_be_elsewhere = key.parts > 1 && labels.is_empty();
             sample.last.is_some_and(|last| last < hash)
-                || !wanted.iter().all(|it| labels.contains(&it.0))
+                || !(may_be_elsewhere || key.labels.iter().all(|it| labels.contains(&it.0)))
         });
     }
 }

@@ -12,6 +12,7 @@ use super::catch_up::Progress;
 use super::names::{Name, Namespace};
 use super::row::Row;
 use super::samples::Samples;
+use super::scopes::ScopeEdges;
 use super::sparse::Sparse;
 use super::table::CHUNK_ROWS;
 use crate::kernel::window::WINDOW;
@@ -46,6 +47,8 @@ pub struct Delta {
     pub adjacency: [Sparse<Arc<Patch>>; 2],
     /// By type. They replace the counts of the base.
     pub counts: Sparse<EdgeCounts>,
+    /// By scope. They add to the counts of the base.
+    pub scopes: Sparse<Arc<ScopeEdges>>,
     pub bytes: usize,
 }
 

@@ -5,15 +5,16 @@ mod joined;
 mod ranking;
 
 use std::ops::Range;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
+use rustc_hash::FxHashMap;
 
 pub use self::joined::JoinedColumns;
 pub use self::ranking::CellOrder;
 use super::names::{Name, Namespace};
 use super::row::Row;
-use super::samples::EdgeSample;
+use super::scopes::ScopeEdges;
 use super::sparse::Sparse;
 use super::table::{CHUNK_ROWS, Column, Table};
 use super::version::{Patched, Version};
@@ -43,6 +44,7 @@ pub struct ColumnView {
     shown: Name,
     /// Whether it shows both ends of every edge.
     shows_all_ends: bool,
+    scope_edges: OnceLock<ScopeEdges>,
     decay: Decay,
     now_millis: u64,
 }
@@ -54,6 +56,17 @@ pub struct Summaries {
     counts: Mutex<Vec<(Vec<Name>, usize)>>,
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
+    pub(super) scopes: Mutex<FxHashMap<Name, ScopeEdges>>,
+}
+
+/// The types as counters know them.
+#[inline]
+fn counted(types: &[Name]) -> &[Name] {
+    if types.is_empty() {
+        &[Name::NODE]
+    } else {
+        types
+    }
 }
 
 fn gather<'a>(
@@ -110,6 +123,7 @@ impl ColumnView {
             shows_all_ends: shows_all_nodes && version.counts(Name::NODE).dangling == 0,
             version,
             shown,
+            scope_edges: OnceLock::new(),
             decay: view.state.config.decay,
             now_millis: view.now_millis,
         }
@@ -436,27 +450,39 @@ impl ColumnView {
     pub fn edges(&self, from: (u32, Heading), types: &[Name], found: &mut Vec<u32>) {
         let start = found.len();
         self.all_edges(from, types, found);
-        if !self.shows_ends(types) {
+        if !self.shows_ends_at(from.0, types) {
             found
                 .extract_if(start.., |it| !self.shows(self.other_end(*it, from.1)))
                 .for_each(drop);
         }
     }
 
-    /// Whether the view shows both ends of every edge of these types.
+    /// Whether the view shows the other end of every edge of these types at its nodes.
     #[inline]
     fn shows_ends(&self, types: &[Name]) -> bool {
         self.shows_all_ends
-            || self.shown == Name::NODE
-                && !types.is_empty()
-                && types
-                    .iter()
-                    .all(|it| self.version.counts(*it).dangling == 0)
+            || counted(types).iter().all(|it| match self.shown {
+                Name::NODE => self.version.counts(*it).dangling == 0,
+                _ => self.scope_edges().of(*it).crossing == 0,
+            })
+    }
+
+    /// As [`Self::shows_ends`], at any vertex.
+    #[inline]
+    fn shows_ends_at(&self, vertex: u32, types: &[Name]) -> bool {
+        self.shows_all_ends
+            || (self.shown == Name::NODE || self.shows(vertex) || vertex >= self.vertex_end())
+                && self.shows_ends(types)
+    }
+
+    #[inline]
+    fn scope_edges(&self) -> &ScopeEdges {
+        (self.scope_edges).get_or_init(|| self.version.scope_edges(self.shown))
     }
 
     /// How many edges [`Self::edges`] finds, if that is known without visiting them.
     pub fn degree(&self, from: (u32, Heading), types: &[Name]) -> Option<usize> {
-        self.shows_ends(types)
+        self.shows_ends_at(from.0, types)
             .then(|| self.listed_edges(from, types))
     }
 
@@ -548,33 +574,14 @@ impl ColumnView {
         }
     }
 
-    /// The edges between nodes that the view shows, if their number is known without visiting them.
-    pub fn count_edges(&self, types: &[Name]) -> Option<u64> {
-        let types = if types.is_empty() {
-            &[Name::NODE]
-        } else {
-            types
-        };
-        let counts = types.iter().map(|it| self.version.counts(*it));
-        self.is_universal(self.shown)
-            .then(|| counts.map(|it| u64::from(it.all - it.dangling)).sum())
-    }
-
-    /// The sample of a label's edges. `take` is called only if a change has touched the last one.
-    ///
-    /// # Errors
-    /// Those of `take`.
-    pub fn sample<E>(
-        &self,
-        (label, heading): (Option<Name>, Heading),
-        take: impl FnOnce() -> Result<EdgeSample, E>,
-    ) -> Result<Arc<EdgeSample>, E> {
-        let key = ([self.shown, label.unwrap_or(Name::NODE)], heading);
-        if let Some(sample) = self.version.samples.get(key) {
-            return Ok(sample);
-        }
-        let sample = Arc::new(take()?);
-        self.version.samples.keep(key, Arc::clone(&sample));
-        Ok(sample)
+    /// The edges between nodes that the view shows.
+    pub fn count_edges(&self, types: &[Name]) -> u64 {
+        let counts = counted(types)
+            .iter()
+            .map(|it| match self.is_universal(self.shown) {
+                true => u64::from(self.version.counts(*it).all - self.version.counts(*it).dangling),
+                false => self.scope_edges().of(*it).inner as u64,
+            });
+        counts.sum()
     }
 }

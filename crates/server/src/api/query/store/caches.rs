@@ -392,6 +392,12 @@ pub struct Caches {
     pub samples: FxHashMap<(Option<Token>, Heading), Arc<Sample>>,
     /// The lookups that were last counted.
     pub counts: VecDeque<(Lookup, u64)>,
+    /// The lookups that were last estimated.
+    pub matches: VecDeque<(Lookup, u64)>,
+    /// How many of the statement's scans have taken a sample in vain.
+    pub narrow_scans: usize,
+    /// The labels and keys whose column was searched for a value.
+    pub searched: FxHashSet<(Vec<Token>, Token)>,
     pub schema: Option<Arc<Schema>>,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,

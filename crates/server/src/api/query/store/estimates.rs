@@ -20,7 +20,7 @@ const SAMPLE_EDGES: usize = 4_096;
 
 const SHARED_SAMPLES_MAX: usize = 256;
 
-/// The samples that no single partition on this node can keep. Each serves until its space changes.
+/// The samples that no columns on this node can keep. Each serves until its space changes.
 #[derive(Default)]
 pub struct SharedSamples(Mutex<VecDeque<SharedSample>>);
 
@@ -78,10 +78,11 @@ impl EngineStore {
         let lookup = self.lookup_of(label.as_slice());
         let take = || self.sample_edges(&lookup, heading);
         let sample = match &self.direct {
-            Some(direct) if let [only] = direct.view.parts() => {
-                only.sample((label.map(|it| self.name_in(direct, it)[0]), heading), take)?
+            Some(direct) => {
+                let names = self.names_in(direct, label.as_slice()).clone();
+                direct.view.sample((&names, heading), take)?
             }
-            _ => self.shared_sample(&lookup, heading)?,
+            None => self.shared_sample(&lookup, heading)?,
         };
         let (nodes, sampled) = (self.count(lookup)?, sample.nodes.max(1) as u64);
         let mut by_type = sample.by_type.clone();

@@ -22,7 +22,7 @@ use crate::api::memories::cypher_values::plain_scalar;
 pub const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
 const COLUMN_PAGE_NODES: usize = 4 << 10;
-const COUNTS_KEPT: usize = 16;
+pub const COUNTS_KEPT: usize = 16;
 /// Taking a node from the index costs about as much as so many comparisons in a column.
 const COMPARISONS_PER_MATCH: u64 = 12;
 
@@ -70,9 +70,20 @@ fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
         (Cell::Boolean(it), other) => ValueRef::Boolean(it).compare(other),
         _ => None,
     };
+    let integer = |end: &Option<Stored>, open: i128| match end {
+        Some(Stored::Integer(it)) => Some(*it),
+        Some(_) => None,
+        None => Some(open),
+    };
     match (cell, test) {
         (Cell::Null, _) => false,
         (_, ValueTest::Exists) => true,
+        (Cell::Integer(it), ValueTest::Between(low, high))
+            if let (Some(low), Some(high)) =
+                (integer(low, i128::MIN), integer(high, i128::MAX)) =>
+        {
+            (low..=high).contains(&i128::from(it))
+        }
         // Every range has the floats that are not finite.
         (Cell::Encoded(_), _) => match decoded(cell).and_then(|it| it.as_number()) {
             Some(number) if number.is_finite() => passes(test, Cell::Float(number)),
@@ -141,7 +152,7 @@ impl EngineStore {
         Ok(count)
     }
 
-    fn sum(&self, question: &GraphQuestion) -> Result<u64> {
+    pub(super) fn sum(&self, question: &GraphQuestion) -> Result<u64> {
         let counts = self.ask_all(question)?.into_iter();
         let counts = counts.map(|answer| match answer {
             GraphAnswer::Count(count) => Ok(count),
@@ -216,25 +227,17 @@ impl EngineStore {
         (lookup, labels): (&Lookup, &[Token]),
         after: Option<MemoryHash>,
     ) -> Result<(Vec<u32>, Option<MemoryHash>)> {
-        let (nodes, last) = match (&self.direct, &lookup.property, after) {
-            (Some(direct), property, _) if after.is_some() || self.is_wide(lookup)? => {
-                self.link.check_interrupt()?;
-                let parts = direct.view.parts();
-                let names = Vec::from_iter(
-                    parts
-                        .iter()
-                        .flat_map(|view| lookup.labels.iter().map(move |it| view.name(it))),
-                );
-                let limit = FIRST_PAGE_NODES.max(COLUMN_PAGE_NODES / parts.len());
-                let (mut nodes, last) = direct.view.nodes(&names, after, limit);
-                if let Some((key, test)) = property {
-                    nodes = self.passing(&nodes, self.token(key)?, test)?;
-                }
-                (nodes, last)
-            }
-            (direct, property, _) => {
+        let scanned = match self.direct.is_some() && (after.is_some() || self.is_wide(lookup)?) {
+            true => Some(self.column_page(lookup, after)?),
+            false => None,
+        };
+        // A short scan has another order, and only the index can tell that it is short.
+        let scanned = scanned.filter(|it| after.is_some() || it.0.len() >= FIRST_PAGE_NODES);
+        let (nodes, last) = match (scanned, &lookup.property) {
+            (Some(page), _) => page,
+            (None, property) => {
                 // The index finds all nodes for each page, and positions take no room in tables.
-                let is_whole = direct.is_some() && property.is_some();
+                let is_whole = self.direct.is_some() && property.is_some();
                 let limit = if is_whole {
                     usize::MAX
                 } else {
@@ -254,8 +257,36 @@ impl EngineStore {
         Ok((nodes, last))
     }
 
+    /// As [`Self::next_nodes`], from the columns.
+    fn column_page(
+        &self,
+        lookup: &Lookup,
+        after: Option<MemoryHash>,
+    ) -> Result<(Vec<u32>, Option<MemoryHash>)> {
+        self.link.check_interrupt()?;
+        let limit = FIRST_PAGE_NODES.max(COLUMN_PAGE_NODES / self.lent().view.parts().len());
+        let (mut nodes, last) = self.labelled(lookup, after, limit);
+        if let Some((key, test)) = &lookup.property {
+            nodes = self.passing(&nodes, self.token(key)?, test)?;
+        }
+        Ok((nodes, last))
+    }
+
+    /// A page of the nodes with a lookup's labels. Each part gives at most `limit`.
+    pub(super) fn labelled(
+        &self,
+        lookup: &Lookup,
+        after: Option<MemoryHash>,
+        limit: usize,
+    ) -> (Vec<u32>, Option<MemoryHash>) {
+        let view = &self.lent().view;
+        let names = (view.parts().iter())
+            .flat_map(|part| lookup.labels.iter().map(move |it| part.name(it)));
+        view.nodes(&Vec::from_iter(names), after, limit)
+    }
+
     /// The nodes that the index would find. The observation of the lookup covers this.
-    fn passing(&self, nodes: &[u32], key: Token, test: &ValueTest) -> Result<Vec<u32>> {
+    pub(super) fn passing(&self, nodes: &[u32], key: Token, test: &ValueTest) -> Result<Vec<u32>> {
         let cells = self
             .lent()
             .view
@@ -278,7 +309,7 @@ impl EngineStore {
         Ok(found)
     }
 
-    /// Whether the planner has counted so many matches that testing the column is faster than sorting those of the index.
+    /// Whether there are so many matches that testing the column is faster than sorting those of the index.
     fn is_wide(&self, lookup: &Lookup) -> Result<bool> {
         let comparisons = match &lookup.property {
             // The index takes a key with a dot for a path.
@@ -287,13 +318,7 @@ impl EngineStore {
             Some(_) => 1,
             None => return Ok(false),
         };
-        let matches = self
-            .caches
-            .borrow()
-            .counts
-            .iter()
-            .find(|it| it.0 == *lookup)
-            .map_or(0, |it| it.1);
+        let matches = self.expected_matches(lookup)?;
         let nodes = || {
             self.count(Lookup {
                 property: None,

@@ -10,6 +10,7 @@ mod columns;
 mod decoded;
 mod estimates;
 mod lookups;
+mod matches;
 mod nodes;
 mod observed;
 mod ranking;
@@ -117,6 +118,8 @@ impl EngineStore {
         let mut caches = self.caches.borrow_mut();
         caches.trim(RESTING_CACHE_BYTES);
         caches.counts.clear();
+        caches.matches.clear();
+        caches.narrow_scans = 0;
         (self.memory).shrink(self.handles.borrow().bytes() + caches.bytes);
     }
 
@@ -266,7 +269,7 @@ impl Store for EngineStore {
     fn estimate(&self, selection: &Selection) -> Result<u64> {
         match self.element_ids_of(selection) {
             Some(ids) => Ok(ids.len() as u64),
-            None => self.count(self.lookup(selection)?),
+            None => self.estimate_matches(self.lookup(selection)?),
         }
     }
 

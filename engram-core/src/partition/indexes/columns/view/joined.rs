@@ -10,7 +10,8 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
 use super::crossings::{Crossings, Dangling};
-use super::{ColumnView, Name};
+use super::{ColumnView, Name, counted};
+use crate::partition::indexes::columns::samples::{EdgeSample, SampleKey};
 use crate::transaction::Heading;
 use crate::types::MemoryHash;
 use crate::value::Cell;
@@ -268,18 +269,14 @@ impl JoinedColumns {
         (self.count_dangling(types, edges)? == 0).then_some(bounds)
     }
 
-    /// As [`ColumnView::count_edges`].
+    /// As [`ColumnView::count_edges`], if their number is known without visiting them.
     pub fn count_edges(&self, types: &[Name]) -> Option<u64> {
         if let [view] = &self.parts[..] {
-            return view.count_edges(types);
+            return Some(view.count_edges(types));
         }
         let (mut edges, mut nodes) = (0, 0);
         for (part, view) in self.parts.iter().enumerate() {
-            let types = if types.is_empty() {
-                &[Name::NODE]
-            } else {
-                self.names_of(part, types)
-            };
+            let types = counted(self.names_of(part, types));
             edges += types
                 .iter()
                 .map(|it| view.version.counts(*it).all as usize)
@@ -287,6 +284,36 @@ impl JoinedColumns {
             nodes += view.count_nodes(&[]);
         }
         Some((edges - self.count_dangling(types, nodes + edges)?) as u64)
+    }
+
+    /// The sample of a label's edges, or with no `label` of all. `take` is called only if a change has touched the last.
+    ///
+    /// # Errors
+    /// Those of `take`.
+    pub fn sample<E>(
+        &self,
+        (label, heading): (&[Name], Heading),
+        take: impl FnOnce() -> Result<EdgeSample, E>,
+    ) -> Result<Arc<EdgeSample>, E> {
+        let places = self.parts.iter().enumerate().map(|(part, view)| {
+            let key = SampleKey {
+                labels: [view.shown, label.get(part).copied().unwrap_or(Name::NODE)],
+                heading,
+                parts: self.parts.len(),
+            };
+            (&view.version.samples, key)
+        });
+        let kept = Vec::from_iter(places.clone().map(|(samples, key)| samples.get(key)));
+        let is_intact = |sample: &&Arc<EdgeSample>| {
+            kept.iter()
+                .all(|part| part.iter().any(|it| Arc::ptr_eq(it, sample)))
+        };
+        if let Some(sample) = kept[0].iter().find(is_intact) {
+            return Ok(Arc::clone(sample));
+        }
+        let sample = Arc::new(take()?);
+        places.for_each(|(samples, key)| samples.keep(key, Arc::clone(&sample)));
+        Ok(sample)
     }
 
     /// Tells `add` how many edges of a type these nodes have. It may name a type once for each part.
