@@ -12,7 +12,7 @@ use crate::model::{
     Values, check_parts_with_values, values_bytes,
 };
 use crate::text::document::{PROPERTY, is_first_chunk};
-use crate::text::{MemoryText, NAME_LABEL, VectorKey};
+use crate::text::{BatchAnalyser, MemoryText, NAME_LABEL, VectorKey};
 
 /// What an item takes beside its texts and its embedding, in bytes.
 pub(super) const ITEM_BYTES: usize = 256;
@@ -134,12 +134,12 @@ impl Image {
     }
 
     /// Derives the terms, for a space with a keyword index.
-    fn analyse(&mut self, config: &SpaceConfig) {
+    fn analyse(&mut self, config: &SpaceConfig, analyser: &mut BatchAnalyser) {
         let (content, is_name) = (
             &self.memory.content,
             self.memory.labels.contains(NAME_LABEL),
         );
-        let mut text = MemoryText::of(if is_name { "" } else { content });
+        let mut text = analyser.text(if is_name { "" } else { content });
         if self.is_embedded && self.embedding.is_some() {
             text.vector_key = Some(VectorKey::of(&config.embedding_model, content));
         }
@@ -206,6 +206,16 @@ impl MemoryState {
         config: &SpaceConfig,
         has_keywords: bool,
     ) -> Result<(), InvalidChange> {
+        self.prepare_with(config, has_keywords.then(BatchAnalyser::default).as_mut())
+    }
+
+    /// As [`Self::prepare`], for one state of many. A space without keywords gives no analyser.
+    #[doc(hidden)]
+    pub fn prepare_with(
+        &mut self,
+        config: &SpaceConfig,
+        analyser: Option<&mut BatchAnalyser>,
+    ) -> Result<(), InvalidChange> {
         self.version.check()?;
         require(self.slot.0 < HASH_SLOTS, "a hash slot is out of range")?;
         let Some(image) = &mut self.image else {
@@ -217,8 +227,10 @@ impl MemoryState {
         (image.check(config))
             .map_err(|cause| invalid(format!("memory {:?}: {cause}", id.as_str())))?;
         image.text = None;
-        if has_keywords && image.has_body() {
-            image.analyse(config);
+        if let Some(analyser) = analyser
+            && image.has_body()
+        {
+            image.analyse(config, analyser);
         }
         Ok(())
     }

@@ -9,13 +9,20 @@ use crate::device_sync::{
     Device, DeviceId, Fetch, Image, MemoryState, NewPurge, Page, Place, Purge, SharedEdge, Tick,
 };
 use crate::filter::Filter;
-use crate::history::Subject;
+use crate::history::{MemoryImage, Subject};
 use crate::keys::{self as all_keys, device_sync as keys};
 use crate::partition::Partition;
-use crate::partition::records::read;
+use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_in_feed;
-use crate::types::{EdgeKey, HashSlot, MemoryHash, PartitionId};
+use crate::types::{EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId};
+
+/// The memory at which an edge starts.
+#[derive(Clone)]
+struct Source {
+    id: MemoryId,
+    passes_filter: bool,
+}
 
 /// Fills one page from one view.
 struct Pager<'a> {
@@ -24,6 +31,8 @@ struct Pager<'a> {
     filter: Option<&'a Filter>,
     page: Page,
     room: Room,
+    /// The last answer of [`Self::source`]. The edges of a source follow each other.
+    last_source: Option<(MemoryHash, Option<Source>)>,
 }
 
 impl Pager<'_> {
@@ -44,28 +53,50 @@ impl Pager<'_> {
         has_body: bool,
     ) -> Result<MemoryState, StorageError> {
         let image = memory_image(self.reader, self.id, hash)?;
+        Ok(self.state_of((hash, slot), image, record, has_body))
+    }
+
+    fn state_of(
+        &self,
+        (hash, slot): (MemoryHash, HashSlot),
+        image: Option<MemoryImage>,
+        record: Option<VersionRecord>,
+        has_body: bool,
+    ) -> MemoryState {
         let slot = image.as_ref().map_or(slot, |it| it.memory.id.hash_slot());
         let record = record.unwrap_or_else(|| VersionRecord::initial(slot, image.as_ref()));
         let is_outside = (self.filter.zip(image.as_ref()))
             .is_some_and(|(filter, it)| !is_in_feed(&it.memory, filter));
         let mut state = record.state(hash, image.map(|image| Image::to_send(image, has_body)));
         state.is_outside = is_outside;
-        Ok(state)
+        state
+    }
+
+    fn source(&mut self, hash: MemoryHash) -> Result<Option<Source>, StorageError> {
+        if let Some((last, source)) = &self.last_source
+            && *last == hash
+        {
+            return Ok(source.clone());
+        }
+        let source = read::memory(self.reader, self.id, hash)?.map(|it| Source {
+            passes_filter: self.filter.is_none_or(|filter| filter.matches(&it.memory)),
+            id: it.memory.id,
+        });
+        self.last_source = Some((hash, source.clone()));
+        Ok(source)
     }
 
     /// `None` for an edge that has no record and whose source is no memory.
     fn edge(
-        &self,
+        &mut self,
         key: &EdgeKey,
         record: Option<EdgeRecord>,
     ) -> Result<Option<SharedEdge>, StorageError> {
         let mut source = None;
         if record.is_none() || self.filter.is_some() {
-            source = read::memory(self.reader, self.id, key.from)?.map(|it| it.memory);
+            source = self.source(key.from)?;
         }
-        let is_outside = self
-            .filter
-            .is_some_and(|filter| !source.iter().any(|it| filter.matches(it)));
+        let is_outside = self.filter.is_some() && !source.iter().any(|it| it.passes_filter);
         let mut shared = match (record, source) {
             (Some(record), _) => record.shared,
             (None, Some(source)) => {
@@ -93,10 +124,12 @@ impl Pager<'_> {
     }
 
     /// A subject that the scan found. One that has changed is left to the queue.
-    fn add_unchanged(&mut self, subject: &Subject) -> Result<(), StorageError> {
+    fn add_unchanged(&mut self, subject: &Subject, bytes: &[u8]) -> Result<(), StorageError> {
         match subject {
             Subject::Memory(hash) if self.version(*hash)?.is_none() => {
-                let state = self.memory((*hash, HashSlot(0)), None, true)?;
+                let record = MemoryRecord::decode(bytes)?;
+                let image = read::image_of(self.reader, self.id, Some(record))?;
+                let state = self.state_of((*hash, HashSlot(0)), image, None, true);
                 if !state.is_outside {
                     self.add_memory(state);
                     return Ok(());
@@ -189,6 +222,7 @@ impl Partition {
             filter,
             page: Page::default(),
             room: Room::of_share(shares),
+            last_source: None,
         }
     }
 
@@ -222,8 +256,8 @@ impl Partition {
             if pager.room.is_full() {
                 return Ok((pager.page, place, true));
             }
-            let (subject, next) = subject?;
-            pager.add_unchanged(&subject)?;
+            let ((subject, next), bytes) = subject?;
+            pager.add_unchanged(&subject, &bytes)?;
             place = next;
         }
         let (mut tick, complete) = match place {

@@ -181,7 +181,7 @@ impl Syncing<'_, '_> {
         let mut subjects =
             subjects_after(self.step.reader, self.partition, &self.settings.backfill);
         for subject in subjects.by_ref().take(sync_page_items_max()) {
-            let (subject, place) = subject?;
+            let ((subject, place), _) = subject?;
             self.settings.backfill = place;
             match subject {
                 Subject::Memory(hash) => self.backfill_memory(hash)?,

@@ -202,12 +202,12 @@ pub fn is_device(reader: &dyn Reader, id: PartitionId) -> Result<bool, StorageEr
     Ok(settings.is_some_and(|it| matches!(it.role, Role::Device { .. })))
 }
 
-/// The memories or the edges of a partition behind a place, each with the place behind it.
+/// The memories or the edges of a partition behind a place, each with the place behind it and its record.
 pub fn subjects_after<'a>(
     reader: &'a dyn Reader,
     id: PartitionId,
     place: &Place,
-) -> impl Iterator<Item = Result<(Subject, Place), StorageError>> + use<'a> {
+) -> impl Iterator<Item = read::Keyed<(Subject, Place)>> + use<'a> {
     let (memories, edges) = match place {
         Place::Memories(hash) => (Some(*hash), Some(keys::all_edges(id))),
         Place::Edges(edge) => (None, Some(keys::edges_after(id, edge.as_ref()))),
@@ -216,12 +216,12 @@ pub fn subjects_after<'a>(
     let memories = (memories.into_iter()).flat_map(move |after| read::memories(reader, id, after));
     let edges = (edges.into_iter()).flat_map(move |range| read::edges(reader, &range));
     let memories = memories.map(|record| {
-        let (hash, _) = record?;
-        Ok((Subject::Memory(hash), Place::Memories(Some(hash))))
+        let (hash, value) = record?;
+        Ok(((Subject::Memory(hash), Place::Memories(Some(hash))), value))
     });
     memories.chain(edges.map(|record| {
-        let (key, _) = record?;
-        Ok((Subject::Edge(key.clone()), Place::Edges(Some(key))))
+        let (key, value) = record?;
+        Ok(((Subject::Edge(key.clone()), Place::Edges(Some(key))), value))
     }))
 }
 

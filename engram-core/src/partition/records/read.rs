@@ -81,7 +81,7 @@ pub fn edge(
 }
 
 /// A parsed key and its encoded value.
-type Keyed<K> = Result<(K, Box<[u8]>), StorageError>;
+pub type Keyed<K> = Result<(K, Box<[u8]>), StorageError>;
 
 /// The memories behind `after`, in the order of their hashes.
 pub fn memories(

@@ -14,7 +14,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::command::{IndexText, Op};
 use engram_core::partition::Partition;
 use engram_core::planted;
-use engram_core::text::{MemoryText, NAME_LABEL};
+use engram_core::text::{BatchAnalyser, NAME_LABEL};
 use engram_core::types::{Memory, MemoryHash};
 use engram_proto::v1;
 
@@ -95,7 +95,9 @@ impl TextRoom {
             let found = partition.unindexed(after, BACKFILL_MEMORIES_MAX.get(), BACKFILL_BYTES_MAX);
             let found = found.map_err(|error| Failure::Disk(error.to_string()))?;
             let last = found.last().map(|memory| memory.id.hash());
-            Ok::<_, Failure>((Vec::from_iter(found.into_iter().map(index_text)), last))
+            let mut analyser = BatchAnalyser::default();
+            let ops = found.into_iter().map(|it| index_text(it, &mut analyser));
+            Ok::<_, Failure>((Vec::from_iter(ops), last))
         };
         let (ops, last) = self.router().seams().blocking(analyse).await?;
         let (count, deadline) = (ops.len() as u64, self.router().deadline(BACKFILL_WAIT));
@@ -106,10 +108,10 @@ impl TextRoom {
     }
 }
 
-fn index_text(memory: Memory) -> Op {
+fn index_text(memory: Memory, analyser: &mut BatchAnalyser) -> Op {
     let text = match memory.labels.contains(NAME_LABEL) {
         true => no_text(),
-        false => MemoryText::of(&memory.content),
+        false => analyser.text(&memory.content),
     };
     Op::IndexText(IndexText::new(memory.id, memory.version, text))
 }

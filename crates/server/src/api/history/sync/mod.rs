@@ -16,6 +16,7 @@ use engram_core::command::{OpOutcome, PartitionCommand};
 use engram_core::device_sync::{InvalidChange, MemoryState, Model, SyncCommand, SyncOutcome};
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
 use engram_core::planted::{Limit, limit};
+use engram_core::text::BatchAnalyser;
 use engram_core::types::{HashSlot, Hlc, PartitionId};
 use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::v1;
@@ -177,8 +178,10 @@ impl HistoryRoom {
         }
         let (config, has_keywords) = (space.config.clone(), space.text.is_some());
         let prepare = move || {
+            let mut analyser = has_keywords.then(BatchAnalyser::default);
             let mut states = items.iter_mut().map(state);
-            let prepared = states.try_for_each(|state| state.prepare(&config, has_keywords));
+            let prepared =
+                states.try_for_each(|state| state.prepare_with(&config, analyser.as_mut()));
             prepared.map(|()| items)
         };
         Ok(self.router().seams().blocking(prepare).await?)
