@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use engram_core::command::{Op, RestoreEdge};
 use engram_core::partition::{Direction, restore_op};
-use engram_core::text::MemoryText;
+use engram_core::text::BatchAnalyser;
 use engram_core::types::{Decay, Embedding, Memory, MemoryId};
 use engram_proto::convert::memory_to_api;
 use engram_proto::v1;
@@ -76,10 +76,11 @@ impl Pack {
     pub async fn restore_memories(&self, page: usize) -> Result<Vec<Op>> {
         let rows = self.rows_of_page(page).await?;
         let (memories, embeddings) = try_join!(self.memories(&rows), self.embeddings(&rows))?;
+        let mut analyser = BatchAnalyser::default();
         memories
             .into_iter()
             .zip(embeddings)
-            .map(|(memory, embedding)| restoring(memory, embedding))
+            .map(|(memory, embedding)| restoring(memory, embedding, &mut analyser))
             .collect()
     }
 
@@ -104,12 +105,16 @@ impl Pack {
     }
 }
 
-fn restoring((memory, text): (Memory, Text), embedding: Option<Vec<f32>>) -> Result<Op> {
+fn restoring(
+    (memory, text): (Memory, Text),
+    embedding: Option<Vec<f32>>,
+    analyser: &mut BatchAnalyser,
+) -> Result<Op> {
     let text = match text {
         Text::None => None,
         Text::Stored(text) => Some(text),
         Text::Derived(vector_key) => {
-            let mut text = MemoryText::of(&memory.content);
+            let mut text = analyser.text(&memory.content);
             text.vector_key = vector_key;
             Some(text)
         }
