@@ -8,11 +8,19 @@ use serde::{Deserialize, Serialize};
 
 use super::SOURCE;
 use super::sorted_map::SortedMap;
-use crate::types::{EdgeContext, Sequence, Value, Values};
+use crate::types::{EdgeContext, Release, Sequence, Value, Values};
 
 /// Each value with the sequence of the command that wrote it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Properties(SortedMap<String, (Sequence, Value)>);
+
+/// Release 0.3 takes `-0.0` for `0.0`.
+fn is_unchanged(before: &Value, after: &Value, release: Release) -> bool {
+    match release >= Release::FOURTH {
+        true => before.is_identical(after),
+        false => before == after,
+    }
+}
 
 impl Properties {
     pub fn is_empty(&self) -> bool {
@@ -46,15 +54,27 @@ impl Properties {
         }
     }
 
-    /// Makes these the only properties. One that keeps its value keeps its sequence.
-    pub fn replace(&mut self, sequence: Sequence, values: &Values) {
-        self.0
-            .retain(|key, (_, value)| values.get(key) == Some(value));
-        for (key, value) in values {
-            if !self.0.contains_key(key) {
-                self.0.insert(key.clone(), (sequence, value.clone()));
-            }
-        }
+    /// The properties once these are the only ones. One that keeps its value keeps its sequence.
+    pub fn replaced(&self, sequence: Sequence, values: &Values, release: Release) -> Self {
+        let entries = values.iter().map(|(key, value)| {
+            let kept = self
+                .0
+                .get(key)
+                .filter(|it| is_unchanged(&it.1, value, release));
+            (
+                key.clone(),
+                kept.cloned().unwrap_or_else(|| (sequence, value.clone())),
+            )
+        });
+        Self(entries.collect())
+    }
+
+    pub fn has_values_of(&self, other: &Self, release: Release) -> bool {
+        self.0.len() == other.0.len()
+            && self
+                .iter()
+                .zip(other.iter())
+                .all(|(a, b)| a.0 == b.0 && is_unchanged(a.1, b.1, release))
     }
 
     /// Deletes the keys that a removal with this context has seen.

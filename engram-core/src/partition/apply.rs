@@ -343,8 +343,8 @@ impl Partition {
         let columns = last.changes.is_commit.then(|| published.columns.clone());
         // Readers need not wait while the records are freed.
         drop(published);
-        if let (Some(columns), [only]) = (columns, &mut run[..])
-            && let Some(records) = only.changes.take_new_records()
+        if let (Some(columns), [only]) = (columns, &run[..])
+            && let Some(records) = only.changes.new_records()
         {
             columns.follow(records, &only.state);
         }

@@ -67,6 +67,30 @@ impl Value {
         }
     }
 
+    /// As `==`, but `0.0` and `-0.0` differ.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_identical(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Float(a), Self::Float(b)) => a.to_bits() == b.to_bits(),
+            (Self::List(a), Self::List(b)) => {
+                a.len() == b.len() && a.iter().zip(b).all(|(a, b)| a.is_identical(b))
+            }
+            (Self::Object(a), Self::Object(b)) => Self::are_identical(a, b),
+            _ => self == other,
+        }
+    }
+
+    /// As [`Self::is_identical`], for named values.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn are_identical(a: &Values, b: &Values) -> bool {
+        a.len() == b.len()
+            && a.iter()
+                .zip(b)
+                .all(|(a, b)| a.0 == b.0 && a.1.is_identical(b.1))
+    }
+
     /// Checks the value of the property `key`.
     ///
     /// # Errors

@@ -14,9 +14,10 @@ mod tests;
 mod touched;
 mod tracker;
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use touched::Touched;
+pub(super) use touched::{Touched, entry_of};
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
 use super::indexes::attributes::MemoryChange;
@@ -120,18 +121,22 @@ impl ChangeSet {
         changed.map(|(hash, _)| *hash).chain(purged).collect()
     }
 
-    /// The same for edges; an adopted one comes with its own writer. Adds the ids in the command to `sources`, which
+    /// The same for edges, ascending; an adopted one comes with its own writer. Adds the ids in the command to `sources`, which
     /// costs a hash for each operation and so waits until a reader asks.
     pub fn changed_edges(
         &mut self,
         command: &PartitionCommand,
-    ) -> BTreeMap<EdgeKey, Option<ClientId>> {
+    ) -> Vec<(EdgeKey, Option<ClientId>)> {
         let purged = self.purged.iter().filter_map(|subject| match subject {
             Subject::Edge(key) => Some(key),
             Subject::Memory(_) => None,
         });
         let keys = self.changed_edge_keys();
-        let mut edges = BTreeMap::from_iter(keys.chain(purged).map(|key| (key.clone(), None)));
+        let mut edges = Vec::from_iter(keys.chain(purged).map(|key| (key.clone(), None)));
+        if !self.purged.is_empty() {
+            edges.sort_by(|a, b| a.0.cmp(&b.0));
+            edges.dedup_by(|a, b| a.0 == b.0);
+        }
         if let Some(write) = command.write().filter(|_| !edges.is_empty()) {
             let ids = write
                 .ops
@@ -144,8 +149,8 @@ impl ChangeSet {
             for delta in deltas {
                 let key = edge_of(delta);
                 self.sources.insert(key.from, delta.from.clone());
-                if let Some(writer) = edges.get_mut(&key) {
-                    *writer = Some(delta.request.client);
+                if let Ok(at) = edges.binary_search_by(|it| it.0.cmp(&key)) {
+                    edges[at].1 = Some(delta.request.client);
                 }
             }
         }
@@ -179,8 +184,9 @@ impl ChangeSet {
         let mut edges = changed_keys(&self.edges).peekable();
         let mut properties = changed_keys(&self.edge_properties).peekable();
         std::iter::from_fn(move || {
-            let next = *edges.peek().into_iter().chain(properties.peek()).min()?;
-            edges.next_if_eq(&next).or(properties.next_if_eq(&next))
+            let order = edges.peek().zip(properties.peek()).map(|(a, b)| a.cmp(b));
+            let edge = edges.next_if(|_| order.is_none_or(Ordering::is_le));
+            edge.or(properties.next_if(|_| order.is_none_or(Ordering::is_ge)))
         })
     }
 
@@ -191,19 +197,19 @@ impl ChangeSet {
         (memories.map(|(hash, _)| Subject::Memory(*hash))).chain(edges.map(Subject::Edge))
     }
 
-    /// The records of [`Self::subjects`], if the command has read both of each edge. It takes the edges' properties.
-    pub fn take_new_records(&mut self) -> Option<NewRecords<'_>> {
+    /// The records of [`Self::subjects`], if the command has read both of each edge.
+    pub fn new_records(&self) -> Option<NewRecords<'_>> {
         if !self.edges.keys().eq(self.edge_properties.keys()) {
             return None;
         }
-        let properties = std::mem::take(&mut self.edge_properties).into_values();
+        let properties = self.edge_properties.values();
         let edges = (self.edges.iter().zip(properties))
             .filter(|((_, edge), it)| edge.is_changed() || it.is_changed());
         let memories = self.memories.iter().filter(|it| it.1.is_changed());
         Some(NewRecords {
             memories: memories.map(|(hash, it)| (*hash, it.now())).collect(),
             edges: edges
-                .map(|((key, edge), it)| (key, edge.now(), it.into_now()))
+                .map(|((key, edge), it)| (key, edge.now(), it.now()))
                 .collect(),
         })
     }

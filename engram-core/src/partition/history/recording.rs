@@ -1,18 +1,33 @@
 //! Writes the change log and the undo records of one command, in the command's own batch.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::command::PartitionCommand;
+use crate::edges::{EdgeRecord, Properties};
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::records::digest;
+use crate::partition::changes::Touched;
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
 };
+use crate::partition::records::{digest, read};
 use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash};
+
+/// Finds ascending keys in one pass over the map.
+fn in_order<'a, T>(records: &'a BTreeMap<EdgeKey, T>) -> impl FnMut(&EdgeKey) -> Option<&'a T> {
+    let mut rest = records.iter().peekable();
+    move |key: &EdgeKey| loop {
+        let order = rest.peek()?.0.cmp(key);
+        let (_, record) = rest.next_if(|_| order.is_le())?;
+        if order.is_eq() {
+            return Some(record);
+        }
+    }
+}
 
 impl Step<'_> {
     pub(super) fn put_history(&mut self, key: Vec<u8>, value: Vec<u8>) {
@@ -77,11 +92,19 @@ impl Step<'_> {
                 entries.push(Entry::Changed(Subject::Memory(hash), None));
             }
         }
-        for (key, writer) in self.changes.changed_edges(command) {
-            if self.record_edge(&key)? {
-                entries.push(Entry::Changed(Subject::Edge(key), writer));
+        let changed = self.changes.changed_edges(command);
+        entries.reserve(changed.len());
+        let edges = std::mem::take(&mut self.changes.edges);
+        let properties = std::mem::take(&mut self.changes.edge_properties);
+        {
+            let (mut edge_of, mut properties_of) = (in_order(&edges), in_order(&properties));
+            for (key, writer) in changed {
+                if self.record_edge(&key, edge_of(&key), properties_of(&key))? {
+                    entries.push(Entry::Changed(Subject::Edge(key), writer));
+                }
             }
         }
+        (self.changes.edges, self.changes.edge_properties) = (edges, properties);
         entries.append(&mut self.changes.merge_conflicts);
         self.append_to_log(entries);
         Ok(())
@@ -96,7 +119,9 @@ impl Step<'_> {
         };
         if undo.purged_slot.is_none() {
             let bytes = self.stored_memories.remove(&hash);
-            let Some((before, bytes)) = self.changes.memory_before(hash).zip(bytes) else {
+            let Some((before, bytes)) =
+                bytes.and_then(|it| Some((self.changes.memory_before(hash)?, it)))
+            else {
                 return Ok(true);
             };
             let now = self.changes.memory_now(hash);
@@ -123,7 +148,13 @@ impl Step<'_> {
     }
 
     /// Says whether readers see a change.
-    fn record_edge(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
+    fn record_edge(
+        &mut self,
+        key: &EdgeKey,
+        edge: Option<&Touched<EdgeRecord>>,
+        properties: Option<&Touched<Properties>>,
+    ) -> Result<bool, StorageError> {
+        let mut unread = Touched::absent();
         let mut undo = EdgeUndo {
             from: None,
             before: None,
@@ -133,13 +164,19 @@ impl Step<'_> {
         };
         let (partition, sequence) = (self.partition, self.sequence());
         let is_purged = self.changes.purges(key.from)
-            || self.changes.purged.contains(&Subject::Edge(key.clone()));
+            || !self.changes.purged.is_empty()
+                && self.changes.purged.contains(&Subject::Edge(key.clone()));
         let mut is_removed = false;
         if !is_purged {
             undo.from = self.source_id(key.from)?;
-            let change = self.borrow_changed_edge(key)?;
+            if edge.is_none()
+                && let Some(stored) = read::edge(self.reader, partition, key)?
+            {
+                unread = Touched::found(stored, 0);
+            }
+            let change = self.images(key, edge.unwrap_or(&unread), properties)?;
             undo.is_reset = change.has_lost_evidence;
-            if change.before == change.after && !(undo.is_reset && change.before.is_some()) {
+            if !change.is_visible(self.release) {
                 return Ok(false);
             }
             (undo.before, undo.is_purge, is_removed) =

@@ -2,6 +2,7 @@
 
 use super::GraphView;
 use crate::command::{OpOutcome, Rejection};
+use crate::edges::Properties;
 use crate::partition::records::requests::{Admission, TableChange};
 use crate::partition::writes::apply_op::apply_op;
 use crate::partition::writes::read_ahead::OPS_AHEAD;
@@ -114,7 +115,13 @@ impl Step<'_> {
         });
         // Every removal has seen the first command.
         let written = logged.max().unwrap_or(Sequence(1));
-        self.change_properties(key, |properties| properties.replace(written, values))?;
+        let (release, none) = (self.release, Properties::default());
+        let touched = self.touch_properties(key)?;
+        let after = touched
+            .now()
+            .unwrap_or(&none)
+            .replaced(written, values, release);
+        touched.set((!after.is_empty()).then_some(after));
         Ok(true)
     }
 }

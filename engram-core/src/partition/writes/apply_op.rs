@@ -93,8 +93,11 @@ fn admit_memory(
     (id, hash): (&MemoryId, MemoryHash),
     expected: Expected,
 ) -> Result<Result<Option<MemoryRecord>, Rejection>, StorageError> {
-    expire(step, evidence, id)?;
-    let found = step.memory(hash)?;
+    let mut found = step.memory(hash)?;
+    if found.is_some_and(|record| record.memory.expires_at_millis.is_some()) {
+        expire(step, evidence, id)?;
+        found = step.memory(hash)?;
+    }
     if found.is_some_and(|record| record.memory.id != *id) {
         return Ok(Err(Rejection::HashCollision));
     }

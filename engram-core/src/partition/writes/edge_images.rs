@@ -12,7 +12,7 @@ use crate::keys;
 use crate::partition::changes::{ChangedEdge, Touched};
 use crate::partition::records::read;
 use crate::storage::StorageError;
-use crate::types::{EdgeKey, MemoryId, Values};
+use crate::types::{EdgeKey, MemoryId, Release, Values};
 
 /// An [`EdgeImage`] that borrows from the command's records, and has the same encoding.
 #[derive(Serialize)]
@@ -45,10 +45,15 @@ impl<'a> ImageRef<'a> {
     }
 }
 
-impl PartialEq for ImageRef<'_> {
-    fn eq(&self, other: &Self) -> bool {
-        (self.to, self.evidence) == (other.to, other.evidence)
-            && self.properties.iter().eq(other.properties.iter())
+impl ChangedEdge<ImageRef<'_>> {
+    /// Whether readers see a change.
+    pub fn is_visible(&self, release: Release) -> bool {
+        let (Some(before), Some(after)) = (&self.before, &self.after) else {
+            return self.before.is_some() || self.after.is_some();
+        };
+        self.has_lost_evidence
+            || (before.to, before.evidence) != (after.to, after.evidence)
+            || !before.properties.has_values_of(&after.properties, release)
     }
 }
 
@@ -71,15 +76,25 @@ impl Step<'_> {
             .map(ImageRef::into_image))
     }
 
-    pub fn borrow_changed_edge(
+    fn borrow_changed_edge(
         &mut self,
         key: &EdgeKey,
     ) -> Result<ChangedEdge<ImageRef<'_>>, StorageError> {
         self.load_edge(key)?;
-        let (edge, properties) = (
+        self.images(
+            key,
             &self.changes.edges[key],
             self.changes.edge_properties.get(key),
-        );
+        )
+    }
+
+    /// The change of an edge, from those of its records that the command has read.
+    pub fn images<'r>(
+        &self,
+        key: &EdgeKey,
+        edge: &'r Touched<EdgeRecord>,
+        properties: Option<&'r Touched<Properties>>,
+    ) -> Result<ChangedEdge<ImageRef<'r>>, StorageError> {
         let mut before = ImageRef::of(edge.before(), properties.and_then(Touched::before));
         let mut after = ImageRef::of(edge.now(), properties.and_then(Touched::now));
         if properties.is_none()

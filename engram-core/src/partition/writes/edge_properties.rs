@@ -4,7 +4,7 @@ use super::step::{Step, replace};
 use crate::command::EdgeChange;
 use crate::edges::Properties;
 use crate::keys;
-use crate::partition::changes::Touched;
+use crate::partition::changes::{Touched, entry_of};
 use crate::partition::reads::view::{FoundEdge, PartitionView, ReadError};
 use crate::partition::records::{digest, read};
 use crate::planted;
@@ -48,17 +48,17 @@ impl Step<'_> {
         self.change_properties(edge, |properties| properties.remove_seen(context))
     }
 
-    pub(super) fn touch_properties(
+    pub fn touch_properties(
         &mut self,
         edge: &EdgeKey,
     ) -> Result<&mut Touched<Properties>, StorageError> {
         use std::collections::btree_map::Entry;
-        let vacant = match self.changes.edge_properties.entry(edge.clone()) {
+        let vacant = match entry_of(&mut self.changes.edge_properties, edge) {
             Entry::Occupied(touched) => return Ok(touched.into_mut()),
             Entry::Vacant(vacant) => vacant,
         };
         let key = keys::edge_properties(self.partition, edge);
-        let Some(stored) = self.edges_ahead.get(self.reader, &key)? else {
+        let Some(stored) = self.properties_ahead.get(self.reader, &key)? else {
             return Ok(vacant.insert(Touched::absent()));
         };
         let record = read::decode_properties(&stored)?;

@@ -22,6 +22,8 @@ pub struct ReadAhead {
     keys: Vec<Vec<u8>>,
     /// `None` once it has been taken.
     values: Vec<Option<Option<Vec<u8>>>>,
+    /// The position after the last key that was found. Most commands ask in order.
+    next: usize,
 }
 
 impl ReadAhead {
@@ -30,6 +32,7 @@ impl ReadAhead {
             family,
             keys: Vec::new(),
             values: Vec::new(),
+            next: 0,
         }
     }
 
@@ -49,7 +52,11 @@ impl ReadAhead {
         reader: &dyn Reader,
         key: &[u8],
     ) -> Result<Option<Vec<u8>>, StorageError> {
-        let at = self.keys.binary_search_by(|it| it[..].cmp(key)).ok();
+        let at = match self.keys.get(self.next) {
+            Some(next) if next[..] == *key => Some(self.next),
+            _ => self.keys.binary_search_by(|it| it[..].cmp(key)).ok(),
+        };
+        self.next = at.map_or(self.next, |at| at + 1);
         let known = at.and_then(|at| self.values[at].take());
         known.map_or_else(|| reader.get(self.family, key), Ok)
     }
@@ -62,7 +69,7 @@ impl Step<'_> {
             return;
         }
         let (partition, mut memories, mut edges) = (self.partition, Vec::new(), Vec::new());
-        let mut with_properties = Vec::new();
+        let mut properties = Vec::new();
         for (_, op) in ops[position..].iter().take(OPS_AHEAD.get()) {
             match op {
                 Op::Associate(it) => {
@@ -72,27 +79,32 @@ impl Step<'_> {
                     ));
                 }
                 Op::PutEdge(it) => {
-                    with_properties.push(EdgeKey::of(&it.from, &it.edge.to, &it.edge.relation));
+                    let key = EdgeKey::of(&it.from, &it.edge.to, &it.edge.relation);
+                    edges.push(keys::edge(partition, &key));
+                    properties.push(keys::edge_properties(partition, &key));
                 }
+                Op::Forget(it) => memories.push(keys::memory(partition, it.id.hash())),
                 Op::Update(it) => memories.push(keys::memory(partition, it.id.hash())),
                 _ => memories.extend(op.memory().map(|it| keys::memory(partition, it.id.hash()))),
             }
         }
-        edges.extend(with_properties.iter().flat_map(|it| self.keys_of(it)));
+        self.properties_ahead.fill(self.reader, properties);
         self.memories_ahead.fill(self.reader, memories);
         self.edges_ahead.fill(self.reader, edges);
     }
 
     /// Reads edges with their properties.
     pub fn read_edges_ahead<'k>(&mut self, edges: impl Iterator<Item = &'k EdgeKey>) {
-        let keys = edges.flat_map(|it| self.keys_of(it)).collect();
-        self.edges_ahead.fill(self.reader, keys);
-    }
-
-    fn keys_of(&self, edge: &EdgeKey) -> [Vec<u8>; 2] {
-        [
-            keys::edge(self.partition, edge),
-            keys::edge_properties(self.partition, edge),
-        ]
+        let partition = self.partition;
+        let (edges, properties) = edges
+            .map(|it| {
+                (
+                    keys::edge(partition, it),
+                    keys::edge_properties(partition, it),
+                )
+            })
+            .unzip();
+        self.edges_ahead.fill(self.reader, edges);
+        self.properties_ahead.fill(self.reader, properties);
     }
 }

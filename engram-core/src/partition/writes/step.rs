@@ -5,6 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
 use super::apply_op::replace_vector;
 use super::read_ahead::ReadAhead;
 use crate::history::MemoryImage;
@@ -44,7 +46,7 @@ pub struct Step<'a> {
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub history: History,
     /// While history is on, the bytes of the memories that the command has read, for their undo records.
-    pub stored_memories: BTreeMap<MemoryHash, Vec<u8>>,
+    pub stored_memories: FxHashMap<MemoryHash, Vec<u8>>,
     /// Records of history that the command has deleted, which its reader still shows.
     pub deleted_history: BTreeSet<Vec<u8>>,
     /// Purges asked for so far; this command may add some.
@@ -54,6 +56,7 @@ pub struct Step<'a> {
     pub conflicts: Vec<ConflictRecord>,
     pub(super) memories_ahead: ReadAhead,
     pub(super) edges_ahead: ReadAhead,
+    pub(super) properties_ahead: ReadAhead,
     edge_changes: u32,
     analyser: BatchAnalyser,
 }
@@ -85,13 +88,14 @@ impl<'a> Step<'a> {
             changes: ChangeSet::default(),
             removals: BTreeMap::new(),
             history: applier.history.clone(),
-            stored_memories: BTreeMap::new(),
+            stored_memories: FxHashMap::default(),
             deleted_history: BTreeSet::new(),
             purges: PurgeRecord::default(),
             reembed: Arc::clone(&applier.reembed),
             conflicts: Vec::new(),
             memories_ahead: ReadAhead::new(Family::Memories),
             edges_ahead: ReadAhead::new(Family::Edges),
+            properties_ahead: ReadAhead::new(Family::Edges),
             edge_changes: 0,
             analyser: BatchAnalyser::default(),
         }
@@ -125,7 +129,12 @@ impl<'a> Step<'a> {
     pub fn memory(&mut self, hash: MemoryHash) -> Result<Option<&MemoryRecord>, StorageError> {
         if !self.changes.memories.contains_key(&hash) {
             let touched = self.load_memory(hash)?;
-            self.changes.memories.insert(hash, Box::new(touched));
+            return Ok(self
+                .changes
+                .memories
+                .entry(hash)
+                .or_insert(Box::new(touched))
+                .now());
         }
         Ok(self.changes.memory_now(hash))
     }

@@ -10,7 +10,7 @@ use crate::edges::{
     self, Conflict, Contribution, EdgeRecord, EdgeState, Effect, FoldMark, Removal,
 };
 use crate::keys;
-use crate::partition::changes::Touched;
+use crate::partition::changes::{Touched, entry_of};
 use crate::partition::overlay::edge_of;
 use crate::partition::records::{ConflictRecord, SourceRemovals, digest, read};
 use crate::storage::{Family, StorageError};
@@ -130,8 +130,14 @@ impl Step<'_> {
         everything.join(context);
         for key in edges {
             let (dot, removal) = (self.next_dot(), evidence.removal(context.clone()));
-            self.load_edge(&key)?;
-            self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
+            // A transaction has removed the edges of a node before it forgets that.
+            if self
+                .load_edge(&key)?
+                .now()
+                .is_some_and(|it| !it.state.is_empty())
+            {
+                self.change_found(&key, |state| state.apply_removal(dot, removal, &everything));
+            }
             self.remove_properties(&key, context)?;
         }
         Ok(())
@@ -327,16 +333,13 @@ impl Step<'_> {
     }
 
     pub fn load_edge(&mut self, key: &EdgeKey) -> Result<&mut Touched<EdgeRecord>, StorageError> {
-        let vacant = match self.changes.edges.entry(key.clone()) {
+        let vacant = match entry_of(&mut self.changes.edges, key) {
             Entry::Occupied(touched) => return Ok(touched.into_mut()),
             Entry::Vacant(vacant) => vacant,
         };
         let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
         let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
-        Ok(vacant.insert(found.map_or_else(Touched::absent, |record| {
-            let digest = edges::digest(key, &record.state);
-            Touched::found(record, digest)
-        })))
+        Ok(vacant.insert(found.map_or_else(Touched::absent, |record| Touched::found(record, 0))))
     }
 
     /// Edges out of a memory that storage holds or this command has touched.
@@ -354,7 +357,8 @@ impl Step<'_> {
         for key in read::out_edges(self.reader, self.partition, from) {
             found.push(key?);
         }
-        found.sort_unstable();
+        // It merges the two ascending runs.
+        found.sort();
         found.dedup();
         Ok(found)
     }
@@ -382,13 +386,13 @@ impl Step<'_> {
     }
 
     pub fn write_edges(&mut self) {
+        let mut reversed: Vec<(&EdgeKey, bool)> = Vec::new();
         for (key, touched) in &self.changes.edges {
             if !touched.is_changed() {
                 continue;
             }
             let now = touched.now().filter(|record| !record.state.is_empty());
             let forward = keys::edge(self.partition, key);
-            let reverse = keys::reverse_edge(self.partition, key);
             match now {
                 Some(record) => {
                     self.batch.put(Family::Edges, forward, record.encode());
@@ -397,24 +401,34 @@ impl Step<'_> {
                         && self.history.settings.fork.is_some()
                         && touched.before().is_some_and(|it| !has_evidence(&it.state));
                     if !touched.existed() || is_revived {
-                        self.batch.put(Family::Edges, reverse, keys::encode(&()));
+                        reversed.push((key, true));
                     }
                 }
                 None if touched.existed() => {
                     self.batch.delete(Family::Edges, forward);
-                    self.batch.delete(Family::Edges, reverse);
+                    reversed.push((key, false));
                 }
                 None => {}
             }
-            let after = now.map_or(0, |record| edges::digest(key, &record.state));
             let records = [touched.before(), now];
+            let [before, after] =
+                records.map(|it| it.map_or(0, |it| edges::digest(key, &it.state)));
             let [was_live, is_live] =
                 records.map(|it| it.is_some_and(|it| has_evidence(&it.state)));
             count(&mut self.state.edges, was_live, is_live);
             let [was_folded, is_folded] =
                 records.map(|it| it.is_some_and(|it| it.state.base().is_some()));
             count(&mut self.state.folded_edges, was_folded, is_folded);
-            replace(&mut self.state.edge_digest, touched.digest(), after);
+            replace(&mut self.state.edge_digest, before, after);
+        }
+        // The store inserts ascending keys faster.
+        reversed.sort_by_key(|it| it.0.to);
+        for (key, is_present) in reversed {
+            let key = keys::reverse_edge(self.partition, key);
+            match is_present {
+                true => self.batch.put(Family::Edges, key, keys::encode(&())),
+                false => self.batch.delete(Family::Edges, key),
+            }
         }
     }
 

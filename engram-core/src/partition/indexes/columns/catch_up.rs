@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::Source;
-use super::names::Name;
+use super::names::{Name, Namespace};
 use super::row::{LiveEdge, Row};
 use super::version::{NewEdge, Patch, Version, bucket};
 use crate::edges::EdgeValue;
@@ -16,7 +16,7 @@ use crate::partition::overlay::OverlayView;
 use crate::partition::records::{MemoryRecord, StateRecord};
 use crate::storage::StorageError;
 use crate::transaction::{Heading, SCHEMA_LABEL};
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Values};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Value, Values};
 
 const HEADINGS: [Heading; 2] = [Heading::Out, Heading::In];
 /// About what a change takes in the trees and patches of a delta, beside its row.
@@ -115,7 +115,7 @@ impl Version {
                 Some((target, value)) => self.set_edge(
                     key,
                     (&target, &value),
-                    &view.properties_of(key)?,
+                    &mut view.properties_of(key)?.iter(),
                     &view.state,
                 ),
                 None => self.remove_edge(key),
@@ -216,19 +216,24 @@ impl Version {
         &mut self,
         key: &EdgeKey,
         (target, value): (&MemoryId, &EdgeValue),
-        properties: &Values,
+        properties: &mut dyn Iterator<Item = (&String, &Value)>,
         state: &StateRecord,
     ) {
-        let known = self.find_edge(key);
         let live = LiveEdge {
             relation: &key.relation,
             target: target.as_str(),
             value,
-            properties,
+            properties: &Values::new(),
         };
         let ends = [key.from, key.to].map(|it| self.vertex_or_new(it));
         let (mut row, is_local) = (Row::default(), self.has_label(ends[1], Name::NODE));
-        let kind = row.set_edge(&live, is_local, state, &mut self.base.names.write());
+        let mut names = self.base.names.write();
+        let kind = row.set_edge(&live, is_local, state, &mut names);
+        for (key, value) in properties {
+            row.push_value(names.intern(Namespace::Graph, key), value.view());
+        }
+        drop(names);
+        let known = self.find_between(ends, kind, &key.relation);
         let delta = &mut self.delta;
         let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
         delta.bytes += CHANGE_BYTES + row.bytes();

@@ -12,7 +12,7 @@ use crate::types::{EdgeKey, MemoryHash};
 /// Each subject that a command has changed, with its records as the command has left them.
 pub struct NewRecords<'a> {
     pub memories: Vec<(MemoryHash, Option<&'a MemoryRecord>)>,
-    pub edges: Vec<(&'a EdgeKey, Option<&'a EdgeRecord>, Option<Properties>)>,
+    pub edges: Vec<(&'a EdgeKey, Option<&'a EdgeRecord>, Option<&'a Properties>)>,
 }
 
 impl ColumnIndex {
@@ -25,12 +25,22 @@ impl ColumnIndex {
         let is_next = |it: &Arc<Version>| {
             count > 0 && it.progress.position + count == log.end() && !it.progress.has_overlay()
         };
-        if let Some(mut version) = self.latest().filter(is_next) {
-            let next = Arc::make_mut(&mut version);
-            next.take_in(records, state);
-            next.progress.position = log.end();
-            self.offer(&version);
+        let advance = |version: &mut Version| {
+            version.take_in(records, state);
+            version.progress.position = log.end();
+        };
+        let mut shared = self.shared.state.lock();
+        let Some(latest) = shared.latest.as_mut().filter(|it| is_next(it)) else {
+            return;
+        };
+        // Without readers nothing is copied. A new reader would have to wait for these changes anyway.
+        if let Some(version) = Arc::get_mut(latest) {
+            return advance(version);
         }
+        let mut version = Version::clone(latest);
+        drop(shared);
+        advance(&mut version);
+        self.offer(&Arc::new(version));
     }
 }
 
@@ -51,8 +61,8 @@ impl Version {
             self.set_memory(hash, record);
         }
         for (key, (target, value), properties) in live {
-            let properties = properties.unwrap_or_default().into_values();
-            self.set_edge(key, (target, &value), &properties, state);
+            let mut properties = properties.into_iter().flat_map(|it| it.iter());
+            self.set_edge(key, (target, &value), &mut properties, state);
         }
     }
 }

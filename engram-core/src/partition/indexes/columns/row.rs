@@ -251,7 +251,7 @@ impl Row {
         self.push(key, kind, position);
     }
 
-    fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
+    pub fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
         match value {
             ValueRef::Null => {}
             ValueRef::Boolean(it) => self.push(key, kind::BOOLEAN, it.into()),

@@ -17,7 +17,7 @@ use super::sparse::Sparse;
 use super::table::CHUNK_ROWS;
 use crate::kernel::window::WINDOW;
 use crate::transaction::Heading;
-use crate::types::{EdgeKey, MemoryHash};
+use crate::types::{EdgeKey, MemoryHash, Relation};
 use crate::value::Cell;
 
 /// Cloning it copies a few pointers for each 32,768 vertices or edges.
@@ -359,16 +359,18 @@ impl Version {
 
     pub fn find_edge(&self, key: &EdgeKey) -> Option<u32> {
         let ends = [self.vertex(key.from)?, self.vertex(key.to)?];
-        let edges = self.between(ends, self.name(key.relation.type_name()));
-        // Two nodes may have very many parallel edges.
-        let text = |edge| self.base.names.read().text(self.relation(edge));
-        let find = |list: &[u32]| {
-            Some(
-                list[list
-                    .binary_search_by(|it| (*text(*it)).cmp(key.relation.as_str()))
-                    .ok()?],
-            )
+        self.find_between(ends, self.name(key.relation.type_name()), &key.relation)
+    }
+
+    /// As [`Self::find_edge`], for a caller that has the ends and the type.
+    pub fn find_between(&self, ends: [u32; 2], kind: Name, relation: &Relation) -> Option<u32> {
+        let (edges, is_plain) = (self.between(ends, kind), relation.ordinal().is_empty());
+        let compare = |edge: &u32| match self.relation(*edge) {
+            name if is_plain && name == kind => Ordering::Equal,
+            name => (*self.base.names.read().text(name)).cmp(relation.as_str()),
         };
+        // Two nodes may have very many parallel edges.
+        let find = |list: &[u32]| Some(list[list.binary_search_by(compare).ok()?]);
         (find(edges.stored).filter(|it| edges.removed.binary_search(it).is_err()))
             .or_else(|| find(edges.added))
     }
