@@ -214,6 +214,18 @@ pub trait Store {
         })
     }
 
+    /// Whether it takes the writes of stored relationships by their handles, in `Changes::stored_relationships`.
+    #[doc(hidden)]
+    fn commits_handles(&self) -> bool {
+        false
+    }
+
+    /// What a written embedding will read as after the commit. `node` is `None` if the node is new.
+    #[doc(hidden)]
+    fn stored_embedding(&self, _node: Option<NodeId>, written: &Value) -> Result<Value> {
+        Ok(written.clone())
+    }
+
     /// The same graph for reading in batches, if the store has it in columns.
     #[doc(hidden)]
     fn columns(&self) -> Option<&dyn Columns> {

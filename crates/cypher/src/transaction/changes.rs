@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::schema::SchemaChange;
 use crate::store::Identity;
-use crate::value::Value;
+use crate::value::{RelationshipId, Value};
 
 /// The net effect of a transaction: an entity appears at most once, and not at all if it was created and then deleted.
 /// A created node may have the identity of a deleted one.
@@ -22,6 +22,18 @@ pub struct Changes {
     pub changed_nodes: Vec<NodeChange>,
     pub created_relationships: Vec<RelationshipChange>,
     pub changed_relationships: Vec<RelationshipChange>,
+    /// The deleted and the changed relationships instead, for a store that commits handles. Naming them costs more than
+    /// writing them.
+    #[doc(hidden)]
+    pub stored_relationships: Vec<StoredRelationship>,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct StoredRelationship {
+    pub handle: RelationshipId,
+    /// As in [`NodeChange::properties`], in any order. `None` if it is deleted.
+    pub properties: Option<Vec<(Arc<str>, Value)>>,
 }
 
 impl Changes {
@@ -33,6 +45,7 @@ impl Changes {
             && self.changed_nodes.is_empty()
             && self.created_relationships.is_empty()
             && self.changed_relationships.is_empty()
+            && self.stored_relationships.is_empty()
     }
 }
 

@@ -1,9 +1,10 @@
 //! Turns the buffer into [`Changes`].
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+use super::changes::{
+    Changes, NodeChange, RelationshipChange, RelationshipKey, StoredRelationship,
+};
 use super::graph::{Buffer, Entity, Graph};
 use super::records::Record;
 use crate::error::Result;
@@ -41,7 +42,15 @@ impl Graph<'_> {
             });
         }
         for record in self.buffer.relationships.all() {
-            let key = self.relationship_key(RelationshipId(record.handle))?;
+            if record.identity.is_none() && self.store.commits_handles() {
+                let properties = (!record.deleted).then(|| self.exported_properties(record, None));
+                changes.stored_relationships.push(StoredRelationship {
+                    handle: RelationshipId(record.handle),
+                    properties: properties.transpose()?,
+                });
+                continue;
+            }
+            let key = self.relationship_key(record)?;
             let list = match (record.identity.is_some(), record.deleted) {
                 (true, true) => continue,
                 (false, true) => {
@@ -57,21 +66,26 @@ impl Graph<'_> {
         Ok(changes)
     }
 
-    fn relationship_key(&self, relationship: RelationshipId) -> Result<RelationshipKey> {
+    fn relationship_key(&self, record: &Record) -> Result<RelationshipKey> {
+        let relationship = RelationshipId(record.handle);
         let ends = self.ends(relationship)?;
+        let [start, end] = match record.end_ids.as_deref() {
+            Some(ids) => ids.clone(),
+            None => [self.element_id(ends.start)?, self.element_id(ends.end)?],
+        };
         Ok(RelationshipKey {
             identity: self.identity(Entity::Relationship(relationship))?,
-            start: self.element_id(ends.start)?,
+            start,
             kind: self.name(ends.kind)?,
-            end: self.element_id(ends.end)?,
+            end,
         })
     }
 
-    fn exported_properties(
+    fn exported_properties<T: FromIterator<(Arc<str>, Value)>>(
         &self,
         record: &Record,
         except: Option<Token>,
-    ) -> Result<BTreeMap<Arc<str>, Value>> {
+    ) -> Result<T> {
         let entries = record.properties.iter().filter(|it| Some(*it.0) != except);
         entries
             .map(|(&key, value)| Ok((self.name(key)?, value.clone())))

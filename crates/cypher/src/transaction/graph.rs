@@ -30,6 +30,7 @@ pub(crate) struct Buffer {
     /// The tokens of `NODE_FIELDS` and `RELATIONSHIP_FIELDS`, from the first write on.
     pub(super) node_fields: Vec<Token>,
     pub(super) relationship_fields: Vec<Token>,
+    pub(super) embedding_field: Option<Token>,
     /// The store's schema with `schema_changes`, if there are any.
     pub(super) schema: Option<Arc<Schema>>,
     pub(super) schema_changes: Vec<SchemaChange>,
@@ -166,12 +167,23 @@ impl<'a> Graph<'a> {
         }
     }
 
+    /// The buffer holds a node's embedding as it was written, and readers get what the store makes of it.
+    #[inline]
+    pub(super) fn is_embedding(&self, key: Token) -> bool {
+        self.buffer.embedding_field == Some(key)
+    }
+
     /// A property or a field.
     #[inline]
     pub fn get(&self, entity: Entity, key: Token) -> Result<Value> {
         if let Some(record) = self.live_record(entity)? {
             if let Some(value) = record.properties.get(&key) {
-                return Ok(value.clone());
+                return match entity {
+                    Entity::Node(node) if self.is_embedding(key) => self
+                        .store
+                        .stored_embedding(record.identity.is_none().then_some(node), value),
+                    _ => Ok(value.clone()),
+                };
             } else if !self.is_field(entity, key) {
                 return Ok(Value::Null);
             } else if record.identity.is_some() {
@@ -239,7 +251,9 @@ impl<'a> Graph<'a> {
         }
         let mut tests = Vec::new();
         for predicate in &selection.predicates {
-            if !self.matches_initial_field(predicate.key, &predicate.test)? {
+            if !self.is_embedding(predicate.key)
+                && !self.matches_initial_field(predicate.key, &predicate.test)?
+            {
                 tests.push((predicate.key, &predicate.test));
             }
         }

@@ -10,6 +10,8 @@ mod records;
 mod view;
 mod writes;
 
+#[doc(hidden)]
+pub use changes::StoredRelationship;
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
 pub(crate) use columns::{GraphColumns, narrow, widen};
 pub(crate) use graph::{Buffer, Entity, Graph};

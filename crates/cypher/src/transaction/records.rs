@@ -3,6 +3,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::collections::hash_map::Entry;
+use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
@@ -26,6 +27,8 @@ pub(super) struct Record {
     pub labels: Vec<Token>,
     /// Present for a relationship.
     pub ends: Option<Ends>,
+    /// The element ids of the ends of a created relationship.
+    pub end_ids: Option<Box<[Arc<str>; 2]>>,
     /// Properties, and fields that were written. A removed field stays as null.
     pub properties: FxHashMap<Token, Value>,
     /// See [`NodeChange::replaced`](super::NodeChange::replaced).

@@ -43,6 +43,7 @@ impl Graph<'_> {
             };
             self.buffer.relationship_fields = intern(&RELATIONSHIP_FIELDS)?;
             self.buffer.node_fields = intern(&NODE_FIELDS)?;
+            self.buffer.embedding_field = Some(self.store.token("_embedding")?);
         }
         Ok(())
     }
@@ -175,16 +176,18 @@ impl Graph<'_> {
         }
         let (start_id, end_id) = (self.element_id(start)?, self.element_id(end)?);
         let identity = (self.store).new_relationship(&start_id, &self.name(kind)?, &end_id)?;
+        let id_bytes = identity.element_id.len() + start_id.len() + end_id.len();
         let relationship = RelationshipId(self.buffer.relationships.next_handle());
         let entity = Entity::Relationship(relationship);
         let record = Record {
             identity: Some(identity.clone()),
             labels: vec![kind],
             ends: Some(ends),
+            end_ids: Some(Box::new([start_id, end_id])),
             ..Record::default()
         };
         self.add_record(entity, record)?;
-        self.account(identity.element_id.len(), 0)?;
+        self.account(id_bytes, 0)?;
         (self.buffer.created_relationships).insert(identity.element_id, relationship);
         let mut link = |from: NodeId, direction: Direction, node: NodeId| {
             let neighbor = Neighbor {

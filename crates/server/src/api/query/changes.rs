@@ -13,14 +13,14 @@ use engram_core::limits::{
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
-    EdgeKey, Embedding, MemoryHash, MemoryId, Unit, Value as Stored, Values,
+    EdgeKey, Embedding, MemoryHash, MemoryId, Relation, Unit, Value as Stored, Values,
     check_parts_with_values, values_bytes,
 };
 use engram_core::value::split_properties;
 use engram_cypher::schema::SchemaChange;
 use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS};
-use engram_cypher::transaction::{NodeChange, RelationshipChange};
-use engram_cypher::{Changes, Error, ErrorKind, Store as _, Value};
+use engram_cypher::transaction::NodeChange;
+use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value};
 
 use super::documents::Chunks;
 use super::schema;
@@ -58,6 +58,8 @@ pub struct Orphans {
 }
 
 type Properties = BTreeMap<Arc<str>, Value>;
+/// The properties and written fields of a relationship.
+type Entries = [(Arc<str>, Value)];
 
 /// `None` if nothing changes.
 pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Error> {
@@ -94,8 +96,13 @@ struct Builder<'a> {
 impl Builder<'_> {
     fn add(&mut self, changes: &Changes) -> Result<(), Error> {
         self.schema(&changes.schema)?;
-        for it in &changes.deleted_relationships {
-            self.edit(self.store.edge_key(&it.identity)?, EdgeEdit::Remove)?;
+        let mut changed = Vec::new();
+        for it in &changes.stored_relationships {
+            let (_, key) = self.store.key_of(it.handle)?;
+            match &it.properties {
+                Some(written) => changed.push((key, it.handle, written)),
+                None => self.edit(key, EdgeEdit::Remove)?,
+            }
         }
         for it in &changes.deleted_nodes {
             self.forget(&it.element_id)?;
@@ -106,24 +113,32 @@ impl Builder<'_> {
         for it in &changes.changed_nodes {
             self.update(it)?;
         }
-        for it in &changes.created_relationships {
+        let created = changes.created_relationships.iter();
+        let created = created.map(|it| Ok((self.store.edge_key(&it.key.identity)?, it)));
+        let mut created = created.collect::<Result<Vec<_>, Error>>()?;
+        created.sort_by(|a, b| a.0.cmp(&b.0));
+        for (key, it) in created {
+            let written = Vec::from_iter(
+                it.properties
+                    .iter()
+                    .map(|(key, it)| (Arc::clone(key), it.clone())),
+            );
+            let properties = self.edge_properties(&written, &Values::new())?;
+            let weight = it.properties.get(WEIGHT).unwrap_or(&Value::Null);
             self.put_edge(
-                self.store.edge_key(&it.key.identity)?,
-                it,
-                &Values::new(),
-                true,
+                [&*it.key.start, &*it.key.end],
+                key.relation,
+                weight,
+                properties,
             )?;
         }
-        let changed = changes.changed_relationships.iter();
-        let changed = changed.map(|it| Ok((self.store.edge_key(&it.key.identity)?, it)));
-        let mut changed = changed.collect::<Result<Vec<_>, Error>>()?;
         changed.sort_by(|a, b| a.0.cmp(&b.0));
         for part in changed.chunks(EDGES_PER_READ) {
             let stored = self
                 .store
                 .stored_edges(&Vec::from_iter(part.iter().map(|it| &it.0)))?;
-            for ((key, it), before) in part.iter().zip(stored) {
-                self.put_edge(key.clone(), it, &before, false)?;
+            for ((key, handle, written), before) in part.iter().zip(stored) {
+                self.change_edge((key, *handle), written, &before)?;
             }
         }
         // Each replica then reads and writes its store from front to back.
@@ -149,11 +164,25 @@ impl Builder<'_> {
             }
         }
         self.draft.orphans.documents = self.deleted.partial();
-        let deleted = BTreeSet::from_iter(changes.deleted_nodes.iter().map(|it| &it.element_id));
-        for it in &changes.deleted_relationships {
-            if is_name_id(&it.end) && deleted.contains(&it.start) && !deleted.contains(&it.end) {
-                let name = self.store.edge_key(&it.identity)?.to;
-                self.draft.orphans.names.insert(name);
+        let deleted = changes
+            .deleted_nodes
+            .iter()
+            .map(|it| Ok(self.store.stored_id(&it.element_id)?.hash()));
+        let deleted = deleted.collect::<Result<BTreeSet<_>, Error>>()?;
+        if deleted.is_empty() {
+            return Ok(());
+        }
+        for it in changes
+            .stored_relationships
+            .iter()
+            .filter(|it| it.properties.is_none())
+        {
+            let (_, key) = self.store.key_of(it.handle)?;
+            if deleted.contains(&key.from)
+                && !deleted.contains(&key.to)
+                && is_name_id(&self.store.element_id(self.store.ends(it.handle)?.end)?)
+            {
+                self.draft.orphans.names.insert(key.to);
             }
         }
         Ok(())
@@ -339,7 +368,12 @@ impl Builder<'_> {
             .keys()
             .filter(|it| !after.contains_key(*it));
         update.unset_properties = unset.cloned().collect();
-        after.retain(|key, value| before.properties.get(key) != Some(value));
+        after.retain(|key, value| {
+            !before
+                .properties
+                .get(key)
+                .is_some_and(|it| it.is_identical(value))
+        });
         translate_marks_in(&mut after, scope.map(Way::In));
         update.set_properties = after;
         if update == nothing {
@@ -394,39 +428,67 @@ impl Builder<'_> {
         self.checked(checked.transpose())
     }
 
-    fn put_edge(
-        &mut self,
-        key: EdgeKey,
-        it: &RelationshipChange,
-        before: &Values,
-        is_new: bool,
-    ) -> Result<(), Error> {
-        let mut properties = merged(&it.properties, before, &RELATIONSHIP_FIELDS)?;
+    fn edge_properties(&self, written: &Entries, before: &Values) -> Result<Values, Error> {
+        let entries = written.iter().map(|it| (&it.0, &it.1));
+        let mut properties = merged(entries, before, &RELATIONSHIP_FIELDS)?;
         if check_properties(&properties).is_err() {
             // Packed vectors have room of their own.
-            let lists = (it.properties.iter()).filter_map(|(key, it)| Some((key, it.as_list()?)));
+            let lists = written
+                .iter()
+                .filter_map(|(key, it)| Some((key, it.as_list()?)));
             let lists = lists.filter(|it| it.1.len() > INDEXED_VALUES_MAX);
             properties.extend(lists.filter_map(|(key, it)| Some((key.to_string(), packed(it)?))));
         }
         self.checked(input::check_values(&properties))?;
         self.checked(check_properties(&properties).map_err(|_| InputError::EdgeOverLimit))?;
-        let weight = it
-            .properties
-            .get(WEIGHT)
-            .filter(|_| !before.contains_key(WEIGHT));
-        if weight.is_none() && !is_new {
-            return match properties == *before {
-                true => Ok(()),
-                false => self.edit(key, EdgeEdit::Properties(properties)),
-            };
+        Ok(properties)
+    }
+
+    fn end_ids(&self, relationship: RelationshipId) -> Result<[Arc<str>; 2], Error> {
+        let ends = self.store.ends(relationship)?;
+        Ok([
+            self.store.element_id(ends.start)?,
+            self.store.element_id(ends.end)?,
+        ])
+    }
+
+    fn change_edge(
+        &mut self,
+        (key, handle): (&EdgeKey, RelationshipId),
+        written: &Entries,
+        before: &Values,
+    ) -> Result<(), Error> {
+        if self.store.link.has_committed() {
+            // This fails if an end has vanished since an earlier batch read it.
+            self.end_ids(handle)?;
         }
-        let weight = weight.unwrap_or(&Value::Null);
+        let properties = self.edge_properties(written, before)?;
+        match written
+            .iter()
+            .find(|it| *it.0 == *WEIGHT && !before.contains_key(WEIGHT))
+        {
+            Some((_, weight)) => {
+                let [start, end] = self.end_ids(handle)?;
+                self.put_edge([&*start, &*end], key.relation.clone(), weight, properties)
+            }
+            None if Stored::are_identical(&properties, before) => Ok(()),
+            None => self.edit(key.clone(), EdgeEdit::Properties(properties)),
+        }
+    }
+
+    fn put_edge(
+        &mut self,
+        [start, end]: [&str; 2],
+        relation: Relation,
+        weight: &Value,
+        properties: Values,
+    ) -> Result<(), Error> {
         let weight = nullable(WEIGHT, "a number", weight, Value::as_number)?;
         self.push(Op::PutEdge(PutEdge {
-            from: self.store.stored_id(&it.key.start)?,
+            from: self.store.stored_id(start)?,
             edge: OutEdge {
-                to: self.store.stored_id(&it.key.end)?,
-                relation: key.relation,
+                to: self.store.stored_id(end)?,
+                relation,
                 weight: self.checked(input::unit(WEIGHT, weight))?,
                 confidence: Unit::ONE,
             },
@@ -459,7 +521,8 @@ fn update_of_scalars(id: &MemoryId, node: &NodeChange) -> Option<Update> {
         };
         match properties.get(key) {
             Some(after) => {
-                let after = Some(plain_scalar(after)?).filter(|it| before.as_ref() != Some(it));
+                let after = Some(plain_scalar(after)?)
+                    .filter(|it| !before.as_ref().is_some_and(|old| old.is_identical(it)));
                 update
                     .set_properties
                     .extend(after.map(|it| (key.to_string(), it)));
@@ -493,7 +556,11 @@ fn nullable<'v, T>(
 }
 
 /// The stored properties after a write. One that Cypher does not show, or shows as it was written, keeps its form.
-fn merged(written: &Properties, before: &Values, fields: &[&str]) -> Result<Values, Error> {
+fn merged<'a>(
+    written: impl IntoIterator<Item = (&'a Arc<str>, &'a Value)>,
+    before: &Values,
+    fields: &[&str],
+) -> Result<Values, Error> {
     let is_field = |key: &str| fields.contains(&key);
     let unseen = (before.iter()).filter(|(key, it)| is_field(key) || **it == Stored::Null);
     let mut after = Values::from_iter(unseen.map(|(key, it)| (key.clone(), it.clone())));
@@ -508,7 +575,8 @@ fn merged(written: &Properties, before: &Values, fields: &[&str]) -> Result<Valu
         }
         let value = to_stored(value)?;
         let is_same = |it: &&Stored| {
-            **it == value || to_stored(&from_stored((*it).clone())).is_ok_and(|it| it == value)
+            it.is_identical(&value)
+                || to_stored(&from_stored((*it).clone())).is_ok_and(|it| it.is_identical(&value))
         };
         let kept = stored.filter(is_same).cloned();
         after.insert(key.to_string(), kept.unwrap_or(value));

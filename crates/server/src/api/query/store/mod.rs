@@ -135,8 +135,12 @@ impl EngineStore {
 
     /// After a batch has committed. The handles of what it has deleted must not name what is later created in its place.
     pub fn retire_deleted(&self, changes: &Changes) -> Result<()> {
-        for it in &changes.deleted_relationships {
-            let key = self.edge_key(&it.identity)?;
+        for it in changes
+            .stored_relationships
+            .iter()
+            .filter(|it| it.properties.is_none())
+        {
+            let (_, key) = self.key_of(it.handle)?;
             self.handles.borrow_mut().retire_relationship(&key);
         }
         for it in &changes.deleted_nodes {
@@ -390,6 +394,14 @@ impl Store for EngineStore {
 
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64> {
         Ok(relationships::identity_of(&self.key_of(relationship)?.1).id)
+    }
+
+    fn commits_handles(&self) -> bool {
+        true
+    }
+
+    fn stored_embedding(&self, node: Option<NodeId>, written: &Value) -> Result<Value> {
+        self.embedding_after_commit(node, written)
     }
 
     fn columns(&self) -> Option<&dyn Columns> {

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use engram_core::kernel::normalise;
 use engram_core::partition::{GraphAnswer, GraphNode, GraphQuestion};
 use engram_core::scope::{id_in, split_id};
 use engram_core::transaction::{Observation, SCHEMA_ID};
-use engram_core::types::{HashSlot, MemoryHash, MemoryId, MemoryIdError};
+use engram_core::types::{HashSlot, MemoryHash, MemoryId, MemoryIdError, Metric};
 use engram_cypher::store::{Identity, Token};
 use engram_cypher::{Error, ErrorKind, NodeId, Result, Value};
 
@@ -17,6 +18,7 @@ use super::observed::Read;
 use super::{EngineStore, PAGES_AHEAD, RECORDS_AHEAD};
 use crate::api::base::failure::InputError;
 use crate::api::base::scopes::{Way, translate_marks_in};
+use crate::api::query::changes::vector_of;
 
 /// The first 63 bits, so that numbers are in the order of hashes.
 pub fn number_of(hash: MemoryHash) -> i64 {
@@ -232,33 +234,54 @@ impl EngineStore {
         self.account().map(|()| value)
     }
 
+    /// Rounds and normalises as applying the commit will. The commit refuses a value that is no vector.
+    pub(super) fn embedding_after_commit(
+        &self,
+        node: Option<NodeId>,
+        written: &Value,
+    ) -> Result<Value> {
+        let record = node.map(|it| self.record(it)).transpose()?;
+        let is_field = record.is_none_or(|it| it.properties.get(EMBEDDING_TOKEN).is_none());
+        let Some(mut components) = vector_of(written).filter(|_| is_field) else {
+            return Ok(written.clone());
+        };
+        let _ = self.snapshot().space.config.metric == Metric::Cosine && normalise(&mut components);
+        Ok(Value::List(components.into_iter().map(f64::from).collect()))
+    }
+
     pub(super) fn name_node(&self, given: Option<&str>) -> Result<Identity> {
-        let element_id: Arc<str> = given.map_or_else(|| self.draw_id().into(), Arc::from);
+        let element_id: Arc<str> = given.map_or_else(|| self.draw_id(), Arc::from);
         let id = self.stored_id(&element_id)?;
         if split_id(id.as_str()).1 == SCHEMA_ID {
             return Err(self
                 .link
                 .fail(InputError::Reserved(format!("the id {SCHEMA_ID}"))));
         }
+        let hash = id.hash();
         if given.is_none() {
-            self.caches.borrow_mut().drawn.insert(id.hash());
+            self.caches.borrow_mut().drawn.insert(hash);
         } else if self.nodes_by_stored_id(&[id.as_str()])?[0].is_some() {
             let message = format!("a node with the _id {element_id:?} exists already; use MERGE");
             let kind = ErrorKind::ConstraintVerificationFailed;
             return Err(Error::new(kind, "UniquenessViolated", message));
         }
-        let id = number_of(id.hash());
+        let id = number_of(hash);
         Ok(Identity { element_id, id })
     }
 
     /// They ascend within a millisecond too.
-    fn draw_id(&self) -> String {
+    fn draw_id(&self) -> Arc<str> {
         let (seams, mut random) = (self.link.seams(), [0; 10]);
         seams.entropy.fill(&mut random);
         let builder = uuid::Builder::from_unix_timestamp_millis(seams.clock.wall_millis(), &random);
         let drawn = builder.into_uuid().as_u128();
         let last = &mut self.caches.borrow_mut().last_drawn;
         *last = drawn.max(*last + 1 + u128::from(drawn as u32));
-        uuid::Uuid::from_u128(*last).to_string()
+        let mut text = uuid::Uuid::encode_buffer();
+        Arc::from(
+            &*uuid::Uuid::from_u128(*last)
+                .hyphenated()
+                .encode_lower(&mut text),
+        )
     }
 }

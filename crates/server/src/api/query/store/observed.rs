@@ -1,5 +1,7 @@
 //! The reads of a transaction that may write, which its commit validates.
 
+use std::cell::RefCell;
+
 use engram_core::keys::encode;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{Heading, Lookup, Observation, Premises, ValueTest};
@@ -50,6 +52,8 @@ pub struct Observed {
     regions: Vec<Region>,
     known_regions: FxHashSet<Region>,
     bytes: usize,
+    /// The reads are many, and are listed all the same.
+    needs_digests: bool,
 }
 
 impl Observed {
@@ -97,6 +101,7 @@ impl EngineStore {
         if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
             let observation = observation();
             observed.borrow_mut().add(observation);
+            self.stop_listing_if_alone(observed);
         }
     }
 
@@ -104,6 +109,7 @@ impl EngineStore {
     pub(super) fn observe_read(&self, read: Read) {
         if let Some(observed) = &self.observed {
             observed.borrow_mut().add_read(read, 0);
+            self.stop_listing_if_alone(observed);
         }
     }
 
@@ -207,6 +213,20 @@ impl EngineStore {
     pub(super) fn count_observed_edges(&self, edges: usize) {
         if let Some(observed) = &self.observed {
             observed.borrow_mut().grow(edges * EDGE_WORK_BYTES);
+        }
+    }
+
+    /// Decides once, as soon as the reads are many.
+    #[inline]
+    fn stop_listing_if_alone(&self, observed: &RefCell<Observed>) {
+        let is_due = {
+            let observed = observed.borrow();
+            observed.bytes > FEW_READS_BYTES && !observed.is_full() && !observed.needs_digests
+        };
+        match is_due {
+            true if self.can_skip_digests() => self.observe_everything(),
+            true => observed.borrow_mut().needs_digests = true,
+            false => {}
         }
     }
 

@@ -300,7 +300,7 @@ impl EngineStore {
         Ok(lists)
     }
 
-    pub(super) fn key_of(&self, relationship: RelationshipId) -> Result<(usize, EdgeKey)> {
+    pub fn key_of(&self, relationship: RelationshipId) -> Result<(usize, EdgeKey)> {
         let key = self.handles.borrow().edge_key(relationship);
         key.ok_or_else(|| self.unfit())
     }
@@ -459,7 +459,8 @@ impl EngineStore {
             position += 1;
         }
         // No other copy has a node whose id this transaction has drawn.
-        let is_plain = position == 0 && (self.stored_ends(&first).len() < 2 || !self.is_copy()?);
+        let is_plain =
+            position == 0 && (self.stored_ends(&first).contains(&None) || !self.is_copy()?);
         let relation = match is_plain {
             true => first.relation.clone(),
             false => Relation::parallel(kind, position, self.writer_tag()).ok_or_else(invalid)?,
@@ -489,18 +490,17 @@ impl EngineStore {
     }
 
     /// The ends of an edge whose ids the transaction has not drawn.
-    fn stored_ends(&self, key: &EdgeKey) -> Vec<MemoryHash> {
-        let mut stored = vec![key.from, key.to];
-        stored.retain(|end| !self.caches.borrow().drawn.contains(end));
-        stored
+    fn stored_ends(&self, key: &EdgeKey) -> [Option<MemoryHash>; 2] {
+        let drawn = &self.caches.borrow().drawn;
+        [key.from, key.to].map(|end| (!drawn.contains(&end)).then_some(end))
     }
 
     /// Ascending: the positions that the snapshot has for the ends and the type of a new edge. The ends must still exist
     /// at the commit.
     fn taken(&self, key: &EdgeKey) -> Result<Vec<u32>> {
         let stored = self.stored_ends(key);
-        (stored.iter()).for_each(|end| self.observe(|| Observation::Exists(*end)));
-        if stored.len() < 2 {
+        (stored.iter().flatten()).for_each(|end| self.observe(|| Observation::Exists(*end)));
+        if stored.contains(&None) {
             return Ok(Vec::new());
         }
         let mut relations = self.between((0, key.from), key.to)?;
