@@ -7,6 +7,7 @@
 mod chunk;
 mod column;
 mod compile;
+mod hashes;
 mod key;
 mod key_list;
 mod lookup;
@@ -28,6 +29,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use self::column::{Edit, Texts};
 pub(in crate::partition) use self::compile::Matches;
+use self::hashes::Hashes;
 #[cfg(test)]
 pub(in crate::partition) use self::properties::Budget;
 use self::properties::Properties;
@@ -114,7 +116,7 @@ pub struct Attributes {
     live: Arc<RowSet>,
     /// Rows of removed memories.
     free: Sorted<()>,
-    by_hash: Sorted<MemoryHash>,
+    by_hash: Hashes,
     by_vector: Sorted<VectorId>,
     confidences: Sorted<Unit>,
     expiries: Sorted<u64>,
@@ -239,7 +241,7 @@ impl Attributes {
 
     fn edit(&mut self, edit: Edit, hash: MemoryHash, memory: &Fields<'_>, row: Row) {
         let bytes = &mut self.bytes;
-        edit.apply(&mut self.by_hash, hash, row, bytes);
+        self.by_hash.edit(edit, (hash, row), &self.table, bytes);
         edit.apply(&mut self.confidences, memory.confidence, row, bytes);
         if let Some(vector) = memory.vector {
             edit.apply(&mut self.by_vector, vector, row, bytes);
@@ -312,8 +314,7 @@ impl Attributes {
 
     /// All rows in the order of their hashes, behind `after`.
     pub fn in_order(&self, after: Option<MemoryHash>) -> impl Iterator<Item = Row> + '_ {
-        let from = after.map_or(Place::default(), |after| self.by_hash.after(&after));
-        self.by_hash.rows(from, self.by_hash.end()).flatten()
+        self.by_hash.in_order(after, &self.table)
     }
 
     /// The rows that have expired by this time, the oldest first.

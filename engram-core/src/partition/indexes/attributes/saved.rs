@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::Attributes;
 use super::column::Column;
+use super::hashes::Hashes;
 use super::properties::{Budget, Path, Properties};
 use super::rows::RowSet;
 use super::sorted::Sorted;
@@ -12,7 +13,7 @@ use super::table::Table;
 use crate::checkpoint::{Reader, Writer, ensure};
 
 /// Change it with the layout, since builds between two releases share a version.
-const LAYOUT: [u8; 4] = *b"ATR2";
+const LAYOUT: [u8; 4] = *b"ATR3";
 
 impl Attributes {
     pub fn save(&self, writer: &mut Writer<'_>) -> io::Result<()> {
@@ -23,8 +24,7 @@ impl Attributes {
         writer.separate()?;
         writer.block(&self.live.0)?;
         self.free.save(writer)?;
-        self.by_hash
-            .save_except(writer, |rows| self.table.block_of(rows).is_some())?;
+        self.by_hash.save(writer, &self.table)?;
         self.confidences.save(writer)?;
         self.expiries.save(writer)?;
         self.labels.save(writer)?;
@@ -44,7 +44,7 @@ impl Attributes {
             by_vector: Sorted::load(reader)?,
             live: Arc::new(RowSet(reader.items()?.to_vec())),
             free: Sorted::load(reader)?,
-            by_hash: Sorted::load_with(reader, |rows| Some(table.hashes(table.block_of(rows)?)))?,
+            by_hash: Hashes::load(reader, &table)?,
             table,
             confidences: Sorted::load(reader)?,
             expiries: Sorted::load(reader)?,

@@ -119,6 +119,14 @@ impl<K: Key> Sorted<K> {
         self.place_of(key, row).1
     }
 
+    /// Whether inserting the key before the end would unpack a chunk.
+    pub fn is_packed_at(&self, key: &K::Query) -> bool {
+        let number = self.chunks.partition_point(|it| it.last_key.query() < key);
+        self.chunks
+            .get(number)
+            .is_some_and(|it| matches!(it.form, Form::Packed(..)))
+    }
+
     /// The first row of `key`.
     #[inline]
     pub fn get(&self, key: &K::Query) -> Option<Row> {

@@ -96,3 +96,36 @@ fn a_bulk_build_equals_insertions_and_saves_each_hash_once() {
     assert!((1..200).contains(&(changed.resident_bytes() - loaded.resident_bytes())));
     assert!(Arc::ptr_eq(&changed.live, &loaded.live));
 }
+
+#[test]
+fn hashes_keep_their_order_across_checkpoints() {
+    let (mut index, mut hashes) = (Attributes::default(), std::collections::BTreeSet::new());
+    // A number that comes again removes its memory.
+    for number in (0..120).chain(100..120) {
+        let (hash, indexed) = (
+            record(number).memory.id.hash(),
+            Indexed::of(&record(number)),
+        );
+        let is_new = !hashes.remove(&hash) && hashes.insert(hash);
+        let [before, after] = [!is_new, is_new].map(|it| it.then(|| indexed.clone()));
+        index.apply(&MemoryChange {
+            hash,
+            before,
+            after,
+        });
+        if number % 10 == 0 {
+            index = saved(&index).0;
+        }
+        assert_eq!(
+            (index.row_of(hash).is_some(), index.len()),
+            (is_new, hashes.len())
+        );
+        let later = hashes.iter().copied().filter(|it| *it > hash);
+        assert!(
+            index
+                .in_order(Some(hash))
+                .map(|row| index.hash(row))
+                .eq(later)
+        );
+    }
+}
