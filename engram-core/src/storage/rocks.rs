@@ -12,6 +12,7 @@ mod reserve;
 mod salvage;
 mod settings;
 mod small_tables;
+mod sorted_reads;
 mod tables;
 
 use std::ops::Range;
@@ -66,8 +67,6 @@ const TABLE_BYTES_MAX: u64 = 64 << 20;
 
 /// A longer scan, such as that of a backup or of building arrays, leaves the block cache to the reads that repeat.
 const CACHED_RECORDS_MAX: usize = 4_096;
-/// RocksDB looks up so many keys together, and pins the block of each.
-const KEYS_PER_LOOKUP: usize = 32;
 
 /// A RocksDB database. Clones share it.
 #[derive(Clone)]
@@ -330,24 +329,6 @@ impl Shared {
         handle.unwrap_or_else(|| unreachable!("asserted above"))
     }
 
-    fn get_sorted(
-        &self,
-        family: Family,
-        keys: &[Vec<u8>],
-        options: &ReadOptions,
-    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        let (handle, mut values) = (self.family(family), Vec::with_capacity(keys.len()));
-        for keys in keys.chunks(KEYS_PER_LOOKUP) {
-            for value in self
-                .db
-                .batched_multi_get_cf_opt(handle, keys, true, options)
-            {
-                values.push(value.map_err(read_error(family))?.map(|it| it.to_vec()));
-            }
-        }
-        Ok(values)
-    }
-
     fn check(&self) -> Result<(), StorageError> {
         if self.poisoned.load(Ordering::Acquire) {
             Err(StorageError::Poisoned)
@@ -464,8 +445,7 @@ impl Reader for RocksStorage {
         family: Family,
         keys: &[Vec<u8>],
     ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        self.shared
-            .get_sorted(family, keys, &ReadOptions::default())
+        self.shared.get_sorted(family, keys, None)
     }
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
@@ -614,11 +594,8 @@ impl Reader for View {
         family: Family,
         keys: &[Vec<u8>],
     ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
-        self.0.with_dependent(|shared, snapshot| {
-            let mut options = ReadOptions::default();
-            options.set_snapshot(snapshot);
-            shared.get_sorted(family, keys, &options)
-        })
+        self.0
+            .with_dependent(|shared, snapshot| shared.get_sorted(family, keys, Some(snapshot)))
     }
 
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
