@@ -329,6 +329,10 @@ impl Views {
         let Ok(GraphAnswer::Edges(stored)) = self.records.answer(&question) else {
             panic!("no edge")
         };
+        assert_eq!(
+            self.tested.edge_properties(&[key]).unwrap()[0],
+            stored[0].properties
+        );
         for key in KEYS {
             let cell = columns.edge_cell(edge, columns.name(key));
             assert_eq!(columns.edge_cells(&[edge], columns.name(key)), [cell]);

@@ -7,16 +7,32 @@ use serde::Serialize;
 
 use super::GraphView;
 use crate::keys;
-use crate::partition::indexes::columns::Name;
+use crate::partition::indexes::columns::{ColumnView, Name};
 use crate::partition::records::{digest, read};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Observation, Premises};
-use crate::types::{EdgeKey, MemoryHash, Values};
+use crate::types::{EdgeKey, MemoryHash, Value, Values};
 use crate::value::Cell;
 
 pub(super) fn digest_of(value: &impl Serialize) -> u128 {
     digest::of_record(&[], &keys::encode(value), &[])
+}
+
+/// The properties of an edge, if its cells show how all of them are stored.
+fn scalar_properties(columns: &ColumnView, key: &EdgeKey) -> Option<Values> {
+    let (edge, mut values) = (columns.find_edge(key)?, Values::new());
+    for (name, cell) in columns.edge_properties(edge)? {
+        let value = match cell {
+            Cell::Boolean(it) => Value::Boolean(it),
+            Cell::Integer(it) => Value::Integer(it.into()),
+            Cell::Float(it) => Value::Float(it),
+            Cell::Text(it) => Value::Text(str::from_utf8(it).ok()?.to_owned()),
+            _ => return None,
+        };
+        values.insert(String::from(&*columns.text(name)), value);
+    }
+    (columns.edge_cell(edge, Name::HAS_NULL) == Cell::Null).then_some(values)
 }
 
 impl GraphView {
@@ -25,7 +41,13 @@ impl GraphView {
     /// # Errors
     /// When storage cannot be read.
     pub fn edge_properties(&self, edges: &[&EdgeKey]) -> Result<Vec<Values>, StorageError> {
-        self.view.properties_of_all(edges)
+        let known: Option<Vec<Values>> = self.columns()?.and_then(|columns| {
+            edges
+                .iter()
+                .map(|it| scalar_properties(columns, it))
+                .collect()
+        });
+        known.map_or_else(|| self.view.properties_of_all(edges), Ok)
     }
 
     /// Of a view from [`Self::logged`].

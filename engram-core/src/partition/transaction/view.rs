@@ -215,8 +215,11 @@ impl GraphView {
         Ok(found)
     }
 
-    /// As [`Self::find`]: the first `limit` behind `after`.
-    pub(super) fn find_page(
+    /// The first `limit` memories that a lookup finds behind `after`, in the order of their hashes.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn find_page(
         &self,
         lookup: &Lookup,
         after: Option<MemoryHash>,

@@ -65,6 +65,23 @@ async fn fields_are_the_parts_of_a_memory() {
     let a = space.get("a").await.unwrap().expect("a memory");
     assert_eq!(a.expires_at_millis, None);
 
+    let own = space
+        .rows("MATCH (n {_id: 'b'}) SET n._embedding = [3, 4.1] RETURN n._embedding")
+        .await;
+    assert_eq!(
+        own,
+        space.rows("MATCH (n {_id: 'b'}) RETURN n._embedding").await
+    );
+
+    space
+        .run("CREATE (:Zero {z: 0.0})-[:R {z: 0.0}]->({z: [0.0]})")
+        .await;
+    space
+        .run("MATCH (a:Zero)-[r]->(b) SET a.z = -0.0, r.z = -0.0, b.z = [-0.0]")
+        .await;
+    let signs = "MATCH (a:Zero)-[r]->(b) RETURN 1 / a.z < 0, 1 / r.z < 0, 1 / b.z[0] < 0";
+    assert_eq!(space.rows(signs).await, json!([[true, true, true]]));
+
     let before = space.graph().await;
     for wrong in [
         "CREATE ({_id: 'a'})",

@@ -4,6 +4,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
+/// Change it with the reserved names, since builds between two releases share a version.
+const LAYOUT: [u8; 4] = *b"NAM2";
+
 /// A label, a scope, a relationship type or a property key. Its number differs between replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(pub(super) u32);
@@ -25,7 +28,9 @@ impl Name {
     pub(super) const SLOT: Self = Self(7);
     /// A memory's version.
     pub(in crate::partition) const VERSION: Self = Self(8);
-    const RESERVED: usize = 9;
+    /// Marks a record with a null property, which has no cell.
+    pub(in crate::partition) const HAS_NULL: Self = Self(9);
+    const RESERVED: usize = 10;
     /// Stands for any name that the graph does not use.
     pub(super) const UNUSED: Self = Self(u32::MAX);
 
@@ -90,14 +95,19 @@ impl Names {
     }
 
     pub fn encode(&self) -> Vec<u8> {
-        crate::keys::encode(&Vec::from_iter(self.texts.iter().map(|it| (it.0, &*it.1))))
+        crate::keys::encode(&(
+            LAYOUT,
+            Vec::from_iter(self.texts.iter().map(|it| (it.0, &*it.1))),
+        ))
     }
 
     pub fn decode(bytes: &[u8]) -> Option<Self> {
         let mut names = Self::default();
-        for (namespace, text) in crate::keys::decode::<Vec<(Namespace, String)>>(bytes).ok()? {
+        let (layout, texts): ([u8; 4], Vec<(Namespace, String)>) =
+            crate::keys::decode(bytes).ok()?;
+        for (namespace, text) in texts {
             names.intern(namespace, &text);
         }
-        Some(names)
+        (layout == LAYOUT).then_some(names)
     }
 }

@@ -253,7 +253,7 @@ impl Row {
 
     pub fn push_value(&mut self, key: Name, value: ValueRef<'_>) {
         match value {
-            ValueRef::Null => {}
+            ValueRef::Null => self.push(Name::HAS_NULL, kind::BOOLEAN, 1),
             ValueRef::Boolean(it) => self.push(key, kind::BOOLEAN, it.into()),
             ValueRef::Number(Number::Integer(it)) if let Ok(it) = i64::try_from(it) => {
                 self.push(key, kind::INTEGER, it)

@@ -110,13 +110,13 @@ impl EngineStore {
 
     /// With the predicate that leaves the fewest candidates. The executor checks the others.
     pub(super) fn lookup(&self, selection: &Selection) -> Result<Lookup> {
-        let plain = self.lookup_of(&selection.labels);
+        let plain = || self.lookup_of(&selection.labels);
         let with = |it: &Predicate| Lookup {
             property: Some((
                 self.handles.borrow().name(it.key).to_string(),
                 value_test(&it.test),
             )),
-            ..plain.clone()
+            ..plain()
         };
         let indexed = (selection.predicates.iter()).filter(|it| !is_node_field(it.key));
         let mut lookups = Vec::from_iter(indexed.map(with));
@@ -128,9 +128,9 @@ impl EngineStore {
         let best = lookups.iter().map(rank).min();
         lookups.retain(|it| Some(rank(it)) == best);
         if lookups.len() < 2 || best != Some(0) {
-            return Ok(lookups.into_iter().next().unwrap_or(plain));
+            return Ok(lookups.into_iter().next().unwrap_or_else(plain));
         }
-        let mut fewest = (u64::MAX, plain);
+        let mut fewest = (u64::MAX, plain());
         for lookup in lookups {
             let entries = self.sum(&GraphQuestion::Entries(lookup.clone()))?;
             if entries < fewest.0 {
@@ -381,6 +381,17 @@ impl EngineStore {
         after: Option<MemoryHash>,
         limit: usize,
     ) -> Result<Page> {
+        // A statement may look up a node for each row, and a question copies the lookup.
+        if let [part] = &self.snapshot().parts[..]
+            && let Some(view) = part.view()
+        {
+            let found = view
+                .find_page(lookup, after, limit)
+                .and_then(|it| view.check().map(|()| it));
+            let found = found.map_err(|it| self.link.fail(part.unreadable(&it)))?;
+            let end = found.last().copied().filter(|_| found.len() == limit);
+            return Ok((found.into_iter().map(|hash| (hash, 0)).collect(), end));
+        }
         let question = GraphQuestion::Find {
             lookup: lookup.clone(),
             after,
