@@ -292,6 +292,7 @@ async fn change(space: &SpaceClient, size: usize, random: &mut StdRng) {
         "CALL db.create.setNodeVectorProperty(a, 'v', [0.25, 1.0 + i])",
         "MATCH (a)-[r]-() SET r.plain = 'new', r._weight = 0.1 REMOVE r.g",
         "MATCH (a)-[r]->() DELETE r",
+        "SET a._embedding = [1.0, 9.0 + i / 100.0]",
         "CREATE (a)-[:S {g: 1}]->(a)",
     ] {
         for_each(space, &some(), change).await;

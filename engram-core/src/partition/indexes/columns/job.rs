@@ -155,6 +155,13 @@ impl Partition {
         if is_wanted {
             schedule.last_read = Some(now);
         }
+        if let Some(version) = state.latest.as_ref().filter(|_| !state.is_inherited)
+            && schedule
+                .last_read
+                .is_some_and(|at| now >= at + UNUSED_AFTER)
+        {
+            *version.summaries.embeddings.lock() = None;
+        }
         if !(is_wanted || is_quiet) || state.has_failed && is_paused {
             return None;
         }

@@ -1,6 +1,7 @@
 //! A version as one snapshot reads it: in its scope, and at its time.
 
 mod crossings;
+mod embeddings;
 mod joined;
 mod ranking;
 
@@ -49,13 +50,14 @@ pub struct ColumnView {
     now_millis: u64,
 }
 
-/// What readers have derived from a base. All versions of that base share it, and it holds only positions and counts.
+/// What readers have derived from a base. All versions of that base share it.
 #[derive(Default)]
 pub struct Summaries {
     /// The nodes that have all of some labels.
     counts: Mutex<Vec<(Vec<Name>, usize)>>,
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
+    pub(super) embeddings: Mutex<Option<Arc<embeddings::EmbeddingColumn>>>,
     pub(super) scopes: Mutex<FxHashMap<Name, ScopeEdges>>,
 }
 

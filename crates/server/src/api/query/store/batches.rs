@@ -12,6 +12,9 @@ use super::columns::{Direct, edge_field, node_field};
 use super::observed::Read;
 use super::relationships::headings;
 
+/// A smaller batch starts no column of embeddings.
+const KEPT_EMBEDDINGS_MIN: usize = 64;
+
 impl EngineStore {
     /// The store lends itself as [`Columns`] only if it has them.
     pub(super) fn lent(&self) -> &Direct {
@@ -80,15 +83,19 @@ impl Columns for EngineStore {
             return None;
         }
         self.observe_batch(Kind::Node, nodes);
+        let mut by_part = vec![Vec::new(); direct.view.parts().len()];
         for (at, node) in nodes.iter().enumerate().filter(|it| *it.1 != NO_HANDLE) {
-            let (part, view, vertex) = direct.view.locate(*node);
-            if let Some(components) = snapshot.parts[part]
-                .view()?
-                .embedding(view.hash(vertex))
-                .ok()?
-            {
-                visit(at, &components)?;
-            }
+            let (part, _, vertex) = direct.view.locate(*node);
+            by_part[part].push((at, vertex));
+        }
+        let bytes_max = match nodes.len() >= KEPT_EMBEDDINGS_MIN {
+            true => self.memory.cache_bytes_max() / 2,
+            false => 0,
+        };
+        for ((part, columns), nodes) in snapshot.parts.iter().zip(direct.view.parts()).zip(by_part)
+        {
+            part.view()?
+                .scan_embeddings((columns, &nodes[..]), bytes_max, visit)?;
         }
         Some(())
     }

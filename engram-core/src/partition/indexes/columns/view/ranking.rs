@@ -110,7 +110,7 @@ impl ColumnView {
         Some(best.iter().map(|it| it.1).collect())
     }
 
-    fn is_changed(&self, node: u32) -> bool {
+    pub(in crate::partition) fn is_changed(&self, node: u32) -> bool {
         self.version.delta.nodes.get(node).is_some()
     }
 }
