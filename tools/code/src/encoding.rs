@@ -163,7 +163,8 @@ impl<R: Read> Mixed<R> {
 
     fn take_mixed(&mut self, ended: bool) -> io::Result<Vec<u8>> {
         // The rest of a character may be in the next block.
-        let last = self.undecoded.utf8_chunks().last().filter(|_| !ended);
+        let tail = &self.undecoded[self.undecoded.len().saturating_sub(size_of::<char>())..];
+        let last = tail.utf8_chunks().last().filter(|_| !ended);
         let whole = self.undecoded.len() - last.map_or(0, |chunk| chunk.invalid().len());
         let mut text = String::new();
         let foreign = push_mixed(&mut text, &self.undecoded[..whole]);

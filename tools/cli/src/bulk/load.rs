@@ -474,7 +474,8 @@ impl<'a, 'b> Run<'a, 'b> {
             ends.check(&self.file, &mut batch, self.on_error).await?;
         }
         self.totals.findings.gaps.note(&self.file, &batch);
-        if self.counts_repeats {
+        // A direct import ends at a repeated memory.
+        if self.counts_repeats && (*self.totals.way != Way::Direct || batch.items.has_edges()) {
             self.totals.findings.repeats.note(&self.file, &batch);
         }
         let heads = batch.items.heads();

@@ -30,14 +30,16 @@ impl Repeats {
             true => &mut self.edges,
         };
         for (position, key) in batch.items.heads().iter().map(|it| it.key).enumerate() {
-            if self.seen.contains(&key) {
+            let is_repeat = match self.seen.len() < REPEAT_KEYS_MAX {
+                true => !self.seen.insert(key),
+                false => self.seen.contains(&key),
+            };
+            if is_repeat {
                 repeated.count += 1;
                 repeated.first.get_or_insert_with(|| {
                     let origin = batch.origins.get(position);
                     (file.to_owned(), origin.map_or(0, |origin| origin.line))
                 });
-            } else if self.seen.len() < REPEAT_KEYS_MAX {
-                self.seen.insert(key);
             }
         }
     }

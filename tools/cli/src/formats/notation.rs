@@ -50,6 +50,17 @@ const CURRENCIES: &str = "USD EUR GBP JPY CNY CHF CAD AUD NZD INR SEK NOK DKK PL
 /// These change the value of the number before them.
 const FACTORS: &str = "k K M B T mn bn Mio Mrd 万 億 亿";
 const UNIT_LETTERS: usize = 6;
+/// How programs usually write ISO 8601, with 0 for any digit.
+const ISO_SHAPES: [&str; 8] = [
+    "0000-00-00",
+    "0000-00-00 00:00:00",
+    "0000-00-00T00:00:00",
+    "0000-00-00T00:00:00Z",
+    "0000-00-00T00:00:00+00:00",
+    "0000-00-00T00:00:00.000Z",
+    "0000-00-00T00:00:00.000+0000",
+    "0000-00-00T00:00:00.000+00:00",
+];
 
 /// A date, perhaps with a time.
 pub(super) struct Date {
@@ -138,6 +149,22 @@ pub(super) fn date(text: &str, order: Order) -> Result<String, String> {
         let name = Notation::Date(Some(order)).name();
         format!("{} is not a date in the order of {name}", shown(text))
     })
+}
+
+/// Whether it is evidently a [`Date`] that starts as its ISO form does. Much faster than parsing it.
+pub(super) fn is_plain_iso(text: &str) -> bool {
+    let shape = |byte: u8| if byte.is_ascii_digit() { b'0' } else { byte };
+    let has_shape = |of: &&str| of.len() == text.len() && text.bytes().map(shape).eq(of.bytes());
+    let is_within = |at: usize, range: std::ops::RangeInclusive<&str>| {
+        text.get(at..at + 2)
+            .is_none_or(|it| *range.start() <= it && it <= *range.end())
+    };
+    ISO_SHAPES.iter().any(has_shape)
+        && is_within(5, "01"..="12")
+        && is_within(8, "01"..="28")
+        && is_within(11, "00"..="23")
+        && is_within(14, "00"..="59")
+        && is_within(17, "00"..="59")
 }
 
 /// A month, or a time with more than [`Date`] reads, such as the name of its zone.
@@ -300,6 +327,19 @@ fn is_measure(unit: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn what_is_evidently_iso_parses_as_such() {
+        for shape in ISO_SHAPES {
+            let text = shape.replace('0', "1");
+            assert!(
+                is_plain_iso(&text) && Date::parse(&text).is_some(),
+                "{text}"
+            );
+            assert!(!is_plain_iso(shape));
+        }
+        assert!(!is_plain_iso("2023-02-29") && !is_plain_iso("2023-02-01T24:00:00"));
+    }
 
     #[test]
     fn dates_become_iso_8601() {

@@ -126,7 +126,14 @@ impl Packer {
                 text(cell)?.clone_into(&mut self.text);
                 self.keep(field, text(cell)?)?;
             }
-            Role::Labels => self.labels.extend(convert::labels(json(cell)?)),
+            Role::Labels => match text(cell) {
+                Some(word)
+                    if !word.is_empty() && word.bytes().all(|it| it.is_ascii_alphanumeric()) =>
+                {
+                    self.labels.push(word.to_owned());
+                }
+                _ => self.labels.extend(convert::labels(json(cell)?)),
+            },
             Role::Embedding => self.embedding = convert::embedding(json(cell)?).ok()?,
             Role::Weight => self.weight = Some(unit(field, cell)?),
             Role::Confidence => self.confidence = Some(unit(field, cell)?),

@@ -6,7 +6,7 @@ use std::io;
 use serde_json::{Number, Value};
 
 use super::header::{Column, Type};
-use super::notation::{Amount, Date, Notation, Order, is_unconvertible};
+use super::notation::{Amount, Date, Notation, Order, is_plain_iso, is_unconvertible};
 use super::table::{Cell, Row, Table};
 use super::values::{
     Decimal, boolean, components, is_code, is_direction, is_missing, is_number, literal, members,
@@ -129,7 +129,7 @@ impl Survey {
 
 impl Contents {
     fn add(&mut self, line: u64, cell: &Cell, column: &Column) {
-        self.filled += u64::from(*cell != Cell::Empty);
+        self.filled += u64::from(!matches!(cell, Cell::Empty));
         self.is_typed |= matches!(cell, Cell::Value(_));
         match cell {
             Cell::Empty | Cell::NotANumber | Cell::Bad(_) => {}
@@ -171,6 +171,10 @@ impl Contents {
             return None;
         }
         let has_digit = text.bytes().any(|it| it.is_ascii_digit());
+        if is_plain_iso(text) {
+            self.dates.count += 1;
+            return None;
+        }
         if !has_digit || text.parse::<f64>().is_ok() || is_number(text) {
             return None;
         }
@@ -207,6 +211,16 @@ impl Contents {
     }
 
     fn add_text(&mut self, line: u64, text: &str) {
+        // Missing values and booleans have at most five letters.
+        if let [first, _, _, _, _, .., last] = text.as_bytes()
+            && first.is_ascii_alphabetic()
+            && last.is_ascii_graphic()
+            && self.numbers.iter().all(|it| it.other.is_some())
+        {
+            self.values += 1;
+            self.directions += u64::from(is_direction(text));
+            return;
+        }
         if is_missing(text) {
             return;
         }

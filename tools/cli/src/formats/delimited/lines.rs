@@ -1,14 +1,17 @@
 //! Records of delimited text, with their line and their original text.
 //!
-//! The `csv` crate splits the text. It accepts any quoting, does not skip padding and has no size
-//! limit, so [`Tap`] prepares and keeps its input, and each record is compared with its text.
+//! A line without quotes and padding is split where it lies. [`Scanner`] reads the others. It accepts any quoting, so
+//! each of its records is compared with its text.
 
 use std::borrow::Cow;
-use std::io::{self, Read};
+use std::io::{self, BufRead as _, BufReader};
 
 use super::dialect::{Dialect, Shape};
 use crate::formats::decode::{Reader, invalid};
 use crate::formats::lines::{LINE_BYTES_MAX, LineCounter};
+
+const BUFFER_BYTES: usize = 64 << 10;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 #[derive(Default)]
 pub(super) struct Line {
@@ -20,83 +23,135 @@ pub(super) struct Line {
     pub ends_with_return: bool,
 }
 
+impl Line {
+    /// `at` may be the next cell.
+    fn set_cell(&mut self, at: usize, text: &str, is_quoted: bool) {
+        if at == self.cells.len() {
+            self.cells.push(Default::default());
+        }
+        let cell = &mut self.cells[at];
+        cell.0.clear();
+        cell.0.push_str(text);
+        cell.1 = is_quoted;
+    }
+
+    /// Takes the cells of a line without its end. `None` if it needs the [`Scanner`].
+    fn split(&mut self, bytes: &[u8], separator: u8) -> Option<()> {
+        let text = str::from_utf8(bytes).ok()?;
+        let is_spaced = separator == b' ';
+        if bytes.starts_with(BYTE_ORDER_MARK) || (is_spaced && bytes.contains(&b'\t')) {
+            return None;
+        }
+        let (mut start, mut count) = (0, 0);
+        for end in memchr::memchr_iter(separator, bytes).chain([bytes.len()]) {
+            let cell = text.get(start..end)?;
+            match cell.as_bytes().first() {
+                Some(b' ' | b'\t' | b'"' | b'#' | b'%' | b'{') => return None,
+                None if is_spaced => return None,
+                _ => self.set_cell(count, cell, false),
+            }
+            (start, count) = (end + 1, count + 1);
+        }
+        self.cells.truncate(count);
+        self.raw.clear();
+        self.raw.push_str(text);
+        Some(())
+    }
+}
+
 pub(super) struct Lines {
-    reader: csv::Reader<Tap>,
-    record: csv::StringRecord,
-    dialect: Dialect,
-    counter: LineCounter,
+    text: BufReader<Reader<'static>>,
+    scanner: Scanner,
 }
 
 impl Lines {
     pub fn new(text: Reader<'static>, dialect: Dialect) -> Self {
-        let tap = Tap {
-            text,
-            dialect,
-            title: LineCounter::starting_at(1),
-            state: State::Title,
-            cell: 0,
-            passed: Vec::new(),
-            taken: 0,
-        };
-        let reader = csv::ReaderBuilder::new()
-            .has_headers(false)
-            .flexible(true)
-            .delimiter(dialect.separator)
-            .quoting(dialect.has_quotes)
-            .from_reader(tap);
         Self {
-            reader,
-            record: csv::StringRecord::new(),
-            dialect,
-            counter: LineCounter::starting_at(dialect.first_line),
+            text: BufReader::with_capacity(BUFFER_BYTES, text),
+            scanner: Scanner {
+                dialect,
+                title: LineCounter::starting_at(1),
+                counter: LineCounter::starting_at(dialect.first_line),
+                state: State::Title,
+                passed: Vec::new(),
+                cells: Vec::new(),
+                ends: Vec::new(),
+            },
         }
     }
 
     /// Replaces `line` by the next one, in its buffers. Returns false at the end.
     pub fn read(&mut self, line: &mut Line) -> io::Result<bool> {
-        let start = self.reader.position().byte();
-        let read = self.reader.read_record(&mut self.record);
-        if !read.map_err(|error| invalid(format!("line {}: {error}", self.line_of_error())))? {
+        if self.scanner.state == State::CellStart && self.read_plain(line).is_some() {
+            return Ok(true);
+        }
+        let scanned = self.scan();
+        let scanner = &mut self.scanner;
+        let number = scanner.counter.line;
+        scanned.map_err(|error| invalid(format!("line {number}: {error}")))?;
+        if scanner.passed.is_empty() {
             return Ok(false);
         }
-        let length = (self.reader.position().byte() - start) as usize;
-        let tap = self.reader.get_mut();
-        let bytes = &tap.passed[tap.taken..tap.taken + length];
-        // The strict check is several times as fast.
-        let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from);
-        tap.taken += length;
-        let body = text.trim_start_matches(['\r', '\n', '\u{feff}']);
-        let blank = &text[..text.len() - body.len()];
-        self.counter.add(blank.as_bytes());
-        let number = self.counter.line;
-        self.counter.add(body.as_bytes());
+        scanner.counter.add(&scanner.passed);
+        let not_text = |error: std::str::Utf8Error| invalid(format!("line {number}: {error}"));
+        let text = str::from_utf8(&scanner.passed).map_err(not_text)?;
+        let body = text.trim_start_matches('\u{feff}');
         let raw = body.trim_end_matches(['\r', '\n']);
-        let mut rest = raw;
+        let (mut rest, mut start) = (raw, 0);
         let broken = || {
             invalid(format!(
                 "line {number}: a quoted cell is not closed, or has a quotation mark that is not \
                  doubled; correct it, or use --no-quotes"
             ))
         };
-        line.cells.resize_with(self.record.len(), Default::default);
-        for (cell, (buffer, is_quoted)) in self.record.iter().zip(&mut line.cells) {
-            let text;
-            (text, *is_quoted) = checked(cell, &mut rest, self.dialect).ok_or_else(broken)?;
-            buffer.clear();
-            buffer.push_str(text);
+        for (at, &end) in scanner.ends.iter().enumerate() {
+            let cell = str::from_utf8(&scanner.cells[start..end]).map_err(not_text)?;
+            let (text, is_quoted) = checked(cell, &mut rest, scanner.dialect).ok_or_else(broken)?;
+            line.set_cell(at, text, is_quoted);
+            start = end;
         }
+        line.cells.truncate(scanner.ends.len());
         raw.clone_into(&mut line.raw);
         (line.number, line.ends_with_return) = (number, body.ends_with('\r'));
         Ok(true)
     }
 
-    fn line_of_error(&mut self) -> u64 {
-        let tap = self.reader.get_ref();
-        let blank = tap.passed[tap.taken..]
-            .iter()
-            .take_while(|it| b"\r\n".contains(it));
-        blank.for_each(|byte| self.counter.add(&[*byte]));
-        self.counter.line
+    /// `None` has consumed nothing.
+    fn read_plain(&mut self, line: &mut Line) -> Option<()> {
+        let (buffer, counter) = (self.text.buffer(), &mut self.scanner.counter);
+        let start = usize::from(counter.previous == b'\r' && buffer.first() == Some(&b'\n'));
+        let end = start + memchr::memchr2(b'\n', b'\r', &buffer[start..]).filter(|it| *it > 0)?;
+        line.split(&buffer[start..end], self.scanner.dialect.separator)?;
+        (line.number, line.ends_with_return) = (counter.line, buffer[end] == b'\r');
+        (counter.line, counter.previous) = (counter.line + 1, buffer[end]);
+        self.text.consume(end + 1);
+        Some(())
+    }
+
+    /// Leaves the next record in the scanner.
+    fn scan(&mut self) -> io::Result<()> {
+        let scanner = &mut self.scanner;
+        let is_first = scanner.state == State::Title;
+        scanner.passed.clear();
+        scanner.cells.clear();
+        scanner.ends.clear();
+        while scanner.passed.len() <= LINE_BYTES_MAX {
+            let buffer = self.text.fill_buf()?;
+            if buffer.is_empty() {
+                scanner.ends.push(scanner.cells.len());
+                return Ok(());
+            }
+            let end = scanner.take(buffer, is_first);
+            let used = end.unwrap_or(buffer.len());
+            self.text.consume(used);
+            if end.is_some() && scanner.passed.len() <= LINE_BYTES_MAX {
+                return Ok(());
+            }
+        }
+        Err(invalid(format!(
+            "the row is longer than {LINE_BYTES_MAX} bytes; if a quotation mark is not closed, \
+             correct it or use --no-quotes"
+        )))
     }
 }
 
@@ -149,20 +204,54 @@ enum State {
     Dictionary,
 }
 
-/// Drops titles, comments and the padding before cells, and keeps what it passes on.
-struct Tap {
-    text: Reader<'static>,
+/// Reads one record. It drops titles, comments, blank lines and the padding before cells.
+struct Scanner {
     dialect: Dialect,
     title: LineCounter,
+    /// Stands at the first line of the record.
+    counter: LineCounter,
     state: State,
-    /// The position of the current cell in its line.
-    cell: usize,
+    /// The text of the record, without what was dropped.
     passed: Vec<u8>,
-    /// The part of `passed` that belongs to finished records.
-    taken: usize,
+    /// Its cells without their quotes, and where each ends.
+    cells: Vec<u8>,
+    ends: Vec<usize>,
 }
 
-impl Tap {
+impl Scanner {
+    /// Returns how many of the bytes belong to the record, if it ends within them.
+    fn take(&mut self, bytes: &[u8], is_first: bool) -> Option<usize> {
+        let mut rest = bytes;
+        loop {
+            if is_first && self.passed.is_empty() {
+                rest = rest.strip_prefix(BYTE_ORDER_MARK).unwrap_or(rest);
+            }
+            let was_quoted = matches!(self.state, State::Quoted | State::Quote);
+            let Some(byte) = self.filter(*rest.split_off_first()?) else {
+                continue;
+            };
+            let ends_line = self.state == State::CellStart && matches!(byte, b'\r' | b'\n');
+            if ends_line && self.passed.is_empty() {
+                self.counter.add(&[byte]);
+                continue;
+            }
+            self.passed.push(byte);
+            match self.state {
+                State::CellStart => self.ends.push(self.cells.len()),
+                State::Quote => {}
+                State::Quoted if !was_quoted => {}
+                _ => self.cells.push(byte),
+            }
+            if ends_line {
+                return Some(bytes.len() - rest.len());
+            }
+            let inside;
+            (inside, rest) = rest.split_at(self.bytes_inside_cell(rest));
+            self.passed.extend_from_slice(inside);
+            self.cells.extend_from_slice(inside);
+        }
+    }
+
     /// How many of these bytes [`Self::filter`] would pass on without a change of state.
     fn bytes_inside_cell(&self, bytes: &[u8]) -> usize {
         let separator = self.dialect.separator;
@@ -195,23 +284,19 @@ impl Tap {
         self.state = match (self.state, byte) {
             (State::Quoted, b'"') => State::Quote,
             (State::Quoted, _) | (State::Quote, b'"') => State::Quoted,
-            (_, b'\r' | b'\n') => {
-                self.cell = 0;
-                State::CellStart
-            }
+            (_, b'\r' | b'\n') => State::CellStart,
             (State::Comment, _) => return None,
             (State::Dictionary, _) => State::Dictionary,
             (State::CellStart, _) if is_padding && (is_separator || !keeps_spaces) => return None,
-            (State::CellStart, b'#' | b'%') if self.cell == 0 && shape != Shape::Header => {
+            (State::CellStart, b'#' | b'%') if self.ends.is_empty() && shape != Shape::Header => {
                 self.state = State::Comment;
                 return None;
             }
-            (State::CellStart, b'{') if self.cell == 2 && shape == Shape::Dictionaries => {
+            (State::CellStart, b'{') if self.ends.len() == 2 && shape == Shape::Dictionaries => {
                 State::Dictionary
             }
             (State::CellStart, b'"') if has_quotes => State::Quoted,
             _ if is_separator => {
-                self.cell += 1;
                 self.state = State::CellStart;
                 return Some(separator);
             }
@@ -221,34 +306,45 @@ impl Tap {
     }
 }
 
-impl Read for Tap {
-    /// The parser asks for more only when it has used everything, so what is left is one record.
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        self.passed.drain(..std::mem::take(&mut self.taken));
-        let start = self.passed.len();
-        if start > LINE_BYTES_MAX {
-            return Err(invalid(format!(
-                "the row is longer than {LINE_BYTES_MAX} bytes; if a quotation mark is not closed, \
-                 correct it or use --no-quotes"
-            )));
-        }
-        while self.passed.len() == start {
-            let read = self.text.read(buffer)?;
-            if read == 0 {
-                break;
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plain_line_reads_as_the_scanner_would_read_it() {
+        let text =
+            "a,b c\r\nd,,é\r\n\n #x\n\"e\n\"\"f\", g\nh\ti j\rk  l \n%m\nn o {p q}\nr\"s,\n,\nt";
+        let read = |dialect: Dialect, buffer_bytes: usize| {
+            let source = || -> Reader<'static> { Box::new(text.as_bytes()) };
+            let mut lines = Lines::new(source(), dialect);
+            lines.text = BufReader::with_capacity(buffer_bytes, source());
+            let (mut line, mut found) = (Line::default(), Vec::new());
+            while lines.read(&mut line).unwrap() {
+                found.push((
+                    line.number,
+                    line.cells.clone(),
+                    line.raw.clone(),
+                    line.ends_with_return,
+                ));
             }
-            let mut rest = &buffer[..read];
-            while let Some((byte, after)) = rest.split_first() {
-                if let Some(byte) = self.filter(*byte) {
-                    self.passed.push(byte);
-                }
-                let inside;
-                (inside, rest) = after.split_at(self.bytes_inside_cell(after));
-                self.passed.extend_from_slice(inside);
-            }
+            found
+        };
+        for (separator, shape) in [
+            (b',', Shape::Header),
+            (b'\t', Shape::EdgeList { columns: 2 }),
+            (b' ', Shape::Dictionaries),
+        ] {
+            let dialect = Dialect {
+                separator,
+                has_quotes: shape == Shape::Header,
+                keeps_spaces: false,
+                first_line: 1,
+                shape,
+            };
+            // No line fits into one byte.
+            let scanned = read(dialect, 1);
+            assert_eq!(read(dialect, BUFFER_BYTES), scanned);
+            assert_eq!(scanned.last().map(|it| it.0), Some(13));
         }
-        let new = &self.passed[start..];
-        buffer[..new.len()].copy_from_slice(new);
-        Ok(new.len())
     }
 }

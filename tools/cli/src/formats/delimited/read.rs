@@ -97,9 +97,15 @@ struct Reader {
     is_exported: bool,
 }
 
-fn unpadded(cell: &str) -> &str {
+/// Whether it is evidently neither empty nor padded.
+#[inline]
+fn is_bare(cell: &str) -> bool {
     let is_graphic = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_graphic);
-    if is_graphic(cell.as_bytes().first()) && is_graphic(cell.as_bytes().last()) {
+    is_graphic(cell.as_bytes().first()) && is_graphic(cell.as_bytes().last())
+}
+
+fn unpadded(cell: &str) -> &str {
+    if is_bare(cell) {
         return cell;
     }
     // Fixed-width exports pad with NUL, DOS ends a file with Ctrl-Z, and `cat` leaves marks inside.
@@ -149,6 +155,14 @@ impl Reader {
         let cells = &mut row.cells;
         cells.resize_with(self.line.cells.len(), || Cell::Empty);
         for (at, cell) in cells.iter_mut().enumerate() {
+            if let (Cell::Text(spare), (text, _)) = (&mut *cell, &mut self.line.cells[at])
+                && is_bare(text)
+                && !self.is_exported
+                && !(self.has_returns && text.contains('\r'))
+            {
+                std::mem::swap(spare, text);
+                continue;
+            }
             let spare = match cell {
                 Cell::Text(text) => std::mem::take(text),
                 _ => String::new(),
@@ -172,7 +186,7 @@ impl Reader {
         };
         let used = cells
             .iter()
-            .rposition(|it| *it != Cell::Empty)
+            .rposition(|it| !matches!(it, Cell::Empty))
             .map_or(0, |last| last + 1);
         row.problem = if used > width {
             Some(format!(
