@@ -55,6 +55,21 @@ pub(crate) fn find_in_buckets(
     Some(starts[bucket] + place.ok()? as u32)
 }
 
+/// Brings into the cache what [`find_in_buckets`] will read. Unlike those of searches, these misses overlap.
+pub(crate) fn fetch_buckets(hashes: &[[u8; 16]], starts: &[u32], wanted: &[MemoryHash]) {
+    let bounds = |hash: &MemoryHash| {
+        let bucket = bucket_of(hash.0, starts.len() - 1);
+        [starts[bucket], starts[bucket + 1]]
+    };
+    for hash in wanted {
+        std::hint::black_box(bounds(hash));
+    }
+    for [start, end] in wanted.iter().map(bounds) {
+        let byte = |at: u32| hashes.get(at as usize).map_or(0, |it| it[0]);
+        std::hint::black_box(byte(start) ^ byte(start.midpoint(end)) ^ byte(end));
+    }
+}
+
 #[inline]
 fn bucket_of([a, b, c, d, ..]: [u8; 16], count: usize) -> usize {
     ((u64::from(u32::from_be_bytes([a, b, c, d])) * count as u64) >> u32::BITS) as usize

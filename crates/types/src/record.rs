@@ -58,7 +58,7 @@ pub fn encode_as<T: Serialize>(version: u8, record: &T) -> Vec<u8> {
 }
 
 /// postcard's own way to extend a vector goes through an iterator for each byte.
-struct Appending(Vec<u8>);
+pub(crate) struct Appending(pub Vec<u8>);
 
 impl postcard::ser_flavors::Flavor for Appending {
     type Output = Vec<u8>;

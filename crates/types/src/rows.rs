@@ -6,11 +6,17 @@
 use serde::{Deserialize, Serialize, Serializer};
 
 use crate::edges::check_properties;
-use crate::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, PROPERTIES_MAX};
+use crate::limits::{
+    EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
+};
 use crate::model::{Value, Values};
+use crate::record::Appending;
+use crate::value::ValueRef;
 
 /// The index of the variant [`Value::Text`].
 const TEXT: u8 = 4;
+/// Most records have no more properties.
+const ENTRIES_USUAL: usize = 16;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a packed row is malformed or exceeds a limit")]
@@ -59,11 +65,13 @@ pub enum PackedValue<'a> {
 }
 
 /// Appends the postcard encoding of `value`.
+#[inline]
 pub fn append(bytes: &mut Vec<u8>, value: &impl Serialize) {
-    let extended = postcard::to_extend(value, std::mem::take(bytes));
+    let extended = postcard::serialize_with_flavor(value, Appending(std::mem::take(bytes)));
     *bytes = extended.unwrap_or_else(|error| unreachable!("plain data encodes: {error}"));
 }
 
+#[inline]
 fn take<'a, T: Deserialize<'a>>(bytes: &mut &'a [u8]) -> Result<T, BadRow> {
     // An error leaves no bytes, which ends an iteration.
     let (value, rest) = postcard::take_from_bytes(std::mem::take(bytes)).map_err(|_| BadRow)?;
@@ -111,6 +119,20 @@ impl<'a> PackedProperties<'a> {
         entries.next().map_or(Ok(values), |_| Err(BadRow))
     }
 
+    /// The entries, if their keys ascend and any memory may have them. Otherwise their maps must be checked.
+    pub fn checked_for_memory(self) -> Option<Vec<(&'a str, PackedValue<'a>)>> {
+        let (mut entries, mut previous, mut bytes) = (Vec::with_capacity(ENTRIES_USUAL), None, 0);
+        for entry in self.entries() {
+            let (key, value) = entry.ok()?;
+            if entries.len() == PROPERTIES_MAX || previous.replace(key) >= Some(key) {
+                return None;
+            }
+            bytes += value.checked_bytes(key).ok()?;
+            entries.push((key, value));
+        }
+        (bytes <= PROPERTIES_BYTES_MAX).then_some(entries)
+    }
+
     /// # Errors
     /// Unless an association may have these properties.
     pub fn check_for_edge(self) -> Result<(), BadRow> {
@@ -145,11 +167,20 @@ impl<'a> PackedValue<'a> {
         append(properties, &(key, self));
     }
 
+    #[inline]
     fn take(bytes: &mut &'a [u8]) -> Result<(&'a str, Self), BadRow> {
         let key = take(bytes)?;
         match bytes.first() {
             Some(&TEXT) => Ok((key, Self::Text(take::<(u8, &str)>(bytes)?.1))),
             _ => Ok((key, Self::Other(take(bytes)?))),
+        }
+    }
+
+    #[inline]
+    pub fn view(&self) -> ValueRef<'_> {
+        match self {
+            Self::Text(text) => ValueRef::Text(text),
+            Self::Other(value) => value.view(),
         }
     }
 
@@ -202,6 +233,20 @@ mod tests {
         assert_eq!(PackedRow::take(&mut &bytes[..]), Some(Ok(row)));
         for end in 1..bytes.len() {
             assert_eq!(PackedRow::take(&mut &bytes[..end]), Some(Err(BadRow)));
+        }
+    }
+
+    #[test]
+    fn doubtful_properties_of_a_memory_are_left_to_its_maps() {
+        let long = "x".repeat(PROPERTIES_BYTES_MAX);
+        let many = (0..=PROPERTIES_MAX).map(|n| (n.to_string(), Value::Null));
+        for bytes in [
+            packed(&[("a", PackedValue::Text("")), ("a", PackedValue::Text(""))]),
+            packed(&[("a", PackedValue::Other(Value::Float(f64::NAN)))]),
+            packed(&[("a", PackedValue::Text(&long))]),
+            PackedProperties::pack(&many.collect()),
+        ] {
+            assert_eq!(PackedProperties(&bytes).checked_for_memory(), None);
         }
     }
 

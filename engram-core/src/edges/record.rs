@@ -5,6 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::EdgeValue;
 use super::state::EdgeState;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, Unit};
 
@@ -62,6 +63,36 @@ impl EdgeRecord {
     }
 }
 
+/// Reads the targets and values of consecutive records. Loaded edges mostly have one state, which is decoded once.
+#[derive(Default)]
+pub(crate) struct ValueReader {
+    state: Vec<u8>,
+    value: Option<EdgeValue>,
+}
+
+impl ValueReader {
+    pub fn read<'a>(&mut self, bytes: &'a [u8]) -> Result<(&'a str, EdgeValue), RecordError> {
+        // An id of under 128 bytes has a length of one byte.
+        let parts = match bytes {
+            [VERSION, length @ 1..0x80, rest @ ..] => rest.split_at_checked(usize::from(*length)),
+            _ => None,
+        };
+        if let (Some((to, state)), Some(value)) = (parts, self.value)
+            && state == self.state
+            && let Ok(to) = str::from_utf8(to)
+        {
+            return Ok((to, value));
+        }
+        let (to, state) = EdgeRecord::decode_parts(bytes)?;
+        let value = state.value();
+        if let Some((_, encoded)) = parts.filter(|_| state.base.is_some()) {
+            encoded.clone_into(&mut self.state);
+            self.value = Some(value);
+        }
+        Ok((to, value))
+    }
+}
+
 impl EdgeState {
     /// What no sequence of changes can make false.
     fn check(&self) -> Result<(), &'static str> {
@@ -114,19 +145,32 @@ pub fn put_record(
     (to_id, relation): (&[u8], &str),
     state: &EdgeState,
 ) -> u128 {
+    put_encoded_record(
+        record,
+        (from, to),
+        (to_id, relation),
+        &encode_versioned(state)[1..],
+    )
+}
+
+/// As [`put_record`], with the postcard encoding of the state.
+pub(crate) fn put_encoded_record(
+    record: &mut Vec<u8>,
+    (from, to): (MemoryHash, MemoryHash),
+    (to_id, relation): (&[u8], &str),
+    state: &[u8],
+) -> u128 {
+    // The record's buffer first holds what is hashed: one piece is faster than several.
     record.clear();
     record.push(VERSION);
+    record.extend_from_slice([from.0, to.0].as_flattened());
+    put_text(record, relation.as_bytes());
+    record.extend_from_slice(state);
+    let digest = first_half(&blake3::hash(record));
+    record.truncate(1);
     put_text(record, to_id);
-    let start = record.len();
-    let encoded = postcard::to_extend(state, std::mem::take(record));
-    assert!(encoded.is_ok(), "memory takes every edge record");
-    *record = encoded.unwrap_or_default();
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(&[VERSION]).update(&from.0).update(&to.0);
-    let mut name = Vec::new();
-    put_text(&mut name, relation.as_bytes());
-    hasher.update(&name).update(&record[start..]);
-    first_half(&hasher.finalize())
+    record.extend_from_slice(state);
+    digest
 }
 
 /// A text as postcard has it: its length in groups of seven bits, then its bytes.

@@ -6,7 +6,7 @@ use super::LOAD_SEQUENCE;
 use super::history::add_digest;
 use super::jobs::{LoadPart, Record, Source};
 use super::memories::hash_of;
-use crate::by_hash::{buckets_of, find_in_buckets};
+use crate::by_hash::{buckets_of, fetch_buckets, find_in_buckets};
 use crate::checkpoint::scaled;
 use crate::history::Subject;
 use crate::keys::{self, history::Table};
@@ -96,6 +96,7 @@ impl ChangeLog {
             return None;
         }
         let (mut targets, mut other_targets) = (Vec::with_capacity(run.steps.len()), Vec::new());
+        fetch_buckets(&self.hashes, &self.buckets, &run.targets);
         for hash in run.targets {
             let number = find_in_buckets(&self.hashes, &self.buckets, hash);
             targets.push(number.map_or(0, |it| it + 1));

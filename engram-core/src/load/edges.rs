@@ -60,9 +60,24 @@ fn split_key(key: &[u8]) -> io::Result<((MemoryHash, MemoryHash), &str)> {
 }
 
 pub struct Edges {
-    pub partition: PartitionId,
-    pub stamp: Hlc,
-    pub rows: Merge,
+    partition: PartitionId,
+    stamp: Hlc,
+    rows: Merge,
+    /// The evidence of the last edge and its encoded state. Most edges have the same.
+    sums: Option<EvidenceSums>,
+    state: Vec<u8>,
+}
+
+impl Edges {
+    pub fn new(partition: PartitionId, stamp: Hlc, rows: Merge) -> Self {
+        Self {
+            partition,
+            stamp,
+            rows,
+            sums: None,
+            state: Vec::new(),
+        }
+    }
 }
 
 impl Source for Edges {
@@ -88,15 +103,20 @@ impl Source for Edges {
         if !is_found {
             return Ok(false);
         }
-        let mark = FoldMark {
-            partition: self.partition,
-            sequence: LOAD_SEQUENCE,
-        };
-        let mut state = EdgeState::default();
-        state.restore(mark, &sums);
+        if self.sums.replace(sums) != Some(sums) {
+            let mark = FoldMark {
+                partition: self.partition,
+                sequence: LOAD_SEQUENCE,
+            };
+            let mut state = EdgeState::default();
+            state.restore(mark, &sums);
+            self.state.clear();
+            append(&mut self.state, &state);
+        }
         let (ends, relation) = split_key(&record.group)?;
         keys::put_edge(&mut record.key, self.partition, ends, relation);
-        let digest = edges::put_record(&mut record.value, ends, (&to[..], relation), &state);
+        let digest =
+            edges::put_encoded_record(&mut record.value, ends, (&to[..], relation), &self.state);
         part.edge_digest = part.edge_digest.wrapping_add(digest);
         part.edges += 1;
         Ok(true)

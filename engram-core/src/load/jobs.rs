@@ -105,11 +105,7 @@ impl Rows {
                 partition,
                 rows: self.vectors.merge()?,
             }),
-            Kind::Edges => Box::new(Edges {
-                partition,
-                stamp,
-                rows: self.edges.merge()?,
-            }),
+            Kind::Edges => Box::new(Edges::new(partition, stamp, self.edges.merge()?)),
             Kind::Properties => Box::new(Properties::new(partition, self.edges.merge()?)),
             Kind::ReverseEdges => Box::new(ReverseEdges {
                 partition,

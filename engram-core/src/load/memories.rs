@@ -6,6 +6,7 @@ use super::jobs::{LoadPart, Record, Source};
 use super::{LOAD_SEQUENCE, Loader};
 use crate::command::Remember;
 use crate::index::VectorId;
+use crate::rows::PackedValue;
 use crate::sort::Merge;
 use crate::text::MemoryText;
 use crate::types::{Memory, MemoryHash, PartitionId};
@@ -13,7 +14,12 @@ use crate::{keys, partition};
 
 impl Loader {
     /// A memory is sorted by its hash, with its record and then its digest as the value.
-    pub(super) fn push_memory(&mut self, row: Remember, text: Option<MemoryText>) {
+    pub(super) fn push_memory(
+        &mut self,
+        row: Remember,
+        properties: &[(&str, PackedValue<'_>)],
+        text: Option<&MemoryText>,
+    ) {
         let hash = row.id.hash();
         let components = row.embedding.as_ref().map(|it| it.components());
         let vector = components.map(|components| {
@@ -35,11 +41,12 @@ impl Loader {
             created: self.stamp,
             updated: self.stamp,
         };
-        let mut record = partition::loaded_memory(memory, vector, text);
+        let record = &mut self.buffer;
+        partition::put_loaded_memory(record, (&memory, properties), vector, text);
         let key = keys::memory(self.partition, hash);
-        let digest = partition::record_digest(&key, &record, components.unwrap_or_default());
+        let digest = partition::record_digest(&key, record, components.unwrap_or_default());
         record.extend_from_slice(&digest.to_le_bytes());
-        self.memories.push(&hash.0, &record);
+        self.memories.push(&hash.0, record);
     }
 }
 

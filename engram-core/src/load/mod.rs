@@ -18,7 +18,7 @@ mod memories;
 use std::sync::Arc;
 
 use crate::command::{Expected, Remember};
-use crate::rows::PackedProperties;
+use crate::rows::{PackedProperties, PackedValue};
 use crate::sort::Sorter;
 use crate::storage::{Scratch, StorageError};
 use crate::text::MemoryText;
@@ -110,11 +110,12 @@ impl Loader {
             self.check_owner(row.id.as_str())?;
             return Err(LoadRefusal::Embedding { id: row.id });
         }
-        self.memory_with(row, None)
+        self.memory_with(row, &[], None)
     }
 
     /// As [`Self::memory`], with terms and an embedding. The caller has checked the embedding's dimension, and
     /// normalised it if the metric needs that. Every replica must run 0.4.
+    /// `properties` are from [`PackedProperties::checked_for_memory`], and empty if the row has its own.
     ///
     /// # Errors
     /// As [`Self::memory`].
@@ -122,7 +123,8 @@ impl Loader {
     pub fn memory_with(
         &mut self,
         row: Remember,
-        text: Option<MemoryText>,
+        properties: &[(&str, PackedValue<'_>)],
+        text: Option<&MemoryText>,
     ) -> Result<(), LoadRefusal> {
         self.check_owner(row.id.as_str())?;
         if row.expected != Expected::Anything {
@@ -138,7 +140,7 @@ impl Loader {
             })?;
         }
         self.check_room()?;
-        self.push_memory(row, text);
+        self.push_memory(row, properties, text);
         Ok(())
     }
 
@@ -225,7 +227,7 @@ impl Loader {
     }
 
     fn check_owner(&self, id: &str) -> Result<(), LoadRefusal> {
-        if self.slots.contains(HashSlot::of(id)) {
+        if self.slots == SlotRange::ALL || self.slots.contains(HashSlot::of(id)) {
             return Ok(());
         }
         Err(LoadRefusal::NotInPartition { id: id.to_owned() })

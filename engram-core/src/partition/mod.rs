@@ -94,6 +94,7 @@ pub use reads::view::{
 pub use records::ConflictRecord;
 pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
 pub(crate) use records::numbered::{HASHES_POSITION, Numbered};
+pub(crate) use records::packed::put_loaded_memory;
 pub use records::requests::RequestBounds;
 pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
@@ -104,7 +105,7 @@ pub use transaction::{
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
-pub(crate) use transfer::load::{loaded_memory, loaded_vector, record_digest};
+pub(crate) use transfer::load::{loaded_vector, record_digest};
 pub use transfer::snapshot::{InstallError, PartitionSnapshot, SnapshotWriteError};
 
 use self::checkpoint::Checkpoints;

@@ -52,6 +52,10 @@ impl EdgeValue {
     }
 
     fn mean(&self) -> Unit {
+        // The usual weight needs no division of 128 bits.
+        if self.sum_wc == self.sum_c && (1..1_u128 << 64).contains(&self.sum_c) {
+            return Unit::ONE;
+        }
         // Sums of at most 2^32 each stay far below 2^96, so the shift loses nothing.
         let bits = (self.sum_wc << 32).checked_div(self.sum_c).unwrap_or(0);
         u64::try_from(bits)

@@ -118,6 +118,18 @@ impl Value {
         }
     }
 
+    /// Whether a memory keeps it as a [`PropertyValue`].
+    #[doc(hidden)]
+    #[inline]
+    #[must_use]
+    pub fn is_simple(&self) -> bool {
+        match self {
+            Self::Boolean(_) | Self::Float(_) | Self::Text(_) => true,
+            Self::List(items) => items.iter().all(|it| matches!(it, Self::Text(_))),
+            Self::Null | Self::Integer(_) | Self::Object(_) => false,
+        }
+    }
+
     /// The same value as a [`PropertyValue`], if there is one that equals it. An integer becomes a
     /// float.
     #[must_use]

@@ -13,7 +13,7 @@ use crate::types::{Hlc, Sequence, Unit, Value, Values};
 use crate::value::{ListRef, Number, ValueRef};
 
 /// The version of [`crate::keys::encode`].
-const PLAIN: u8 = 1;
+pub(super) const PLAIN: u8 = 1;
 
 /// A [`crate::types::PropertyValue`].
 #[derive(PartialEq, Deserialize)]

@@ -5,6 +5,7 @@ pub(super) mod borrowed;
 pub(super) mod digest;
 pub(super) mod history;
 pub(super) mod numbered;
+pub(super) mod packed;
 pub(super) mod read;
 pub(super) mod requests;
 pub(super) mod stream;

@@ -6,7 +6,7 @@ use serde::de::DeserializeOwned;
 
 use super::{MemoryRecord, RequestRecord, SourceRemovals, VectorRecord};
 use crate::command::OpOutcome;
-use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError};
+use crate::edges::{EdgeRecord, EdgeValue, Properties, RecordError, ValueReader};
 use crate::history::{EdgeImage, MemoryImage};
 use crate::index::{Generation, SourceError, StoredVector, VectorId};
 use crate::keys::{self, KeyRange};
@@ -168,21 +168,25 @@ pub fn visit_edges<E: From<StorageError>>(
     ranges: &[KeyRange],
     mut each: impl FnMut(usize, LoggedEdge<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
-    // Runs of one relation are common.
-    let mut last: Option<Relation> = None;
+    // Most graphs have few relations, and the length and two letters tell most apart.
+    let mut recent: [Option<Relation>; 32] = Default::default();
+    let mut values = ValueReader::default();
     visit(reader, Family::Edges, ranges, |number, key, value| {
         let (from, to, name) = keys::split_edge(key).ok_or_else(|| bad_key("an edge"))?;
+        let letter = |at: usize| usize::from(name.get(at).copied().unwrap_or(0));
+        let place = (name.len() + 3 * letter(0) + letter(name.len() / 2)) % recent.len();
+        let last = &mut recent[place];
         if last.as_ref().map(|last| last.as_str().as_bytes()) != Some(name) {
-            last = keys::parse_relation(name);
+            *last = keys::parse_relation(name);
         }
         let relation = last.as_ref().ok_or_else(|| bad_key("an edge"))?;
-        let (to_id, state) = EdgeRecord::decode_parts(value).map_err(|error| bad_edge(&error))?;
+        let (to_id, value) = values.read(value).map_err(|error| bad_edge(&error))?;
         let edge = LoggedEdge {
             from,
             to,
             to_id,
             relation,
-            value: state.value(),
+            value,
         };
         each(number, edge)
     })

@@ -504,7 +504,9 @@ fn loaded_vectors_are_indexed_also_after_a_crash_in_the_load() {
     for n in 0..count {
         let memory = remember(&format!("m{n}"), Some([n as f32, 0.0, 0.0, 0.0]));
         let text = crate::text::MemoryText::of(&memory.content);
-        loader.memory_with(memory, Some(text)).expect("a good row");
+        loader
+            .memory_with(memory, &[], Some(&text))
+            .expect("a good row");
     }
     let mut sealed = loader.seal();
     let parts = sealed.jobs().into_iter().map(|it| it.run(&driven.storage));

@@ -12,16 +12,13 @@ use crate::partition::changes::Loading;
 use crate::partition::checkpoint::records::RecordIndexes;
 use crate::partition::history::delete_loaded_history;
 pub use crate::partition::records::LOAD_SEQUENCE;
-use crate::partition::records::{
-    LoadRecord, MemoryRecord, StateRecord, VectorRecord, digest, read,
-};
+use crate::partition::records::{LoadRecord, StateRecord, VectorRecord, digest, read};
 use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, Reader, Storage, StorageError};
-use crate::text::MemoryText;
-use crate::types::{Memory, MemoryHash, PartitionId};
+use crate::types::{MemoryHash, PartitionId};
 
 /// Whether a partition takes a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,21 +34,7 @@ pub enum LoadState {
     Used,
 }
 
-/// The record of a memory that comes with a load.
-pub(crate) fn loaded_memory(
-    memory: Memory,
-    vector: Option<VectorId>,
-    text: Option<MemoryText>,
-) -> Vec<u8> {
-    MemoryRecord {
-        memory,
-        vector,
-        text,
-    }
-    .encode()
-}
-
-/// The record of such a memory's embedding.
+/// The record of a loaded memory's embedding.
 pub(crate) fn loaded_vector(owner: MemoryHash, components: &[f32]) -> Vec<u8> {
     keys::encode(&VectorRecord {
         inserted: LOAD_SEQUENCE,
@@ -214,7 +197,8 @@ impl Partition {
         &self,
         applier: &mut Applier,
     ) -> Result<RecordIndexes, StorageError> {
-        let indexes = RecordIndexes::read(&*self.storage, self.id)?;
+        // A view lends its records, where the store would copy them.
+        let indexes = RecordIndexes::read(&*self.storage.view(), self.id)?;
         let mut range = keys::partition_records(self.id);
         range.start = keys::vector(self.id, self.published.read().state.next_vector);
         read::visit(

@@ -9,6 +9,7 @@ use super::packed::{Numbers, bisect};
 use crate::checkpoint::scaled;
 use crate::index::VectorId;
 use crate::planted::Limit;
+use crate::sort::words::common_prefix;
 use crate::types::{MemoryHash, Unit};
 use crate::value::NumberKey;
 
@@ -161,10 +162,6 @@ impl Key for MemoryHash {
         let keys = bytes.as_chunks().0.get(..count)?;
         Some(search(count, |at| Self(keys[at]).cmp(key), skips))
     }
-}
-
-fn common_prefix(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 /// One byte, or the highest byte and four more.

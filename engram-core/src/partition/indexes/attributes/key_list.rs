@@ -4,6 +4,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::key::Key;
+use crate::sort::words::{self, Entry, word};
 
 const NUMBER_BYTES: usize = size_of::<u32>();
 
@@ -23,7 +24,11 @@ pub trait KeyList<K: Key>: Clone + Default {
     /// Memory that the pairs of a key share.
     fn shared_bytes(&self, at: usize) -> usize;
     fn push(&mut self, key: &K::Query);
+    /// Appends a key of another list, which differs from the last one here.
     fn push_from(&mut self, other: &Self, at: usize);
+    fn repeat_last(&mut self);
+    /// By key, then ascending.
+    fn sorted_positions(&self) -> Vec<u32>;
     fn insert(&mut self, at: usize, key: &K::Query);
     fn remove(&mut self, at: usize);
     fn split_off(&mut self, at: usize) -> Self;
@@ -74,6 +79,17 @@ impl<K: Key<Query = K>> KeyList<K> for Vec<K> {
 
     fn push_from(&mut self, other: &Self, at: usize) {
         Vec::push(self, other[at].clone());
+    }
+
+    fn repeat_last(&mut self) {
+        let last = self[self.len() - 1].clone();
+        Vec::push(self, last);
+    }
+
+    fn sorted_positions(&self) -> Vec<u32> {
+        let mut pairs = Vec::from_iter(self.iter().cloned().zip(0_u32..));
+        pairs.sort_by(|a, b| K::cmp(&a.0, &b.0));
+        pairs.iter().map(|it| it.1).collect()
     }
 
     fn insert(&mut self, at: usize, key: &K) {
@@ -180,7 +196,26 @@ impl KeyList<Arc<str>> for TextList {
     }
 
     fn push_from(&mut self, other: &Self, at: usize) {
-        self.push_bytes(other.text(other.starts[at]));
+        let start = self.append(other.text(other.starts[at]));
+        self.starts.push(start);
+    }
+
+    fn repeat_last(&mut self) {
+        self.starts.push(self.starts[self.starts.len() - 1]);
+    }
+
+    fn sorted_positions(&self) -> Vec<u32> {
+        // The start comes along, which saves a cache miss.
+        let entry = |(start, at): (&u32, u64)| Entry {
+            word: word(self.text(*start)),
+            position: (at << u32::BITS) | u64::from(*start),
+        };
+        let mut entries = Vec::from_iter(self.starts.iter().zip(0..).map(entry));
+        words::sort(&mut entries, &|it| self.text(it as u32));
+        entries
+            .iter()
+            .map(|it| (it.position >> u32::BITS) as u32)
+            .collect()
     }
 
     fn insert(&mut self, at: usize, key: &str) {

@@ -47,7 +47,8 @@ impl<K: Key> Packer<K> {
     }
 
     fn push(&mut self, pairs: &Pairs<K>, at: usize) {
-        if self.order(pairs, at).is_ne() {
+        let is_new = self.order(pairs, at).is_ne();
+        if is_new {
             self.bytes += pairs.keys.shared_bytes(at);
         } else if self.open.rows.last() == Some(&pairs.rows[at]) {
             return;
@@ -55,7 +56,10 @@ impl<K: Key> Packer<K> {
         if self.open.rows.len() == CHUNK_PAIRS_MAX.get() {
             self.close();
         }
-        self.open.keys.push_from(&pairs.keys, at);
+        match is_new || self.open.rows.is_empty() {
+            true => self.open.keys.push_from(&pairs.keys, at),
+            false => self.open.keys.repeat_last(),
+        }
         self.open.rows.push(pairs.rows[at]);
         self.len += 1;
         self.bytes += Sorted::<K>::PAIR_BYTES;
@@ -103,15 +107,17 @@ impl<K: Key> Sorter<K> {
 
     fn sort_batch(&mut self) {
         let batch = std::mem::take(&mut self.batch);
-        let mut positions = Vec::from_iter(0..batch.rows.len());
-        // It is stable, so the rows of a key still ascend.
-        positions.sort_by(|a, b| batch.keys.order(*a, &batch.keys, *b));
+        let positions = batch.keys.sorted_positions();
         let Some(&first) = positions.first() else {
             return;
         };
-        let continued = self.runs.pop_if(|it| it.order(&batch, first).is_le());
+        let continued = self
+            .runs
+            .pop_if(|it| it.order(&batch, first as usize).is_le());
         let mut run = continued.unwrap_or_else(Packer::new);
-        positions.into_iter().for_each(|at| run.push(&batch, at));
+        positions
+            .into_iter()
+            .for_each(|at| run.push(&batch, at as usize));
         self.runs.push(run);
         self.bytes = self.runs.iter().map(|it| it.bytes).sum();
     }

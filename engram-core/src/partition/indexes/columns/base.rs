@@ -13,7 +13,7 @@ use parking_lot::RwLock;
 use super::derived::{self, Derived};
 use super::names::{Name, Names};
 use super::table::Table;
-use crate::by_hash::{buckets_of, find_in_buckets};
+use crate::by_hash::{buckets_of, fetch_buckets, find_in_buckets};
 use crate::checkpoint::{Array, Block, NoSpill, Reader, Spill, Writer, scaled, write_array};
 use crate::kernel::window::{WINDOW, count_below};
 use crate::planted::Limit;
@@ -91,6 +91,11 @@ impl Hashes {
     #[inline]
     pub fn find(&self, hash: MemoryHash) -> Option<u32> {
         find_in_buckets(&self.sorted, &self.buckets, hash)
+    }
+
+    /// Makes finding these faster.
+    pub fn fetch(&self, hashes: &[MemoryHash]) {
+        fetch_buckets(&self.sorted, &self.buckets, hashes);
     }
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -14,17 +15,22 @@ use super::names::{Name, Names};
 use super::row::{LiveEdge, Row};
 use super::table::{CHUNK_ROWS, Table, TableBuilder};
 use crate::by_hash::ByHash;
-use crate::checkpoint::{Array, NoSpill, Spill, Spiller, Spool, write_array, write_items};
-use crate::keys::{self, history};
+use crate::checkpoint::{Array, NoSpill, Spill, Spiller, Spool, scaled, write_array, write_items};
+use crate::keys::{self, KeyRange, history};
 use crate::partition::PartitionView;
 use crate::partition::records::borrowed::BorrowedMemory;
 use crate::partition::records::read::{self, LoggedEdge};
-use crate::storage::{Family, Records, StorageError};
+use crate::planted::Limit;
+use crate::storage::{Family, StorageError};
 use crate::transaction::SCHEMA_LABEL;
-use crate::types::{MemoryHash, Values};
+use crate::types::{MemoryHash, SlotRange, Values};
 
 /// Vertices, edges and labels on nodes that a base can number. The upper half of the numbers is left to changes.
 const COLUMN_ROWS_MAX: usize = 1 << 31;
+/// So many targets are looked up together.
+const TARGET_BATCH: Limit = scaled(256, 5);
+/// The properties of edges are read ahead in pieces of this size.
+const PROPERTY_PIECE_BYTES: Limit = scaled(128 << 10, 200);
 
 #[derive(Debug, thiserror::Error)]
 enum BuildError {
@@ -88,6 +94,9 @@ struct Edges {
     by_type: BTreeMap<Name, EdgesOfType>,
     /// The ends that are no nodes, numbered as they were met.
     other_ends: ByHash<u32>,
+    /// The types and sources of the edges whose `targets` have no number yet.
+    open: Vec<(Name, u32)>,
+    targets: Vec<MemoryHash>,
     table: TableBuilder,
 }
 
@@ -106,6 +115,7 @@ impl Builder<'_> {
             by_type,
             other_ends,
             table,
+            ..
         } = self.read_edges(&nodes.hashes)?;
         let (types, type_of_chunk) = place_types(&by_type, self.names.len())?;
         let edge_table = table.finish(&|kind| types[kind.index()].first, scratch)?;
@@ -196,12 +206,13 @@ impl Builder<'_> {
                         .ok_or_else(|| read::bad_key("a memory"))?
                         .0,
                 );
-                if !known.contains_key(&row.labels) {
-                    known.insert(row.labels.clone(), label_sets.len() as u32);
+                label_set_of.push(known.get(&row.labels).copied().unwrap_or_else(|| {
+                    let position = label_sets.len() as u32;
+                    known.insert(row.labels.clone(), position);
                     label_sets.push(row.labels.len() as u32);
                     label_sets.extend(&row.labels);
-                }
-                label_set_of.push(known[&row.labels]);
+                    position
+                }));
                 if spiller.is_due(row.bytes()) {
                     spiller.spill(table.spools().chain([&mut hashes, &mut label_set_of]))?;
                 }
@@ -225,7 +236,8 @@ impl Builder<'_> {
         let (mut edges, mut row, mut spiller) =
             (Edges::default(), Row::default(), Spiller::new(self.scratch));
         edges.table.long_bytes = self.long_bytes;
-        let (mut properties, mut last_from, mut source) = (PropertyCursor::new(view)?, None, 0);
+        let (mut properties, mut last_from, mut source) = (PropertyCursor::new(view), None, 0);
+        let is_whole = view.state.slots == SlotRange::ALL;
         read::visit_edges(
             &*view.reader,
             &[keys::all_edges(view.partition)],
@@ -236,36 +248,53 @@ impl Builder<'_> {
                 if last_from.replace(edge.from) != Some(edge.from) {
                     source = edges.vertex(nodes, edge.from);
                 }
-                let target = edges.vertex(nodes, edge.to);
                 let live = LiveEdge {
                     relation: edge.relation,
                     target: edge.to_id,
                     value: &edge.value,
                     properties: &no_properties,
                 };
-                let kind = row.set_edge(&live, target < nodes.len(), &view.state, &mut self.names);
+                let kind = row.set_edge(&live, is_whole, &view.state, &mut self.names);
                 if let Some(encoded) = properties.advance_to(&edge)? {
-                    row.add_edge_properties(&encoded, &mut self.names)?;
+                    row.add_edge_properties(encoded, &mut self.names)?;
                 }
                 let EdgesOfType { ends, counts } = edges.by_type.entry(kind).or_default();
                 edges.table.push((kind, counts.all), &row);
                 ends[0].push(source);
-                ends[1].push(target);
                 counts.all += 1;
-                counts.dangling += u32::from(source.max(target) >= nodes.len());
-                let highest = counts.all.max(source).max(target);
+                let vertices = nodes.len() as usize + edges.other_ends.len() + TARGET_BATCH.get();
+                let highest = vertices.max(counts.all as usize);
+                edges.open.push((kind, source));
+                edges.targets.push(edge.to);
+                if edges.targets.len() == TARGET_BATCH.get() {
+                    edges.number_targets(nodes);
+                }
                 if spiller.is_due(row.bytes()) {
                     let ends = edges.by_type.values_mut().flat_map(|it| &mut it.ends);
                     spiller.spill(edges.table.spools().chain(ends))?;
                 }
-                check_count(highest as usize)
+                check_count(highest)
             },
         )?;
+        edges.number_targets(nodes);
         Ok(edges)
     }
 }
 
 impl Edges {
+    fn number_targets(&mut self, nodes: &Hashes) {
+        nodes.fetch(&self.targets);
+        for at in 0..self.targets.len() {
+            let ((kind, source), hash) = (self.open[at], self.targets[at]);
+            let target = self.vertex(nodes, hash);
+            let EdgesOfType { ends, counts } = self.by_type.entry(kind).or_default();
+            ends[1].push(target);
+            counts.dangling += u32::from(source.max(target) >= nodes.len());
+        }
+        self.open.clear();
+        self.targets.clear();
+    }
+
     fn vertex(&mut self, nodes: &Hashes, hash: MemoryHash) -> u32 {
         let next = self.other_ends.len() as u32;
         (nodes.find(hash))
@@ -303,45 +332,82 @@ fn sort_other_ends(ends: ByHash<u32>, scratch: &dyn Spill) -> io::Result<(Hashes
     Ok((Hashes::new(hashes), ranks))
 }
 
-/// A key and a value of the store.
-type Record = (Box<[u8]>, Box<[u8]>);
-
 /// Reads the properties of edges beside the edges, whose keys have the same order.
 struct PropertyCursor<'a> {
-    records: Records<'a>,
-    next: Option<Record>,
-    key: Vec<u8>,
+    view: &'a PartitionView,
+    /// `None` after the last piece.
+    unread: Option<KeyRange>,
+    /// The length of what precedes an edge's name in a key.
     prefix: usize,
+    /// The relations and values of `records`.
+    bytes: Vec<u8>,
+    /// The ends of an edge, and the bounds of its relation and its value.
+    records: Vec<([MemoryHash; 2], [usize; 3])>,
+    next: usize,
 }
 
 impl<'a> PropertyCursor<'a> {
-    fn new(view: &'a PartitionView) -> Result<Self, StorageError> {
+    fn new(view: &'a PartitionView) -> Self {
         let table = history::Table::EdgeProperties;
-        let mut records = read::range(
-            &*view.reader,
-            Family::Edges,
-            &table.range(view.partition, (&[], None)),
-        );
-        let key = table.key(view.partition, &[]);
-        Ok(Self {
-            next: records.next().transpose()?,
-            records,
-            prefix: key.len(),
-            key,
-        })
+        Self {
+            view,
+            unread: Some(table.range(view.partition, (&[], None))),
+            prefix: table.key(view.partition, &[]).len(),
+            bytes: Vec::new(),
+            records: Vec::new(),
+            next: 0,
+        }
     }
 
-    fn advance_to(&mut self, edge: &LoggedEdge<'_>) -> Result<Option<Box<[u8]>>, StorageError> {
-        self.key.truncate(self.prefix);
-        for part in [&edge.from.0, &edge.to.0, edge.relation.as_str().as_bytes()] {
-            self.key.extend_from_slice(part);
-        }
-        while let Some((key, value)) = self.next.take_if(|it| *it.0 <= *self.key) {
-            self.next = self.records.next().transpose()?;
-            if *key == *self.key {
-                return Ok(Some(value));
+    /// `None` if the key is malformed.
+    fn push(&mut self, key: &[u8], value: &[u8]) -> Option<()> {
+        let (from, rest) = key.get(self.prefix..)?.split_first_chunk()?;
+        let (to, relation) = rest.split_first_chunk()?;
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(relation);
+        self.bytes.extend_from_slice(value);
+        let bounds = [start, start + relation.len(), self.bytes.len()];
+        (self.records).push(([MemoryHash(*from), MemoryHash(*to)], bounds));
+        Some(())
+    }
+
+    fn read_piece(&mut self, range: &KeyRange) -> Result<(), StorageError> {
+        self.bytes.clear();
+        self.records.clear();
+        self.next = 0;
+        let (view, mut outcome) = (self.view, Ok(()));
+        let bounds = &*range.start..&*range.end;
+        (view.reader).visit(Family::Edges, &[bounds], &mut |_, key, value| {
+            if self.bytes.len() >= PROPERTY_PIECE_BYTES.get() {
+                self.unread = Some(KeyRange {
+                    start: key.to_vec(),
+                    end: range.end.clone(),
+                });
+            } else if self.push(key, value).is_some() {
+                return ControlFlow::Continue(());
+            } else {
+                outcome = Err(read::bad_key("the properties of an edge"));
+            }
+            ControlFlow::Break(())
+        })?;
+        outcome
+    }
+
+    fn advance_to(&mut self, edge: &LoggedEdge<'_>) -> Result<Option<&[u8]>, StorageError> {
+        let wanted = ([edge.from, edge.to], edge.relation.as_str().as_bytes());
+        loop {
+            let Some(&(ends, [start, middle, end])) = self.records.get(self.next) else {
+                let Some(range) = self.unread.take() else {
+                    return Ok(None);
+                };
+                self.read_piece(&range)?;
+                continue;
+            };
+            let order = (ends, &self.bytes[start..middle]).cmp(&wanted);
+            self.next += usize::from(order.is_le());
+            if order.is_ge() {
+                return Ok(order.is_eq().then_some(&self.bytes[middle..end]));
             }
         }
-        Ok(None)
     }
 }

@@ -75,7 +75,9 @@ fn staged(family: &Family, rows: Vec<Op>) -> Result<Load, StorageError> {
                 .edge_with(edge, PackedProperties(&packed))
                 .expect("is valid");
         } else if let Op::RememberText(memory, text) = row {
-            loader.memory_with(memory, Some(text)).expect("is valid");
+            loader
+                .memory_with(memory, &[], Some(&text))
+                .expect("is valid");
         } else if let Op::Remember(memory) = row {
             loader.memory(memory).expect("is valid");
         }

@@ -8,9 +8,10 @@ use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::staging::Pinned;
 use engram_core::command::{Load, Op, Remember};
 use engram_core::load::{LoadEdge, LoadRefusal, Loader};
-use engram_core::rows::{EdgeRow, MemoryRow, PackedRow};
+use engram_core::rows::{EdgeRow, MemoryRow, PackedRow, PackedValue};
 use engram_core::storage::{Scratch, Storage};
 use engram_core::text::{BatchAnalyser, MemoryText};
+use engram_core::time::{VALID_FROM, VALID_TO};
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{
     ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, PropertyValue, Release,
@@ -104,7 +105,7 @@ impl Rows {
         let mut rows = part.memories.len() + part.edges.len();
         input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
         for memory in part.memories {
-            self.memory(self.checked(memory)?)?;
+            self.memory(self.checked(memory)?, &[])?;
         }
         for edge in &part.edges {
             self.edge(&EdgeRow {
@@ -123,7 +124,7 @@ impl Rows {
             rows += 1;
             input::at_most("the part", "rows", rows, PART_ROWS_MAX)?;
             match row.map_err(declined)? {
-                PackedRow::Memory(row) => self.memory(self.unpacked(row)?)?,
+                PackedRow::Memory(row) => self.packed_memory(row)?,
                 PackedRow::Edge(row) => self.edge(&row)?,
             }
         }
@@ -149,8 +150,8 @@ impl Rows {
         )?)
     }
 
-    /// As [`Self::checked`]. The properties skip the maps of the message.
-    fn unpacked(&self, row: MemoryRow<'_>) -> Result<Remember, Failure> {
+    /// The properties stay packed, unless they need a closer look.
+    fn packed_memory(&mut self, row: MemoryRow<'_>) -> Result<(), Failure> {
         input::at_most("labels", "labels", row.labels.len(), limits::LABELS_MAX)?;
         let mut memory = self.checked(v1::Memory {
             id: row.id.to_owned(),
@@ -162,13 +163,20 @@ impl Rows {
             expires_at_millis: row.expires_at_millis,
             ..Default::default()
         })?;
+        if let Some(properties) = row.properties.checked_for_memory()
+            && !properties
+                .iter()
+                .any(|it| matches!(it.0, VALID_FROM | VALID_TO))
+        {
+            return self.memory(memory, &properties);
+        }
         let all = row.properties.to_values().map_err(declined)?;
         input::check_values(&all)?;
         let (properties, values) = split_properties(all);
         check_parts_with_values(&memory.content, &memory.labels, &properties, &values)
             .map_err(InputError::from)?;
         (memory.properties, memory.values) = (properties, values);
-        Ok(memory)
+        self.memory(memory, &[])
     }
 
     /// Adds the terms and normalises the embedding, as the way through the log does.
@@ -194,14 +202,19 @@ impl Rows {
         Ok((memory, text))
     }
 
-    fn memory(&mut self, mut memory: Remember) -> Result<(), Failure> {
+    fn memory(
+        &mut self,
+        mut memory: Remember,
+        packed: &[(&str, PackedValue<'_>)],
+    ) -> Result<(), Failure> {
         fit_memory(self.release, &mut memory)?;
         let (memory, text) = self.prepared(memory)?;
         self.memories += 1;
         self.truncated += u64::from(text.as_ref().is_some_and(|it| it.terms.is_full()));
-        let bytes = index_bytes(&memory, text.as_ref());
-        if let Some(loader) = self.loader(memory.id.hash_slot()) {
-            loader.memory_with(memory, text)?;
+        let packed_bytes: usize = packed.iter().map(|it| value_bytes(it.1.view())).sum();
+        let bytes = index_bytes(&memory, text.as_ref()) + packed_bytes;
+        if let Some(loader) = self.loader(memory.id.as_str()) {
+            loader.memory_with(memory, packed, text.as_ref())?;
             self.index_bytes += bytes;
         }
         Ok(())
@@ -217,13 +230,17 @@ impl Rows {
         };
         edge.properties.check_for_edge().map_err(declined)?;
         self.edges += 1;
-        match self.loader(HashSlot::of(edge.from)) {
+        match self.loader(edge.from) {
             Some(loader) => Ok(loader.edge_with(row, edge.properties)?),
             None => Ok(()),
         }
     }
 
-    fn loader(&mut self, slot: HashSlot) -> Option<&mut Loader> {
+    fn loader(&mut self, id: &str) -> Option<&mut Loader> {
+        if self.loaders.len() == 1 {
+            return self.loaders[0].1.as_mut();
+        }
+        let slot = HashSlot::of(id);
         let owner = |(place, _): &&mut (PartitionRecord, _)| place.slots.contains(slot);
         self.loaders.iter_mut().find(owner)?.1.as_mut()
     }

@@ -3,9 +3,12 @@
 //! What must hold: records with equal keys keep the order in which they were pushed, so the result does not depend on
 //! the spills. A spilled block is verified before it is used.
 
+pub(crate) mod words;
+
 use std::io;
 use std::sync::Arc;
 
+use self::words::{Entry, word};
 use crate::planted;
 use crate::storage::Scratch;
 
@@ -15,14 +18,6 @@ const BLOCK_BYTES: planted::Limit = planted::limit(64 << 10, 256);
 const CHUNK_BYTES_MAX: usize = 4 << 20;
 /// A record starts with the lengths of its key and its value.
 const HEAD_BYTES: usize = 2 * size_of::<u32>();
-
-/// A record in memory. Of two with one prefix, the later is the greater.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-struct Entry {
-    prefix: u64,
-    chunk: u32,
-    start: u32,
-}
 
 struct Block {
     offset: u64,
@@ -38,6 +33,7 @@ struct Run {
 #[derive(Default)]
 pub struct Sorter {
     chunks: Vec<Vec<u8>>,
+    /// A position is the number of a chunk and an offset in it, 32 bits each.
     entries: Vec<Entry>,
     runs: Vec<Run>,
     bytes: usize,
@@ -58,10 +54,14 @@ fn record_bytes(bytes: &[u8]) -> usize {
     split(bytes).map_or(0, |(key, value)| HEAD_BYTES + key.len() + value.len())
 }
 
-impl Entry {
-    fn bytes_in(self, chunks: &[Vec<u8>]) -> &[u8] {
-        &chunks[self.chunk as usize][self.start as usize..]
-    }
+#[inline]
+fn bytes_at(chunks: &[Vec<u8>], position: u64) -> &[u8] {
+    &chunks[(position >> u32::BITS) as usize][position as u32 as usize..]
+}
+
+#[inline]
+fn key_of(bytes: &[u8]) -> &[u8] {
+    split(bytes).unwrap_or_default().0
 }
 
 impl Sorter {
@@ -75,13 +75,11 @@ impl Sorter {
             let capacity = self.bytes.min(CHUNK_BYTES_MAX).max(bytes);
             self.chunks.push(Vec::with_capacity(capacity));
         }
-        let padded = || std::array::from_fn(|at| key.get(at).copied().unwrap_or(0));
         let number = self.chunks.len() - 1;
         let chunk = &mut self.chunks[number];
         self.entries.push(Entry {
-            prefix: u64::from_be_bytes(key.first_chunk().copied().unwrap_or_else(padded)),
-            chunk: number as u32,
-            start: chunk.len() as u32,
+            word: word(key),
+            position: ((number as u64) << u32::BITS) | chunk.len() as u64,
         });
         chunk.extend_from_slice(&(key.len() as u32).to_le_bytes());
         chunk.extend_from_slice(&(value.len() as u32).to_le_bytes());
@@ -115,8 +113,11 @@ impl Sorter {
         let (mut blocks, mut block, mut next) = (Vec::new(), Vec::new(), 0);
         while next < self.entries.len() {
             self.gather(&mut next, &mut block);
+            let offset = scratch
+                .append(&block)
+                .inspect_err(|_| self.restore_words())?;
             blocks.push(Block {
-                offset: scratch.append(&block)?,
+                offset,
                 bytes: block.len(),
                 checksum: crc32c::crc32c(&block),
             });
@@ -135,12 +136,15 @@ impl Sorter {
         Sorted(Arc::new(self))
     }
 
-    /// Sorts by prefix first, which reads no record.
     fn sort(&mut self) {
-        self.entries.sort_unstable_by_key(|it| it.prefix);
-        let key = |entry: &Entry| split(entry.bytes_in(&self.chunks)).map(|(key, _)| key);
-        for tied in self.entries.chunk_by_mut(|a, b| a.prefix == b.prefix) {
-            tied.sort_unstable_by(|a, b| key(a).cmp(&key(b)).then_with(|| a.cmp(b)));
+        let chunks = &self.chunks[..];
+        words::sort(&mut self.entries, &|it| key_of(bytes_at(chunks, it)));
+    }
+
+    /// Lets sorted entries be sorted again.
+    fn restore_words(&mut self) {
+        for entry in &mut self.entries {
+            entry.word = word(key_of(bytes_at(&self.chunks, entry.position)));
         }
     }
 
@@ -151,7 +155,7 @@ impl Sorter {
         while total < BLOCK_BYTES.get()
             && let Some(entry) = self.entries.get(*next)
         {
-            let bytes = entry.bytes_in(&self.chunks);
+            let bytes = bytes_at(&self.chunks, entry.position);
             let length = record_bytes(bytes);
             std::hint::black_box(bytes[length - 1]);
             total += length;
@@ -159,7 +163,7 @@ impl Sorter {
         }
         block.clear();
         for entry in &self.entries[start..*next] {
-            let bytes = entry.bytes_in(&self.chunks);
+            let bytes = bytes_at(&self.chunks, entry.position);
             block.extend_from_slice(&bytes[..record_bytes(bytes)]);
         }
     }
@@ -180,12 +184,14 @@ impl Sorted {
         let mut merge = Merge {
             sorter: Arc::clone(&self.0),
             cursors: Vec::new(),
+            heads: Vec::new(),
         };
         for run in 0..=self.0.runs.len() {
             merge.cursors.push(Cursor {
                 run,
                 ..Cursor::default()
             });
+            merge.heads.push((0, run));
             merge.advance()?;
         }
         Ok(merge)
@@ -203,6 +209,7 @@ struct Cursor {
 }
 
 impl Cursor {
+    #[inline]
     fn record(&self) -> Option<(&[u8], &[u8])> {
         split(&self.block[self.start..])
     }
@@ -222,12 +229,13 @@ impl Cursor {
             sorter.gather(&mut self.next, &mut self.block);
             return Ok(());
         };
-        self.block.clear();
         let Some(block) = run.blocks.get(self.next) else {
+            self.block.clear();
             return Ok(());
         };
         self.next += 1;
-        self.block.reserve_exact(block.bytes);
+        self.block
+            .reserve_exact(block.bytes.saturating_sub(self.block.len()));
         self.block.resize(block.bytes, 0);
         run.scratch.read_at(block.offset, &mut self.block)?;
         match crc32c::crc32c(&self.block) == block.checksum {
@@ -242,30 +250,38 @@ impl Cursor {
 /// One pass over sorted records.
 pub struct Merge {
     sorter: Arc<Sorter>,
-    /// By descending rank, without those that have ended.
     cursors: Vec<Cursor>,
+    /// The word of the current key and the number of each run that has not ended, by descending rank.
+    heads: Vec<(u64, usize)>,
 }
 
 impl Merge {
     /// The current key and value; `None` at the end.
+    #[inline]
     pub fn peek(&self) -> Option<(&[u8], &[u8])> {
-        self.cursors.last()?.record()
+        self.cursors[self.heads.last()?.1].record()
     }
 
     /// # Errors
     /// As [`Sorted::merge`]. The pass must not go on.
     pub fn advance(&mut self) -> io::Result<()> {
-        let Some(mut cursor) = self.cursors.pop() else {
+        let Some((_, run)) = self.heads.pop() else {
             return Ok(());
         };
+        let cursor = &mut self.cursors[run];
         cursor.start += record_bytes(&cursor.block[cursor.start..]);
         if cursor.start == cursor.block.len() {
             cursor.refill(&self.sorter)?;
         }
-        if !cursor.block.is_empty() {
-            let rank = cursor.rank();
-            let place = self.cursors.partition_point(|it| it.rank() > rank);
-            self.cursors.insert(place, cursor);
+        if let Some((key, _)) = cursor.record() {
+            let (word, cursors) = (word(key), &self.cursors);
+            let mut place = self.heads.partition_point(|it| it.0 > word);
+            if self.heads.get(place).is_some_and(|it| it.0 == word) {
+                let rank = cursors[run].rank();
+                place += self.heads[place..]
+                    .partition_point(|it| it.0 == word && cursors[it.1].rank() > rank);
+            }
+            self.heads.insert(place, (word, run));
         }
         Ok(())
     }
@@ -279,10 +295,12 @@ impl Merge {
         key: &mut Vec<u8>,
         mut visit: impl FnMut(&[u8]) -> io::Result<()>,
     ) -> io::Result<bool> {
-        let Some((first, _)) = self.peek() else {
+        let Some((first, value)) = self.peek() else {
             return Ok(false);
         };
         first.clone_into(key);
+        visit(value)?;
+        self.advance()?;
         while let Some((_, value)) = self.peek().filter(|(next, _)| *next == &key[..]) {
             visit(value)?;
             self.advance()?;
