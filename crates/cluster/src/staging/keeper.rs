@@ -240,6 +240,20 @@ mod tests {
     }
 
     #[test]
+    fn a_draft_goes_with_its_pin_unless_it_was_offered() {
+        let (staging, storage) = staging();
+        let tables = [1, 2].map(|it| table(&*storage, it).name);
+        let drafts = tables.map(|it| staging.pin_draft(it));
+        let sweep = || {
+            staging.inner.sweep(&|_| None).expect("swept");
+            tables.map(|it| storage.tables().has(&it))
+        };
+        assert_eq!(sweep(), [true, true]);
+        drop((staging.pin(vec![tables[1]]), drafts));
+        assert_eq!(sweep(), [false, true]);
+    }
+
+    #[test]
     fn a_purge_waits_briefly_for_a_table_that_no_log_names() {
         let (staging, storage) = staging();
         let (unnamed, named) = (table(&*storage, 1), table(&*storage, 2));

@@ -115,7 +115,7 @@ impl Staging {
         let tables = tables_of(entry);
         let names = tables.iter().map(|table| table.name).collect();
         if tables.is_empty() || planted!("load-without-tables") {
-            return Some(Pinned(None));
+            return Some(Pinned(None, UNNAMED_KEPT));
         }
         let pinned = self.pin(names);
         (self.stage(tables, from).await == 0).then_some(pinned)
@@ -129,7 +129,18 @@ impl Staging {
         for table in &tables {
             *state.pinned.entry(*table).or_default() += 1;
         }
-        Pinned(Some((Arc::clone(&self.inner), tables)))
+        Pinned(Some((Arc::clone(&self.inner), tables)), UNNAMED_KEPT)
+    }
+
+    /// As [`Self::pin`], for a table that no other node knows of yet. The next sweep after the pin may remove it, so
+    /// a load that has filled the disk frees it again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn pin_draft(&self, table: TableName) -> Pinned {
+        let mut pinned = self.pin(vec![table]);
+        pinned.1 = Duration::ZERO;
+        self.inner.state.lock().kept_until.entry(table).or_default();
+        pinned
     }
 
     /// Has tables fetched from `from` that are not here; how many bytes are missing. To be called again
@@ -170,18 +181,19 @@ impl Staging {
     }
 }
 
-/// Keeps tables until it is dropped.
-pub struct Pinned(Option<(Arc<Inner>, Vec<TableName>)>);
+/// Keeps tables until it is dropped, and for this long afterwards.
+pub struct Pinned(Option<(Arc<Inner>, Vec<TableName>)>, Duration);
 
 impl Drop for Pinned {
     fn drop(&mut self) {
         let Some((inner, tables)) = &self.0 else {
             return;
         };
-        let until = inner.seams.clock.monotonic() + UNNAMED_KEPT;
+        let until = inner.seams.clock.monotonic() + self.1;
         let mut state = inner.state.lock();
         for table in tables {
-            state.kept_until.insert(*table, until);
+            let kept = state.kept_until.entry(*table).or_default();
+            *kept = until.max(*kept);
             if let Some(entries) = state.pinned.get_mut(table) {
                 *entries -= 1;
                 if *entries == 0 {

@@ -18,8 +18,8 @@ use rocksdb::{
 
 use super::{RocksStorage, Shared, family_options};
 use crate::storage::{
-    Family, Fill, Scratch, StorageError, TableName, TableReceiver, TableRef, TableSink, TableUse,
-    Tables,
+    Family, Fill, NO_ROOM, Scratch, StorageError, TableName, TableReceiver, TableRef, TableSink,
+    TableUse, Tables,
 };
 
 pub const DIRECTORY: &str = "tables";
@@ -131,7 +131,7 @@ impl TableSink for Sink<'_> {
         if self.allowance == 0 {
             let spare = self.shared.reserve.room().spare_bytes;
             if spare == 0 {
-                return Err(failed(self.path)("the disk is too full for it"));
+                return Err(failed(self.path)(NO_ROOM));
             }
             self.allowance = spare.min(ROOM_CHECK_BYTES as u64) as usize;
         }
@@ -291,7 +291,7 @@ impl Tables for RocksStorage {
         if self.shared.reserve.room().spare_bytes < table.bytes {
             return Err(StorageError::Table {
                 what: format!("table {}", table.name),
-                reason: "the disk is too full for it".into(),
+                reason: NO_ROOM.into(),
             });
         }
         let unfinished = self.shared.tables.unfinished();

@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 
 use super::rows::Table;
 use super::told::Told;
-use super::{Counts, disk_failure};
+use super::{Counts, disk_failure, table_failure};
 use crate::api::base::failure::Failure;
 use crate::api::memories::MemoriesRoom;
 
@@ -75,6 +75,14 @@ impl<'a> Filling<'a> {
 
     /// Fills all partitions at once: what they wait for is a node that fetches one table after the other.
     pub async fn run(&self) -> Vec<Filled> {
+        // Other nodes learn of the tables now, and may fetch them after this load has ended.
+        let offered = Vec::from_iter(
+            self.tables
+                .iter()
+                .flat_map(|it| &it.load.tables)
+                .map(|it| it.name),
+        );
+        let _pinned = self.services.inner.staging.pin(offered);
         self.told.enter(Phase::Copying, self.total);
         let staging = self.tables.iter().map(|table| self.stage(table));
         let staged = tokio::select! {
@@ -202,7 +210,7 @@ impl<'a> Filling<'a> {
             .seams()
             .blocking(dating)
             .await
-            .map_err(disk_failure)?;
+            .map_err(|it| table_failure(it, router.local()))?;
         let _pinned = vec![staging.pin(load.tables.iter().map(|it| it.name).collect())];
         let table = Table {
             load,

@@ -21,7 +21,8 @@ use engram_cluster::replica::INDEX_TAIL_MAX_DEFAULT;
 use engram_cluster::staging::Pinned;
 use engram_core::command::{LoadId, Rejection};
 use engram_core::load::{LoadJob, LoadPart};
-use engram_core::types::{ClientId, Release, Sequence};
+use engram_core::storage::{NO_ROOM, StorageError};
+use engram_core::types::{ClientId, NodeId, Release, Sequence};
 use engram_proto::peer::load_state::State;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;
@@ -193,7 +194,10 @@ impl MemoriesRoom {
             begun,
             (stamp, self.router().map().release),
             Arc::clone(&self.inner.room),
-            Arc::clone(self.inner.staging.storage()),
+            (
+                self.router().local(),
+                Arc::clone(self.inner.staging.storage()),
+            ),
         );
         let mut next = Some(first);
         while let Some(part) = next {
@@ -247,18 +251,21 @@ impl MemoriesRoom {
         mut job: LoadJob,
         told: &Told,
     ) -> Result<(LoadPart, Vec<Pinned>), Failure> {
-        let (staging, mut part, mut pinned) =
-            (&self.inner.staging, LoadPart::default(), Vec::new());
+        let (mut part, mut pinned) = (LoadPart::default(), Vec::new());
         loop {
-            let storage = Arc::clone(staging.storage());
-            let step = move || (job.write_table(&*storage, &mut part), job, part);
+            let staging = self.inner.staging.clone();
+            let step = move || {
+                let written = job.write_table(&**staging.storage(), &mut part);
+                let pin = written.map(|it| it.map(|table| staging.pin_draft(table.name)));
+                (pin, job, part)
+            };
             let written;
             (written, job, part) = self.router().seams().blocking(step).await;
-            let Some(table) = written.map_err(disk_failure)? else {
+            let Some(pin) = written.map_err(|it| table_failure(it, self.router().local()))? else {
                 told.advance(1);
                 return Ok((part, pinned));
             };
-            pinned.push(staging.pin(vec![table.name]));
+            pinned.push(pin);
         }
     }
 
@@ -331,6 +338,13 @@ impl MemoriesRoom {
     }
 }
 
+fn table_failure(error: StorageError, node: NodeId) -> Failure {
+    match error {
+        StorageError::Table { reason, .. } if reason == NO_ROOM => Failure::DiskFull { node },
+        other => disk_failure(other),
+    }
+}
+
 fn disk_failure(cause: impl std::fmt::Display) -> Failure {
     Failure::Disk(cause.to_string())
 }
@@ -394,5 +408,25 @@ impl Place {
             loaded,
             is_used: !is_fresh && loaded.is_none(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_full_disk_is_not_reported_as_a_failed_one() {
+        let code = |reason: &str| {
+            let (what, reason) = (String::new(), reason.to_owned());
+            status::code(&table_failure(
+                StorageError::Table { what, reason },
+                NodeId(1),
+            ))
+        };
+        assert_eq!(
+            [NO_ROOM, "I/O error"].map(code),
+            ["DISK_FULL", "DISK_FAILED"]
+        );
     }
 }

@@ -14,7 +14,7 @@ use engram_core::text::{BatchAnalyser, MemoryText};
 use engram_core::time::{VALID_FROM, VALID_TO};
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{
-    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, PropertyValue, Release,
+    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, NodeId, PropertyValue, Release,
     check_parts_with_values,
 };
 use engram_core::value::{ListRef, ValueRef, split_properties};
@@ -61,6 +61,7 @@ pub struct Rows {
     loaders: Vec<(PartitionRecord, Option<Loader>)>,
     /// One file for all partitions, opened at the first spill.
     scratch: Option<Arc<dyn Scratch>>,
+    node: NodeId,
     storage: Arc<dyn Storage>,
     analyser: Box<BatchAnalyser>,
     /// The memory that a replica needs to index the rows.
@@ -76,7 +77,7 @@ impl Rows {
         begun: &Begun,
         (stamp, release): (Hlc, Release),
         room: Arc<Room>,
-        storage: Arc<dyn Storage>,
+        (node, storage): (NodeId, Arc<dyn Storage>),
     ) -> Self {
         let loader = |place: &Place| {
             let PartitionRecord { id, slots, .. } = place.record;
@@ -91,6 +92,7 @@ impl Rows {
             is_import: begun.mode.is_import(),
             loaders: begun.places.iter().map(loader).collect(),
             scratch: None,
+            node,
             storage,
             analyser: Box::default(),
             index_bytes: 0,
@@ -260,9 +262,7 @@ impl Rows {
             return Ok(());
         }
         if (self.storage.room()).is_some_and(|room| room.spare_bytes < bytes as u64) {
-            return Err(disk_failure(
-                "the disk is too full to sort the rows of the load",
-            ));
+            return Err(Failure::DiskFull { node: self.node });
         }
         let scratch = match &mut self.scratch {
             Some(scratch) => scratch,
