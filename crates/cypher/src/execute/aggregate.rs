@@ -12,8 +12,8 @@ use crate::error::Result;
 use crate::functions::{Aggregation, Aggregator, GraphFunction, Kind};
 use crate::plan::expression::{Expr, Slot};
 use crate::plan::operator::{Aggregate, AggregateCall};
-use crate::store::{Store, Token};
-use crate::value::Value;
+use crate::store::Store;
+use crate::value::{NodeId, Value};
 
 impl<'a> Executor<'a> {
     pub(super) fn aggregate(
@@ -49,36 +49,60 @@ impl<'a> Executor<'a> {
         if keys.is_empty() {
             return Ok(Some(vec![0; batch.len]));
         }
-        if let [(_, Expr::Function(function, arguments))] = keys
-            && let (Kind::Graph(GraphFunction::Type), [Expr::Slot(slot)]) =
-                (function.kind, &arguments[..])
-            && let Some(types) = batch
-                .relationships(*slot)
-                .and_then(|it| self.columns?.types(it))
+        if let [(_, key)] = keys
+            && let Some(numbers) = self.group_by_names(key, batch, groups)
         {
-            return self.group_types(&types, groups).map(Some);
+            return numbers.map(Some);
         }
         let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
         columns.map(|it| groups.numbers(&it)).transpose()
     }
 
-    /// The groups of `type(r)`. It looks up each name once.
-    fn group_types(&self, types: &[Token], groups: &mut Groups<'_>) -> Result<Vec<usize>> {
-        let (mut known, mut numbers) = (
-            FxHashMap::<Token, usize>::default(),
-            Vec::with_capacity(types.len()),
-        );
-        for kind in types {
-            numbers.push(match known.get(kind).copied() {
-                Some(number) => number,
-                None => {
-                    let number = groups.number(&mut vec![Value::from(self.graph.name(*kind)?)])?;
-                    known.insert(*kind, number);
-                    number
-                }
-            });
+    /// The groups of `type(r)`, `labels(n)` or `labels(n)[0]`. It looks up each name once.
+    fn group_by_names(
+        &self,
+        key: &Expr,
+        batch: &Batch<'_>,
+        groups: &mut Groups<'_>,
+    ) -> Option<Result<Vec<usize>>> {
+        let (call, is_first) = match key {
+            Expr::Index(list, at) if matches!(**at, Expr::Constant(Value::Int(0))) => {
+                (&**list, true)
+            }
+            _ => (key, false),
+        };
+        let Expr::Function(function, arguments) = call else {
+            return None;
+        };
+        match (function.kind, &arguments[..]) {
+            (Kind::Graph(GraphFunction::Type), [Expr::Slot(slot)]) if !is_first => {
+                let types = self.columns?.types(batch.relationships(*slot)?)?;
+                let classes = Vec::from_iter(types.iter().map(|it| it.0 as usize));
+                Some(group_classes(&classes, groups, &|at| {
+                    self.graph.name(types[at]).map(Value::from)
+                }))
+            }
+            (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)])
+                if !self.graph.buffer.has_entities() =>
+            {
+                let nodes = batch.nodes(*slot)?;
+                Some(group_classes(
+                    &self.columns?.label_sets(nodes)?,
+                    groups,
+                    &|at| {
+                        let mut names = self
+                            .graph
+                            .label_names(NodeId(nodes[at].into()))?
+                            .into_iter();
+                        Ok(match is_first {
+                            true => Value::from(names.next()),
+                            false => Value::List(names.collect()),
+                        })
+                    },
+                ))
+            }
+            _ => None,
         }
-        Ok(numbers)
     }
 
     /// Returns the bytes that the aggregator has gained. `arguments` is empty before and after.
@@ -101,6 +125,29 @@ impl<'a> Executor<'a> {
         arguments.clear();
         order.check().map(|()| bytes)
     }
+}
+
+/// The group of each row. Rows of one class have the same key, so `key` is asked only for the first.
+fn group_classes(
+    classes: &[usize],
+    groups: &mut Groups<'_>,
+    key: &dyn Fn(usize) -> Result<Value>,
+) -> Result<Vec<usize>> {
+    let (mut known, mut numbers) = (
+        FxHashMap::<usize, usize>::default(),
+        Vec::with_capacity(classes.len()),
+    );
+    for (at, class) in classes.iter().enumerate() {
+        numbers.push(match known.get(class).copied() {
+            Some(number) => number,
+            None => {
+                let number = groups.number(&mut vec![key(at)?])?;
+                known.insert(*class, number);
+                number
+            }
+        });
+    }
+    Ok(numbers)
 }
 
 pub(super) struct Aggregating<'a, 'v> {

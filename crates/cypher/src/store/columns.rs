@@ -82,6 +82,9 @@ pub trait Columns {
     /// The type of each relationship. `None` if one is not in the store.
     fn types(&self, relationships: &[u32]) -> Option<Vec<Token>>;
 
+    /// A number for each node. Nodes with the same number have the same labels. `None` if one is not in the store.
+    fn label_sets(&self, nodes: &[u32]) -> Option<Vec<usize>>;
+
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool>;
 
     /// Expands `nodes[first..]` until it has found `enough`. Returns the position of the first node that is left.

@@ -189,6 +189,7 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a) WHERE NOT a.g = 1 RETURN a.n ORDER BY a.plain #order, a.text LIMIT 5",
     "MATCH (a) RETURN a.at, a.at.YEAR, a.at #compare datetime('2023-12-31T23:30Z'), min(id(a))",
     "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
+    "MATCH (a) RETURN labels(a) AS x, count(*) AS n UNION ALL MATCH (a) RETURN labels(a)[0] AS x, sum(a.n) AS n",
     "MATCH (:A)-[r]->() RETURN type(r), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
@@ -210,6 +211,10 @@ const EQUIVALENTS: &[[&str; 2]] = &[
     [
         "MATCH (a {at: datetime('1960-05-05T01:00-03:30'), list: [1, 2, -7]}) RETURN count(*)",
         "MATCH (a) WHERE a._id STARTS WITH 'm' AND toInteger(substring(a._id, 1)) % 40 = 2 RETURN count(*)",
+    ],
+    [
+        "MATCH (a) WHERE a.n >= 5 AND a.g >= 4 RETURN sum(a.n)",
+        "MATCH (a) WHERE a.n + 0 >= 5 AND a.g + 0 >= 4 RETURN sum(a.n)",
     ],
     ["MATCH (a:A) RETURN count(*)", "MATCH (a:A) RETURN sum(1)"],
     [

@@ -418,6 +418,19 @@ fn map_present<'c>(
 
 #[inline]
 fn arithmetic(left: &Cell<'_>, op: ArithmeticOp, right: &Cell<'_>) -> Option<Cell<'static>> {
+    if let (Cell::Integer(a), Cell::Integer(b)) = (*left, *right) {
+        let exact = match op {
+            ArithmeticOp::Add => a.checked_add(b),
+            ArithmeticOp::Subtract => a.checked_sub(b),
+            ArithmeticOp::Multiply => a.checked_mul(b),
+            ArithmeticOp::Divide => a.checked_div(b),
+            ArithmeticOp::Modulo => a.checked_rem(b),
+            ArithmeticOp::Concatenate | ArithmeticOp::Power => None,
+        };
+        if let Some(it) = exact {
+            return Some(Cell::Integer(it));
+        }
+    }
     let is_number = |it: &Cell<'_>| matches!(it, Cell::Integer(_) | Cell::Float(_) | Cell::Null);
     (is_number(left) && is_number(right))
         .then(|| calculate(plain(left), op, plain(right), 0))?

@@ -337,6 +337,12 @@ impl ColumnView {
         )
     }
 
+    /// Nodes with the same number have the same labels, also across partitions.
+    #[inline]
+    pub fn label_set(&self, node: u32) -> usize {
+        self.version.labels(node).as_ptr().addr()
+    }
+
     /// In alphabetical order.
     pub fn labels(&self, node: u32) -> Vec<Name> {
         let (labels, names) = (

@@ -109,6 +109,15 @@ impl Columns for EngineStore {
         types.collect()
     }
 
+    fn label_sets(&self, nodes: &[u32]) -> Option<Vec<usize>> {
+        if nodes.iter().any(|it| it.leading_ones() > 0) {
+            return None;
+        }
+        self.observe_batch(Kind::Node, nodes);
+        let places = nodes.iter().map(|it| self.lent().view.locate(*it));
+        Some(places.map(|(_, view, node)| view.label_set(node)).collect())
+    }
+
     fn have_label(&self, nodes: &[u32], label: Token) -> Vec<bool> {
         self.observe_batch(Kind::Label(label), nodes);
         let (view, name) = (&self.lent().view, self.name_in(self.lent(), label));

@@ -22,6 +22,8 @@ use crate::api::memories::cypher_values::plain_scalar;
 pub const FIRST_PAGE_NODES: usize = 256;
 const PAGE_NODES: usize = 256 << 10;
 const COLUMN_PAGE_NODES: usize = 4 << 10;
+/// Testing fewer nodes costs less than estimating another lookup.
+const WIDE_MATCHES_MIN: u64 = 512;
 pub const COUNTS_KEPT: usize = 16;
 /// Taking a node from the index costs about as much as so many comparisons in a column.
 const COMPARISONS_PER_MATCH: u64 = 12;
@@ -60,6 +62,21 @@ fn value_test(test: &Test) -> ValueTest {
     }
 }
 
+/// The least and the greatest integer that pass, if the test names nothing else.
+fn integer_range(test: &ValueTest) -> Option<(i64, i64)> {
+    let end = |end: Option<&Stored>, open: i64| match end {
+        Some(Stored::Integer(it)) => i64::try_from(*it).ok(),
+        Some(_) => None,
+        None => Some(open),
+    };
+    let (low, high) = match test {
+        ValueTest::Between(low, high) => (low.as_ref(), high.as_ref()),
+        ValueTest::OneOf(values) if values.len() == 1 => (values.first(), values.first()),
+        _ => return None,
+    };
+    end(low, i64::MIN).zip(end(high, i64::MAX))
+}
+
 /// Whether the index would find a value.
 #[inline]
 fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
@@ -70,20 +87,9 @@ fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
         (Cell::Boolean(it), other) => ValueRef::Boolean(it).compare(other),
         _ => None,
     };
-    let integer = |end: &Option<Stored>, open: i128| match end {
-        Some(Stored::Integer(it)) => Some(*it),
-        Some(_) => None,
-        None => Some(open),
-    };
     match (cell, test) {
         (Cell::Null, _) => false,
         (_, ValueTest::Exists) => true,
-        (Cell::Integer(it), ValueTest::Between(low, high))
-            if let (Some(low), Some(high)) =
-                (integer(low, i128::MIN), integer(high, i128::MAX)) =>
-        {
-            (low..=high).contains(&i128::from(it))
-        }
         // Every range has the floats that are not finite.
         (Cell::Encoded(_), _) => match decoded(cell).and_then(|it| it.as_number()) {
             Some(number) if number.is_finite() => passes(test, Cell::Float(number)),
@@ -137,7 +143,20 @@ impl EngineStore {
                 fewest = (entries, lookup);
             }
         }
-        Ok(fewest.1)
+        self.or_narrower(fewest.1, ranges)
+    }
+
+    /// Replaces a lookup that finds many nodes by a range that finds fewer.
+    fn or_narrower(&self, mut best: Lookup, ranges: Vec<Lookup>) -> Result<Lookup> {
+        for range in ranges {
+            if range != best
+                && let matches @ WIDE_MATCHES_MIN.. = self.estimate_matches(best.clone())?
+                && self.estimate_matches(range.clone())? < matches
+            {
+                best = range;
+            }
+        }
+        Ok(best)
     }
 
     pub(super) fn count(&self, lookup: Lookup) -> Result<u64> {
@@ -291,10 +310,13 @@ impl EngineStore {
             .lent()
             .view
             .node_cells(nodes, &self.name_in(self.lent(), key));
-        let mut found = Vec::with_capacity(nodes.len());
+        let (mut found, mut count, integers) = (vec![0; nodes.len()], 0, integer_range(test));
         for (&node, cell) in nodes.iter().zip(cells) {
             let is_found = match cell {
-                Cell::Omitted if *test != ValueTest::Exists => {
+                Cell::Null => false,
+                _ if matches!(test, ValueTest::Exists) => true,
+                Cell::Integer(it) if let Some((low, high)) = integers => (low <= it) & (it <= high),
+                Cell::Omitted => {
                     let record = self.unobserved_record(NodeId(node.into()))?;
                     record
                         .properties
@@ -304,8 +326,11 @@ impl EngineStore {
                 }
                 _ => passes(test, cell),
             };
-            found.extend(is_found.then_some(node));
+            // Without a branch, which the processor could not predict.
+            found[count] = node;
+            count += usize::from(is_found);
         }
+        found.truncate(count);
         Ok(found)
     }
 
