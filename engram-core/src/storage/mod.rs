@@ -14,9 +14,9 @@ pub use memory::{Damage, MemoryStorage};
 #[cfg(feature = "rocksdb")]
 pub use rocks::{RocksOptions, RocksSettings, RocksStorage, Salvage, StoreLock};
 
-#[cfg(test)]
-mod tests;
-
 /// The reason of a [`StorageError::Table`] when only the disk's reserve is left.
 #[doc(hidden)]
 pub const NO_ROOM: &str = "the disk is too full for it";
+
+#[cfg(test)]
+mod tests;
