@@ -132,9 +132,10 @@ impl EngineStore {
             _ => 2,
         };
         let best = lookups.iter().map(rank).min();
+        let ranges = Vec::from_iter(lookups.iter().filter(|it| rank(it) == 1).cloned());
         lookups.retain(|it| Some(rank(it)) == best);
         if lookups.len() < 2 || best != Some(0) {
-            return Ok(lookups.into_iter().next().unwrap_or_else(plain));
+            return self.or_narrower(lookups.into_iter().next().unwrap_or_else(plain), ranges);
         }
         let mut fewest = (u64::MAX, plain());
         for lookup in lookups {
