@@ -13,8 +13,9 @@ use crate::corpus::Corpus;
 use crate::{Bench, Part};
 
 /// A node is idle once it uses at most [`IDLE_SECONDS_MAX`] of processor time in such a period.
-const IDLE_PERIOD: Duration = Duration::from_secs(3);
-const IDLE_SECONDS_MAX: f64 = 0.1;
+/// It outlasts the pause that precedes the checkpoint of a small index.
+const IDLE_PERIOD: Duration = Duration::from_secs(8);
+const IDLE_SECONDS_MAX: f64 = 0.2;
 const IDLE_PERIODS_MAX: usize = 200;
 
 /// Leaves the corpus indexed in `repo`.
