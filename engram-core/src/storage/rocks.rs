@@ -22,9 +22,9 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
 use rocksdb::{
-    BlockBasedIndexType, BlockBasedOptions, Cache, ColumnFamily, ColumnFamilyDescriptor, DB,
-    DBCompressionType, DBRecoveryMode, IteratorMode, Options, ReadOptions, ReadTier,
-    SnapshotWithThreadMode, WriteBatch,
+    BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, ColumnFamily,
+    ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options,
+    ReadOptions, ReadTier, SnapshotWithThreadMode, WriteBatch,
 };
 use self_cell::self_cell;
 
@@ -269,6 +269,8 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
     table.set_partition_filters(true);
     table.set_pin_top_level_index_and_filter(true);
     table.set_pin_l0_filter_and_index_blocks_in_cache(true);
+    // Compactions and long scans do not fill the cache, and would read a loaded table's dictionary for each block.
+    table.set_unpartitioned_pinning_tier(BlockBasedTablePinningTier::All);
     let mut options = Options::default();
     if matches!(family, Family::Memories | Family::Edges | Family::Vectors) {
         let parsed = options.get_options_from_string(DELAYED_REWRITES);

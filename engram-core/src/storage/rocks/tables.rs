@@ -409,6 +409,8 @@ mod tests {
             sizes.push(table.bytes);
         }
         assert!(sizes[1] < sizes[0] / 4 * 3, "{sizes:?}");
+        let pinned = store.shared.cache.get_pinned_usage();
+        assert!(pinned >= DICTIONARY_BYTES as usize, "{pinned}");
     }
 
     #[test]
