@@ -9,6 +9,9 @@ use crate::edges::{EdgeRecord, Properties};
 use crate::partition::records::{MemoryRecord, StateRecord};
 use crate::types::{EdgeKey, MemoryHash};
 
+/// A version takes at most so many records in place, because no snapshot can be taken meanwhile.
+const IN_PLACE_RECORDS_MAX: usize = 4 << 10;
+
 /// Each subject that a command has changed, with its records as the command has left them.
 pub struct NewRecords<'a> {
     pub memories: Vec<(MemoryHash, Option<&'a MemoryRecord>)>,
@@ -16,7 +19,7 @@ pub struct NewRecords<'a> {
 }
 
 impl ColumnIndex {
-    /// The subjects must be the last that were noted. Never waits: whatever it leaves out, the next reader catches up on.
+    /// The subjects must be the last that were noted. Waits for no reader: whatever it leaves out, the next reader catches up on.
     pub fn follow(&self, records: NewRecords<'_>, state: &StateRecord) {
         let (Some(log), Some(_advancing)) = (&self.log, self.shared.advancing.try_lock()) else {
             return;
@@ -33,8 +36,8 @@ impl ColumnIndex {
         let Some(latest) = shared.latest.as_mut().filter(|it| is_next(it)) else {
             return;
         };
-        // Without readers nothing is copied. A new reader would have to wait for these changes anyway.
-        if let Some(version) = Arc::get_mut(latest) {
+        // Without readers nothing is copied.
+        if let Some(version) = Arc::get_mut(latest).filter(|_| count <= IN_PLACE_RECORDS_MAX) {
             return advance(version);
         }
         let mut version = Version::clone(latest);
