@@ -6,17 +6,21 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use parking_lot::Mutex;
+use parking_lot::{Condvar, Mutex};
 use tokio::runtime::Handle;
 
 use crate::seams::BoxFuture;
 
-pub(super) struct Task(Mutex<State>);
+pub(super) struct Task {
+    state: Mutex<State>,
+    poll_ended: Condvar,
+}
 
 #[derive(Default)]
 struct State {
     /// `None` while a thread polls it, and once it has ended.
     future: Option<BoxFuture<()>>,
+    is_polled: bool,
     /// Another thread came to poll it meanwhile.
     was_missed: bool,
     is_aborted: bool,
@@ -30,20 +34,24 @@ struct State {
 impl Task {
     /// Without a runtime, the caller starts the [`Host`].
     pub fn new(future: BoxFuture<()>, unstarted: Option<Handle>) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(State {
-            future: Some(future),
-            unstarted,
-            ..State::default()
-        })))
+        Arc::new(Self {
+            state: Mutex::new(State {
+                future: Some(future),
+                unstarted,
+                ..State::default()
+            }),
+            poll_ended: Condvar::new(),
+        })
     }
 
     /// Polls the future, or has the thread that is polling it wake it again. Returns whether this poll ended it.
     pub fn poll(self: &Arc<Self>) -> bool {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let Some(mut future) = state.future.take() else {
             state.was_missed = true;
             return false;
         };
+        state.is_polled = true;
         drop(state);
         let waker = Waker::from(Arc::clone(self));
         let mut context = Context::from_waker(&waker);
@@ -52,7 +60,9 @@ impl Task {
             polled.is_pending().then_some(future)
         }));
         // No future is dropped under the lock: that can wake this task.
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
+        state.is_polled = false;
+        self.poll_ended.notify_one();
         match polled {
             Ok(Some(future)) if state.is_aborted => {
                 drop(state);
@@ -75,11 +85,11 @@ impl Task {
     }
 
     pub fn needs_host(&self) -> bool {
-        self.0.lock().unstarted.is_some()
+        self.state.lock().unstarted.is_some()
     }
 
     pub fn wake_host(self: &Arc<Self>) {
-        let mut state = self.0.lock();
+        let mut state = self.state.lock();
         let (unstarted, host) = (state.unstarted.take(), state.host.clone());
         drop(state);
         if let Some(runtime) = unstarted {
@@ -110,9 +120,9 @@ impl Future for Host {
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let task = &self.0;
         // A task of the runtime keeps its waker.
-        (task.0.lock().host).get_or_insert_with(|| context.waker().clone());
+        (task.state.lock().host).get_or_insert_with(|| context.waker().clone());
         task.poll();
-        let outcome = task.0.lock().outcome.take();
+        let outcome = task.state.lock().outcome.take();
         match outcome {
             None => Poll::Pending,
             Some(Ok(())) => Poll::Ready(()),
@@ -123,7 +133,11 @@ impl Future for Host {
 
 impl Drop for Host {
     fn drop(&mut self) {
-        let mut state = self.0.0.lock();
+        let mut state = self.0.state.lock();
+        // Whoever joins an aborted task relies on its end. A host that never ran may be dropped inside this poll.
+        while state.is_polled && state.host.is_some() {
+            self.0.poll_ended.wait(&mut state);
+        }
         state.is_aborted = true;
         let released = (state.future.take(), state.host.take());
         drop(state);

@@ -131,3 +131,23 @@ fn a_poll_that_meets_another_is_repeated_and_an_abort_drops_the_future() {
     leave.send(()).unwrap();
     assert!(entered.recv().is_err());
 }
+
+#[test]
+fn an_abort_ends_only_after_the_poll_of_a_relay() {
+    let (enter, entered) = mpsc::channel();
+    let future = std::future::poll_fn(move |_| {
+        enter.send(()).unwrap();
+        (0..20).for_each(|_| thread::yield_now());
+        Poll::Pending
+    });
+    let task = Task::new(Box::pin(future), None);
+    let mut host = Host(Arc::clone(&task));
+    assert!((&mut host).now_or_never().is_none());
+    entered.recv().unwrap();
+    thread::scope(|scope| {
+        scope.spawn(|| task.poll());
+        entered.recv().unwrap();
+        drop(host);
+        assert_eq!(entered.try_recv(), Err(mpsc::TryRecvError::Disconnected));
+    });
+}
