@@ -9,7 +9,6 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, mpsc};
 
-use crate::seams::relay::{self, Duty};
 use crate::seams::{Lane, Turn, Work};
 
 /// The thread of one lane. It ends when this is dropped.
@@ -20,14 +19,15 @@ pub struct LaneThread {
 }
 
 impl LaneThread {
-    pub fn start(lane: Lane, duty: Duty) -> Self {
+    pub fn start(lane: Lane) -> Self {
         let (queue, mut waiting) = mpsc::unbounded_channel::<(Handle, Work)>();
         let serve = move || {
             if lane == Lane::Follow {
                 give_way();
             }
             while let Some((runtime, work)) = waiting.blocking_recv() {
-                relay::run(&runtime, work, duty);
+                let _inside = runtime.enter();
+                work();
             }
         };
         let thread = std::thread::Builder::new().name(format!("lane-{lane:?}").to_lowercase());
@@ -40,7 +40,7 @@ impl LaneThread {
         }
     }
 
-    /// Begins `work`, or gives it back: the lane is taken, or has no thread.
+    /// Begins `work`, or gives it back: the lane is taken, or has lost its thread to a panic.
     pub fn offer(&self, work: Work) -> Result<Turn, Work> {
         let Ok(turn) = Arc::clone(&self.free).try_acquire_owned() else {
             metrics::counter!("engram_lane_overflows_total").increment(1);

@@ -24,7 +24,7 @@ use self::lanes::LaneThread;
 use self::pool::Pool;
 use crate::repair;
 use crate::seams::private::create_private;
-use crate::seams::relay::{self, Duty};
+use crate::seams::relay;
 use crate::seams::{
     BoxFuture, Clock, Datagrams, Disk, Entropy, FileWriter, Lane, Listener, Net, Seams, Stream,
     Tasks, Turn, Work,
@@ -119,19 +119,17 @@ impl Tasks for TokioTasks {
     }
 
     fn spawn_in(&self, lane: Lane, work: Work) -> Option<Turn> {
-        // Tasks must not run at a follower's low priority, and a program that embeds a node owns its runtime.
-        let (work, duty) = match lane != Lane::Follow && self.pool.is_some() {
-            true => (relay::keep(work)?, Duty::Tasks),
-            false => (work, Duty::Nothing),
+        let work = match lane {
+            Lane::Log | Lane::Apply => relay::keep(work)?,
+            // Only its own thread has the low priority.
+            Lane::Follow => work,
         };
         let thread = match lane {
             Lane::Log => &self.log,
             Lane::Apply => &self.apply,
             Lane::Follow => &self.follow,
         };
-        let offered = thread
-            .get_or_init(|| LaneThread::start(lane, duty))
-            .offer(work);
+        let offered = thread.get_or_init(|| LaneThread::start(lane)).offer(work);
         offered.map_err(|work| self.spawn_blocking(work)).ok()
     }
 

@@ -12,7 +12,7 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use tokio::runtime::Handle;
 
 use crate::seams::Work;
-use crate::seams::relay::{self, Duty};
+use crate::seams::relay;
 
 /// Threads for blocking work. Further work waits.
 const BLOCKING_THREADS_MAX: usize = 512;
@@ -55,7 +55,7 @@ impl Pool {
         loop {
             while let Some((runtime, work)) = state.waiting.pop_front() {
                 MutexGuard::unlocked(&mut state, move || {
-                    relay::run(&runtime, work, Duty::TasksAndWork);
+                    relay::run(&runtime, work);
                 });
             }
             state.idle.push(Arc::clone(&wake));

@@ -28,15 +28,6 @@ const RELAYED_TASKS_MAX: usize = 8;
 /// Polls of tasks by a blocking thread after one piece of work.
 const RELAYED_POLLS_MAX: usize = 32;
 
-/// What a thread may do after its work.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Duty {
-    Nothing,
-    /// For a thread with a queue of its own, which further work would hold up.
-    Tasks,
-    TasksAndWork,
-}
-
 #[derive(Default)]
 struct Relay {
     woken: VecDeque<Arc<Task>>,
@@ -46,7 +37,7 @@ struct Relay {
 }
 
 thread_local! {
-    static DUTY: Cell<Duty> = const { Cell::new(Duty::Nothing) };
+    static MAY_RELAY: Cell<bool> = const { Cell::new(false) };
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
     static RELAY: RefCell<Relay> = RefCell::default();
 }
@@ -71,7 +62,7 @@ pub fn hosted<T: Send + 'static>(future: BoxFuture<T>) -> impl Future<Output = T
 
 /// Keeps blocking work for this thread, or gives it back.
 pub fn keep(work: Work) -> Option<Work> {
-    if !IS_POLLING.get() || DUTY.get() != Duty::TasksAndWork {
+    if !IS_POLLING.get() {
         return Some(work);
     }
     RELAY.with_borrow_mut(|relay| match relay.next.is_some() {
@@ -81,9 +72,9 @@ pub fn keep(work: Work) -> Option<Work> {
 }
 
 /// Does blocking work, and what follows from it.
-pub fn run(runtime: &Handle, work: Work, duty: Duty) {
+pub fn run(runtime: &Handle, work: Work) {
     let _inside = runtime.enter();
-    DUTY.set(duty);
+    MAY_RELAY.set(true);
     let mut next = Some(work);
     while let Some(work) = next {
         // The caller that waits for the work reports its panic.
@@ -94,7 +85,7 @@ pub fn run(runtime: &Handle, work: Work, duty: Duty) {
             relay.next.take()
         });
     }
-    DUTY.set(Duty::Nothing);
+    MAY_RELAY.set(false);
     while let Some(task) = RELAY.with_borrow_mut(|relay| relay.started.pop()) {
         task.wake_host();
     }
@@ -115,7 +106,7 @@ fn poll_woken(runtime: &Handle) {
 
 /// Returns whether this thread will poll a task that it wakes.
 fn enqueue(task: &Arc<Task>) -> bool {
-    let may_begin = || DUTY.get() != Duty::Nothing && is_delivering() && is_runtime_asleep();
+    let may_begin = || MAY_RELAY.get() && is_delivering() && is_runtime_asleep();
     (IS_POLLING.get() || may_begin())
         && RELAY.with_borrow_mut(|relay| {
             if relay.woken.iter().any(|it| Arc::ptr_eq(it, task)) {

@@ -15,7 +15,6 @@ fn runtime() -> Runtime {
 /// Starts a task that waits for blocking work and then runs `rest`. This thread does the work.
 fn after_work<T: Send + 'static>(
     runtime: &Runtime,
-    duty: Duty,
     rest: impl Future<Output = T> + Send + 'static,
 ) -> tokio::task::JoinHandle<T> {
     let (begin, begun) = mpsc::channel();
@@ -30,18 +29,17 @@ fn after_work<T: Send + 'static>(
         result.await;
         rest.await
     })));
-    run(runtime.handle(), work, duty);
+    run(runtime.handle(), work);
     task
 }
 
 /// Returns the output of `rest` in the first attempt in which this thread relays. A runtime can wake without a cause.
 fn relayed<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
-    duty: Duty,
     rest: fn() -> F,
 ) -> Result<T, tokio::task::JoinError> {
     let runtime = runtime();
     let attempt = |_| {
-        let task = after_work(&runtime, duty, async move {
+        let task = after_work(&runtime, async move {
             match IS_POLLING.get() {
                 true => Some(rest().await),
                 false => None,
@@ -54,7 +52,7 @@ fn relayed<T: Send + 'static, F: Future<Output = T> + Send + 'static>(
 
 #[test]
 fn one_thread_takes_a_task_through_its_next_work() {
-    let threads = relayed(Duty::TasksAndWork, || async {
+    let threads = relayed(|| async {
         let (work, result) = with_result(|| thread::current().id());
         assert!(keep(work).is_none());
         assert!(keep(Box::new(|| ())).is_some(), "work waits for no other");
@@ -68,17 +66,8 @@ fn one_thread_takes_a_task_through_its_next_work() {
 }
 
 #[test]
-fn a_thread_does_no_more_than_its_duty() {
-    let is_refused = relayed(Duty::Tasks, || async { keep(Box::new(|| ())).is_some() });
-    assert!(is_refused.unwrap());
-    let runtime = runtime();
-    let task = after_work(&runtime, Duty::Nothing, async { IS_POLLING.get() });
-    assert!(!runtime.block_on(task).unwrap());
-}
-
-#[test]
 fn kept_work_can_wait_for_a_task_without_a_host() {
-    let answer = relayed(Duty::TasksAndWork, || async {
+    let answer = relayed(|| async {
         let ((ask, asked), (answer, answered)) = (oneshot::channel(), mpsc::channel());
         spawn(Box::pin(async move {
             let question: u8 = asked.await.unwrap();
@@ -96,7 +85,7 @@ fn kept_work_can_wait_for_a_task_without_a_host() {
 
 #[test]
 fn a_busy_task_returns_to_the_runtime() {
-    let polls = relayed(Duty::Tasks, || async {
+    let polls = relayed(|| async {
         let mut polls = 0;
         while IS_POLLING.get() {
             polls += 1;
@@ -109,7 +98,7 @@ fn a_busy_task_returns_to_the_runtime() {
 
 #[test]
 fn the_host_reports_a_panic() {
-    let ended = relayed(Duty::Tasks, || async { assert!(!IS_POLLING.get()) });
+    let ended = relayed(|| async { assert!(!IS_POLLING.get()) });
     assert!(ended.unwrap_err().is_panic());
 }
 
