@@ -1,6 +1,8 @@
 //! The change log of a recorded load: its memories, then the edges that join them, then the hashes behind the numbers.
 
 use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::LOAD_SEQUENCE;
 use super::history::add_digest;
@@ -33,6 +35,8 @@ pub struct ChangeLog {
     stored: usize,
     /// The position of the last record of changes. Position 0 is left to [`dated`](super::dated).
     position: u32,
+    /// Set at the end. A source without a number drops it.
+    needs_no_undos: Option<Arc<AtomicBool>>,
 }
 
 /// Consecutive edges whose sources have numbers.
@@ -72,6 +76,7 @@ impl ChangeLog {
         stamp: Hlc,
         mut memories: Merge,
         edges: Merge,
+        needs_no_undos: Arc<AtomicBool>,
     ) -> io::Result<Self> {
         let (mut hashes, mut key) = (Vec::new(), Vec::new());
         while hashes.len() < NUMBERED_MEMORIES.get() && memories.next_group(&mut key, |_| Ok(()))? {
@@ -88,6 +93,7 @@ impl ChangeLog {
             listed: 0,
             stored: 0,
             position: 0,
+            needs_no_undos: Some(needs_no_undos),
         })
     }
 
@@ -135,6 +141,7 @@ impl ChangeLog {
                 run.push(source, rest).ok_or(invalid)?;
             } else {
                 // It may have an undo record, which a trim finds by this entry.
+                self.needs_no_undos = None;
                 let edge = keys::history::parse_edge_name(Table::Edges, key).ok_or(invalid)?;
                 entries.extend(self.close(std::mem::take(&mut run)));
                 entries.push(LogEntry::Changed(Subject::Edge(edge), None));
@@ -154,6 +161,9 @@ impl Source for ChangeLog {
             let first = self.stored;
             self.stored = self.hashes.len().min(first + size);
             if first == self.stored {
+                if let Some(flag) = &self.needs_no_undos {
+                    flag.store(true, Ordering::Relaxed);
+                }
                 return Ok(false);
             }
             let hashes = self.hashes[first..self.stored].iter().rev();

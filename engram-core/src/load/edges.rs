@@ -192,6 +192,10 @@ impl Source for Properties {
         let packed = &mut record.buffer;
         packed.clear();
         while packed.is_empty() {
+            // An observation starts with the length of its properties.
+            while matches!(self.rows.peek(), Some((_, [0, ..]))) {
+                self.rows.advance()?;
+            }
             let add = |row: &[u8]| merge(packed, Observation::decode(row)?.properties);
             if !self.rows.next_group(&mut record.group, add)? {
                 return Ok(false);

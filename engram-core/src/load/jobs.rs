@@ -2,6 +2,8 @@
 
 use std::io;
 use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Loader;
 use super::change_log::ChangeLog;
@@ -34,6 +36,8 @@ struct Rows {
     vectors: Sorted,
     edges: Sorted,
     reverse_edges: Sorted,
+    /// Set once the change log has found every source among the memories.
+    needs_no_undos: Arc<AtomicBool>,
 }
 
 #[derive(Clone, Copy)]
@@ -114,12 +118,13 @@ impl Rows {
             Kind::ChangeLog(writer) => Box::new(ChangeLog::new(
                 (partition, writer),
                 stamp,
-                self.memories.merge()?,
-                self.edges.merge()?,
+                self.memories.merge_keys()?,
+                self.edges.merge_keys()?,
+                Arc::clone(&self.needs_no_undos),
             )?),
             Kind::Undos => Box::new(Undos {
                 partition,
-                memories: self.memories.merge()?,
+                memories: self.memories.merge_keys()?,
                 edges: self.edges.merge()?,
             }),
         })
@@ -136,6 +141,7 @@ impl SealedLoad {
             vectors: loader.vectors.finish(),
             edges: loader.edges.finish(),
             reverse_edges: loader.reverse_edges.finish(),
+            needs_no_undos: Arc::default(),
         };
         let (memories, edges) = (rows.memories.records(), rows.edges.records());
         // The first two can refuse the rows.
@@ -147,10 +153,9 @@ impl SealedLoad {
             (Kind::Vectors, rows.vectors.records()),
         ];
         if let Some(writer) = loader.writer {
-            kinds.extend([
-                (Kind::ChangeLog(writer), memories + edges),
-                (Kind::Undos, edges),
-            ]);
+            // Early, because it usually spares the last job its pass.
+            kinds.insert(2, (Kind::ChangeLog(writer), memories + edges));
+            kinds.push((Kind::Undos, edges));
         }
         kinds.retain(|(_, records)| *records > 0);
         let job = |(kind, records)| LoadJob {
@@ -225,6 +230,9 @@ impl LoadJob {
         storage: &dyn Storage,
         part: &mut LoadPart,
     ) -> Result<Option<TableRef>, StorageError> {
+        if matches!(self.kind, Kind::Undos) && self.rows.needs_no_undos.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
         let source = match &mut self.source {
             Some(source) => source,
             unopened => unopened.insert(self.rows.source(self.kind).map_err(failed)?),

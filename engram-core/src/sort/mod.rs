@@ -112,7 +112,7 @@ impl Sorter {
         self.sort();
         let (mut blocks, mut block, mut next) = (Vec::new(), Vec::new(), 0);
         while next < self.entries.len() {
-            self.gather(&mut next, &mut block);
+            self.gather(&mut next, &mut block, true);
             let offset = scratch
                 .append(&block)
                 .inspect_err(|_| self.restore_words())?;
@@ -149,14 +149,18 @@ impl Sorter {
     }
 
     /// Copies one block of records, from the entry `next` on.
-    fn gather(&self, next: &mut usize, block: &mut Vec<u8>) {
+    fn gather(&self, next: &mut usize, block: &mut Vec<u8>, has_values: bool) {
+        let length_of = |bytes: &[u8]| match has_values {
+            true => record_bytes(bytes),
+            false => HEAD_BYTES + key_of(bytes).len(),
+        };
         // The records are scattered. In a loop that only measures them, their cache misses overlap.
         let (start, mut total) = (*next, 0);
         while total < BLOCK_BYTES.get()
             && let Some(entry) = self.entries.get(*next)
         {
             let bytes = bytes_at(&self.chunks, entry.position);
-            let length = record_bytes(bytes);
+            let length = length_of(bytes);
             std::hint::black_box(bytes[length - 1]);
             total += length;
             *next += 1;
@@ -164,7 +168,11 @@ impl Sorter {
         block.clear();
         for entry in &self.entries[start..*next] {
             let bytes = bytes_at(&self.chunks, entry.position);
-            block.extend_from_slice(&bytes[..record_bytes(bytes)]);
+            let head = block.len();
+            block.extend_from_slice(&bytes[..length_of(bytes)]);
+            if !has_values {
+                block[head + size_of::<u32>()..head + HEAD_BYTES].fill(0);
+            }
         }
     }
 }
@@ -181,6 +189,15 @@ impl Sorted {
     /// # Errors
     /// When a run cannot be read, or is damaged.
     pub fn merge(&self) -> io::Result<Merge> {
+        self.open(true)
+    }
+
+    /// As [`Self::merge`], but values may be left out.
+    pub(crate) fn merge_keys(&self) -> io::Result<Merge> {
+        self.open(false)
+    }
+
+    fn open(&self, has_values: bool) -> io::Result<Merge> {
         let mut merge = Merge {
             sorter: Arc::clone(&self.0),
             cursors: Vec::new(),
@@ -189,6 +206,7 @@ impl Sorted {
         for run in 0..=self.0.runs.len() {
             merge.cursors.push(Cursor {
                 run,
+                has_values,
                 ..Cursor::default()
             });
             merge.heads.push((0, run));
@@ -202,6 +220,7 @@ impl Sorted {
 #[derive(Default)]
 struct Cursor {
     run: usize,
+    has_values: bool,
     /// The next block of a spilled run, or the next entry.
     next: usize,
     block: Vec<u8>,
@@ -226,7 +245,7 @@ impl Cursor {
     fn refill(&mut self, sorter: &Sorter) -> io::Result<()> {
         self.start = 0;
         let Some(run) = sorter.runs.get(self.run) else {
-            sorter.gather(&mut self.next, &mut self.block);
+            sorter.gather(&mut self.next, &mut self.block, self.has_values);
             return Ok(());
         };
         let Some(block) = run.blocks.get(self.next) else {

@@ -173,6 +173,19 @@ impl Batch {
         }
     }
 
+    /// Leaves an empty batch with as much room, which then need not grow by copying.
+    fn take(&mut self) -> Self {
+        let next = Self {
+            items: self.items.with_same_room(),
+            origins: Origins {
+                bytes: Vec::with_capacity(self.origins.bytes.len() / 8 * 9),
+                lines: Vec::with_capacity(self.origins.len()),
+            },
+            ..Self::default()
+        };
+        std::mem::replace(self, next)
+    }
+
     fn is_full(&self, embeds: bool) -> bool {
         self.origins.len() + self.refused.len() >= ITEMS_MAX
             || self.bytes >= BYTES_MAX
@@ -270,9 +283,7 @@ impl Parser {
             batch.is_last = self.on_error == OnError::Stop && !batch.refused.is_empty();
             let stops = batch.is_last;
             if (batch.is_full(self.embeds) || stops)
-                && sender
-                    .blocking_send(Ok(std::mem::take(&mut batch)))
-                    .is_err()
+                && sender.blocking_send(Ok(batch.take())).is_err()
             {
                 return Ok(());
             }

@@ -1,7 +1,7 @@
 //! The checked records of a batch. They stay packed for a direct import, and become messages for the other ways.
 
 use std::collections::HashSet;
-use std::hash::{BuildHasherDefault, Hasher};
+use std::hash::{BuildHasherDefault, DefaultHasher, Hasher};
 use std::ops::Range;
 
 use engram_client::types as v1;
@@ -17,8 +17,12 @@ pub(super) type IdKey = u128;
 pub(super) type Keys = HashSet<IdKey, BuildHasherDefault<KeyHasher>>;
 
 pub(super) fn id_key(id: &str) -> IdKey {
-    let hash = blake3::hash(id.as_bytes());
-    IdKey::from_le_bytes(std::array::from_fn(|position| hash.as_bytes()[position]))
+    // Two outputs of SipHash, whose state has 256 bits, cost less than one of BLAKE3. Keys never leave the process.
+    let mut hasher = DefaultHasher::new();
+    hasher.write(id.as_bytes());
+    let high = hasher.finish();
+    hasher.write_u8(u8::MAX);
+    (IdKey::from(high) << u64::BITS) | IdKey::from(hasher.finish())
 }
 
 /// The keys are hashes already.
@@ -68,6 +72,15 @@ pub(super) struct Messages {
 }
 
 impl Items {
+    /// Empty, with room for as much as these.
+    pub fn with_same_room(&self) -> Self {
+        Self {
+            packed: Vec::with_capacity(self.packed.len() / 8 * 9),
+            heads: Vec::with_capacity(self.heads.len()),
+            ..Self::default()
+        }
+    }
+
     /// Returns the packed row.
     pub fn push(&mut self, row: &PackedRow<'_>, times: Times) -> &[u8] {
         let (key, ends, weight, confidence) = match row {

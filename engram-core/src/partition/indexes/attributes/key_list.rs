@@ -27,6 +27,8 @@ pub trait KeyList<K: Key>: Clone + Default {
     /// Appends a key of another list, which differs from the last one here.
     fn push_from(&mut self, other: &Self, at: usize);
     fn repeat_last(&mut self);
+    /// Whether a key equals the one before it.
+    fn is_repeat(&self, at: usize) -> bool;
     /// By key, then ascending.
     fn sorted_positions(&self) -> Vec<u32>;
     fn insert(&mut self, at: usize, key: &K::Query);
@@ -79,6 +81,10 @@ impl<K: Key<Query = K>> KeyList<K> for Vec<K> {
 
     fn push_from(&mut self, other: &Self, at: usize) {
         Vec::push(self, other[at].clone());
+    }
+
+    fn is_repeat(&self, at: usize) -> bool {
+        self[at] == self[at - 1]
     }
 
     fn repeat_last(&mut self) {
@@ -198,6 +204,10 @@ impl KeyList<Arc<str>> for TextList {
     fn push_from(&mut self, other: &Self, at: usize) {
         let start = self.append(other.text(other.starts[at]));
         self.starts.push(start);
+    }
+
+    fn is_repeat(&self, at: usize) -> bool {
+        self.starts[at] == self.starts[at - 1]
     }
 
     fn repeat_last(&mut self) {

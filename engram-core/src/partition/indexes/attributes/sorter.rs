@@ -16,6 +16,8 @@ use crate::planted::Limit;
 
 /// So many pairs are sorted at a time.
 const BATCH_PAIRS: Limit = scaled(1 << 17, 20);
+/// So many sorted pairs are fetched together, so that their cache misses overlap.
+const FETCHED_PAIRS: usize = 64;
 
 /// Packs ascending pairs into full chunks, and drops repeated pairs.
 #[derive(Clone)]
@@ -47,7 +49,10 @@ impl<K: Key> Packer<K> {
     }
 
     fn push(&mut self, pairs: &Pairs<K>, at: usize) {
-        let is_new = self.order(pairs, at).is_ne();
+        self.push_compared(pairs, at, self.order(pairs, at).is_ne());
+    }
+
+    fn push_compared(&mut self, pairs: &Pairs<K>, at: usize, is_new: bool) {
         if is_new {
             self.bytes += pairs.keys.shared_bytes(at);
         } else if self.open.rows.last() == Some(&pairs.rows[at]) {
@@ -115,9 +120,15 @@ impl<K: Key> Sorter<K> {
             .runs
             .pop_if(|it| it.order(&batch, first as usize).is_le());
         let mut run = continued.unwrap_or_else(Packer::new);
-        positions
-            .into_iter()
-            .for_each(|at| run.push(&batch, at as usize));
+        for piece in positions.chunks(FETCHED_PAIRS) {
+            for &at in piece {
+                std::hint::black_box((
+                    batch.keys.shared_bytes(at as usize),
+                    batch.rows[at as usize],
+                ));
+            }
+            piece.iter().for_each(|at| run.push(&batch, *at as usize));
+        }
         self.runs.push(run);
         self.bytes = self.runs.iter().map(|it| it.bytes).sum();
     }
@@ -128,17 +139,25 @@ impl<K: Key> Sorter<K> {
         if self.runs.len() == 1 {
             return self.runs.remove(0);
         }
-        let mut heads = BinaryHeap::from_iter(self.runs.into_iter().filter_map(|run| {
-            let mut rest = run.chunks.into_iter();
-            Some(Cursor {
-                pairs: rest.next()?.pairs(),
-                at: 0,
-                rest,
-            })
-        }));
+        let mut heads = BinaryHeap::from_iter(self.runs.into_iter().enumerate().filter_map(
+            |(number, run)| {
+                let mut rest = run.chunks.into_iter();
+                Some(Cursor {
+                    pairs: rest.next()?.pairs(),
+                    at: 0,
+                    number,
+                    rest,
+                })
+            },
+        ));
         let mut merged = Packer::new();
         while let Some(mut head) = heads.peek_mut() {
             merged.push(&head.pairs, head.at);
+            // The rows of later runs are no lower, so the other pairs of this key come next.
+            while head.at + 1 < head.pairs.rows.len() && head.pairs.keys.is_repeat(head.at + 1) {
+                head.at += 1;
+                merged.push_compared(&head.pairs, head.at, false);
+            }
             if head.at + 1 < head.pairs.rows.len() {
                 head.at += 1;
             } else if let Some(next) = head.rest.next() {
@@ -156,13 +175,14 @@ impl<K: Key> Sorter<K> {
 struct Cursor<K: Key> {
     pairs: Arc<Pairs<K>>,
     at: usize,
+    number: usize,
     rest: std::vec::IntoIter<Chunk<K>>,
 }
 
 impl<K: Key> Ord for Cursor<K> {
     fn cmp(&self, other: &Self) -> Ordering {
         let keys = other.pairs.keys.order(other.at, &self.pairs.keys, self.at);
-        keys.then_with(|| other.pairs.rows[other.at].cmp(&self.pairs.rows[self.at]))
+        keys.then(other.number.cmp(&self.number))
     }
 }
 
