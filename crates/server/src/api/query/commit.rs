@@ -16,6 +16,7 @@ use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::writes::{only_outcome, unfit, write_of};
+use crate::api::memories::content::text_writes::has_content;
 use crate::api::memories::documents::Forgotten;
 use crate::api::memories::pipeline::{Chunks, Door};
 use crate::api::memories::update::over_limit;
@@ -134,12 +135,5 @@ impl QueryRoom {
             }
             Err(failure) => Err(failure),
         }
-    }
-}
-
-fn has_content(op: &Op) -> bool {
-    match op {
-        Op::Update(update) => update.content.is_some(),
-        _ => op.memory().is_some_and(|it| !it.content.is_empty()),
     }
 }

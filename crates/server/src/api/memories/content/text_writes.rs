@@ -16,6 +16,9 @@ use crate::api::base::input::require_model_of;
 use crate::api::base::writes::no_text;
 use crate::api::memories::MemoriesRoom;
 
+/// So many operations without content are not worth a switch to a blocking thread.
+const FEW_OPS: usize = 64;
+
 /// Operations that are ready for the log.
 #[derive(Default)]
 pub(in crate::api) struct Prepared {
@@ -42,11 +45,15 @@ impl MemoriesRoom {
         }
         ops.iter().try_for_each(|op| require_model_of(space, op))?;
         ops.iter_mut().try_for_each(read_validity)?;
+        let is_trivial = ops.len() <= FEW_OPS && !ops.iter().any(has_content);
         let analyse = move || {
             let mut analyser = BatchAnalyser::default();
             Vec::from_iter(ops.into_iter().map(|op| analysed(op, &mut analyser)))
         };
-        let mut ops = self.router().seams().blocking(analyse).await;
+        let mut ops = match is_trivial {
+            true => analyse(),
+            false => self.router().seams().blocking(analyse).await,
+        };
         let mut truncated: Vec<bool> = ops.iter().map(has_all_terms_it_may).collect();
         if let Some(embedder) = Embedder::of(space) {
             let wanted = ops.iter().enumerate();
@@ -96,6 +103,13 @@ pub(in crate::api) fn with_terms(
     read_validity(&mut op)?;
     let op = analysed(op, analyser);
     Ok((space.embedder().is_none() || text_to_embed(&op).is_none()).then_some(op))
+}
+
+pub(in crate::api) fn has_content(op: &Op) -> bool {
+    match op {
+        Op::Update(update) => update.content.is_some(),
+        _ => op.memory().is_some_and(|it| !it.content.is_empty()),
+    }
 }
 
 fn is_name(memory: &Remember) -> bool {

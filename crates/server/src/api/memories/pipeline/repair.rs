@@ -104,6 +104,9 @@ impl MemoriesRoom {
             }
             #[cfg(all(test, feature = "rocksdb"))]
             self.count_repair()?;
+            if repair.is_empty() {
+                return Ok(Vec::new());
+            }
             let incomplete = self.repair_chunks(reading, &mut repair, positions).await?;
 
             Box::pin(self.restore_links(reading, repair.lost_links)).await?;
