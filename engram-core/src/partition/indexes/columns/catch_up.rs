@@ -110,7 +110,7 @@ impl Patch {
 impl Version {
     pub fn refresh(&mut self, view: &PartitionView, subject: &Subject) -> Result<(), StorageError> {
         match subject {
-            Subject::Memory(hash) => self.set_memory(*hash, view.unexpired(*hash)?.as_ref()),
+            Subject::Memory(hash) => self.set_memories(&[(*hash, view.unexpired(*hash)?.as_ref())]),
             Subject::Edge(key) => match view.live_edge(key)? {
                 Some((target, value)) => self.set_edge(
                     key,
@@ -124,7 +124,36 @@ impl Version {
         Ok(())
     }
 
-    pub fn set_memory(&mut self, hash: MemoryHash, record: Option<&MemoryRecord>) {
+    /// The hashes ascend.
+    pub fn set_memories(&mut self, memories: &[(MemoryHash, Option<&MemoryRecord>)]) {
+        let mut joining = Vec::new();
+        for (hash, record) in memories {
+            self.set_memory(*hash, *record, &mut joining);
+        }
+        // One by one, each would move half of the label's new members.
+        joining.sort_by_key(|it| it.0);
+        for run in joining.chunk_by(|a, b| a.0 == b.0) {
+            let mut added = std::mem::take(&mut self.delta.members.edit(run[0].0).added);
+            let mut end = added.len();
+            added.resize(end + run.len(), 0);
+            for (earlier, &(_, vertex)) in run.iter().enumerate().rev() {
+                let hash = self.hash(vertex);
+                let at = added[..end].partition_point(|it| self.hash(*it) < hash);
+                added.copy_within(at..end, at + earlier + 1);
+                added[at + earlier] = vertex;
+                end = at;
+            }
+            self.delta.members.edit(run[0].0).added = added;
+        }
+    }
+
+    /// The labels that a vertex outside the base gains go to `joining`, each with that vertex.
+    fn set_memory(
+        &mut self,
+        hash: MemoryHash,
+        record: Option<&MemoryRecord>,
+        joining: &mut Vec<(u32, u32)>,
+    ) {
         let mut row = Row::default();
         match record.filter(|it| !it.memory.labels.contains(SCHEMA_LABEL)) {
             Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
@@ -133,7 +162,7 @@ impl Version {
         }
         let vertex = self.vertex_or_new(hash);
         if self.labels(vertex) != row.labels {
-            self.relabel(vertex, &row.labels);
+            self.relabel(vertex, &row.labels, joining);
         }
         self.delta.bytes += CHANGE_BYTES + row.bytes();
         let replaced = self.delta.nodes.entry(vertex).replace(Arc::new(row));
@@ -154,11 +183,15 @@ impl Version {
         })
     }
 
-    fn relabel(&mut self, vertex: u32, after: &[u32]) {
+    fn relabel(&mut self, vertex: u32, after: &[u32], joining: &mut Vec<(u32, u32)>) {
         let before = &self.labels(vertex).to_vec()[..];
         for (labels, others, is_present) in [(before, after, false), (after, before, true)] {
             self.samples.touch(self.hash(vertex), labels);
             for label in labels.iter().filter(|it| !others.contains(it)) {
+                if is_present && vertex >= self.base.vertices() {
+                    joining.push((*label, vertex));
+                    continue;
+                }
                 let place = self
                     .members(Name(*label))
                     .added

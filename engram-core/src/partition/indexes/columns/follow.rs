@@ -49,7 +49,7 @@ impl ColumnIndex {
 
 impl Version {
     /// Removed edges come first, so that the removal of a hub need not visit them.
-    fn take_in(&mut self, records: NewRecords<'_>, state: &StateRecord) {
+    fn take_in(&mut self, mut records: NewRecords<'_>, state: &StateRecord) {
         let mut live = Vec::new();
         for (key, edge, properties) in records.edges {
             let value = edge.map(|it| (&it.to, it.state.value()));
@@ -58,11 +58,11 @@ impl Version {
                 None => self.remove_edge(key),
             }
         }
-        for (hash, record) in records.memories {
+        for (hash, record) in &mut records.memories {
             // A reader corrects this where its time says otherwise.
-            let record = record.filter(|_| !self.progress.has_expired(hash));
-            self.set_memory(hash, record);
+            record.take_if(|_| self.progress.has_expired(*hash));
         }
+        self.set_memories(&records.memories);
         for (key, (target, value), properties) in live {
             let mut properties = properties.into_iter().flat_map(|it| it.iter());
             self.set_edge(key, (target, &value), &mut properties, state);
