@@ -6,17 +6,25 @@
 use serde::Serialize;
 
 use super::GraphView;
-use crate::keys;
+use crate::keys::{self, KeyRange};
 use crate::partition::indexes::columns::{ColumnView, Name};
+use crate::partition::records::borrowed::BorrowedMemory;
 use crate::partition::records::{digest, read};
 use crate::planted;
-use crate::storage::StorageError;
+use crate::storage::{Family, StorageError};
 use crate::transaction::{Observation, Premises};
-use crate::types::{EdgeKey, MemoryHash, Value, Values};
+use crate::types::{EdgeKey, MemoryHash, Relation, Value, Values};
 use crate::value::Cell;
+
+/// The memories whose versions are read together.
+const MEMORIES_PER_READ: usize = 64;
 
 pub(super) fn digest_of(value: &impl Serialize) -> u128 {
     digest::of_record(&[], &keys::encode(value), &[])
+}
+
+fn memory_digest(version: Option<u64>, shows_version: bool) -> u128 {
+    version.map_or(0, |it| if shows_version { u128::from(it) + 1 } else { 1 })
 }
 
 /// The properties of an edge, if its cells show how all of them are stored.
@@ -54,10 +62,8 @@ impl GraphView {
     pub(super) fn observe(&self, observation: &Observation) -> Result<u128, StorageError> {
         let view = &self.view;
         Ok(match observation {
-            Observation::Exists(memory) => self.version_of(*memory)?.is_some().into(),
-            Observation::Version(memory) => {
-                self.version_of(*memory)?.map_or(0, |it| u128::from(it) + 1)
-            }
+            Observation::Exists(memory) => memory_digest(self.version_of(*memory)?, false),
+            Observation::Version(memory) => memory_digest(self.version_of(*memory)?, true),
             Observation::Lookup(lookup) => {
                 let hashes = self.rows(lookup)?.into_iter();
                 let hashes = hashes.map(|row| u128::from_be_bytes(self.attributes.hash(row).0));
@@ -107,17 +113,72 @@ impl GraphView {
         }
     }
 
+    /// The log waits meanwhile, so the most frequent reads go through the store in order.
     fn repeats(&self, observed: &[(Observation, u128)]) -> Result<bool, StorageError> {
+        let (mut memories, mut pairs) = (Vec::new(), Vec::new());
         for (observation, digest) in observed {
-            let is_skipped = match observation {
-                Observation::Version(_) => planted!("commit-ignores-versions"),
-                Observation::Lookup(_) => planted!("commit-ignores-lookups"),
-                _ => false,
-            };
-            if !is_skipped && self.observe(observation)? != *digest {
-                return Ok(false);
+            match observation {
+                Observation::Version(_) if planted!("commit-ignores-versions") => {}
+                Observation::Lookup(_) if planted!("commit-ignores-lookups") => {}
+                Observation::Exists(memory) => memories.push((*memory, false, *digest)),
+                Observation::Version(memory) => memories.push((*memory, true, *digest)),
+                Observation::Between(from, to) => pairs.push(((*from, *to), *digest)),
+                _ if self.observe(observation)? != *digest => return Ok(false),
+                _ => {}
+            }
+        }
+        memories.sort_unstable();
+        pairs.sort_unstable();
+        Ok(self.repeats_memories(&memories)? && self.repeats_pairs(&pairs)?)
+    }
+
+    /// Ascending memories, each with whether its version was read or only its existence.
+    fn repeats_memories(
+        &self,
+        observed: &[(MemoryHash, bool, u128)],
+    ) -> Result<bool, StorageError> {
+        let view = &self.view;
+        for part in observed.chunks(MEMORIES_PER_READ) {
+            let reads = Vec::from_iter(part.chunk_by(|a, b| a.0 == b.0));
+            let keys = Vec::from_iter(reads.iter().map(|it| keys::memory(view.partition, it[0].0)));
+            for (reads, bytes) in reads
+                .iter()
+                .zip(view.reader.get_sorted(Family::Memories, &keys)?)
+            {
+                let memory = bytes.as_deref().map(BorrowedMemory::decode).transpose()?;
+                let version = match &memory {
+                    Some(it) if it.fields.expires_at_millis.is_some() => {
+                        self.version_of(reads[0].0)?
+                    }
+                    _ => memory.map(|it| it.version.0),
+                };
+                if reads.iter().any(|it| memory_digest(version, it.1) != it.2) {
+                    return Ok(false);
+                }
             }
         }
         Ok(true)
+    }
+
+    /// Ascending ends of edges.
+    fn repeats_pairs(
+        &self,
+        observed: &[((MemoryHash, MemoryHash), u128)],
+    ) -> Result<bool, StorageError> {
+        let reads = Vec::from_iter(observed.chunk_by(|a, b| a.0 == b.0));
+        let ranges = Vec::from_iter(reads.iter().map(|it| {
+            let mut prefix = Vec::new();
+            keys::put_edge(&mut prefix, self.view.partition, it[0].0, "");
+            KeyRange::of_prefix(prefix)
+        }));
+        let mut found = vec![Vec::<Relation>::new(); ranges.len()];
+        read::visit_edges::<StorageError>(&*self.view.reader, &ranges, |number, edge| {
+            found[number].extend(edge.value.is_live().then(|| edge.relation.clone()));
+            Ok(())
+        })?;
+        Ok(reads
+            .iter()
+            .zip(&found)
+            .all(|(reads, found)| reads.iter().all(|it| it.1 == digest_of(found))))
     }
 }
