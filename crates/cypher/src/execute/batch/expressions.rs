@@ -431,6 +431,19 @@ fn arithmetic(left: &Cell<'_>, op: ArithmeticOp, right: &Cell<'_>) -> Option<Cel
             return Some(Cell::Integer(it));
         }
     }
+    let floats = match (*left, *right) {
+        (Cell::Float(a), Cell::Float(b)) => Some((a, b)),
+        (Cell::Float(a), Cell::Integer(b)) => Some((a, b as f64)),
+        (Cell::Integer(a), Cell::Float(b)) => Some((a as f64, b)),
+        _ => None,
+    };
+    match (floats, op) {
+        (Some((a, b)), ArithmeticOp::Add) => return Some(Cell::Float(a + b)),
+        (Some((a, b)), ArithmeticOp::Subtract) => return Some(Cell::Float(a - b)),
+        (Some((a, b)), ArithmeticOp::Multiply) => return Some(Cell::Float(a * b)),
+        (Some((a, b)), ArithmeticOp::Divide) => return Some(Cell::Float(a / b)),
+        _ => {}
+    }
     let is_number = |it: &Cell<'_>| matches!(it, Cell::Integer(_) | Cell::Float(_) | Cell::Null);
     (is_number(left) && is_number(right))
         .then(|| calculate(plain(left), op, plain(right), 0))?

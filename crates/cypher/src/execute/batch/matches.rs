@@ -1,8 +1,8 @@
-//! Counts the matches of one hop for each row of a batch: degrees, pattern predicates, `EXISTS` and `COUNT`.
+//! Counts the matches of a pattern for each row of a batch: degrees, pattern predicates, `EXISTS` and `COUNT`.
 
 use engram_types::value::Cell;
 
-use super::{BATCH_ROWS, Batch};
+use super::{BATCH_ROWS, Batch, Column};
 use crate::execute::Executor;
 use crate::plan::counting::demanded_labels;
 use crate::plan::expression::{Expr, Subquery, SubqueryResult};
@@ -11,6 +11,10 @@ use crate::store::{Expansion, NO_HANDLE, Token, Way};
 
 /// A batch with a larger hub goes row by row, where its list is charged, and a subquery may stop early or seek.
 const VISITED_DEGREE_MAX: usize = 2_048;
+
+/// So does a batch whose pattern of several hops visits more relationships for each row, or has more operators.
+const VISITED_PER_ROW_MAX: usize = 64;
+const CHAINED_OPERATORS_MAX: usize = 8;
 
 /// The conditions of a filter at the start of a plan, and the rest of the plan.
 fn split_filter(plan: &[Operator]) -> (&[Expr], &[Operator]) {
@@ -91,6 +95,82 @@ impl<'a: 'v, 'v> Executor<'a> {
         Some(())
     }
 
+    /// For each row, the matches of a plan of expansions and filters.
+    fn count_chains(&self, plan: &'v [Operator], batch: &Batch<'v>) -> Option<Vec<u32>> {
+        let is_step = |it: &Operator| {
+            matches!(it.op, Op::Expand(_, None) | Op::Filter(_)) && it.subqueries.is_empty()
+        };
+        let mut marked = (plan.len() <= CHAINED_OPERATORS_MAX && plan.iter().all(is_step))
+            .then(|| batch.clone())?;
+        // As in an optional match, the last slot carries the position of each row.
+        marked.columns.push((
+            self.row.len() - 1,
+            Column::Nodes((0..batch.len as u32).collect()),
+        ));
+        let (mut counts, mut visits_left) = (vec![0; batch.len], batch.len * VISITED_PER_ROW_MAX);
+        self.add_chains(plan, marked, &mut visits_left, &mut counts)?;
+        Some(counts)
+    }
+
+    fn add_chains(
+        &self,
+        plan: &'v [Operator],
+        mut batch: Batch<'v>,
+        visits_left: &mut usize,
+        counts: &mut [u32],
+    ) -> Option<()> {
+        let (conditions, rest) = split_filter(plan);
+        for condition in conditions {
+            let rows = self.true_rows(condition, &batch)?;
+            batch.retain(&rows);
+        }
+        let Some((first, rest)) = rest.split_first() else {
+            for origin in batch.nodes(self.row.len() - 1)? {
+                counts[*origin as usize] += 1;
+            }
+            return Some(());
+        };
+        let hop = match &first.op {
+            Op::Expand(hop, _)
+                if hop
+                    .distinct_from
+                    .iter()
+                    .all(|it| batch.relationships(*it).is_some()) =>
+            {
+                hop
+            }
+            _ => return None,
+        };
+        let others = match hop.to {
+            Target::Bind(_) => None,
+            Target::Check(slot) => Some(batch.nodes(slot)?),
+        };
+        let way = Way {
+            direction: hop.direction,
+            types: &hop.types,
+        };
+        let (nodes, mut found, mut next) = (batch.nodes(hop.from)?, Expansion::default(), 0);
+        while next < batch.len {
+            found.truncate(0);
+            next = self
+                .columns()?
+                .expand((nodes, others), next, way, BATCH_ROWS, &mut found)
+                .ok()?;
+            let visited = found.nodes.len();
+            self.budget.note_work(visited);
+            *visits_left = visits_left
+                .checked_sub(visited)
+                .filter(|_| visited <= VISITED_DEGREE_MAX)?;
+            self.add_chains(
+                rest,
+                batch.expanded(hop, &found, 0..visited),
+                visits_left,
+                counts,
+            )?;
+        }
+        Some(())
+    }
+
     pub(super) fn subquery_cells(
         &self,
         subquery: &'v Subquery,
@@ -117,7 +197,12 @@ impl<'a: 'v, 'v> Executor<'a> {
         // A nested subquery would multiply the work between two checks for an interruption.
         let is_flat = rest.iter().all(|it| it.subqueries.is_empty());
         let ((after, []), [], true) = (split_filter(rest), &hop.distinct_from[..], is_flat) else {
-            return None;
+            return Some(
+                self.count_chains(&subquery.plan, batch)?
+                    .into_iter()
+                    .map(cell)
+                    .collect(),
+            );
         };
         let (nodes, mut flags) = (batch.nodes(hop.from)?, vec![true; batch.len]);
         self.flag_rows(before, batch, &mut flags)?;
