@@ -116,12 +116,13 @@ impl<'a> Executor<'a> {
             let nodes = batch.nodes(branch.from)?;
             let mut degrees = self.degrees(branch, nodes, unique == Some(branch.from))?;
             for slot in &branch.distinct_from {
-                for ((degree, node), used) in degrees
-                    .iter_mut()
-                    .zip(nodes)
-                    .zip(batch.relationships(*slot)?)
+                let taken = batch.relationships(*slot)?;
+                let starts = self.columns?.far_ends(taken, branch.direction.reversed());
+                for (at, ((degree, node), used)) in
+                    degrees.iter_mut().zip(nodes).zip(taken).enumerate()
                 {
-                    let is_used = *degree > 0
+                    let is_used = starts.as_ref().is_none_or(|it| it[at] == *node)
+                        && *degree > 0
                         && *used != NO_HANDLE
                         && self
                             .is_match(branch, NodeId(widen(*node)), RelationshipId(widen(*used)))

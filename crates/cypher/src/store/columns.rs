@@ -82,6 +82,9 @@ pub trait Columns {
     /// The type of each relationship. `None` if one is not in the store.
     fn types(&self, relationships: &[u32]) -> Option<Vec<Token>>;
 
+    /// The node that each relationship leads to in one direction. `None` for both, or if one is not in the store.
+    fn far_ends(&self, relationships: &[u32], direction: Direction) -> Option<Vec<u32>>;
+
     /// A number for each node. Nodes with the same number have the same labels. `None` if one is not in the store.
     fn label_sets(&self, nodes: &[u32]) -> Option<Vec<usize>>;
 

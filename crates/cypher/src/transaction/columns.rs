@@ -14,6 +14,8 @@ use crate::value::NodeId;
 const CREATED: u32 = 1 << 31;
 /// How far one call looks ahead for a node with created relationships.
 const LOOKAHEAD_ROWS: usize = 64;
+/// So many records are cheap to go through for each batch.
+const FEW_RECORDS_MAX: usize = 32;
 
 /// A handle as a batch holds it.
 #[inline(always)]
@@ -42,7 +44,17 @@ impl Records {
     /// The records of these handles, each with its position among them.
     fn among(&self, handles: &[u32]) -> impl Iterator<Item = (usize, &Record)> {
         let handles = if self.all().is_empty() { &[] } else { handles };
-        (handles.iter().enumerate()).filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
+        // A bit for each remainder spares most rows their lookup.
+        let bit = |handle: u32| 1_u64 << (handle % u64::BITS);
+        let written = match self.all() {
+            few if few.len() <= FEW_RECORDS_MAX => {
+                few.iter().fold(0, |bits, it| bits | bit(narrow(it.handle)))
+            }
+            _ => u64::MAX,
+        };
+        (handles.iter().enumerate())
+            .filter(move |it| written & bit(*it.1) != 0)
+            .filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
     }
 
     /// The buffer cannot lend a text, so a new one is left to the evaluator, like the error of a deleted entity.
@@ -190,13 +202,35 @@ impl<'a> GraphColumns<'_, 'a> {
     }
 
     pub fn degrees(self, nodes: &[u32], way: Way<'_>, labels: &[Token]) -> Option<Vec<u32>> {
-        if self.graph.buffer.relationships.has_deletions() || !self.keeps_universal(labels) {
+        let records = &self.graph.buffer.relationships;
+        if records.has_deletions() && records.all().len() > FEW_RECORDS_MAX
+            || !self.keeps_universal(labels)
+        {
             return None;
         }
         let stored = self
             .stored
             .degrees(&self.graph.buffer.nodes.for_store(nodes), way, labels)?;
-        Some(self.with_created(nodes, way, stored))
+        let mut degrees = self.with_created(nodes, way, stored);
+        for record in records
+            .all()
+            .iter()
+            .take(FEW_RECORDS_MAX)
+            .filter(|it| it.deleted)
+        {
+            let ends = record.ends?;
+            let [start, end] = [ends.start, ends.end].map(|it| narrow(it.0));
+            let counted = match way.direction {
+                _ if !way.types.is_empty() && !way.types.contains(&ends.kind) => continue,
+                Direction::Outgoing => [start; 2],
+                Direction::Incoming => [end; 2],
+                Direction::Both => [start, end],
+            };
+            for (degree, node) in degrees.iter_mut().zip(nodes) {
+                *degree = degree.checked_sub(counted.contains(node).into())?;
+            }
+        }
+        Some(degrees)
     }
 
     pub fn degree_bounds(self, nodes: &[u32], way: Way<'_>) -> Vec<u32> {

@@ -217,6 +217,10 @@ const EQUIVALENTS: &[[&str; 2]] = &[
         "MATCH (a) WHERE a.n >= 5 AND a.g >= 4 RETURN sum(a.n)",
         "MATCH (a) WHERE a.n + 0 >= 5 AND a.g + 0 >= 4 RETURN sum(a.n)",
     ],
+    [
+        "MATCH ()-[:S]->()-[:S]->() RETURN count(*)",
+        "MATCH ()-[:S]->()-[:S]->() RETURN sum(1)",
+    ],
     ["MATCH (a:A) RETURN count(*)", "MATCH (a:A) RETURN sum(1)"],
     [
         "MATCH (:B)-[:S]-()-[:S]-() RETURN count(*)",

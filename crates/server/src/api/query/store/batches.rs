@@ -5,12 +5,12 @@ use engram_core::value::Cell;
 use engram_cypher::NodeId;
 use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
 
-use super::EngineStore;
 use super::batch_reads::Kind;
 use super::caches::{EMBEDDING_TOKEN, WEIGHT_TOKEN, is_node_field};
 use super::columns::{Direct, edge_field, node_field};
 use super::observed::Read;
 use super::relationships::headings;
+use super::{EngineStore, Region};
 
 /// A smaller batch starts no column of embeddings.
 const KEPT_EMBEDDINGS_MIN: usize = 64;
@@ -107,6 +107,14 @@ impl Columns for EngineStore {
             (edge.leading_ones() == 0).then(|| handles.token_of((part, view.kind(position))))
         });
         types.collect()
+    }
+
+    fn far_ends(&self, edges: &[u32], direction: Direction) -> Option<Vec<u32>> {
+        let (view, [heading]) = (&self.lent().view, headings(direction)) else {
+            return None;
+        };
+        let end = |edge: &u32| view.other_end(*edge, *heading).unwrap_or(NO_HANDLE);
+        (edges.iter().all(|it| it.leading_ones() == 0)).then(|| edges.iter().map(end).collect())
     }
 
     fn label_sets(&self, nodes: &[u32]) -> Option<Vec<usize>> {
@@ -238,6 +246,11 @@ impl Columns for EngineStore {
 
     fn count_relationships(&self, types: &[Token], labels: &[Token]) -> Option<u64> {
         let direct = self.lent();
+        if labels.is_empty() {
+            let count = direct.view.count_edges(&self.names_in(direct, types))?;
+            self.observe_search(|| Region::Counted(types.to_vec()));
+            return Some(count);
+        }
         let nodes = direct
             .view
             .parts()

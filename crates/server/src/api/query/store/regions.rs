@@ -28,6 +28,8 @@ pub enum Region {
     },
     /// The relationships of any of these types.
     Relationships(Vec<Arc<str>>),
+    /// Which relationships of these types exist, whatever their values.
+    Counted(Vec<Token>),
     AllNodes,
     WholeGraph,
     /// What so many hops over these types, or over any, reach from the nodes with these element ids.
@@ -52,6 +54,8 @@ impl EngineStore {
                 Ok(())
             }
             Region::Relationships(types) => self.observe_relationships(&self.tokens_of(types)?),
+            Region::Counted(types) => (self.members(self.lookup_of(&[]))?.into_iter())
+                .try_for_each(|it| self.neighbors(it, Direction::Outgoing, types, &mut Vec::new())),
             Region::AllNodes => self.observe_versions(self.lookup_of(&[])),
             // The digests of the partition say the same at no cost.
             Region::WholeGraph if self.scope().is_none() => {
