@@ -12,7 +12,7 @@ from typing import Any
 
 import numpy as np
 from corpora import MULTI_HOP, read
-from live_graph.engine import await_idle
+from live_graph.engine import BUSY_SECONDS_MAX, await_idle
 from passages import passages, provider
 from query.cluster import Cluster
 from runner.needs import WORDNET
@@ -53,7 +53,10 @@ def compare(
 
 def settle(cluster: Cluster) -> None:
     describe = partial(cluster.run, "space", "describe", SPACE)
+    deadline = time.monotonic() + BUSY_SECONDS_MAX
     while describe()["partitions"][0]["replicas"][0]["index_tail"] >= WINDOW:
+        if time.monotonic() > deadline:
+            raise RuntimeError(f"a vector index is unfinished after {BUSY_SECONDS_MAX} s")
         time.sleep(0.5)
     await_idle(partial(server_seconds, cluster))
 
@@ -91,7 +94,8 @@ def search(comparison: Comparison, size: int) -> None:
 
     def call(mode: str, space: Any, number: int) -> set[Hashable]:
         text, vector = texts[number % len(texts)], vectors[number % len(vectors)]
-        return {(it.id, it.memory.content) for it in space.search(text, mode=mode, vector=vector)}
+        hits = space.search(text, mode=mode, vector=vector)
+        return {(it.id, it.memory.content, it.score if mode == "keyword" else 0) for it in hits}
 
     with tempfile.TemporaryDirectory() as scratch, provider() as url:
         config, file = Path(scratch, "engram.toml"), Path(scratch, "passages.jsonl")
