@@ -15,6 +15,9 @@ use crate::plan::operator::{Aggregate, AggregateCall};
 use crate::store::Store;
 use crate::value::{NodeId, Value};
 
+/// Enough for a type and the labels of both ends.
+const NAMED_KEYS_MAX: usize = 3;
+
 impl<'a> Executor<'a> {
     pub(super) fn aggregate(
         &mut self,
@@ -49,22 +52,20 @@ impl<'a> Executor<'a> {
         if keys.is_empty() {
             return Ok(Some(vec![0; batch.len]));
         }
-        if let [(_, key)] = keys
-            && let Some(numbers) = self.group_by_names(key, batch, groups)
+        if keys.len() <= NAMED_KEYS_MAX
+            && let Some(named) = keys
+                .iter()
+                .map(|it| self.named(&it.1, batch))
+                .collect::<Option<Vec<_>>>()
         {
-            return numbers.map(Some);
+            return group_named(&named, batch.len, groups).map(Some);
         }
         let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
         columns.map(|it| groups.numbers(&it)).transpose()
     }
 
-    /// The groups of `type(r)`, `labels(n)` or `labels(n)[0]`. It looks up each name once.
-    fn group_by_names(
-        &self,
-        key: &Expr,
-        batch: &Batch<'_>,
-        groups: &mut Groups<'_>,
-    ) -> Option<Result<Vec<usize>>> {
+    /// `None` unless the key is `type(r)`, `labels(n)` or `labels(n)[0]`.
+    fn named<'s>(&'s self, key: &Expr, batch: &'s Batch<'_>) -> Option<Named<'s>> {
         let (call, is_first) = match key {
             Expr::Index(list, at) if matches!(**at, Expr::Constant(Value::Int(0))) => {
                 (&**list, true)
@@ -77,19 +78,18 @@ impl<'a> Executor<'a> {
         match (function.kind, &arguments[..]) {
             (Kind::Graph(GraphFunction::Type), [Expr::Slot(slot)]) if !is_first => {
                 let types = self.columns?.types(batch.relationships(*slot)?)?;
-                let classes = Vec::from_iter(types.iter().map(|it| it.0 as usize));
-                Some(group_classes(&classes, groups, &|at| {
-                    self.graph.name(types[at]).map(Value::from)
-                }))
+                Some(Named {
+                    classes: types.iter().map(|it| it.0 as usize).collect(),
+                    value: Box::new(move |at: usize| self.graph.name(types[at]).map(Value::from)),
+                })
             }
             (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)])
                 if !self.graph.buffer.has_entities() =>
             {
                 let nodes = batch.nodes(*slot)?;
-                Some(group_classes(
-                    &self.columns?.label_sets(nodes)?,
-                    groups,
-                    &|at| {
+                Some(Named {
+                    classes: self.columns?.label_sets(nodes)?,
+                    value: Box::new(move |at: usize| {
                         let mut names = self
                             .graph
                             .label_names(NodeId(nodes[at].into()))?
@@ -98,8 +98,8 @@ impl<'a> Executor<'a> {
                             true => Value::from(names.next()),
                             false => Value::List(names.collect()),
                         })
-                    },
-                ))
+                    }),
+                })
             }
             _ => None,
         }
@@ -127,22 +127,25 @@ impl<'a> Executor<'a> {
     }
 }
 
-/// The group of each row. Rows of one class have the same key, so `key` is asked only for the first.
-fn group_classes(
-    classes: &[usize],
-    groups: &mut Groups<'_>,
-    key: &dyn Fn(usize) -> Result<Value>,
-) -> Result<Vec<usize>> {
-    let (mut known, mut numbers) = (
-        FxHashMap::<usize, usize>::default(),
-        Vec::with_capacity(classes.len()),
-    );
-    for (at, class) in classes.iter().enumerate() {
-        numbers.push(match known.get(class).copied() {
+/// A key made of names, for each row of a batch. Rows of one class have the same value.
+struct Named<'s> {
+    classes: Vec<usize>,
+    value: Box<dyn Fn(usize) -> Result<Value> + 's>,
+}
+
+/// The group of each row. It looks up each combination of names once.
+fn group_named(keys: &[Named<'_>], rows: usize, groups: &mut Groups<'_>) -> Result<Vec<usize>> {
+    let mut known = FxHashMap::<[usize; NAMED_KEYS_MAX], usize>::default();
+    let mut numbers = Vec::with_capacity(rows);
+    for at in 0..rows {
+        let classes: [usize; NAMED_KEYS_MAX] =
+            std::array::from_fn(|key| keys.get(key).map_or(0, |it| it.classes[at]));
+        numbers.push(match known.get(&classes).copied() {
             Some(number) => number,
             None => {
-                let number = groups.number(&mut vec![key(at)?])?;
-                known.insert(*class, number);
+                let values = keys.iter().map(|it| (it.value)(at));
+                let number = groups.number(&mut values.collect::<Result<Vec<_>>>()?)?;
+                known.insert(classes, number);
                 number
             }
         });

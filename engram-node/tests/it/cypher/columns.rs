@@ -191,7 +191,7 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
     "MATCH (a) RETURN labels(a) AS x, count(*) AS n UNION ALL MATCH (a) RETURN labels(a)[0] AS x, sum(a.n) AS n",
     "MATCH (a:B) RETURN COUNT { (a)-[:S]->()-[:S]-(c) WHERE c.g >= a.g }, EXISTS { (a)-[:S]->()-[:S]->(a) }",
-    "MATCH (:A)-[r]->() RETURN type(r), count(*)",
+    "MATCH (a:A)-[r]->(b) RETURN labels(a), type(r), labels(b), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
     "MATCH (a) RETURN a.n ORDER BY coalesce(vector.similarity.cosine(a._embedding, [1, 9]), 0) DESC LIMIT 5",
