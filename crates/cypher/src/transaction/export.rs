@@ -81,15 +81,18 @@ impl Graph<'_> {
         })
     }
 
-    fn exported_properties<T: FromIterator<(Arc<str>, Value)>>(
+    fn exported_properties<T: Default + Extend<(Arc<str>, Value)>>(
         &self,
         record: &Record,
         except: Option<Token>,
     ) -> Result<T> {
         let entries = record.properties.iter().filter(|it| Some(*it.0) != except);
-        entries
-            .map(|(&key, value)| Ok((self.name(key)?, value.clone())))
-            .collect()
+        // Collecting a tree would go through a sorted list.
+        let mut exported = T::default();
+        for (&key, value) in entries {
+            exported.extend([(self.name(key)?, value.clone())]);
+        }
+        Ok(exported)
     }
 
     /// Commits the buffer through `commit` and empties it. The handles of created entities in `values` become those

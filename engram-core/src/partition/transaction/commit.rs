@@ -3,6 +3,7 @@
 use super::GraphView;
 use crate::command::{OpOutcome, Rejection};
 use crate::edges::Properties;
+use crate::partition::changes::Touched;
 use crate::partition::records::requests::{Admission, TableChange};
 use crate::partition::writes::apply_op::apply_op;
 use crate::partition::writes::read_ahead::OPS_AHEAD;
@@ -39,6 +40,7 @@ impl Partition {
         let before = self.record_view();
         if before.satisfies(&commit.premises)? {
             let mut trial = step.again(applier);
+            trial.note_new_memories(commit, &before);
             outcome = trial.apply_changes(commit)?;
             if outcome == OpOutcome::DONE {
                 trial.name_sources(commit, &before);
@@ -78,6 +80,24 @@ impl Step<'_> {
             }
         }
         Ok(OpOutcome::DONE)
+    }
+
+    /// Takes from the attribute index which memories are new, which saves a lookup in the store for each. A branch also
+    /// shows records of its parent, so it asks the store.
+    fn note_new_memories(&mut self, commit: &Commit, before: &GraphView) {
+        if self.history.settings.fork.is_some() {
+            return;
+        }
+        let written = commit.write.ops.iter().filter_map(|(_, op)| op.memory());
+        let mut hashes = Vec::from_iter(written.map(|it| it.id.hash()));
+        hashes.sort_unstable();
+        hashes.retain(|it| before.attributes.row_of(*it).is_none());
+        if before.check().is_ok() {
+            self.changes.memories = hashes
+                .into_iter()
+                .map(|it| (it, Box::new(Touched::absent())))
+                .collect();
+        }
     }
 
     /// Takes the ids that history needs from the attribute index, which saves reading each source's record. That is not

@@ -85,7 +85,11 @@ impl Step<'_> {
                 }
                 Op::Forget(it) => memories.push(keys::memory(partition, it.id.hash())),
                 Op::Update(it) => memories.push(keys::memory(partition, it.id.hash())),
-                _ => memories.extend(op.memory().map(|it| keys::memory(partition, it.id.hash()))),
+                _ => {
+                    let hash = op.memory().map(|it| it.id.hash());
+                    let unread = hash.filter(|it| !self.changes.memories.contains_key(it));
+                    memories.extend(unread.map(|it| keys::memory(partition, it)));
+                }
             }
         }
         self.properties_ahead.fill(self.reader, properties);

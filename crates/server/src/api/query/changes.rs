@@ -574,11 +574,11 @@ fn merged<'a>(
             continue;
         }
         let value = to_stored(value)?;
-        let is_same = |it: &&Stored| {
-            it.is_identical(&value)
-                || to_stored(&from_stored((*it).clone())).is_ok_and(|it| it.is_identical(&value))
+        let is_other_form = |it: &&Stored| {
+            !it.is_identical(&value)
+                && to_stored(&from_stored((*it).clone())).is_ok_and(|it| it.is_identical(&value))
         };
-        let kept = stored.filter(is_same).cloned();
+        let kept = stored.filter(is_other_form).cloned();
         after.insert(key.to_string(), kept.unwrap_or(value));
     }
     Ok(after)

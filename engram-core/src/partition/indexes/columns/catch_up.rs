@@ -126,9 +126,10 @@ impl Version {
 
     /// The hashes ascend.
     pub fn set_memories(&mut self, memories: &[(MemoryHash, Option<&MemoryRecord>)]) {
-        let mut joining = Vec::new();
+        // Copies of one row take their exact size at once.
+        let (mut row, mut joining) = (Row::default(), Vec::new());
         for (hash, record) in memories {
-            self.set_memory(*hash, *record, &mut joining);
+            self.set_memory(*hash, *record, &mut row, &mut joining);
         }
         // One by one, each would move half of the label's new members.
         joining.sort_by_key(|it| it.0);
@@ -152,20 +153,24 @@ impl Version {
         &mut self,
         hash: MemoryHash,
         record: Option<&MemoryRecord>,
+        row: &mut Row,
         joining: &mut Vec<(u32, u32)>,
     ) {
-        let mut row = Row::default();
         match record.filter(|it| !it.memory.labels.contains(SCHEMA_LABEL)) {
             Some(record) => row.set_memory(&record.memory, &mut self.base.names.write()),
             None if self.vertex(hash).is_none() => return,
-            None => {}
+            None => *row = Row::default(),
         }
         let vertex = self.vertex_or_new(hash);
         if self.labels(vertex) != row.labels {
             self.relabel(vertex, &row.labels, joining);
         }
         self.delta.bytes += CHANGE_BYTES + row.bytes();
-        let replaced = self.delta.nodes.entry(vertex).replace(Arc::new(row));
+        let replaced = self
+            .delta
+            .nodes
+            .entry(vertex)
+            .replace(Arc::new(row.clone()));
         self.delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
     }
 
