@@ -59,6 +59,8 @@ const LINKING_POLL: Duration = Duration::from_millis(250);
 const LINKING_STALL_MAX: Duration = Duration::from_secs(60);
 /// The failure by which an importer knows that a partition has taken none of its rows.
 const NOT_FRESH: &str = "NOT_FRESH";
+/// What RocksDB and Unix report when another program has taken the room that a load saw.
+const NO_SPACE: &str = "No space left on device";
 
 impl MemoriesRoom {
     pub(crate) fn bulk_load_stream(
@@ -340,7 +342,9 @@ impl MemoriesRoom {
 
 fn table_failure(error: StorageError, node: NodeId) -> Failure {
     match error {
-        StorageError::Table { reason, .. } if reason == NO_ROOM => Failure::DiskFull { node },
+        StorageError::Table { reason, .. } if reason == NO_ROOM || reason.contains(NO_SPACE) => {
+            Failure::DiskFull { node }
+        }
         other => disk_failure(other),
     }
 }
@@ -425,8 +429,8 @@ mod tests {
             ))
         };
         assert_eq!(
-            [NO_ROOM, "I/O error"].map(code),
-            ["DISK_FULL", "DISK_FAILED"]
+            [NO_ROOM, "IO error: No space left on device: x", "I/O error"].map(code),
+            ["DISK_FULL", "DISK_FULL", "DISK_FAILED"]
         );
     }
 }

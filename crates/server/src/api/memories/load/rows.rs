@@ -22,7 +22,7 @@ use engram_core::{kernel, limits, planted};
 use engram_proto::v1;
 
 use super::mode::declined;
-use super::{Begun, Place, TABLES_AT_ONCE, disk_failure};
+use super::{Begun, Place, TABLES_AT_ONCE, disk_failure, table_failure};
 use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
@@ -271,7 +271,7 @@ impl Rows {
         let mut loaders = self.loaders.iter_mut().filter_map(|(_, it)| it.as_mut());
         loaders
             .try_for_each(|it| it.spill(scratch))
-            .map_err(disk_failure)
+            .map_err(|it| table_failure(it, self.node))
     }
 
     /// Those with rows to be written.
