@@ -211,7 +211,7 @@ const EQUIVALENTS: &[[&str; 2]] = &[
     ],
     [
         "MATCH (a {at: datetime('1960-05-05T01:00-03:30'), list: [1, 2, -7]}) RETURN count(*)",
-        "MATCH (a) WHERE a._id STARTS WITH 'm' AND toInteger(substring(a._id, 1)) % 40 = 2 RETURN count(*)",
+        "MATCH (a) WHERE toInteger(last(split(a._id, 'm'))) % 40 = 2 RETURN count(*)",
     ],
     [
         "MATCH (a) WHERE a.n >= 5 AND a.g >= 4 RETURN sum(a.n)",
