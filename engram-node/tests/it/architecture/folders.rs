@@ -14,7 +14,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "crates/types",
-        "backoff cache components planted state storage vector limits record model value scope time edges rows filter neighbors split text conversation derivation \
+        "backoff cache components planted state storage vector limits record model time value scope edges rows filter neighbors split text conversation derivation \
          history+device_sync+command+transaction compat",
     ),
     (
