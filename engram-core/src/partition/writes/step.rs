@@ -5,10 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
-
 use super::apply_op::replace_vector;
 use super::read_ahead::ReadAhead;
+use crate::by_hash::ByHash;
 use crate::history::MemoryImage;
 use crate::index::{Crew, VectorId, gather};
 use crate::keys;
@@ -46,7 +45,7 @@ pub struct Step<'a> {
     pub removals: BTreeMap<MemoryHash, Touched<SourceRemovals>>,
     pub history: History,
     /// While history is on, the bytes of the memories that the command has read, for their undo records.
-    pub stored_memories: FxHashMap<MemoryHash, Vec<u8>>,
+    pub stored_memories: ByHash<Vec<u8>>,
     /// Records of history that the command has deleted, which its reader still shows.
     pub deleted_history: BTreeSet<Vec<u8>>,
     /// Purges asked for so far; this command may add some.
@@ -88,7 +87,7 @@ impl<'a> Step<'a> {
             changes: ChangeSet::default(),
             removals: BTreeMap::new(),
             history: applier.history.clone(),
-            stored_memories: FxHashMap::default(),
+            stored_memories: ByHash::default(),
             deleted_history: BTreeSet::new(),
             purges: PurgeRecord::default(),
             reembed: Arc::clone(&applier.reembed),
