@@ -5,11 +5,11 @@ mod embeddings;
 mod joined;
 mod ranking;
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
-use rustc_hash::FxHashMap;
 
 pub use self::joined::JoinedColumns;
 pub use self::ranking::CellOrder;
@@ -58,7 +58,7 @@ pub struct Summaries {
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
     pub(super) embeddings: Mutex<Option<Arc<embeddings::EmbeddingColumn>>>,
-    pub(super) scopes: Mutex<FxHashMap<Name, ScopeEdges>>,
+    pub(super) scopes: Mutex<BTreeMap<Name, ScopeEdges>>,
 }
 
 /// The types as counters know them.
