@@ -434,7 +434,8 @@ mod tests {
         // RocksDB looks for tables to rewrite when a later view ends.
         batch.put(Family::Metadata, vec![1_u8], vec![1_u8]);
         store.write(batch, Durability::Buffered).unwrap();
-        let is_cached = || store.view().get_cached(family, &[199]).is_some();
+        // Ingesting a table caches its first and last blocks.
+        let is_cached = || store.view().get_cached(family, &[100]).is_some();
         assert_eq!(
             store.scan(family, &[0], &[200], Order::Ascending).count(),
             200
@@ -443,7 +444,7 @@ mod tests {
         db.wait_for_compact(&rocksdb::WaitForCompactOptions::default())
             .unwrap();
         assert_eq!(files(), ingested);
-        assert!(store.get(family, &[199]).unwrap().is_some() && is_cached());
+        assert!(store.get(family, &[100]).unwrap().is_some() && is_cached());
         (0..2).for_each(|_| store.tidy().unwrap());
         assert!(!is_cached());
     }
