@@ -1,4 +1,4 @@
-//! The process that runs PostgreSQL and times it: benches/sync/baseline.py.
+//! The process that runs PostgreSQL and times it: benches/sync/upserts.py.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::process::{Child, ChildStdout, Command, Stdio};
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::Args;
 use crate::workload::Row;
 
-const SCRIPT: &str = "benches/sync/baseline.py";
+const SCRIPT: &str = "benches/sync/upserts.py";
 
 /// Milliseconds of one round.
 #[derive(Clone, Copy, Deserialize)]
