@@ -3,6 +3,8 @@
 //!
 //! A command is proposed by the group's leader and applied by every replica. Everything that
 //! applying needs is in it: no replica looks at a clock or draws a random number.
+//!
+//! A prepared transaction stores its [`Write`] as a record, so the order of the operations and of their fields is a format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -20,7 +22,7 @@ use crate::model::{
 use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
-use crate::transaction::Commit;
+use crate::transaction::{Claimed, Commit, Prepare, TransactionId};
 
 /// One entry of a partition's log. Each applied command, whatever its outcome, takes one sequence.
 #[derive(Clone, Debug, PartialEq)]
@@ -72,6 +74,17 @@ pub enum PartitionCommand {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum InternalCommand {
+    /// Answers `DONE`, `CONFLICT`, or why an operation cannot apply.
+    Prepare(Box<Prepare>),
+    /// Ends a transaction at its home, where the first decision stands. Answers `DONE` if it is committed, `CONFLICT` if
+    /// it is aborted, and `COMMIT_UNKNOWN` if the partition has forgotten it.
+    Decide { id: TransactionId, commit: bool },
+    /// Carries out the home's decision in another partition. Answers `DONE`.
+    Resolve { id: TransactionId, commit: bool },
+    /// Deletes the decisions of transactions that hold no lock any more. Answers `DONE`.
+    DeleteDecisions(Vec<TransactionId>),
+    /// Answers as a [`Write`] does.
+    Claimed(Box<Claimed>),
     /// Gives the vector index the codes that the cluster map of this index names.
     #[serde(skip)]
     SetCodes { codes: IndexCodes, map_index: u64 },
@@ -80,8 +93,18 @@ pub enum InternalCommand {
     Commit(Box<Commit>),
 }
 
+/// The outcomes that came after [`OpOutcome`] was released, which has a constant or a function for each. Variant order is
+/// the format.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum InternalOutcome {
+    Locked(TransactionId),
+    Unclaimed,
+    CommitUnknown,
+}
+
 /// Operations of one client request. Each applies or is rejected by itself.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Write {
     pub client: ClientId,
     pub counter: u64,
@@ -183,7 +206,7 @@ impl StagedVector {
 }
 
 /// One operation of a request.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Op {
     Remember(Remember),
     Forget(Forget),
@@ -416,7 +439,7 @@ impl Op {
 
 /// Stores a memory, replacing the one with the same id, and adds its out-edges' evidence in the
 /// same atomic step.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Remember {
     pub id: MemoryId,
     pub content: String,
@@ -444,7 +467,7 @@ impl Remember {
 }
 
 /// Changes the named parts of a memory and keeps the rest. Removals apply before additions.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Update {
     pub id: MemoryId,
@@ -492,7 +515,7 @@ impl Update {
 
 /// Gives terms to a memory that was stored without them, if it still has this version. The version
 /// stays: readers see no change.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct IndexText {
     pub id: MemoryId,
@@ -508,7 +531,7 @@ impl IndexText {
 }
 
 /// An out-edge that travels with its memory.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct OutEdge {
     pub to: MemoryId,
     pub relation: Relation,
@@ -517,7 +540,7 @@ pub struct OutEdge {
 }
 
 /// The compare of compare-and-set.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Expected {
     #[default]
     Anything,
@@ -526,7 +549,7 @@ pub enum Expected {
 }
 
 /// Removes a memory and, under the proposer's context, its out-edges.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Forget {
     pub id: MemoryId,
     pub expected: Expected,
@@ -536,7 +559,7 @@ pub struct Forget {
 }
 
 /// Adds one observation to an edge.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Associate {
     pub from: MemoryId,
     pub to: MemoryId,
@@ -546,7 +569,7 @@ pub struct Associate {
 }
 
 /// Removes what the issuer's context covers of one edge.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Dissociate {
     pub from: MemoryId,
     pub to: MemoryId,
@@ -555,7 +578,7 @@ pub struct Dissociate {
 }
 
 /// Adds one observation to an edge, and sets properties of the edge (ADR 0022).
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct PutEdge {
     pub from: MemoryId,
     pub edge: OutEdge,
@@ -566,7 +589,7 @@ pub struct PutEdge {
 
 /// Replaces the out-edges of a memory whose `source` property is this text. An edge of another
 /// source, or of none, stays as it is, even if it is listed.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct ReplaceEdges {
     pub from: MemoryId,
     pub source: String,
@@ -576,7 +599,7 @@ pub struct ReplaceEdges {
 
 /// Removes edges of one partition that point to these memories, up to
 /// [`EDGES_PER_DETACH_MAX`](crate::limits::EDGES_PER_DETACH_MAX).
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Detach {
     /// Any slot of the partition.
     pub slot: HashSlot,
@@ -588,7 +611,7 @@ pub struct Detach {
 }
 
 /// Stores a memory of a backup as it was then. One that is there already is left alone.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct RestoreMemory {
     /// Its embedding has the bits that were stored: it is not normalised again. It has no edges,
     /// and expects that there is no such memory.
@@ -598,7 +621,7 @@ pub struct RestoreMemory {
 }
 
 /// Stores the evidence of an edge of a backup, as sums. An edge that is there already is left alone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreEdge {
     pub from: MemoryId,
     pub to: MemoryId,

@@ -2,17 +2,38 @@
 
 use std::borrow::Cow;
 
-use crate::command::{InternalCommand, OpOutcome, PartitionCommand, Write};
+use crate::command::{InternalCommand, InternalOutcome, OpOutcome, PartitionCommand, Write};
 use crate::history::{HistoryCommand, HistoryOutcome};
-use crate::model::Hlc;
-use crate::transaction::Commit;
+use crate::model::{EdgeKey, Hlc, Release};
+use crate::transaction::{Commit, EdgeEdit, TransactionId};
+
+impl InternalCommand {
+    /// The first release that can apply it.
+    #[must_use]
+    pub fn release(&self) -> Release {
+        match self {
+            Self::SetCodes { .. } | Self::Commit(_) => Release::THIRD,
+            Self::Prepare(_)
+            | Self::Decide { .. }
+            | Self::Resolve { .. }
+            | Self::DeleteDecisions(_)
+            | Self::Claimed(_) => Release::FOURTH,
+        }
+    }
+
+    fn write(&self) -> Option<&Write> {
+        match self {
+            Self::Commit(commit) => Some(&commit.write),
+            Self::Prepare(prepare) => Some(&prepare.write),
+            Self::Claimed(claimed) => Some(&claimed.write),
+            _ => None,
+        }
+    }
+}
 
 impl From<InternalCommand> for PartitionCommand {
     fn from(command: InternalCommand) -> Self {
-        let stamp = match &command {
-            InternalCommand::Commit(commit) => commit.write.stamp,
-            _ => Hlc::default(),
-        };
+        let stamp = command.write().map(|it| it.stamp).unwrap_or_default();
         let command = match command {
             InternalCommand::SetCodes { codes, map_index } => {
                 HistoryCommand::SetCodes { codes, map_index }
@@ -47,7 +68,7 @@ impl PartitionCommand {
     pub fn write(&self) -> Option<&Write> {
         match self {
             Self::Write(write) => Some(write),
-            _ => self.commit().map(|commit| &commit.write),
+            _ => self.carried()?.write(),
         }
     }
 
@@ -57,9 +78,14 @@ impl PartitionCommand {
         match self {
             Self::Write(write) => Some(write),
             Self::History {
-                command: HistoryCommand::Internal(InternalCommand::Commit(commit)),
+                command: HistoryCommand::Internal(command),
                 ..
-            } => Some(&mut commit.write),
+            } => match command {
+                InternalCommand::Commit(commit) => Some(&mut commit.write),
+                InternalCommand::Prepare(prepare) => Some(&mut prepare.write),
+                InternalCommand::Claimed(claimed) => Some(&mut claimed.write),
+                _ => None,
+            },
             _ => None,
         }
     }
@@ -67,8 +93,32 @@ impl PartitionCommand {
     #[doc(hidden)]
     #[must_use]
     pub fn commit(&self) -> Option<&Commit> {
-        match self.internal()? {
-            (_, Cow::Borrowed(InternalCommand::Commit(commit))) => Some(commit),
+        match self.carried()? {
+            InternalCommand::Commit(commit) => Some(commit),
+            _ => None,
+        }
+    }
+
+    /// The edits that a transaction applies before its [`Self::write`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn edge_edits(&self) -> &[(EdgeKey, EdgeEdit)] {
+        match self.carried() {
+            Some(InternalCommand::Commit(commit)) => &commit.edges,
+            Some(InternalCommand::Prepare(prepare)) => &prepare.edges,
+            _ => &[],
+        }
+    }
+
+    /// Borrows the internal command, unless it is `SetCodes`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn carried(&self) -> Option<&InternalCommand> {
+        match self {
+            Self::History {
+                command: HistoryCommand::Internal(command),
+                ..
+            } => Some(command),
             _ => None,
         }
     }
@@ -81,4 +131,30 @@ impl OpOutcome {
     /// What a transaction has read has changed, so nothing of it was applied.
     #[doc(hidden)]
     pub const CONFLICT: Self = Self::History(HistoryOutcome::Conflict);
+    /// A plain write gains a unique value that other partitions may hold. Nothing was applied or recorded.
+    #[doc(hidden)]
+    pub const UNCLAIMED: Self = Self::History(HistoryOutcome::Internal(InternalOutcome::Unclaimed));
+    /// The home has forgotten the transaction. If it was committed, it holds no lock any more.
+    #[doc(hidden)]
+    pub const COMMIT_UNKNOWN: Self =
+        Self::History(HistoryOutcome::Internal(InternalOutcome::CommitUnknown));
+
+    /// The command has met this transaction's lock. Nothing was applied or recorded, so it can be proposed again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn locked(holder: TransactionId) -> Self {
+        Self::History(HistoryOutcome::Internal(InternalOutcome::Locked(holder)))
+    }
+
+    /// The inverse of [`Self::locked`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn lock_holder(&self) -> Option<TransactionId> {
+        match self {
+            Self::History(HistoryOutcome::Internal(InternalOutcome::Locked(holder))) => {
+                Some(*holder)
+            }
+            _ => None,
+        }
+    }
 }

@@ -145,6 +145,12 @@ pub const FIRINGS_MAX: usize = 500_000;
 pub const CERTIFICATE_WARNING_MILLIS: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// Recent changes that a replica lists for declared indexes. An index that is further behind reads the partition again.
 pub const CHANGES_FOLLOWED_MAX: usize = 65_536;
+/// Prepared transactions in one partition. A further one conflicts, and is repeated.
+#[doc(hidden)]
+pub const LOCKS_PER_PARTITION_MAX: usize = 1_024;
+/// Commit decisions that one partition keeps for others. A further transaction with this home conflicts.
+#[doc(hidden)]
+pub const DECISIONS_PER_PARTITION_MAX: usize = 65_536;
 /// Records that a split reads for one page, in bytes.
 pub const SPLIT_PAGE_BYTES: usize = 1 << 20;
 /// Records that can change during one round of a split's copy. With more, the copy starts again.

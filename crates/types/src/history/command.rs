@@ -132,4 +132,7 @@ pub enum HistoryOutcome {
     Expired,
     /// What a transaction has read has changed, so nothing of it was applied.
     Conflict,
+    /// Only `compat` modules use it.
+    #[doc(hidden)]
+    Internal(crate::command::InternalOutcome),
 }

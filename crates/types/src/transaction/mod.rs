@@ -1,9 +1,11 @@
 //! The types of a transaction (ADR 0050): what it reads of a partition, and the log command that commits it.
 
+mod across;
 mod commit;
 mod lookup;
 mod schema;
 
+pub use across::{ClaimVerdict, Claimed, Prepare, TransactionId};
 pub use commit::{Commit, EdgeEdit, Heading, Observation, Premises};
 pub use lookup::{Lookup, ValueTest};
 #[doc(hidden)]
