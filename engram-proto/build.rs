@@ -12,6 +12,7 @@ const FILES: &[&str] = &[
     "engram/v1/edits.proto",
     "engram/v1/history.proto",
     "engram/v1/indexes.proto",
+    "engram/v1/locks.proto",
     "engram/v1/lookup.proto",
     "engram/v1/packs.proto",
     "engram/v1/recovery.proto",

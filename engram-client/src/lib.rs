@@ -39,6 +39,7 @@ mod history;
 mod import;
 mod indexes;
 mod load;
+mod locks;
 mod lookup;
 mod machine;
 mod memories;
