@@ -47,6 +47,8 @@ pub enum Observation {
     Between(MemoryHash, MemoryHash),
     /// The evidence and the properties of an edge.
     Edge(EdgeKey),
+    /// Whether a memory has a label. Since release 0.4.
+    Label(MemoryHash, String),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -2,11 +2,16 @@
 
 mod across;
 mod commit;
+mod keys;
 mod lookup;
 mod schema;
 
 pub use across::{ClaimVerdict, Claimed, Prepare, TransactionId};
 pub use commit::{Commit, EdgeEdit, Heading, Observation, Premises};
+#[doc(hidden)]
+pub use keys::{
+    CONFLICT_KEYS_MAX, ConflictKey, KeyGroup, KeySet, ReadKeys, Verdict, WriteKeys, each_or_any,
+};
 pub use lookup::{Lookup, ValueTest};
 #[doc(hidden)]
 pub use schema::{DEFINITIONS_PROPERTY, DUPLICATES_STATEMENT, is_in_feed, is_schema, is_schema_id};
