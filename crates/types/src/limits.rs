@@ -148,6 +148,9 @@ pub const CHANGES_FOLLOWED_MAX: usize = 65_536;
 /// Prepared transactions in one partition. A further one conflicts, and is repeated.
 #[doc(hidden)]
 pub const LOCKS_PER_PARTITION_MAX: usize = 1_024;
+/// The record of one lock, in bytes. It has to fit into a chunk of a snapshot.
+#[doc(hidden)]
+pub const LOCK_BYTES_MAX: usize = 48 << 20;
 /// Commit decisions that one partition keeps for others. A further transaction with this home conflicts.
 #[doc(hidden)]
 pub const DECISIONS_PER_PARTITION_MAX: usize = 65_536;

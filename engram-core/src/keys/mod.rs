@@ -25,6 +25,9 @@
 //! metadata  02 p 12                               which links are stored (since 0.3)
 //! metadata  02 p 12 sequence(8) part(8)           a part of the stored links (since 0.3)
 //! metadata  02 p 13 sequence(8)                   what commands changed since the checkpoint (since 0.3)
+//! metadata  02 p 14 client(16) counter(8)         lock of a prepared transaction (since 0.4)
+//! metadata  02 p 15 client(16) counter(8)         its writes (since 0.4)
+//! metadata  02 p 16 client(16) counter(8)         decision to commit a transaction (since 0.4)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -46,6 +49,7 @@ mod sections;
 pub(crate) mod split;
 
 use crate::storage::prefix_end;
+use crate::transaction::TransactionId;
 use crate::types::{
     ActorId, ClientId, EdgeKey, MarkId, MemoryHash, OverlayDot, PartitionId, Relation,
 };
@@ -76,6 +80,9 @@ const STAGED: u8 = 0x0c;
 const STAND_INS: u8 = 0x11;
 const LINKS: u8 = 0x12;
 const JOURNAL: u8 = 0x13;
+const LOCK: u8 = 0x14;
+const PREPARED: u8 = 0x15;
+const DECISION: u8 = 0x16;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -241,6 +248,26 @@ pub(crate) fn unfinished_switch(partition: PartitionId) -> Vec<u8> {
 #[must_use]
 pub fn all_staged(partition: PartitionId) -> KeyRange {
     KeyRange::of_prefix(metadata(partition, STAGED, &[]))
+}
+
+pub(crate) fn lock(partition: PartitionId, id: TransactionId) -> Vec<u8> {
+    metadata(partition, LOCK, &[&id.client.0, &id.counter.to_be_bytes()])
+}
+
+pub(crate) fn prepared(partition: PartitionId, id: TransactionId) -> Vec<u8> {
+    metadata(
+        partition,
+        PREPARED,
+        &[&id.client.0, &id.counter.to_be_bytes()],
+    )
+}
+
+pub(crate) fn decision(partition: PartitionId, id: TransactionId) -> Vec<u8> {
+    metadata(
+        partition,
+        DECISION,
+        &[&id.client.0, &id.counter.to_be_bytes()],
+    )
 }
 
 #[must_use]

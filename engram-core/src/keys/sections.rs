@@ -87,6 +87,11 @@ sections! {
         Clients: metadata(super::CLIENT),
         Requests: metadata(super::REQUEST),
     }
+    Transaction {
+        Locks: metadata(super::LOCK),
+        PreparedWrites: metadata(super::PREPARED),
+        Decisions: metadata(super::DECISION),
+    }
     PartitionState {
         State: metadata(super::STATE),
         Marks: metadata(super::MARK),

@@ -121,6 +121,9 @@ impl<'a> Kind<'a> {
             // Their kinds go one way as a whole.
             Section::Clients
             | Section::Requests
+            | Section::Locks
+            | Section::PreparedWrites
+            | Section::Decisions
             | Section::StagedVectors
             | Section::Overlay
             | Section::OverlayClosed

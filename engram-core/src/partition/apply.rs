@@ -6,24 +6,22 @@
 //! function of the commands alone, however they fall into runs; an error means that nothing of the run
 //! happened.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
 use super::changes::ChangeSet;
+use super::evaluate::{Effect, Writes};
 use super::indexes::attributes::Attributes;
-use super::overlay::Received;
 use super::records::history::History;
-use super::records::requests::{Admission, TableChange};
-use super::records::{MarkRecord, PurgeRecord, ReembedRecord, RequestRecord, StateRecord, digest};
+use super::records::locks::{Decision, Locks};
+use super::records::requests::TableChange;
+use super::records::{MarkRecord, PurgeRecord, ReembedRecord, StateRecord, digest};
 use super::transaction::Uniqueness;
-use super::writes::apply_op::apply_op;
 use super::writes::step::{MEMORIES_PER_PIECE, Step};
 use super::{Applier, Logged, Newest, Partition, Published};
-use crate::command::{
-    Applied, InternalCommand, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write,
-};
+use crate::command::{Applied, OpOutcome, PartitionCommand};
 use crate::index::{
     Alone, Crew, GENERATION_DEAD_PERCENT, GENERATION_SLOTS_MIN, Generation, IndexPosition,
     NewVector, VectorId, gather,
@@ -32,6 +30,7 @@ use crate::keys;
 use crate::limits;
 use crate::planted;
 use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
+use crate::transaction::TransactionId;
 use crate::types::{EdgeContext, MarkId, PartitionId, Release, Sequence};
 
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
@@ -59,6 +58,8 @@ struct Done {
     reembed: Arc<ReembedRecord>,
     history: History,
     conflicts: u64,
+    locks: Locks,
+    decisions: BTreeMap<TransactionId, Option<Decision>>,
     changes: ChangeSet,
 }
 
@@ -162,8 +163,10 @@ impl Partition {
         if let [(PartitionCommand::Reembed(command), bytes)] = run {
             let view = self.storage.view();
             let step = Step::new(self.id, &*view, &state, &covered, &applier);
-            let switched = self.switch(step, &applier, (command, bytes), (&mut batch, durability));
-            if let Some(applied) = switched? {
+            if step.model_holder(command).is_none()
+                && let Some(applied) =
+                    self.switch(step, &applier, (command, bytes), (&mut batch, durability))?
+            {
                 return Ok(vec![applied]);
             }
         }
@@ -185,8 +188,13 @@ impl Partition {
                 true => &*self.storage,
                 false => &draft,
             };
-            let step = Step::new(self.id, reader, state, covered, &applier);
-            done.push(self.work_out(step, (&applier, &mut unique), *logged, crew)?);
+            let begin = || {
+                let mut step = Step::new(self.id, reader, state, covered, &applier);
+                step.purges = applier.purges;
+                step
+            };
+            let next = self.work_out(begin, (&applier, &mut unique), *logged, crew)?;
+            done.push(next);
         }
         // It may hold the attribute index, which the run would then copy.
         drop(unique);
@@ -196,63 +204,39 @@ impl Partition {
         Ok(applied)
     }
 
-    /// What one command does to the state that `step` begins with.
-    fn work_out(
+    /// What one command does to the state that the steps of `begin` start from.
+    fn work_out<'a>(
         &self,
-        mut step: Step<'_>,
+        begin: impl Fn() -> Step<'a>,
         (applier, unique): (&Applier, &mut Uniqueness<'_>),
         (command, command_bytes): Logged<'_>,
         crew: &dyn Crew,
     ) -> Result<Done, ApplyError> {
-        step.purges = applier.purges;
-        let (mut outcomes, mut table, mut mark) = (Vec::new(), TableChange::default(), None);
-        match command {
-            _ if let Some((stamp, command)) = command.internal() => match &*command {
-                InternalCommand::SetCodes { codes, map_index } => {
-                    step.note_time(stamp);
-                    step.set_codes(*codes, *map_index);
-                    outcomes.push((0, OpOutcome::DONE));
-                }
-                InternalCommand::Commit(commit) => {
-                    let outcome;
-                    (outcome, table) = self.apply_commit(&mut step, applier, commit)?;
-                    outcomes.push((0, outcome));
-                }
-            },
-            PartitionCommand::Create { .. } | PartitionCommand::CreateWithHistory { .. } => {
-                return Err(ApplyError::CreatedTwice { partition: self.id });
-            }
-            PartitionCommand::Drop | PartitionCommand::Split(_) => {
-                unreachable!("it is the whole run")
-            }
-            PartitionCommand::Write(write) => {
-                (outcomes, table) = apply_write(&mut step, write, applier, unique)?;
-            }
-            PartitionCommand::Adopt { deltas } => {
-                self.count_reused_dots(deltas);
-                apply_adopt(&mut step, deltas)?;
-            }
-            PartitionCommand::Fold { frontier, edges } => step.fold(frontier, edges)?,
-            PartitionCommand::Mark { mark: id } => mark = Some(*id),
-            PartitionCommand::Load(load) => outcomes.push((0, self.take_load(&mut step, load)?)),
-            PartitionCommand::Renew => applier.renew(&mut step),
-            PartitionCommand::Reembed(command) => {
-                if !step.follow_reembed(command)? {
-                    outcomes.push((0, OpOutcome::ModelChanging));
-                }
-            }
-            PartitionCommand::History { stamp, command } => {
-                let outcome = self.apply_history(&mut step, *stamp, command)?;
-                outcomes.push((0, OpOutcome::History(outcome)));
-            }
-            PartitionCommand::Sync { stamp, command } => {
-                outcomes.push((0, step.apply_sync(*stamp, command)?));
+        let mut step = begin();
+        let mut effect = self.evaluate(&mut step, (applier, &mut *unique), command)?;
+        // A repeated request only gets its recorded outcomes, whatever is locked by now.
+        let evaluated = command.write().filter(|_| effect.table.has_new_outcome());
+        if matches!(effect.writes, Writes::Own)
+            && let Some(holder) = step.lock_holder(evaluated)
+            && !planted!("write-ignores-locks")
+        {
+            effect = Effect::turned_back(OpOutcome::locked(holder));
+        }
+        let Effect {
+            outcomes,
+            table,
+            mark,
+            writes,
+        } = effect;
+        match writes {
+            Writes::Own => step.follow_writes(command)?,
+            Writes::Prepared(prepare) => step.follow_writes(&prepare)?,
+            Writes::Nothing => {}
+            Writes::Discarded => {
+                unique.discard();
+                step = begin();
             }
         }
-        step.copy_inherited_vectors()?;
-        step.changes.note_author(command);
-        step.track_changes(command)?;
-        step.record_changes(command)?;
         let sequence = step.sequence();
         step.state.log_hash = digest::log_link(&step.state.log_hash, sequence.0, command_bytes);
         step.finish(applier.conflicts, crew)?;
@@ -274,18 +258,10 @@ impl Partition {
             reembed: step.reembed,
             history: step.history,
             conflicts: step.conflicts.len() as u64,
+            locks: step.locks,
+            decisions: step.decisions,
             changes: step.changes,
         })
-    }
-
-    /// The log's change is the one that counts; that this replica held another is an alarm.
-    fn count_reused_dots(&self, deltas: &[OverlayDelta]) {
-        let published = self.published.read();
-        let reused =
-            |delta: &&OverlayDelta| published.overlay.classify(delta) == Received::Conflict;
-        let count = deltas.iter().filter(reused).count();
-        self.overlay_conflicts
-            .fetch_add(count as u64, Ordering::Relaxed);
     }
 
     /// Writes the run and shows it, as one step to every reader. The batches are the caller's and that
@@ -332,6 +308,13 @@ impl Partition {
         published.conflicts = applier.conflicts;
         published.requests = applier.requests.digest();
         published.clients = applier.requests.clients();
+        published.locks = applier.locks.clone();
+        for (id, decision) in &last.decisions {
+            match decision {
+                Some(decision) => published.decisions.insert(*id, decision.clone()),
+                None => published.decisions.remove(id),
+            };
+        }
         published.purges = applier.purges;
         published.reembed = Arc::clone(&applier.reembed);
         published.history = last.history.clone();
@@ -510,6 +493,7 @@ impl Applier {
     /// Goes on to the state that a command leaves.
     fn advance(&mut self, done: &Done) {
         self.requests.commit(&done.table);
+        self.locks = done.locks.clone();
         self.conflicts += done.conflicts;
         self.purges = done.purges;
         self.has_stand_ins |= done.changes.begins_stand_ins;
@@ -580,84 +564,12 @@ impl Applier {
     }
 }
 
-type Outcomes = Vec<(u32, OpOutcome)>;
-
-fn apply_write(
-    step: &mut Step<'_>,
-    write: &Write,
-    applier: &Applier,
-    unique: &mut Uniqueness<'_>,
-) -> Result<(Outcomes, TableChange), StorageError> {
-    let table = &applier.requests;
-    let at = step.sequence();
-    let admitted = table.admit(step.reader, write.client, write.counter)?;
-    let refuse = |step: &mut Step<'_>, outcome: OpOutcome| {
-        let outcomes = write.ops.iter().map(|(index, _)| (*index, outcome.clone()));
-        Ok((
-            outcomes.collect(),
-            table.touch(&mut step.batch, write.client, at),
-        ))
-    };
-    let Admission::Known(mut known) = admitted else {
-        return refuse(step, OpOutcome::Rejected(Rejection::RequestTooOld));
-    };
-    let must_wait = |(index, op): &(u32, Op)| {
-        step.reembed.refuses(op, &step.state.config.embedding_model)
-            && known.record.outcome(*index).is_none()
-    };
-    // The outcome is not recorded, so that the same request can be applied later.
-    if write.ops.iter().any(must_wait) {
-        return refuse(step, OpOutcome::ModelChanging);
+impl Step<'_> {
+    /// Adds what branches, sync and history derive from the writes of this command.
+    fn follow_writes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
+        self.copy_inherited_vectors()?;
+        self.changes.note_author(command);
+        self.track_changes(command)?;
+        self.record_changes(command)
     }
-    let mut outcomes = Vec::with_capacity(write.ops.len());
-    let mut applied_any = false;
-    for (position, (index, op)) in write.ops.iter().enumerate() {
-        step.read_ahead(&write.ops, position);
-        let again = write.retried && planted!("retry-applied-twice");
-        let outcome = match known.record.outcome(*index) {
-            Some(outcome) if !again => outcome.clone(),
-            _ if known.stored.is_some() && planted!("rest-of-batch-skipped") => continue,
-            _ => {
-                let outcome = match unique.check(step, op, write.stamp.millis())? {
-                    Some(rejection) => OpOutcome::Rejected(rejection),
-                    None => apply_op(step, write, *index, op)?,
-                };
-                known.record.note(*index, outcome.clone());
-                applied_any = true;
-                outcome
-            }
-        };
-        outcomes.push((*index, outcome));
-    }
-    let change = if applied_any {
-        known.record.sequence = at;
-        let id = (write.client, write.counter);
-        table.record(step.reader, &mut step.batch, write.stamp, id, &known)?
-    } else {
-        table.touch(&mut step.batch, write.client, at)
-    };
-    Ok((outcomes, change))
-}
-
-impl RequestRecord {
-    pub(super) fn outcome(&self, index: u32) -> Option<&OpOutcome> {
-        let place = self
-            .outcomes
-            .binary_search_by_key(&index, |(noted, _)| *noted)
-            .ok()?;
-        self.outcomes.get(place).map(|(_, outcome)| outcome)
-    }
-
-    /// Keeps the outcomes in the order of their indexes.
-    pub(super) fn note(&mut self, index: u32, outcome: OpOutcome) {
-        let place = self.outcomes.partition_point(|(noted, _)| *noted < index);
-        self.outcomes.insert(place, (index, outcome));
-    }
-}
-
-fn apply_adopt(step: &mut Step<'_>, deltas: &[OverlayDelta]) -> Result<(), StorageError> {
-    for delta in deltas {
-        step.adopt(delta)?;
-    }
-    Ok(())
 }

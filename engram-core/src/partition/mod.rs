@@ -10,12 +10,12 @@
 //!                                        \-> indexes, tracker, published state
 //! ```
 //!
-//! `open` makes a partition and `apply` changes it. Each folder imports only from those listed before it, except that
+//! `open` makes a partition and `apply` changes it, through `evaluate`. Each folder imports only from those listed before it, except that
 //! `indexes` builds the arrays from a view of `reads`.
 //!
 //! | Folder | Subject |
 //! | --- | --- |
-//! | `records` | What is stored: formats, typed reads, digests and applied request ids |
+//! | `records` | What is stored: formats, typed reads, digests, applied request ids and locks |
 //! | `overlay` | Edge changes that the log does not have yet |
 //! | `indexes` | Labels and properties, keywords, the edges as arrays, and columns |
 //! | `reads` | One state as readers see it, and the queries on it |
@@ -34,6 +34,7 @@ mod changes;
 mod checkpoint;
 mod compat;
 mod device_sync;
+mod evaluate;
 mod history;
 mod indexes;
 mod maintenance;
@@ -93,6 +94,8 @@ pub use reads::view::{
 };
 pub use records::ConflictRecord;
 pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
+#[doc(hidden)]
+pub use records::locks::{Decision, Lock, Locks};
 pub(crate) use records::numbered::{HASHES_POSITION, Numbered};
 pub(crate) use records::packed::put_loaded_memory;
 pub use records::requests::RequestBounds;
@@ -119,6 +122,7 @@ use self::indexes::text_index::TextIndex;
 use self::maintenance::{purges, usage};
 use self::overlay::Overlay;
 use self::records::history::History;
+use self::records::locks::Decisions;
 use self::records::requests::RequestTable;
 use self::records::{LoadRecord, PurgeRecord, ReembedRecord, StateRecord, read};
 use crate::checkpoint::Health;
@@ -208,6 +212,8 @@ struct Published {
     requests: u128,
     /// Clients in it.
     clients: usize,
+    locks: Locks,
+    decisions: Decisions,
     loaded: Option<LoadRecord>,
     /// The storage as it was, while a load comes into it and once this object is retired.
     frozen: Option<Arc<dyn Reader>>,
@@ -234,6 +240,7 @@ impl Published {
 /// What applying needs besides storage and the published state.
 struct Applier {
     requests: RequestTable,
+    locks: Locks,
     /// Vectors without a death.
     alive: RoaringTreemap,
     newest: Newest,

@@ -16,6 +16,7 @@ use super::checkpoint::restore::{Restored, Restoring, Verify};
 use super::history::{Inheritance, LayeredStorage, PastStates};
 use super::overlay::Overlay;
 use super::records::history::{History, Settings};
+use super::records::locks::{Decisions, Locks, read_decisions};
 use super::records::requests::{RequestBounds, RequestTable};
 use super::records::{MarkRecord, PurgeRecord, ReembedRecord, StateRecord, digest, read};
 use super::{Applier, Newest, Partition, Published};
@@ -397,6 +398,7 @@ impl Applier {
     fn new(requests: RequestTable, newest: Newest, history: History) -> Self {
         Self {
             requests,
+            locks: Locks::default(),
             alive: RoaringTreemap::new(),
             newest,
             has_stand_ins: false,
@@ -476,6 +478,8 @@ impl Partition {
             conflicts: applier.conflicts,
             requests: applier.requests.digest(),
             clients: applier.requests.clients(),
+            locks: applier.locks.clone(),
+            decisions: Decisions::new(),
             loaded: None,
             frozen: None,
             reembed: Arc::clone(&applier.reembed),
@@ -629,6 +633,7 @@ impl Partition {
         let applier = Applier {
             alive,
             has_stand_ins: stand_ins.is_some(),
+            locks: Locks::read(reader, id)?,
             marks: load_marks(reader, id)?,
             conflicts: load_conflicts(reader, id)?,
             purges,
@@ -648,6 +653,7 @@ impl Partition {
         partition.kept_from = AtomicU64::new(oldest);
         let published = partition.published.get_mut();
         published.split = split;
+        published.decisions = read_decisions(reader, id)?;
         published.loaded = read::record(reader, metadata, &keys::loaded(id), "the load")?;
         Ok((partition, (cache, restored)))
     }

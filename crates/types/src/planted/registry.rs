@@ -13,6 +13,11 @@ const fn bug(name: &'static str, breaks: &'static str, expected: &'static str) -
 /// All of them, by name.
 pub const REGISTRY: &[Bug] = &[
     bug(
+        "abort-not-recorded",
+        "the abort of a transaction is not recorded, so its late Prepare takes a lock",
+        "transactions: only some parts of a transaction apply",
+    ),
+    bug(
         "ack-before-fsync",
         "log entries count as durable when they are queued for the disk, not when they are on it",
         "acknowledged writes: a power cut takes entries that a majority was said to have",
@@ -63,6 +68,11 @@ pub const REGISTRY: &[Bug] = &[
         "backups: a node's answer makes no sense, or a backup holds old records",
     ),
     bug(
+        "commit-ignores-locks",
+        "a commit within one partition does not test its reads against locks",
+        "transactions: write skew, or a stale read",
+    ),
+    bug(
         "commit-ignores-lookups",
         "a commit does not check that its index lookups still find the same memories",
         "transactions: write skew, or two nodes from one MERGE",
@@ -101,6 +111,11 @@ pub const REGISTRY: &[Bug] = &[
         "dead-vector-guides-linking",
         "linking still reads dead vectors after a purge has let replicas delete them",
         "equal topology digests: a replica that was restarted has other links",
+    ),
+    bug(
+        "decision-evicted",
+        "only the request table, which evicts, remembers that a transaction was committed",
+        "transactions: only some parts of a transaction apply",
     ),
     bug(
         "drained-node-leads",
@@ -413,6 +428,11 @@ pub const REGISTRY: &[Bug] = &[
         "records: embeddings that no search can reach",
     ),
     bug(
+        "prepare-applied-twice",
+        "a late copy of a Prepare locks a transaction that has ended",
+        "transactions: a part applies twice",
+    ),
+    bug(
         "purge-keeps-embeddings",
         "the embedding of a purged memory stays on the disk",
         "nothing is left over: the bytes of the embedding",
@@ -498,6 +518,11 @@ pub const REGISTRY: &[Bug] = &[
         "documents: a document lacks chunks or links, or leaves some behind",
     ),
     bug(
+        "repeated-decide-aborts",
+        "a repeated Decide answers that its committed transaction was aborted",
+        "transactions: an aborted transaction takes effect",
+    ),
+    bug(
         "replacement-restores-associations",
         "the replacement of a semantic memory gets an association from every remaining episode",
         "the model of all features: an association that a user removed is back",
@@ -511,6 +536,11 @@ pub const REGISTRY: &[Bug] = &[
         "request-floor-stays",
         "what leaves the request table may be applied again",
         "replicas: one request has two outcomes",
+    ),
+    bug(
+        "resolve-with-own-stamp",
+        "prepared writes judge expiry by the time of their commit",
+        "transactions: only some parts of a transaction apply",
     ),
     bug(
         "rest-of-batch-skipped",
@@ -551,6 +581,16 @@ pub const REGISTRY: &[Bug] = &[
         "scrub-result-ignored",
         "a background scrub takes a mismatch for a clean result",
         "liveness: a corrupted replica is never repaired",
+    ),
+    bug(
+        "seal-ignores-decisions",
+        "a partition splits although it holds commit decisions",
+        "transactions: only some parts of a transaction apply",
+    ),
+    bug(
+        "seal-ignores-locks",
+        "a partition splits although it holds locks",
+        "transactions: only some parts of a transaction apply",
     ),
     bug(
         "session-forgets-own-writes",
@@ -601,6 +641,11 @@ pub const REGISTRY: &[Bug] = &[
         "snapshot-takes-overlay",
         "installing a snapshot deletes the replica's own edge overlay",
         "edges: local observations of a replica that was cut off are gone",
+    ),
+    bug(
+        "snapshot-without-locks",
+        "locks are left out of snapshots",
+        "equal digests: a replica misses a part of a transaction",
     ),
     bug(
         "snapshot-without-requests",
@@ -771,6 +816,11 @@ pub const REGISTRY: &[Bug] = &[
         "window-sealed-late-on-replay",
         "rebuilding the index after a restart seals its windows one command late",
         "equal topology digests",
+    ),
+    bug(
+        "write-ignores-locks",
+        "a command changes records that a prepared transaction has locked",
+        "transactions: a lost update",
     ),
     bug(
         "write-model-unchecked",

@@ -68,4 +68,5 @@ kinds! {
     Quota: "quotas", "The limits of a space, by its name";
     AuditRecord: "audit log", "The calls that a node has recorded";
     Schema: "schemas", "The constraints and declared indexes of a space, or of a scope";
+    Transaction: "unfinished transactions", "The locks, prepared writes and commit decisions of transactions across partitions";
 }

@@ -105,7 +105,7 @@ impl StateKind {
         match self {
             Memory | Chunk | Name | SemanticMemory | Vector | StagedVector | Association
             | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
-            | PartitionState | Schema => Home::Partition,
+            | PartitionState | Schema | Transaction => Home::Partition,
             LocalChange | IndexFile | LogEntry | StagedTable => Home::Replica,
             SpaceSettings | Tag | Branch | Schedule | Key | Quota => Home::Map,
             AuditRecord => Home::Node,
@@ -115,9 +115,8 @@ impl StateKind {
     #[must_use]
     pub fn on_purge(self) -> OnPurge {
         match self {
-            Memory | Vector | StagedVector | Association | LocalChange | HistoryRecord => {
-                OnPurge::Erased
-            }
+            Memory | Vector | StagedVector | Association | LocalChange | HistoryRecord
+            | Transaction => OnPurge::Erased,
             Chunk | Name | SemanticMemory => OnPurge::FollowsSource,
             SyncVersion => OnPurge::Tombstone,
             IndexFile | LogEntry | StagedTable => OnPurge::Rewritten,
@@ -138,7 +137,7 @@ impl StateKind {
             SyncVersion | Device => Some(UsagePart::Sync),
             Branch => Some(UsagePart::Branches),
             LocalChange | RequestRecord | PartitionState | LogEntry | StagedTable
-            | SpaceSettings | Schedule | Key | Quota | AuditRecord => None,
+            | SpaceSettings | Schedule | Key | Quota | AuditRecord | Transaction => None,
         }
     }
 
@@ -149,9 +148,8 @@ impl StateKind {
             | MergeRecord | SyncVersion | Device | SpaceSettings | Tag | Branch | Schedule
             | Key | Quota | Schema => OnBackup::Restored,
             PartitionState | IndexFile => OnBackup::Rebuilt,
-            StagedVector | HistoryRecord | RequestRecord | LogEntry | StagedTable | AuditRecord => {
-                OnBackup::LeftOut
-            }
+            StagedVector | HistoryRecord | RequestRecord | LogEntry | StagedTable | AuditRecord
+            | Transaction => OnBackup::LeftOut,
         }
     }
 
@@ -162,7 +160,7 @@ impl StateKind {
             | SpaceSettings | Schema => OnExport::Written,
             StagedVector | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | Tag | Branch | Schedule
-            | Key | Quota | AuditRecord => OnExport::LeftOut,
+            | Key | Quota | AuditRecord | Transaction => OnExport::LeftOut,
         }
     }
 
@@ -174,7 +172,7 @@ impl StateKind {
             RequestRecord => OnSplit::Copied,
             Device => OnSplit::FirstChild,
             PartitionState | IndexFile | LogEntry => OnSplit::Recomputed,
-            StagedVector | LocalChange | StagedTable => OnSplit::Awaited,
+            StagedVector | LocalChange | StagedTable | Transaction => OnSplit::Awaited,
             SpaceSettings | Schedule | Key | Quota | AuditRecord => OnSplit::Unaffected,
         }
     }
@@ -187,7 +185,7 @@ impl StateKind {
             }
             IndexFile | SpaceSettings => OnBranch::Inherited,
             LocalChange | HistoryRecord | MergeRecord | RequestRecord | PartitionState | Tag
-            | Branch | SyncVersion | Device => OnBranch::Own,
+            | Branch | SyncVersion | Device | Transaction => OnBranch::Own,
             LogEntry | Key | Quota | AuditRecord => OnBranch::Shared,
             StagedVector | StagedTable | Schedule => OnBranch::Absent,
         }
@@ -201,7 +199,7 @@ impl StateKind {
             SpaceSettings => OnSync::Compared,
             StagedVector | LocalChange | HistoryRecord | MergeRecord | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | Tag | Branch | Schedule
-            | Key | Quota | AuditRecord => OnSync::Own,
+            | Key | Quota | AuditRecord | Transaction => OnSync::Own,
         }
     }
 
@@ -211,7 +209,7 @@ impl StateKind {
             Memory | Chunk | Name | SemanticMemory | Vector | StagedVector | Association
             | LocalChange | HistoryRecord | MergeRecord | SyncVersion | Device | RequestRecord
             | PartitionState | IndexFile | LogEntry | StagedTable | SpaceSettings | Tag
-            | Branch | Schedule | Schema => OnDrop::Deleted,
+            | Branch | Schedule | Schema | Transaction => OnDrop::Deleted,
             Key | Quota | AuditRecord => OnDrop::Kept,
         }
     }

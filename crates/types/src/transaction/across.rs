@@ -6,7 +6,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{EdgeEdit, WriteKeys};
 use crate::command::Write;
-use crate::model::{ClientId, EdgeKey, HashSlot};
+use crate::model::{ClientId, EdgeKey, HashSlot, MemoryHash};
+
+const WRITER_PREFIX: [u8; 4] = [0xff; 4];
 
 /// One attempt of a transaction: the request id that all its [`Prepare`]s share.
 #[derive(
@@ -24,6 +26,26 @@ impl TransactionId {
             client: write.client,
             counter: write.counter,
         }
+    }
+
+    /// The writer that the change feed shows for all parts: a UUID of version 8, made of a fixed first group, the number
+    /// of parts, and a hash of this id. The released messages of the feed have no other place for these.
+    #[must_use]
+    pub fn as_writer(self, parts: usize) -> ClientId {
+        let mut bytes = MemoryHash::of(&self.to_string()).0;
+        bytes[..4].copy_from_slice(&WRITER_PREFIX);
+        bytes[4..6].copy_from_slice(&u16::try_from(parts).unwrap_or(u16::MAX).to_be_bytes());
+        bytes[6] = 0x80 | (bytes[6] & 0x0f);
+        bytes[8] = 0x80 | (bytes[8] & 0x3f);
+        ClientId(bytes)
+    }
+
+    /// The number of parts, if this is the text of a UUID from [`Self::as_writer`].
+    #[must_use]
+    pub fn parts_of_writer(writer: &str) -> Option<u16> {
+        let bytes = uuid::Uuid::try_parse(writer).ok()?.into_bytes();
+        let is_transaction = bytes.starts_with(&WRITER_PREFIX) && bytes[6] >> 4 == 8;
+        is_transaction.then_some(u16::from_be_bytes([bytes[4], bytes[5]]))
     }
 }
 

@@ -39,6 +39,8 @@ pub struct ChangeSet {
     pub origin: Origin,
     /// The command commits a transaction.
     pub is_commit: bool,
+    /// The writer that the change feed shows for a transaction across partitions.
+    pub transaction: Option<ClientId>,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
@@ -96,7 +98,8 @@ impl ChangeSet {
     /// Notes who writes and when. The commands of history and of sync do so themselves.
     pub fn note_author(&mut self, command: &PartitionCommand) {
         if let Some(write) = command.write() {
-            (self.stamp, self.writer) = (write.stamp, write.client);
+            // A prepared write is dated by the command that commits it.
+            (self.stamp, self.writer) = (self.stamp.max(write.stamp), write.client);
         } else if let PartitionCommand::Adopt { deltas } = command {
             self.stamp = deltas.iter().map(|it| it.stamp).max().unwrap_or_default();
         }

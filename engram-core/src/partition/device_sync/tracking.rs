@@ -82,7 +82,7 @@ impl Step<'_> {
 /// The memories that a command purges whether they are there or not, and their slots. The others are
 /// chunks and names that were left in this side's history, and may be in use on another.
 fn named_purges(command: &PartitionCommand) -> BTreeMap<MemoryHash, HashSlot> {
-    let PartitionCommand::Write(write) = command else {
+    let Some(write) = command.write() else {
         return BTreeMap::new();
     };
     let purges = write.ops.iter().filter_map(|(_, op)| match op {

@@ -208,7 +208,7 @@ impl Step<'_> {
         for index in (0..entries.len() as u32).step_by(ENTRIES_PER_RECORD.get()) {
             let record = LogRecord {
                 millis,
-                writer: self.changes.writer,
+                writer: self.changes.transaction.unwrap_or(self.changes.writer),
                 origin: self.changes.origin,
                 entries: entries.by_ref().take(ENTRIES_PER_RECORD.get()).collect(),
             };

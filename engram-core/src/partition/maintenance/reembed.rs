@@ -112,7 +112,7 @@ impl ReembedRecord {
     }
 }
 
-fn may_need_staging(op: &Op) -> bool {
+pub(in crate::partition) fn may_need_staging(op: &Op) -> bool {
     match op {
         Op::Update(update) => {
             let may_unname = update.clear_labels || update.remove_labels.contains(NAME_LABEL);

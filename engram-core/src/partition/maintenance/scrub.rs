@@ -220,6 +220,9 @@ impl Share {
             Section::SourceRemovals => Self::EdgeBytes,
             Section::EdgeProperties => Self::EdgeProperties,
             Section::StagedVectors
+            | Section::Locks
+            | Section::PreparedWrites
+            | Section::Decisions
             | Section::ChangeLog
             | Section::MemoryUndos
             | Section::EdgeUndos

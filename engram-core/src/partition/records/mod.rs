@@ -4,6 +4,7 @@
 pub(super) mod borrowed;
 pub(super) mod digest;
 pub(super) mod history;
+pub(super) mod locks;
 pub(super) mod numbered;
 pub(super) mod packed;
 pub(super) mod read;

@@ -85,6 +85,13 @@ pub struct TableChange {
     evicted: Option<ClientId>,
 }
 
+impl TableChange {
+    /// Whether the command has recorded an outcome, and not only repeated earlier ones.
+    pub fn has_new_outcome(&self) -> bool {
+        self.newest.is_some()
+    }
+}
+
 impl RequestTable {
     pub fn new(partition: PartitionId, bounds: RequestBounds) -> Self {
         assert!(

@@ -105,6 +105,16 @@ impl Partition {
         let before = self.split_state();
         let outcome = match run {
             [(PartitionCommand::Split(command), _)] => match before.after(command) {
+                Some(after)
+                    if after.stage == SplitStage::Sealed
+                        && let Some(holder) = self.unfinished_transaction() =>
+                {
+                    self.store.write(std::mem::take(batch), durability)?;
+                    return Ok(Some(vec![Applied {
+                        sequence: self.sequence(),
+                        outcomes: vec![(0, OpOutcome::locked(holder))],
+                    }]));
+                }
                 Some(after) if after != before => {
                     self.enter(after, command, std::mem::take(batch), durability)?;
                     return Ok(Some(vec![self.answer(SplitOutcome::Done(after))]));

@@ -1,17 +1,18 @@
 //! Applies the commit of a transaction: all of its changes, or none.
 
 use super::GraphView;
-use crate::command::{OpOutcome, Rejection};
+use crate::command::{OpOutcome, Rejection, Write};
 use crate::edges::Properties;
 use crate::partition::changes::Touched;
-use crate::partition::records::requests::{Admission, TableChange};
+use crate::partition::records::requests::{Admission, KnownRequest, TableChange};
 use crate::partition::writes::apply_op::apply_op;
 use crate::partition::writes::read_ahead::OPS_AHEAD;
 use crate::partition::writes::step::Step;
 use crate::partition::{Applier, Partition};
+use crate::planted;
 use crate::storage::StorageError;
-use crate::transaction::{Commit, EdgeEdit};
-use crate::types::{Dot, EdgeKey, Sequence, Values};
+use crate::transaction::{Commit, EdgeEdit, TransactionId};
+use crate::types::{Dot, EdgeKey, Hlc, Sequence, Values};
 
 impl Partition {
     /// The command must be alone in its run, so that the published indexes show the state before it.
@@ -25,70 +26,100 @@ impl Partition {
         let unchanged = |step: &mut Step<'_>, outcome| {
             Ok((outcome, table.touch(&mut step.batch, write.client, at)))
         };
-        let Admission::Known(mut known) = table.admit(step.reader, write.client, write.counter)?
-        else {
+        let Admission::Known(known) = table.admit(step.reader, write.client, write.counter)? else {
             return unchanged(step, OpOutcome::Rejected(Rejection::RequestTooOld));
         };
         if let Some(outcome) = known.record.outcome(0) {
             return unchanged(step, outcome.clone());
         }
-        let model = &step.state.config.embedding_model;
-        if (write.ops.iter()).any(|(_, op)| step.reembed.refuses(op, model)) {
+        if step.awaits_model(write) {
             return unchanged(step, OpOutcome::ModelChanging);
         }
         let mut outcome = OpOutcome::CONFLICT;
         let before = self.record_view();
         if before.satisfies(&commit.premises)? {
+            // The holder may be committed already, although the records do not show it yet.
+            if let Some(holder) = before.blocking_lock(&commit.premises)?
+                && !planted!("commit-ignores-locks")
+            {
+                return unchanged(step, OpOutcome::locked(holder));
+            }
             let mut trial = step.again(applier);
-            trial.note_new_memories(commit, &before);
-            outcome = trial.apply_changes(commit)?;
+            outcome = trial.apply_transaction(&commit.edges, write, &before)?;
             if outcome == OpOutcome::DONE {
-                trial.name_sources(commit, &before);
-                trial.changes.is_commit = true;
                 *step = trial;
             }
         }
         // A conflict is recorded too: a late copy of the command must not apply after its transaction was repeated.
-        known.record.note(0, outcome.clone());
-        known.record.sequence = at;
-        let id = (write.client, write.counter);
-        let change = table.record(step.reader, &mut step.batch, write.stamp, id, &known)?;
+        let request = (TransactionId::of(write), write.stamp);
+        let change = step.record_outcome(applier, request, known, (0, &outcome))?;
         Ok((outcome, change))
     }
 }
 
 impl Step<'_> {
-    /// Any outcome but [`OpOutcome::DONE`] leaves a step that must be discarded.
-    fn apply_changes(&mut self, commit: &Commit) -> Result<OpOutcome, StorageError> {
-        for edits in commit.edges.chunks(OPS_AHEAD.get()) {
+    /// Whether a change of model refuses any of the operations.
+    pub(super) fn awaits_model(&self, write: &Write) -> bool {
+        let model = &self.state.config.embedding_model;
+        (write.ops.iter()).any(|(_, op)| self.reembed.refuses(op, model))
+    }
+
+    /// Adds an outcome to what the request table knows of a transaction.
+    pub(super) fn record_outcome(
+        &mut self,
+        applier: &Applier,
+        (id, stamp): (TransactionId, Hlc),
+        mut known: KnownRequest,
+        (index, outcome): (u32, &OpOutcome),
+    ) -> Result<TableChange, StorageError> {
+        known.record.note(index, outcome.clone());
+        known.record.sequence = self.sequence();
+        let (table, id) = (&applier.requests, (id.client, id.counter));
+        table.record(self.reader, &mut self.batch, stamp, id, &known)
+    }
+
+    /// Applies each change that can apply, and returns [`OpOutcome::DONE`] or the first failure. The step has changed no
+    /// memory or edge yet.
+    pub(super) fn apply_transaction(
+        &mut self,
+        edges: &[(EdgeKey, EdgeEdit)],
+        write: &Write,
+        before: &GraphView,
+    ) -> Result<OpOutcome, StorageError> {
+        self.note_new_memories(write, before);
+        let mut failure = None;
+        for edits in edges.chunks(OPS_AHEAD.get()) {
             self.read_edges_ahead(edits.iter().map(|it| &it.0));
             for (key, edit) in edits {
                 match edit {
                     EdgeEdit::Remove => self.clear_edge(key)?,
                     EdgeEdit::Properties(values) if self.replace_properties(key, values)? => {}
-                    EdgeEdit::Properties(_) => return Ok(OpOutcome::CONFLICT),
+                    EdgeEdit::Properties(_) => failure = Some(OpOutcome::CONFLICT),
                 }
             }
         }
-        for (position, (index, op)) in commit.write.ops.iter().enumerate() {
-            self.read_ahead(&commit.write.ops, position);
-            match apply_op(self, &commit.write, *index, op)? {
+        for (position, (index, op)) in write.ops.iter().enumerate() {
+            self.read_ahead(&write.ops, position);
+            let failed = match apply_op(self, write, *index, op)? {
                 // It has expired since it was read.
-                OpOutcome::NoSuchMemory => return Ok(OpOutcome::CONFLICT),
-                failure @ (OpOutcome::Rejected(_) | OpOutcome::OverLimit) => return Ok(failure),
-                _ => {}
-            }
+                OpOutcome::NoSuchMemory => OpOutcome::CONFLICT,
+                failed @ (OpOutcome::Rejected(_) | OpOutcome::OverLimit) => failed,
+                _ => continue,
+            };
+            failure.get_or_insert(failed);
         }
-        Ok(OpOutcome::DONE)
+        self.name_sources(edges, before);
+        self.changes.is_commit = true;
+        Ok(failure.unwrap_or(OpOutcome::DONE))
     }
 
     /// Takes from the attribute index which memories are new, which saves a lookup in the store for each. A branch also
     /// shows records of its parent, so it asks the store.
-    fn note_new_memories(&mut self, commit: &Commit, before: &GraphView) {
+    fn note_new_memories(&mut self, write: &Write, before: &GraphView) {
         if self.history.settings.fork.is_some() {
             return;
         }
-        let written = commit.write.ops.iter().filter_map(|(_, op)| op.memory());
+        let written = write.ops.iter().filter_map(|(_, op)| op.memory());
         let mut hashes = Vec::from_iter(written.map(|it| it.id.hash()));
         hashes.sort_unstable();
         hashes.retain(|it| before.attributes.row_of(*it).is_none());
@@ -102,13 +133,12 @@ impl Step<'_> {
 
     /// Takes the ids that history needs from the attribute index, which saves reading each source's record. That is not
     /// safe where a parent or sync can remove a source meanwhile.
-    fn name_sources(&mut self, commit: &Commit, before: &GraphView) {
+    fn name_sources(&mut self, edges: &[(EdgeKey, EdgeEdit)], before: &GraphView) {
         let history = &self.history;
         if !history.settings.is_on || history.settings.fork.is_some() || history.has_sync_role {
             return;
         }
-        let sources = commit
-            .edges
+        let sources = edges
             .chunk_by(|a, b| a.0.from == b.0.from)
             .map(|it| it[0].0.from);
         let unread = sources.filter(|it| !self.changes.memories.contains_key(it));

@@ -231,6 +231,10 @@ impl PartitionSnapshot {
             if planted!("snapshot-without-requests") && keys::requests(id).contains(&key) {
                 continue;
             }
+            if planted!("snapshot-without-locks") && keys::Section::Locks.range(id).1.contains(&key)
+            {
+                continue;
+            }
             let full = payload.len() + key.len() + value.len() > CHUNK_BYTES;
             if full && payload.len() > head.len() {
                 writer.chunk(ChunkKind::Records, &payload)?;

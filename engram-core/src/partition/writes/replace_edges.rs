@@ -177,7 +177,7 @@ impl Partition {
     #[doc(hidden)]
     #[must_use]
     pub fn adoptions_before_command(&self, command: &PartitionCommand) -> Vec<Vec<OverlayDelta>> {
-        let edited = command.commit().into_iter().flat_map(|it| &it.edges);
+        let edited = command.edge_edits().iter();
         let edited = edited.map(|(key, _)| key.clone()).collect();
         (command.write()).map_or_else(Vec::new, |write| self.adoptions_for(write, edited))
     }

@@ -17,6 +17,7 @@ use crate::partition::changes::{ChangeSet, Touched};
 use crate::partition::indexes::attributes::{Indexed, MemoryChange};
 use crate::partition::indexes::text_index::TextChange;
 use crate::partition::records::history::History;
+use crate::partition::records::locks::{Decision, Locks};
 use crate::partition::records::{
     ConflictRecord, MemoryRecord, PurgeRecord, ReembedRecord, SourceRemovals, StateRecord,
     VectorRecord, digest, read,
@@ -24,6 +25,7 @@ use crate::partition::records::{
 use crate::planted::Limit;
 use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::text::BatchAnalyser;
+use crate::transaction::TransactionId;
 use crate::types::{
     Dot, EdgeContext, Memory, MemoryHash, MemoryId, PartitionId, Release, Sequence,
 };
@@ -51,6 +53,9 @@ pub struct Step<'a> {
     /// Purges asked for so far; this command may add some.
     pub purges: PurgeRecord,
     pub reembed: Arc<ReembedRecord>,
+    pub locks: Locks,
+    /// The decisions that the command stores or deletes.
+    pub decisions: BTreeMap<TransactionId, Option<Decision>>,
     /// What folding made undecidable for this command, in its order.
     pub conflicts: Vec<ConflictRecord>,
     pub(super) memories_ahead: ReadAhead,
@@ -91,6 +96,8 @@ impl<'a> Step<'a> {
             deleted_history: BTreeSet::new(),
             purges: PurgeRecord::default(),
             reembed: Arc::clone(&applier.reembed),
+            locks: applier.locks.clone(),
+            decisions: BTreeMap::new(),
             conflicts: Vec::new(),
             memories_ahead: ReadAhead::new(Family::Memories),
             edges_ahead: ReadAhead::new(Family::Edges),

@@ -71,6 +71,7 @@ fn source(kind: StateKind) -> Source {
         Kind::RequestRecord => {
             Source::Never("clients must not retry writes from before the backup")
         }
+        Kind::Transaction => Source::Never("a backup holds all of a transaction or none of it"),
         Kind::LogEntry => Source::Never("a restored space starts new ones"),
         Kind::AuditRecord => Source::Never("it is a file of each node"),
     }

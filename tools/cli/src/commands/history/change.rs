@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use engram_client::types::{self as v1, change::Kind, change::Origin};
 use engram_seams::time::timestamp;
+use engram_types::transaction::TransactionId;
 use serde_json::{Value, json};
 
 use crate::terminal::output::{brief, decimal, edge_json, memory_json, relation_text, shorten};
@@ -37,6 +38,9 @@ pub(super) fn change_json(change: &v1::Change) -> Value {
         "writer": unless_empty(&change.writer),
         "origin": origin_name(change),
     });
+    if let Some(parts) = TransactionId::parts_of_writer(&change.writer) {
+        value["transaction"] = json!({"id": change.writer, "parts": parts});
+    }
     if let Some(memory) = &change.memory {
         value["memory"] = memory_json(memory);
     }
