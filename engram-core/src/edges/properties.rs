@@ -90,6 +90,12 @@ impl Properties {
         self.0.iter().map(|(key, (_, value))| (key, value))
     }
 
+    /// The properties that `other` lacks, or has with another value.
+    pub fn not_in<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (&'a String, &'a Value)> {
+        self.iter()
+            .filter(move |(key, value)| other.0.get(*key).is_none_or(|it| it.1 != **value))
+    }
+
     pub fn into_values(self) -> Values {
         let entries = self.0.into_iter();
         entries.map(|(key, (_, value))| (key, value)).collect()

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::changes::ChangeSet;
+use super::changes::{ChangeSet, Run};
 use super::evaluate::{Effect, Writes};
 use super::indexes::attributes::Attributes;
 use super::records::history::History;
@@ -299,6 +299,7 @@ impl Partition {
         }
         let last = &run[run.len() - 1];
         self.note_changes(&run, (applier, &published), &mut batch);
+        let batch_bytes = batch.bytes();
         self.storage.write(batch, durability)?;
         applier.advance(last);
         if let Some(indexes) = loaded {
@@ -324,13 +325,17 @@ impl Partition {
             self.show(done, &mut published, crew);
         }
         let columns = last.changes.is_commit.then(|| published.columns.clone());
+        let changes = run.iter_mut().map(|done| std::mem::take(&mut done.changes));
+        let changed = Run::new(changes.collect(), batch_bytes);
+        self.change_tracker.conflicts.push(&changed);
         // Readers need not wait while the records are freed.
         drop(published);
         if let (Some(columns), [only]) = (columns, &run[..])
-            && let Some(records) = only.changes.new_records()
+            && let Some(records) = changed.changes[0].new_records()
         {
             columns.follow(records, &only.state);
         }
+        self.change_tracker.conflicts.compact();
         Ok(run.into_iter().map(|done| done.applied).collect())
     }
 

@@ -59,6 +59,8 @@ use parking_lot::{Mutex, RwLock};
 use roaring::RoaringTreemap;
 
 pub use apply::ApplyError;
+#[doc(hidden)]
+pub use changes::ChangePin;
 pub use checkpoint::CheckpointError;
 pub use checkpoint::cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::restore::{Restored, Verify};

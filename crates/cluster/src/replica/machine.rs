@@ -231,6 +231,7 @@ impl DataMachine {
                 } else {
                     branch.discard_declared();
                     branch.discard_columns();
+                    branch.discard_change_ring();
                 }
                 family.insert(branch.id(), is_stale);
             }

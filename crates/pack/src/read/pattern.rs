@@ -111,6 +111,7 @@ impl Pack {
             GraphQuestion::ChangedMemories(_) => GraphAnswer::ChangedMemories(Some(Vec::new())),
             GraphQuestion::ChangedEdges(_) => GraphAnswer::ChangedEdges(Some(Vec::new())),
             GraphQuestion::Observe(_)
+            | GraphQuestion::FarEnds(_)
             | GraphQuestion::Duplicates
             | GraphQuestion::Records(_)
             | GraphQuestion::Declared(_) => {

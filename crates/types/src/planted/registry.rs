@@ -58,6 +58,26 @@ pub const REGISTRY: &[Bug] = &[
         "spreads: a memory at a border is not there",
     ),
     bug(
+        "changes-lack-value-keys",
+        "the conflict keys of a change leave out the values that it writes",
+        "transactions: two nodes from one MERGE",
+    ),
+    bug(
+        "check-compares-digests",
+        "a check passes if the partition's digests are those of the view, whatever came and went",
+        "transactions: a reader sees a state that never existed",
+    ),
+    bug(
+        "check-ignores-locks",
+        "a check does not test reads against the locks of other transactions",
+        "transactions: write skew, or half of a transfer",
+    ),
+    bug(
+        "check-trusts-lost-ring",
+        "a replica that no longer knows the changes since a view reports none",
+        "transactions: a lost update",
+    ),
+    bug(
         "checkpoint-not-verified",
         "the blocks of a checkpoint file are used whatever their checksums say",
         "equal answers: a replica whose index file was damaged",
@@ -171,6 +191,11 @@ pub const REGISTRY: &[Bug] = &[
         "fallback-new-request",
         "a change that falls back to one replica's word gets a request id of its own",
         "exactly once: the attempt at a majority is carried out late, and both count",
+    ),
+    bug(
+        "far-ends-unobserved",
+        "a read of edges does not depend on the existence of their other ends",
+        "transactions: a relationship to a forgotten node is counted",
     ),
     bug(
         "few-voters-stay-few",

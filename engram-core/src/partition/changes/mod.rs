@@ -8,7 +8,10 @@
 //! | `checkpoint/journal.rs` | Before a run is written | What the indexes held before |
 //! | [`ChangeTracker`] | Before a run is written | Keys, for splits and declared indexes |
 //! | `apply.rs` | After a run is written | Vectors, attributes, terms and ends of edges, for the indexes |
+//! | `ring.rs` | When a transaction is checked | Conflict keys |
 
+mod conflicts;
+mod ring;
 #[cfg(test)]
 mod tests;
 mod touched;
@@ -17,6 +20,8 @@ mod tracker;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use ring::ChangePin;
+pub(super) use ring::{Run, Runs};
 pub(super) use touched::{Touched, entry_of};
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
@@ -105,13 +110,16 @@ impl ChangeSet {
         }
     }
 
-    /// Frees the old records, and those that were only read, which would otherwise stay until the command's run ends.
+    /// Frees the old memories, and the records that were only read, which would otherwise stay until the command's run
+    /// ends. Conflict keys need the old edges.
     pub fn shrink(&mut self) {
         self.memories.retain(|_, it| it.shrink());
         // The columns take an edge of a commit from both of its records.
-        self.edges.retain(|_, it| it.shrink() || self.is_commit);
-        self.edge_properties
-            .retain(|_, it| it.shrink() || self.is_commit);
+        if !self.is_commit {
+            self.edge_properties.retain(|_, it| it.is_changed());
+            self.edges
+                .retain(|key, it| it.is_changed() || self.edge_properties.contains_key(key));
+        }
     }
 
     /// The memories that are changed, or whose history is erased.

@@ -8,6 +8,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::ring::ChangeRing;
 use super::{ChangeSet, changed_keys};
 use crate::limits::{CHANGES_FOLLOWED_MAX, SPLIT_CHANGED_KEYS_MAX};
 use crate::storage::{Batch, BatchOp, Family};
@@ -28,6 +29,7 @@ pub enum Change {
 pub struct ChangeTracker {
     keys: Mutex<Weak<ChangedKeys>>,
     ring: Mutex<Ring>,
+    pub conflicts: Arc<ChangeRing>,
 }
 
 /// It notes nothing until somebody asks, and stops when nobody has asked for a whole round.

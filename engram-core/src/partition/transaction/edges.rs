@@ -4,11 +4,19 @@ use super::GraphView;
 
 use crate::keys::{self, KeyRange};
 use crate::partition::Direction;
+use crate::partition::indexes::columns::ColumnView;
 use crate::partition::records::read;
 
+use crate::planted;
 use crate::storage::{Family, StorageError};
-use crate::transaction::Heading;
+use crate::transaction::{Heading, Observation};
 use crate::types::{EdgeKey, HashSlot, MemoryHash, Relation, Unit};
+
+/// The far ends that one read of edges lists. A read with more conflicts with any change.
+const FAR_ENDS_MAX: usize = 1 << 17;
+
+/// The other ends of some edges, each with its slot if another partition has it. `None` if they are too many.
+pub type FarEnds = Option<Vec<(MemoryHash, Option<HashSlot>)>>;
 
 /// The other end of an edge.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +33,22 @@ fn is_wanted(types: &[String], relation: &Relation) -> bool {
     types.is_empty() || types.iter().any(|it| it == relation.type_name())
 }
 
+/// Includes the edges whose other end is missing.
+fn column_edges(
+    columns: &ColumnView,
+    (memory, heading): (MemoryHash, Heading),
+    types: &[String],
+) -> Vec<u32> {
+    let mut types = Vec::from_iter(types.iter().map(|it| columns.name(it)));
+    types.sort_unstable();
+    types.dedup();
+    let mut edges = Vec::new();
+    if let Some(vertex) = columns.vertex(memory) {
+        columns.all_edges((vertex, heading), &types, &mut edges);
+    }
+    edges
+}
+
 impl GraphView {
     /// Visits the edges of these types, or of any, whose other end is not known to be missing. They come in the order of
     /// that end, then of their relation.
@@ -38,15 +62,13 @@ impl GraphView {
         visit: &mut dyn FnMut(Neighbor<'_>),
     ) -> Result<(), StorageError> {
         let Some(columns) = self.columns()? else {
-            return self.stored_edges((memory, heading), types, visit);
+            return self.stored_edges((memory, heading), types, &mut |it| {
+                if it.elsewhere.is_some() || self.exists(it.memory) {
+                    visit(it);
+                }
+            });
         };
-        let mut types = Vec::from_iter(types.iter().map(|it| columns.name(it)));
-        types.sort_unstable();
-        types.dedup();
-        let mut edges = Vec::new();
-        if let Some(vertex) = columns.vertex(memory) {
-            columns.all_edges((vertex, heading), &types, &mut edges);
-        }
+        let edges = column_edges(columns, (memory, heading), types);
         let may_leave = heading == Heading::Out && self.scope.is_none();
         for run in edges.chunk_by(|a, b| columns.relation(*a) == columns.relation(*b)) {
             let relation = Relation::new(&columns.text(columns.relation(run[0])));
@@ -67,10 +89,36 @@ impl GraphView {
         Ok(())
     }
 
+    /// The memories whose existence decides which edges an observation finds, the missing ones too.
+    pub(super) fn far_ends(&self, observation: &Observation) -> Result<FarEnds, StorageError> {
+        let mut ends = Vec::new();
+        let (memory, heading, types) = match observation {
+            Observation::Edges(memory, heading, types) if !planted!("far-ends-unobserved") => {
+                (*memory, *heading, types)
+            }
+            _ => return Ok(Some(ends)),
+        };
+        if let Some(columns) = self.columns()? {
+            for edge in column_edges(columns, (memory, heading), types) {
+                let slot = columns
+                    .remote_slot(edge)
+                    .filter(|_| heading == Heading::Out);
+                let other = columns.hash(columns.other_end(edge, heading));
+                ends.push((other, slot.and_then(|it| self.elsewhere(it))));
+            }
+        } else {
+            self.stored_edges((memory, heading), types, &mut |it| {
+                ends.push((it.memory, it.elsewhere))
+            })?;
+        }
+        Ok((ends.len() <= FAR_ENDS_MAX).then_some(ends))
+    }
+
     fn elsewhere(&self, slot: HashSlot) -> Option<HashSlot> {
         Some(slot).filter(|slot| self.scope.is_none() && !self.view.state.slots.contains(*slot))
     }
 
+    /// Also visits the edges whose other end is missing.
     fn stored_edges(
         &self,
         (memory, heading): (MemoryHash, Heading),
@@ -92,14 +140,12 @@ impl GraphView {
                 Heading::Out => (key.to, self.elsewhere(slot)),
                 Heading::In => (key.from, None),
             };
-            if elsewhere.is_some() || self.exists(other) {
-                visit(Neighbor {
-                    memory: other,
-                    elsewhere,
-                    relation: &key.relation,
-                    weight,
-                });
-            }
+            visit(Neighbor {
+                memory: other,
+                elsewhere,
+                relation: &key.relation,
+                weight,
+            });
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Transactions (ADR 0050): a partition as a query reads it, and the commit that validates those reads.
 
 mod changed;
+mod check;
 mod commit;
 mod declared;
 mod duplicates;

@@ -64,6 +64,9 @@ impl GraphView {
         Ok(match observation {
             Observation::Exists(memory) => memory_digest(self.version_of(*memory)?, false),
             Observation::Version(memory) => memory_digest(self.version_of(*memory)?, true),
+            Observation::Label(memory, label) => {
+                u128::from(self.exists(*memory)) + u128::from(self.has_label(*memory, label))
+            }
             Observation::Lookup(lookup) => {
                 let hashes = self.rows(lookup)?.into_iter();
                 let hashes = hashes.map(|row| u128::from_be_bytes(self.attributes.hash(row).0));

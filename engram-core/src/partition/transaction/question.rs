@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+use super::edges::FarEnds;
 use super::observe::digest_of;
 use super::{Duplicate, GraphView, WholeRecord};
 use crate::partition::FoundMemory;
@@ -68,6 +69,8 @@ pub enum GraphQuestion {
     Records(Option<BackupKey>),
     /// Since release 0.4.
     Declared(Box<declared::Request>),
+    /// Since release 0.4. The memories whose existence each observation reads beside its own keys.
+    FarEnds(Vec<Observation>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -93,6 +96,7 @@ pub enum GraphAnswer {
     /// With the last one's key, unless nothing follows it.
     Records(Vec<WholeRecord>, Option<BackupKey>),
     Declared(declared::Answer),
+    FarEnds(Vec<FarEnds>),
 }
 
 /// What a snapshot is.
@@ -262,6 +266,11 @@ impl GraphView {
             GraphQuestion::Records(after) => self.records(after.as_ref())?,
             GraphQuestion::Declared(request) => {
                 GraphAnswer::Declared(self.answer_declared(request)?)
+            }
+            GraphQuestion::FarEnds(observations) => {
+                let bytes =
+                    |ends: &FarEnds| ends.as_ref().map_or(0, |it| it.len() * NEIGHBOR_BYTES);
+                GraphAnswer::FarEnds(page(observations, bytes, |it| self.far_ends(it))?)
             }
             GraphQuestion::Observe(observations) => {
                 let logged = self.logged_with_columns();

@@ -4,12 +4,12 @@ use std::sync::{Arc, LazyLock, OnceLock};
 
 use super::hidden::Hidden;
 use crate::checkpoint::Health;
-use crate::partition::changes::ChangeTracker;
+use crate::partition::changes::{ChangePin, ChangeTracker};
 use crate::partition::indexes::attributes::{Attributes, Row};
 use crate::partition::indexes::columns::{ColumnView, Name, PendingColumns, PinnedColumns, Source};
 use crate::partition::indexes::declared::PinnedDeclared;
 use crate::partition::overlay::{Overlay, OverlayView};
-use crate::partition::{Partition, PartitionView, Published};
+use crate::partition::{Locks, Partition, PartitionView, Published};
 use crate::storage::StorageError;
 use crate::transaction::Lookup;
 use crate::types::{MemoryHash, MemoryId};
@@ -31,6 +31,8 @@ pub struct GraphView {
     pub(super) health: Health,
     pub(super) scope: Option<String>,
     pub(super) changes: Arc<ChangeTracker>,
+    pub(super) pin: ChangePin,
+    pub(super) locks: Locks,
     hidden: OnceLock<Hidden>,
     pub(super) vectors: super::embeddings::VectorSources,
 }
@@ -45,6 +47,7 @@ impl Partition {
         let columns = published.columns.pin(!self.past_states.is_past());
         GraphView {
             declared: self.pin_declared(&published),
+            pin: self.change_tracker.conflicts.pin(&published.state),
             ..self.graph_view_of(&published, columns, scope)
         }
     }
@@ -79,6 +82,8 @@ impl Partition {
             health: published.health.clone(),
             scope,
             changes: Arc::clone(&self.change_tracker),
+            pin: ChangePin::default(),
+            locks: published.locks.clone(),
             hidden: OnceLock::new(),
             vectors: self.vector_sources(),
         }
@@ -102,6 +107,8 @@ impl GraphView {
             health: self.health.clone(),
             scope: None,
             changes: Arc::clone(&self.changes),
+            pin: ChangePin::default(),
+            locks: self.locks.clone(),
             hidden: OnceLock::new(),
             vectors: Vec::new(),
         }

@@ -72,7 +72,11 @@ impl Indexed {
         self.entries
     }
 
-    fn fields(&self) -> Fields<'_> {
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    pub fn fields(&self) -> Fields<'_> {
         Fields::decode(&self.encoded)
             .unwrap_or_else(|| unreachable!("they were encoded or checked here"))
     }

@@ -269,6 +269,20 @@ impl JoinedColumns {
         (self.count_dangling(types, edges)? == 0).then_some(bounds)
     }
 
+    /// Whether it is certain that both ends of every edge of these types exist.
+    pub fn has_all_ends(&self, types: &[Name]) -> bool {
+        if let [view] = &self.parts[..] {
+            return counted(types)
+                .iter()
+                .all(|it| view.version.counts(*it).dangling == 0);
+        }
+        let sizes = self
+            .parts
+            .iter()
+            .map(|it| it.vertex_end() as usize + it.edge_end() as usize);
+        self.count_dangling(types, sizes.sum()) == Some(0)
+    }
+
     /// As [`ColumnView::count_edges`], if their number is known without visiting them.
     pub fn count_edges(&self, types: &[Name]) -> Option<u64> {
         if let [view] = &self.parts[..] {
