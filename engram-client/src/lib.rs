@@ -80,6 +80,8 @@ pub use machine::{AnyMessage, Direct};
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use purges::Purges;
+#[doc(hidden)]
+pub use streams::{BACKUP_SNAPSHOT_HEADER, BackupSnapshot, NEW_BACKUP_SNAPSHOT};
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, PackInputs, SpreadStream};
 #[doc(hidden)]
 pub use sync::settings_of;

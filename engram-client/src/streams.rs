@@ -1,7 +1,8 @@
 //! Answers that arrive in parts: spread, export and backup.
 
 use engram_proto::v1::{self, neighbors_request::Direction};
-use tonic::Streaming;
+use tonic::metadata::AsciiMetadataValue;
+use tonic::{Response, Status, Streaming};
 
 use crate::call::{Call, Route, memories, open_stream, packs};
 use crate::error::{Error, ErrorKind};
@@ -11,6 +12,18 @@ use crate::memories::SpaceClient;
 /// Request header that, set to `true`, makes `Export` include associations whose target does not
 /// exist. A field would break programs that write `ExportRequest` in full.
 pub const DANGLING_EDGES_HEADER: &str = "engram-export-dangling-edges";
+
+/// Header of `BackUp` that names a snapshot of all partitions. A request with [`NEW_BACKUP_SNAPSHOT`] takes one: the
+/// response has its name in this header, and no events.
+#[doc(hidden)]
+pub const BACKUP_SNAPSHOT_HEADER: &str = "engram-backup-snapshot";
+#[doc(hidden)]
+pub const NEW_BACKUP_SNAPSHOT: &str = "new";
+
+/// All partitions of a space at one moment. It expires about a minute after it was last read.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct BackupSnapshot(AsciiMetadataValue);
 
 /// The parts of a spread as they arrive: hops as long as it takes, then the result.
 #[derive(Debug)]
@@ -231,17 +244,64 @@ impl SpaceClient {
         partition: u64,
         known: impl Into<bytes::Bytes>,
     ) -> Result<BackUpStream, Error> {
+        self.back_up_at(None, partition, known.into()).await
+    }
+
+    /// As [`Self::back_up`], from a snapshot. Each of its partitions can be read to the end once.
+    #[doc(hidden)]
+    pub async fn back_up_at(
+        &self,
+        snapshot: Option<&BackupSnapshot>,
+        partition: u64,
+        known: bytes::Bytes,
+    ) -> Result<BackUpStream, Error> {
+        let header = snapshot.map(|it| it.0.clone());
+        let response = self.open_backup(header, partition, known).await?;
+        Ok(BackUpStream {
+            events: response.into_inner(),
+            space: self.clone(),
+        })
+    }
+
+    /// `None` for a past state, and before the upgrade to 0.4. `partition` is any of the space: older nodes need one.
+    #[doc(hidden)]
+    pub async fn backup_snapshot(&self, partition: u64) -> Result<Option<BackupSnapshot>, Error> {
+        let new = Some(AsciiMetadataValue::from_static(NEW_BACKUP_SNAPSHOT));
+        let response = self
+            .open_backup(new, partition, bytes::Bytes::new())
+            .await?;
+        let name = response.metadata().get(BACKUP_SNAPSHOT_HEADER);
+        Ok(name.cloned().map(BackupSnapshot))
+    }
+
+    async fn open_backup(
+        &self,
+        snapshot: Option<AsciiMetadataValue>,
+        partition: u64,
+        known: bytes::Bytes,
+    ) -> Result<Response<Streaming<v1::BackUpEvent>>, Error> {
         let request = v1::BackUpRequest {
             space: self.name.clone(),
             partition,
-            known: known.into(),
+            known,
         };
         let call = Call::read("back up", Route::Any);
-        let events = open_stream!(self.client, request, call, memories.back_up).await?;
-        Ok(BackUpStream {
-            events,
-            space: self.clone(),
-        })
+        let opened = self.client.call(
+            call,
+            |_| request.clone(),
+            |channel, mut request| {
+                request.metadata_mut().remove("grpc-timeout");
+                if let Some(snapshot) = snapshot.clone() {
+                    (request.metadata_mut()).insert(BACKUP_SNAPSHOT_HEADER, snapshot);
+                }
+                // `call` strips one response, and the caller needs the headers.
+                async move {
+                    let response = memories(channel).back_up(request).await?;
+                    Ok::<_, Status>(Response::new(response))
+                }
+            },
+        );
+        opened.await
     }
 }
 

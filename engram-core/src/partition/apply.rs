@@ -373,6 +373,9 @@ impl Partition {
         if !changes.killed.is_empty() || changes.hides_inherited {
             published.last_kill = sequence;
         }
+        if changes.load.is_some() || changes.subjects().next().is_some() {
+            published.last_change = sequence;
+        }
         let mut edges = changes.edges.values().filter_map(|it| it.now());
         if edges.any(|it| it.state.contributions().nth(1).is_some()) {
             published.last_foldable = sequence;

@@ -106,7 +106,7 @@ pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 #[doc(hidden)]
 pub use transaction::{
     Duplicate, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
-    WholeEdge, WholeMemory, WholeRecord,
+    Standing, WholeEdge, WholeMemory, WholeRecord,
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
@@ -224,6 +224,8 @@ struct Published {
     purges: PurgeRecord,
     /// The last command that took a vector out of the index.
     last_kill: Sequence,
+    /// See [`Standing::last_change`].
+    last_change: Sequence,
     /// See [`Partition::last_foldable`].
     last_foldable: Sequence,
     split: SplitState,

@@ -459,6 +459,7 @@ impl Partition {
         let published = Published {
             // Nobody has searched yet, so no kill can have been missed.
             last_kill: Sequence(0),
+            last_change: state.sequence,
             last_foldable: if state.edges > 0 {
                 state.sequence
             } else {

@@ -4,11 +4,14 @@
 //! What must hold: the chunks of an entry are of one view, in its order, whatever was lost on the way;
 //! all of them are kept before the entry is there.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_client::{Client, Error, ErrorKind, types as v1};
+use engram_client::{BackupSnapshot, Client, Error, ErrorKind, types as v1};
+use futures::StreamExt as _;
 use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
 use v1::back_up_event::Event;
 
 use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
@@ -17,11 +20,16 @@ use engram_types::limits::KNOWN_CHUNKS_MAX;
 
 /// How often the stream of one partition may break without having brought a chunk.
 const BARREN_STREAMS_MAX: u32 = 5;
+/// How many snapshots of one space a backup may lose, as when their nodes restart.
+const SNAPSHOTS_LOST_MAX: u32 = 4;
 /// Pause before a stream is begun again.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Chunks that were pulled before, with their sizes.
 pub type Known = Vec<(ChunkHash, u64)>;
+
+/// A space, the model that its vectors must have, and the snapshot to read.
+type Origin<'a> = (&'a str, Option<&'a str>, Option<&'a BackupSnapshot>);
 
 /// What a run has brought.
 #[derive(Clone, Copy, Debug, Default)]
@@ -82,6 +90,85 @@ impl Pull {
         &'a self,
         (space, model): (&'a str, Option<&'a str>),
         partition: u64,
+        known: Known,
+    ) -> BoxFuture<'a, Result<(PartitionEntry, Brought), PullError>> {
+        self.partition_at((space, model, None), partition, known)
+    }
+
+    /// All partitions of a space at one moment, in the given order, and `parallel` of them at a time. After a lost
+    /// snapshot all begin again, but the chunks of finished partitions are not sent twice.
+    ///
+    /// # Errors
+    /// See [`PullError`].
+    #[doc(hidden)]
+    pub fn space<'a>(
+        &'a self,
+        (space, model): (&'a str, Option<&'a str>),
+        mut partitions: Vec<(u64, Known)>,
+        parallel: usize,
+    ) -> BoxFuture<'a, Result<Vec<PartitionEntry>, PullError>> {
+        Box::pin(async move {
+            let mut lost = 0;
+            loop {
+                let pulled = self.snapshot((space, model), &mut partitions, parallel);
+                match pulled.await {
+                    Err(PullError::Client(error))
+                        if may_pass(&error) && lost < SNAPSHOTS_LOST_MAX =>
+                    {
+                        tracing::info!(space, %error, "the backup's snapshot was lost");
+                    }
+                    result => return result,
+                }
+                lost += 1;
+                self.seams.clock.sleep(PAUSE).await;
+            }
+        })
+    }
+
+    /// Takes a snapshot and pulls it. The chunks of each finished partition are known from then on.
+    async fn snapshot(
+        &self,
+        (space, model): (&str, Option<&str>),
+        partitions: &mut [(u64, Known)],
+        parallel: usize,
+    ) -> Result<Vec<PartitionEntry>, PullError> {
+        let any = partitions.first().map_or(0, |it| it.0);
+        let snapshot = self.client.space(space).backup_snapshot(any).await?;
+        let (mut waiting, mut running) = (0..partitions.len(), FuturesUnordered::new());
+        let (mut entries, mut failure) = (BTreeMap::new(), None);
+        loop {
+            // After a failure, those under way are finished: an abandoned one would hold its view on the node.
+            while failure.is_none()
+                && running.len() < parallel.max(1)
+                && let Some(index) = waiting.next()
+            {
+                let (partition, known) = partitions[index].clone();
+                let pulled = self.partition_at((space, model, snapshot.as_ref()), partition, known);
+                running.push(async move { (index, pulled.await) });
+            }
+            match running.next().await {
+                Some((index, Ok((entry, _)))) => {
+                    let chunks = entry.chunks.iter().map(|it| (it.hash, it.bytes));
+                    partitions[index].1 = chunks.collect();
+                    entries.insert(index, entry);
+                }
+                Some((_, Err(error @ PullError::Client(_)))) => failure = failure.or(Some(error)),
+                Some((_, Err(error))) => return Err(error),
+                None => break,
+            }
+        }
+        let Some(error) = failure else {
+            return Ok(entries.into_values().collect());
+        };
+        let records = entries.values().map(|it| it.memories + it.edges).sum();
+        (self.progress)(Records::Void(records));
+        Err(error)
+    }
+
+    fn partition_at<'a>(
+        &'a self,
+        (space, model, snapshot): Origin<'a>,
+        partition: u64,
         mut known: Known,
     ) -> BoxFuture<'a, Result<(PartitionEntry, Brought), PullError>> {
         Box::pin(async move {
@@ -95,7 +182,12 @@ impl Pull {
             let (mut brought, mut barren) = (Brought::default(), 0);
             loop {
                 let before = brought.chunks;
-                let streamed = self.stream((space, model), partition, &mut there, &mut brought);
+                let streamed = self.stream(
+                    (space, model, snapshot),
+                    partition,
+                    &mut there,
+                    &mut brought,
+                );
                 let error = match streamed.await {
                     Ok(entry) => return Ok((entry, brought)),
                     Err(PullError::Client(error)) => error,
@@ -106,8 +198,7 @@ impl Pull {
                 } else {
                     barren + 1
                 };
-                let again = error.retryable || error.kind == ErrorKind::Unavailable;
-                if !again || barren == BARREN_STREAMS_MAX {
+                if !may_pass(&error) || barren == BARREN_STREAMS_MAX {
                     return Err(error.into());
                 }
                 tracing::info!(space, partition, %error, "the backup's stream broke");
@@ -119,14 +210,15 @@ impl Pull {
     /// One stream to its end. Chunks that arrive are known from then on.
     async fn stream(
         &self,
-        (space, model): (&str, Option<&str>),
+        (space, model, snapshot): Origin<'_>,
         partition: u64,
         known: &mut Known,
         brought: &mut Brought,
     ) -> Result<PartitionEntry, PullError> {
         known.truncate(KNOWN_CHUNKS_MAX);
         let hashes: Vec<u8> = known.iter().flat_map(|(hash, _)| hash.0).collect();
-        let mut stream = self.client.space(space).back_up(partition, hashes).await?;
+        let space = self.client.space(space);
+        let mut stream = space.back_up_at(snapshot, partition, hashes.into()).await?;
         let mut entry: Option<PartitionEntry> = None;
         while let Some(event) = stream.next().await? {
             match event.event {
@@ -207,6 +299,10 @@ impl Pull {
         known.insert(0, (hash, bytes));
         Ok(entry)
     }
+}
+
+fn may_pass(error: &Error) -> bool {
+    error.retryable || error.kind == ErrorKind::Unavailable
 }
 
 fn begin(begun: &v1::BackUpBegun) -> PartitionEntry {

@@ -5,7 +5,7 @@ use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::{
-    FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView,
+    FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView, Selection,
 };
 use engram_core::planted;
 use engram_core::scope::Scope;
@@ -249,6 +249,16 @@ pub fn export(
 ) -> Result<peer::ExportAnswer, Refusal> {
     let selection = scope.map(|scope| partition.select(Some(Filter::of_scope(scope))));
     let view = &(selection.as_ref()).map_or_else(|| partition.view(), |it| it.view().clone());
+    export_view(view, scope.zip(selection.as_ref()), query)
+}
+
+/// As [`export`], of a state that is already pinned.
+pub(super) fn export_view(
+    view: &PartitionView,
+    scope: Option<(&Scope, &Selection)>,
+    query: &peer::ExportQuery,
+) -> Result<peer::ExportAnswer, Refusal> {
+    let (scope, selection) = scope.unzip();
     let bytes_max = usize::try_from(query.bytes_max).unwrap_or(usize::MAX);
     let bytes_max = bytes_max.clamp(1, EXPORT_PAGE_BYTES_MAX);
     let mut answer = peer::ExportAnswer::default();

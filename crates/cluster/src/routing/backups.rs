@@ -99,6 +99,18 @@ impl Backups {
         partition: &Partition,
         query: &peer::BackUpOpenQuery,
     ) -> Result<peer::BackUpOpenAnswer, Refusal> {
+        let view = partition.view();
+        let begun = begun_of(partition, &view);
+        self.open_view(view, begun, query)
+    }
+
+    /// As [`Self::open`], for a state that is already pinned.
+    pub(super) fn open_view(
+        &self,
+        view: PartitionView,
+        begun: v1::BackUpBegun,
+        query: &peer::BackUpOpenQuery,
+    ) -> Result<peer::BackUpOpenAnswer, Refusal> {
         let known = known_chunks(&query.known)?;
         let now = self.inner.seams.clock.monotonic();
         let mut views = self.inner.views.lock();
@@ -108,22 +120,11 @@ impl Backups {
                 format!("this node is already serving its limit of {VIEWS_MAX} partition backups");
             return Err(Refusal::Overloaded(message));
         }
-        let status = partition.status();
-        let view = partition.view();
-        let begun = v1::BackUpBegun {
-            partition: partition.id().0,
-            sequence: view.sequence().0,
-            memories: status.memories,
-            edges: status.edges,
-            local_changes: status.overlay_deltas as u64,
-            node: 0,
-            embedding_model: partition.config().embedding_model,
-        };
         let mut handle = [0; 8];
         self.inner.seams.entropy.fill(&mut handle);
         let handle = u64::from_le_bytes(handle);
         let pinned = Pinned {
-            partition: partition.id(),
+            partition: view.partition(),
             state: Arc::new(State { view, known }),
             used: now,
         };
@@ -162,7 +163,7 @@ impl Backups {
     /// When storage cannot be read, or the place in the view is damaged.
     pub fn page(
         &self,
-        partition: &Partition,
+        partition: PartitionId,
         query: &peer::BackUpPageQuery,
     ) -> Result<peer::BackUpPageAnswer, Refusal> {
         let gone = peer::BackUpPageAnswer {
@@ -177,13 +178,27 @@ impl Backups {
                 return Ok(gone);
             }
             let found = views.pinned.get_mut(&query.view);
-            let Some(pinned) = found.filter(|pinned| pinned.partition == partition.id()) else {
+            let Some(pinned) = found.filter(|pinned| pinned.partition == partition) else {
                 return Ok(gone);
             };
             pinned.used = self.inner.seams.clock.monotonic();
             Arc::clone(&pinned.state)
         };
         page_of(&state, &query.after, self.inner.cuts)
+    }
+}
+
+/// Describes a view that was just taken.
+pub(super) fn begun_of(partition: &Partition, view: &PartitionView) -> v1::BackUpBegun {
+    let status = partition.status();
+    v1::BackUpBegun {
+        partition: partition.id().0,
+        sequence: view.sequence().0,
+        memories: status.memories,
+        edges: status.edges,
+        local_changes: status.overlay_deltas as u64,
+        node: 0,
+        embedding_model: partition.config().embedding_model,
     }
 }
 

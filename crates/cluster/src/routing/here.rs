@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use super::accepted::Accepted;
 use super::answer;
 use super::backups::Backups;
+use super::cuts::{CutRequest, Cuts, Keep};
 use super::ports::{Groups, Locals};
 use super::reader::{self, Reader};
 use super::reads::ReadAt;
@@ -74,6 +75,7 @@ struct Inner {
     turns: Turns,
     accepted: Arc<Accepted>,
     backups: Backups,
+    cuts: Cuts,
     snapshots: Snapshots,
     volatile: Arc<Volatile>,
 }
@@ -93,6 +95,7 @@ impl Here {
         let backups = Backups::new(seams.clone(), cuts, map.clone());
         Self {
             inner: Arc::new(Inner {
+                cuts: Cuts::new(seams.clone(), map.clone(), backups.clone()),
                 snapshots: Snapshots::new(seams.clone()),
                 seams,
                 backups,
@@ -445,6 +448,11 @@ impl Here {
         wait: Duration,
     ) -> Result<Served, Refusal> {
         let _step = telemetry::step(Step::Read(partition));
+        if let Some(query) = &query.query
+            && CutRequest::accepts(query)
+        {
+            return Box::pin(self.inner.cuts.serve(partition, query)).await;
+        }
         if *at == ReadAt::Stale
             && let Some(mut served) = self.read_closed(partition, &query)
         {
@@ -505,6 +513,12 @@ impl Here {
             self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
         }
+        if let Some(query) = &query.query
+            && Keep::accepts(query)
+        {
+            let kept = self.inner.cuts.keep(&replica, query)?;
+            return Ok(answer::served(&replica, kept));
+        }
         let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());
         if let Some(Query::BackUpOpen(query)) = &query.query {
             let opened = backups.open(&state, query)?;
@@ -524,7 +538,7 @@ impl Here {
                 Ok(answer::served(&state, (reader.answer)(&state, query)?))
             }
             (_, Some(Query::BackUpPage(page))) => {
-                let page = backups.page(&state, page)?;
+                let page = backups.page(state.id(), page)?;
                 Ok(answer::served(&state, Answer::BackUpPage(page)))
             }
             _ => answer::execute(&state, &query),

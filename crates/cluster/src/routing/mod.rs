@@ -13,6 +13,8 @@ mod answer;
 mod backups;
 mod closed;
 mod compat;
+#[doc(hidden)]
+pub mod cuts;
 mod deadline;
 mod dialer;
 mod digests;

@@ -99,6 +99,7 @@ readers! {
     "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;
+    "standing": base::cuts::StandingQuery => engram_core::partition::Standing, Record;
     "sync-versions": purge::SyncVersions => Vec<(MemoryHash, Version, bool)>, RecordInProtobuf;
     "turns": search::TurnsQuery => search::TurnsAnswer, Protobuf;
     "usage": usage::UsageQuery => v1::GetUsageResponse, Protobuf;
@@ -142,7 +143,7 @@ macro_rules! operations {
             Import: Write, custom import(_: Streaming<ImportBatch>) -> Answers<ImportAck> as ImportStream;
             BulkLoad: Write, custom bulk_load(_: Streaming<BulkLoadPart>) -> Answers<BulkLoadProgress> as BulkLoadStream;
             Export: Read, custom export(it: ExportRequest) -> Answers<ExportBatch> as ExportStream = reads(&it.space);
-            BackUp: Admin, once back_up(it: BackUpRequest) -> Answers<BackUpEvent> as BackUpStream = reads(&it.space);
+            BackUp: Admin, custom back_up(it: BackUpRequest) -> Answers<BackUpEvent> as BackUpStream = reads(&it.space);
         }
 
         lookup_server::{Lookup, LookupServer} with max_encoding_message_size {

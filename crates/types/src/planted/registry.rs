@@ -123,6 +123,11 @@ pub const REGISTRY: &[Bug] = &[
         "spaces: two creators of one space",
     ),
     bug(
+        "cut-unconfirmed",
+        "a snapshot of several partitions is used without confirming that none has changed",
+        "transactions: a tag, backup or export holds half of a transfer",
+    ),
+    bug(
         "dead-node-keeps-replicas",
         "a node that is gone for good keeps its replicas until an operator removes it",
         "liveness: a lost machine is never replaced",

@@ -13,6 +13,7 @@ mod observe;
 mod prepared;
 mod question;
 mod records;
+mod standing;
 mod unique;
 mod view;
 
@@ -20,5 +21,6 @@ pub use duplicates::Duplicate;
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};
 pub use records::{WholeEdge, WholeMemory, WholeRecord};
+pub use standing::Standing;
 pub(super) use unique::Uniqueness;
 pub use view::GraphView;

@@ -2,11 +2,12 @@
 //! client. Restoring is an import of chunks (`bulk`).
 //!
 //! What must hold: everything between a `begun` and its `done` is of one view. When the view is lost
-//! with its node, or the node with its replica, another one is opened and `begun` is said again.
+//! with its node, or the node with its replica, another one is opened and `begun` is said again. In a backup of a cut,
+//! every view shows the state that the cut has kept.
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::wire::Ask as _;
-use engram_cluster::routing::{ATTEMPT_MAX, Deadline, KNOWN_CHUNKS_MAX, Pauses, ReadAt};
+use engram_cluster::routing::{ATTEMPT_MAX, Deadline, KNOWN_CHUNKS_MAX, Pauses, ReadAt, Refusal};
 use engram_core::planted;
 use engram_core::types::{NodeId, PartitionId};
 use engram_proto::peer::served::Answer;
@@ -17,6 +18,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::AdminRoom;
 use crate::api::Answers;
 use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::kept::KeptCut;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Freshness;
 
@@ -33,6 +35,7 @@ struct Walk {
     space: SpaceRecord,
     place: PartitionRecord,
     known: bytes::Bytes,
+    cut: Option<KeptCut>,
     /// Views lost so far.
     lost: u32,
     stage: Stage,
@@ -52,9 +55,26 @@ struct View {
 }
 
 impl AdminRoom {
+    /// Takes a cut for the backups of all partitions, and returns its token. `None` where [`Self::back_up`] goes without one.
+    pub(crate) async fn cut_for_backup(
+        &self,
+        name: &str,
+        deadline: Deadline,
+    ) -> Result<Option<String>, Failure> {
+        let space = self.space_for(name, &Freshness::Linearizable, deadline);
+        let space = space.await?;
+        if !self.takes_cuts(&space) {
+            return Ok(None);
+        }
+        let (cut, _) = Box::pin(self.keep_cut(&space, deadline)).await?;
+        Ok(Some(cut.into_token()))
+    }
+
+    /// `cut` is a token of [`Self::cut_for_backup`].
     pub(crate) async fn back_up(
         &self,
         request: v1::BackUpRequest,
+        cut: Option<&str>,
         deadline: Deadline,
     ) -> Result<Answers<v1::BackUpEvent>, Failure> {
         let hashes = request.known.len().div_ceil(32);
@@ -65,6 +85,9 @@ impl AdminRoom {
         let space = self
             .space_for(&request.space, &Freshness::Linearizable, deadline)
             .await?;
+        let cut = (cut.filter(|_| space.as_of.is_none()))
+            .map(|token| KeptCut::from_token(self.router(), &space, token))
+            .transpose()?;
         let id = PartitionId(request.partition);
         let place = space.partitions.iter().find(|place| place.id == id);
         let place = *place.ok_or(InputError::Missing(
@@ -78,6 +101,7 @@ impl AdminRoom {
             space,
             place,
             known: request.known,
+            cut,
             lost: 0,
             stage: Stage::Open,
         };
@@ -97,6 +121,9 @@ impl Walk {
     /// The next events; none at the end.
     async fn step(&mut self) -> Result<Option<Vec<v1::BackUpEvent>>, Failure> {
         loop {
+            if let Some(cut) = &mut self.cut {
+                cut.renew();
+            }
             match std::mem::replace(&mut self.stage, Stage::End) {
                 Stage::End => return Ok(None),
                 Stage::Open => {
@@ -142,7 +169,10 @@ impl Walk {
         );
         let known = self.known.clone();
         let query = BackUpOpenQuery { known };
-        let read = services.ask(&reading, self.place, query).await?;
+        let read = match &self.cut {
+            Some(cut) => cut.ask(self.place.id, query, reading.deadline).await?,
+            None => services.ask(&reading, self.place, query).await?,
+        };
         let mut begun = read.answer.begun.unwrap_or_default();
         begun.node = read.node.0;
         let view = View {
@@ -159,7 +189,11 @@ impl Walk {
     async fn page(&self, view: &View) -> Result<BackUpPageAnswer, Failure> {
         let router = self.services.router();
         let (deadline, mut pauses) = (router.deadline(PAGE_WAIT), Pauses::default());
-        let query = page_query(view, false);
+        let mut query = page_query(view, false);
+        // The node then answers even after its replica has moved away.
+        if let Some(cut) = &self.cut {
+            query = cut.wrap(&query);
+        }
         loop {
             let asked = router.read_at(
                 view.node,
@@ -174,6 +208,7 @@ impl Walk {
                 }
                 Ok(Answer::BackUpPage(page)) => return Ok(page),
                 Ok(_) => return Err(unfit("a page of a backup")),
+                Err(Refusal::Invalid(reason)) => reason,
                 Err(refusal) => {
                     if !deadline.has_passed(router.seams()) && !self.is_gone() {
                         pauses.pause(router.seams(), deadline).await;
@@ -207,6 +242,9 @@ impl Walk {
         if page.next.is_empty() {
             events.push(event(Event::Done(view.totals)));
             self.close(&view);
+            if let Some(cut) = &self.cut {
+                cut.release(self.place.id);
+            }
         } else {
             view.after = page.next;
             self.stage = Stage::Walking(view);

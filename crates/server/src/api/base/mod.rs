@@ -5,6 +5,7 @@ pub(super) mod admission;
 pub mod auth;
 pub(super) mod budget;
 pub(super) mod controls;
+pub(super) mod cuts;
 mod devices;
 mod disks;
 mod exists;
@@ -12,6 +13,7 @@ pub(super) mod extensions;
 pub(crate) mod failure;
 mod fitness;
 pub(super) mod input;
+pub(super) mod kept;
 pub(super) mod nearest;
 pub(super) mod packed;
 pub(super) mod partition_read;
@@ -69,6 +71,7 @@ struct State {
     access: access::Access,
     requests: Arc<Semaphore>,
     own: admission::OwnRequests,
+    cuts: cuts::Cuts,
     is_removed: AtomicBool,
     /// Set if the node serves a pack, and nothing else.
     pack: OnceLock<packed::ServedPack>,
@@ -80,6 +83,7 @@ impl Base {
             access,
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
             own: Default::default(),
+            cuts: cuts::Cuts::default(),
             is_removed: AtomicBool::new(false),
             pack: OnceLock::new(),
         };

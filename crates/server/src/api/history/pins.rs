@@ -1,4 +1,4 @@
-//! Tags and branches. Each reserves a pin in the map, pins a state in every partition, and then gives
+//! Tags and branches. Each reserves a pin in the map, pins the states of one cut, and then gives
 //! the pin its name. A reservation that gets no name is released by the upkeep.
 
 use engram_cluster::control::history::BRANCH_SEPARATOR;
@@ -188,6 +188,13 @@ impl HistoryRoom {
         at: Option<&Cursor>,
         deadline: Deadline,
     ) -> Result<Pinned, Failure> {
+        // A single partition pins its newest state by itself.
+        let mut cut = None;
+        if at.is_none() && space.partitions.len() > 1 && self.takes_cuts(space) {
+            let sequences = Box::pin(self.cut_sequences(space, deadline)).await?;
+            cut = Some(self.cursor_of(space, None, sequences.into_iter()));
+        }
+        let at = at.or(cut.as_ref());
         let told = space.partitions.iter().map(async |place| {
             let at = at.map(|cursor| cursor.sequence(place.id));
             match self

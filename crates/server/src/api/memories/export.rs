@@ -1,55 +1,56 @@
 //! Export: all memories and associations of a space, as a stream.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use bytes::Bytes;
-use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::control::{PartitionRecord, Point, SpaceRecord};
 use engram_cluster::routing::{self, Deadline, Refusal};
+use engram_core::history::Cursor;
 use engram_core::partition::Partition;
 use engram_core::planted;
-use engram_proto::peer::{ExportAnswer, ExportQuery};
+use engram_proto::peer::{ExistsQuery, ExportAnswer, ExportQuery};
 use engram_proto::v1;
+use futures::future::try_join_all;
 use futures::{TryStreamExt as _, stream};
 
 use super::MemoriesRoom;
 use super::import::BATCH_WAIT;
 use crate::api::Answers;
 use crate::api::base::failure::Failure;
+use crate::api::base::kept::KeptCut;
 use crate::api::base::partition_read::PartitionRead;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, by_partition};
 use crate::api::base::scopes;
 use crate::api::base::token::{Freshness, Positions};
 
 /// Size of one page of an export.
 const EXPORT_PAGE_BYTES: planted::Limit<u64> = planted::limit(1 << 20, 512);
+/// Snapshots that an export may lose before one page.
+const CUTS_LOST_MAX: u32 = 3;
 
 /// An export under way.
 struct Export {
     space: SpaceRecord,
     flags: ExportQuery,
+    /// The states that it reads, and their point in the history. Without them it reads `space`.
+    cut: Option<(KeptCut, Cursor)>,
     /// The partitions that are not finished, each with its own cursor.
     left: VecDeque<(PartitionRecord, Bytes)>,
 }
 
 impl MemoriesRoom {
-    /// Partition by partition, in the order of keys. Each page is read from the newest state, so
-    /// an export of a space that changes meanwhile is no snapshot.
+    /// Partition by partition, in the order of keys. All pages are of one cut, except before the upgrade to 0.4,
+    /// when each is read from the newest state.
     pub(crate) async fn export(
         &self,
         request: v1::ExportRequest,
         with_dangling_edges: bool,
         deadline: Deadline,
     ) -> Result<Answers<v1::ExportBatch>, Failure> {
-        let space = self
-            .space_for(&request.space, &Freshness::Linearizable, deadline)
-            .await?;
         let flags = request_flags(&request, with_dangling_edges);
-        let left = space.partitions.iter().map(|place| (*place, Bytes::new()));
-        let export = Export {
-            left: left.collect(),
-            space,
-            flags,
-        };
+        let begin = || Box::pin(self.begin_export(&request.space, flags.clone(), deadline));
+        let export = self.across_splits(begin).await?;
         let services = self.clone();
         let pages = stream::try_unfold(export, move |mut export| {
             let services = services.clone();
@@ -65,25 +66,81 @@ impl MemoriesRoom {
         Ok(Box::pin(pages))
     }
 
+    async fn begin_export(
+        &self,
+        name: &str,
+        flags: ExportQuery,
+        deadline: Deadline,
+    ) -> Result<Export, Failure> {
+        let space = self.space_for(name, &Freshness::Linearizable, deadline);
+        let (space, mut cut) = (space.await?, None);
+        if self.takes_cuts(&space) {
+            let (kept, sequences) = self.keep_cut(&space, deadline).await?;
+            cut = Some((kept, self.cursor_of(&space, None, sequences.into_iter())));
+        }
+        let left = space.partitions.iter().map(|place| (*place, Bytes::new()));
+        Ok(Export {
+            left: left.collect(),
+            space,
+            flags,
+            cut,
+        })
+    }
+
+    /// Goes on at the same moment after a state of the cut was lost: with a new cut if nothing has changed since, and
+    /// otherwise from the history. Returns false if there is none.
+    async fn replace_cut(&self, export: &mut Export, cursor: Cursor) -> bool {
+        let (space, deadline) = (&export.space, self.router().deadline(BATCH_WAIT));
+        if let Ok((kept, _)) = self.keep_cut(space, deadline).await
+            && let Ok(standings) = self.standings(space, deadline).await
+            && (standings.iter().zip(&space.partitions))
+                .all(|(now, place)| now.confirms(cursor.sequence(place.id)))
+        {
+            export.cut = Some((kept, cursor));
+            return true;
+        }
+        export.space.as_of = Some(Arc::new(Point { cursor, pin: None }));
+        export.space.history.is_some()
+    }
+
     async fn next_export_page(
         &self,
         export: &mut Export,
     ) -> Result<Option<v1::ExportBatch>, Failure> {
+        let mut losses = 0;
         while let Some((place, after)) = export.left.front().cloned() {
             let query = ExportQuery {
                 after,
                 ..export.flags.clone()
             };
-            match self.export_page(&export.space, place, query).await {
-                Ok((page, next)) => {
+            let page = match &mut export.cut {
+                Some((cut, _)) => {
+                    cut.renew();
+                    let deadline = self.router().deadline(BATCH_WAIT);
+                    Box::pin(kept_page(cut, &export.space, place, query, deadline)).await
+                }
+                None => self.export_page(&export.space, place, query).await,
+            };
+            match page {
+                Ok((mut page, next)) => {
+                    page.edges.iter_mut().for_each(v1::Edge::show_decimals);
                     export.left.pop_front();
                     if !next.is_empty() {
                         export.left.push_front((place, next));
                     }
                     return Ok(Some(page));
                 }
-                // A child has the keys of its parent, so it goes on behind the same one.
                 Err(failure) => {
+                    if let Some(cursor) = export.cut.take().map(|(_, cursor)| cursor) {
+                        losses += 1;
+                        if losses > CUTS_LOST_MAX
+                            || !Box::pin(self.replace_cut(export, cursor)).await
+                        {
+                            return Err(failure);
+                        }
+                        continue;
+                    }
+                    // A child has the keys of its parent, so it goes on behind the same one.
                     export.space = self.after_split(&export.space).ok_or(failure)?;
                     let children = export.left.iter().flat_map(|(place, after)| {
                         let children = export.space.partitions_within(place.slots);
@@ -125,9 +182,38 @@ impl MemoriesRoom {
                 .await?;
             edges.retain(|edge| there.contains(&edge.to));
         }
-        edges.iter_mut().for_each(v1::Edge::show_decimals);
         Ok((v1::ExportBatch { memories, edges }, next))
     }
+}
+
+/// As [`MemoriesRoom::export_page`], from the states of a cut.
+async fn kept_page(
+    cut: &KeptCut,
+    space: &SpaceRecord,
+    place: PartitionRecord,
+    query: ExportQuery,
+    deadline: Deadline,
+) -> Result<(v1::ExportBatch, Bytes), Failure> {
+    let has_dangling_edges = query.dangling_edges;
+    let ExportAnswer {
+        memories,
+        mut edges,
+        next,
+    } = cut.ask(place.id, query, deadline).await?.answer;
+    if !has_dangling_edges {
+        let targets = BTreeSet::from_iter(edges.iter().map(|edge| edge.to.clone()));
+        let (places, mut asked) = (by_partition(space, &Vec::from_iter(targets))?, Vec::new());
+        for (place, ids) in places.values() {
+            asked.push(cut.ask(place.id, ExistsQuery { ids: ids.clone() }, deadline));
+        }
+        let (parts, mut there) = (try_join_all(asked).await?, BTreeSet::new());
+        for ((_, ids), part) in places.into_values().zip(parts) {
+            let ids = ids.into_iter().zip(part.answer.exists);
+            there.extend(ids.filter_map(|(id, exists)| exists.then_some(id)));
+        }
+        edges.retain(|edge| there.contains(&edge.to));
+    }
+    Ok((v1::ExportBatch { memories, edges }, next))
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

@@ -105,6 +105,7 @@ fn split<T>(request: Request<T>) -> (Request<()>, T) {
 
 /// The operations that no mode fits. Each authorizes its request, or every message of its stream.
 mod custom {
+    use engram_client::{BACKUP_SNAPSHOT_HEADER, NEW_BACKUP_SNAPSHOT};
     use engram_cluster::transport::connections::Connection;
 
     use super::*;
@@ -157,6 +158,32 @@ mod custom {
         let with_dangling_edges = header.is_some_and(|value| value == "true");
         let pages = Box::pin(services.export(message, with_dangling_edges, call.deadline())).await;
         Ok(Response::new(replies::bounded_export(call.finish(pages)?)))
+    }
+
+    pub async fn back_up(
+        services: &Services,
+        request: Request<BackUpRequest>,
+    ) -> Reply<Answers<BackUpEvent>> {
+        let (head, mut message) = split(request);
+        let call = services
+            .begin(&head, rules::back_up(&message))
+            .await?
+            .enter(&mut message)?;
+        let (rooms, deadline) = (services.rooms(), call.deadline());
+        let header = head.metadata().get(BACKUP_SNAPSHOT_HEADER);
+        let cut = header.map(|value| value.to_str().unwrap_or_default());
+        if cut != Some(NEW_BACKUP_SNAPSHOT) {
+            let events = Box::pin(rooms.back_up(message, cut, deadline)).await;
+            return call.finish(events).map(Response::new);
+        }
+        let taken = Box::pin(rooms.cut_for_backup(&message.space, deadline)).await;
+        let token = taken.clone().ok().flatten();
+        let no_events: Answers<BackUpEvent> = Box::pin(futures::stream::empty());
+        let mut response = Response::new(call.finish(taken.map(|_| no_events))?);
+        if let Some(token) = token.and_then(|it| it.parse().ok()) {
+            (response.metadata_mut()).insert(BACKUP_SNAPSHOT_HEADER, token);
+        }
+        Ok(response)
     }
 
     /// As `listing`, and the response carries the memory of its reply.

@@ -1,7 +1,8 @@
 //! Pulls the states of all spaces, and plans again when a split, a merge or a drop changes what they are.
 //!
 //! What must hold: the entry of a space is made of the slices of one description, which cover each slot
-//! once; no merge lies between the merge bases of that description and the states.
+//! once; no merge lies between the merge bases of that description and the states; all partitions of a
+//! state are of one moment.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -11,7 +12,7 @@ use engram_backup::{Manifest, PartitionEntry, Pull, PullError};
 use engram_client::ErrorKind;
 use futures::{StreamExt as _, stream};
 
-use super::source::{Slice, Source};
+use super::source::{Newest, Slice, Source};
 use crate::terminal::failure::Failure;
 
 /// How often a space is described before a failure counts. A node's map may lag behind a split.
@@ -93,6 +94,14 @@ impl Capture<'_> {
 
     /// Pulls the slices that are missing, and returns the first failure with the number of its source.
     async fn round(&self, sources: &[Source], pulled: &mut Pulled) -> Option<(usize, PullError)> {
+        let mut newest = Vec::with_capacity(sources.len());
+        for (number, source) in sources.iter().enumerate() {
+            match self.newest(source, pulled).await {
+                Ok(states) => newest.push(states),
+                Err(error) => return Some((number, error)),
+            }
+        }
+        let newest = &newest;
         let slices = sources.iter().enumerate().flat_map(|(number, source)| {
             (0..source.width()).map(move |index| (number, index, source.slice(index)))
         });
@@ -104,7 +113,8 @@ impl Capture<'_> {
             .map(|(number, index, slice)| async move {
                 let source = &sources[number];
                 let earlier = self.earlier.and_then(|it| it.space(source.name()));
-                (number, slice, source.pull(self.pull, index, earlier).await)
+                let pulling = source.pull(self.pull, (index, &newest[number]), earlier);
+                (number, slice, pulling.await)
             })
             .buffer_unordered(self.parallel);
         while let Some((number, slice, result)) = results.next().await {
@@ -118,6 +128,28 @@ impl Capture<'_> {
             }
         }
         failure
+    }
+
+    /// Pulls the newest states of a source with several partitions, unless it is complete. They replace those in the
+    /// slices of earlier rounds, which are of another moment.
+    async fn newest(&self, source: &Source, pulled: &mut Pulled) -> Result<Newest, PullError> {
+        let slices = Vec::from_iter((0..source.width()).map(|index| source.slice(index)));
+        let has_snapshots = !matches!(self.release, "" | "0.1" | "0.2" | "0.3");
+        if !has_snapshots || slices.len() == 1 || slices.iter().all(|it| pulled.contains_key(it)) {
+            return Ok(Newest::new());
+        }
+        let earlier = self.earlier.and_then(|it| it.space(source.name()));
+        let newest = source
+            .pull_newest(self.pull, self.parallel, earlier)
+            .await?;
+        for (index, slice) in slices.iter().enumerate() {
+            if let Some(states) = pulled.get_mut(slice) {
+                for (number, entries) in &newest {
+                    states[*number].clone_from(&entries[index]);
+                }
+            }
+        }
+        Ok(newest)
     }
 
     /// The space as it is now, if a partition or a state of `before` is gone. `Some(None)` if it is left out.

@@ -44,7 +44,27 @@ struct State {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub struct Slice(String, Vec<(StateName, u64, Option<u64>)>);
 
+/// The partitions of the states that writers change, by the position of the state in its source.
+pub type Newest = BTreeMap<usize, Vec<PartitionEntry>>;
+
 impl State {
+    /// Returns the chunks that a partition probably shares with `related` states and the previous backup.
+    fn known(
+        &self,
+        index: usize,
+        related: [Option<&PartitionEntry>; 2],
+        earlier: Option<&SpaceEntry>,
+    ) -> Known {
+        let before = earlier.and_then(|earlier| earlier.state(&self.name));
+        let before = before.and_then(|partitions| partitions.get(index));
+        let related = related.into_iter().flatten().chain(before);
+        let chunks = related.flat_map(|entry| &entry.chunks);
+        let mut known: Known = chunks.map(|chunk| (chunk.hash, chunk.bytes)).collect();
+        known.sort_unstable();
+        known.dedup();
+        known
+    }
+
     fn sequence(&self, index: usize) -> Option<u64> {
         let cursor = Cursor::parse(self.revision.split_once(':')?.1)?;
         Some(cursor.sequence(PartitionId(self.partitions[index])).0)
@@ -254,23 +274,45 @@ impl Source {
         })
     }
 
-    /// One partition in every state. `earlier` is the space in the previous backup.
+    /// Pulls the newest state of the space and of each branch, each at one moment.
+    pub async fn pull_newest(
+        &self,
+        pull: &Pull,
+        parallel: usize,
+        earlier: Option<&SpaceEntry>,
+    ) -> Result<Newest, PullError> {
+        let mut newest = Newest::new();
+        for (number, state) in self.states.iter().enumerate() {
+            if state.revision.contains(':') {
+                continue;
+            }
+            let mut partitions = Vec::with_capacity(self.width());
+            for (index, partition) in state.partitions.iter().enumerate() {
+                let related = [newest.first_key_value(), newest.last_key_value()];
+                let related = related.map(|it| it.map(|(_, entries)| &entries[index]));
+                partitions.push((*partition, state.known(index, related, earlier)));
+            }
+            let model = Some(self.entry.embedding_model.as_str());
+            let entries = pull.space((&state.revision, model), partitions, parallel);
+            newest.insert(number, entries.await?);
+        }
+        Ok(newest)
+    }
+
+    /// One partition in every state, of which `newest` are already pulled. `earlier` is the space in the previous backup.
     pub async fn pull(
         &self,
         pull: &Pull,
-        index: usize,
+        (index, newest): (usize, &Newest),
         earlier: Option<&SpaceEntry>,
     ) -> Result<Vec<PartitionEntry>, PullError> {
         let mut pulled: Vec<PartitionEntry> = Vec::new();
-        for state in &self.states {
-            let before = earlier.and_then(|earlier| earlier.state(&state.name));
-            let before = before.and_then(|partitions| partitions.get(index));
-            let related = pulled.first().into_iter().chain(pulled.last());
-            let related = related.chain(before);
-            let chunks = related.flat_map(|entry| &entry.chunks);
-            let mut known: Known = chunks.map(|chunk| (chunk.hash, chunk.bytes)).collect();
-            known.sort_unstable();
-            known.dedup();
+        for (number, state) in self.states.iter().enumerate() {
+            if let Some(entries) = newest.get(&number) {
+                pulled.push(entries[index].clone());
+                continue;
+            }
+            let known = state.known(index, [pulled.first(), pulled.last()], earlier);
             let model = Some(self.entry.embedding_model.as_str());
             let partition = state.partitions[index];
             pulled.push(

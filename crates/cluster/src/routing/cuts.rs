@@ -1,0 +1,280 @@
+//! What a node does for cuts (ADR 0064): it keeps their states for backups and exports, and schedules their holds.
+//!
+//! A kept state is a snapshot of the store. It needs no replica, so it outlasts a split or a move.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use engram_core::filter::Filter;
+use engram_core::partition::{Partition, PartitionView, Selection};
+use engram_core::scope::Scope;
+use engram_core::types::{EdgeContext, MemoryId, PartitionId, Sequence, SpaceId};
+use engram_proto::peer::read_query::Query;
+use engram_proto::peer::served::Answer;
+use engram_proto::peer::{ExistsAnswer, ReadQuery, Served};
+use engram_proto::v1;
+use parking_lot::Mutex;
+use prost::Message as _;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+
+use super::answer;
+use super::backups::{Backups, begun_of};
+use super::refusal::Refusal;
+use super::snapshots::SNAPSHOT_IDLE_MAX;
+use super::wire::{Named, Record, Serve as _};
+use crate::control::ClusterMap;
+use crate::seams::Seams;
+
+/// States of partitions that one node keeps for backups and exports.
+const KEPT_STATES_MAX: usize = 16_384;
+const SWEEP_EVERY: Duration = Duration::from_secs(3);
+/// Holds begin so many times their length apart.
+const HOLD_SPACING: u32 = 10;
+/// The longest time between the beginnings of two holds, while cuts wait for one.
+pub const HOLD_PERIOD_MAX: Duration = Duration::from_secs(3);
+
+/// The reason of the [`Refusal::Invalid`] for a state that is not kept.
+const STATE_LOST: &str = "it no longer has the snapshot";
+
+/// Random, and new for each attempt.
+pub type CutId = [u8; 16];
+
+/// Has a replica keep its newest state.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Keep {
+    pub cut: CutId,
+    pub scope: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Kept {
+    pub sequence: Sequence,
+    /// The state has no locks.
+    pub is_settled: bool,
+}
+
+impl Named for Keep {
+    const NAME: &'static str = "keep";
+    type Reply = Kept;
+    type Codec = Record;
+}
+
+/// A node answers these without a replica. Variant order is part of the peer protocol.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum CutRequest {
+    /// Asks how long to wait before holding the partitions that begin with this one.
+    Turn {
+        last_hold: Duration,
+    },
+    /// An encoded [`ReadQuery`] for a kept state. The answer is that query's own.
+    Read(CutId, Vec<u8>),
+    /// Concerns all states of the cut on the node.
+    Renew(CutId),
+    ReleaseAll(CutId),
+    ReleaseOne(CutId),
+}
+
+impl Named for CutRequest {
+    const NAME: &'static str = "cut";
+    /// The wait for a turn, and otherwise zero.
+    type Reply = Duration;
+    type Codec = Record;
+}
+
+pub(super) struct Cuts {
+    seams: Seams,
+    map: watch::Receiver<Arc<ClusterMap>>,
+    backups: Backups,
+    states: Arc<Mutex<States>>,
+    schedule: Mutex<Schedule>,
+}
+
+#[derive(Default)]
+struct States {
+    /// With the time of the last renewal.
+    kept: BTreeMap<(CutId, PartitionId), (Arc<State>, Duration)>,
+    is_swept: bool,
+}
+
+struct State {
+    space: SpaceId,
+    view: PartitionView,
+    scope: Option<(Scope, Selection)>,
+    begun: v1::BackUpBegun,
+}
+
+/// When the latest hold of a space begins, by its first partition.
+#[derive(Default)]
+struct Schedule(BTreeMap<PartitionId, Duration>);
+
+impl Schedule {
+    /// Returns the wait for the next hold. All nodes that ask before it begins get the same one, so their holds overlap.
+    fn next(&mut self, first: PartitionId, last_hold: Duration, now: Duration) -> Duration {
+        self.0.retain(|_, begins| *begins + HOLD_PERIOD_MAX > now);
+        let period = last_hold.saturating_mul(HOLD_SPACING).min(HOLD_PERIOD_MAX);
+        let begins = match self.0.get(&first) {
+            Some(begins) if *begins > now => *begins,
+            Some(began) => now.max(*began + period),
+            None => now,
+        };
+        self.0.insert(first, begins);
+        begins - now
+    }
+}
+
+fn invalid(error: impl std::fmt::Display) -> Refusal {
+    Refusal::Invalid(error.to_string())
+}
+
+impl Cuts {
+    pub fn new(seams: Seams, map: watch::Receiver<Arc<ClusterMap>>, backups: Backups) -> Self {
+        Self {
+            seams,
+            map,
+            backups,
+            states: Arc::default(),
+            schedule: Mutex::default(),
+        }
+    }
+
+    pub fn keep(&self, replica: &Partition, query: &Query) -> Result<Answer, Refusal> {
+        let Keep { cut, scope } = Keep::parse(query)?.into_owned();
+        let map = Arc::clone(&self.map.borrow());
+        let (space, _) = map.partition(replica.id()).ok_or(Refusal::NoReplica)?;
+        let scope = scope.as_deref().map(Scope::new).transpose();
+        let scope = scope.map_err(invalid)?.map(|scope| {
+            let selection = replica.select(Some(Filter::of_scope(&scope)));
+            (scope, selection)
+        });
+        let view = (scope.as_ref()).map_or_else(|| replica.view(), |it| it.1.view().clone());
+        let standing = replica.standing();
+        if replica.is_retired() {
+            return Err(Refusal::NoReplica);
+        }
+        let state = Arc::new(State {
+            space: space.config.space,
+            begun: begun_of(replica, &view),
+            view,
+            scope,
+        });
+        let mut states = self.states.lock();
+        if states.kept.len() >= KEPT_STATES_MAX {
+            let why = format!("it keeps {KEPT_STATES_MAX} snapshots for backups and exports");
+            return Err(Refusal::Overloaded(why));
+        }
+        // A request that arrives twice must not replace a state that the cut has confirmed.
+        let entry = states.kept.entry((cut, replica.id()));
+        let (state, _) = entry.or_insert((state, self.seams.clock.monotonic()));
+        let sequence = state.view.sequence();
+        if !std::mem::replace(&mut states.is_swept, true) {
+            let (map, states) = (self.map.clone(), Arc::downgrade(&self.states));
+            (self.seams).spawn("cut-sweep", sweep(self.seams.clone(), map, states));
+        }
+        Ok(Keep::wrap_answer(Kept {
+            sequence,
+            is_settled: standing.confirms(sequence),
+        }))
+    }
+
+    pub async fn serve(&self, partition: PartitionId, query: &Query) -> Result<Served, Refusal> {
+        let (now, mut wait) = (self.seams.clock.monotonic(), Duration::ZERO);
+        let served = |answer| Served {
+            position: Some((&EdgeContext::default()).into()),
+            answer: Some(answer),
+        };
+        let request = CutRequest::parse(query)?.into_owned();
+        match request {
+            CutRequest::Read(cut, query) => {
+                return self.read((cut, partition), &query).await.map(served);
+            }
+            CutRequest::Turn { last_hold } => {
+                wait = self.schedule.lock().next(partition, last_hold, now);
+            }
+            CutRequest::Renew(cut) => {
+                let all = (cut, PartitionId(0))..=(cut, PartitionId(u64::MAX));
+                (self.states.lock().kept.range_mut(all)).for_each(|(_, entry)| entry.1 = now);
+            }
+            CutRequest::ReleaseAll(cut) => self.states.lock().kept.retain(|key, _| key.0 != cut),
+            CutRequest::ReleaseOne(cut) => drop(self.states.lock().kept.remove(&(cut, partition))),
+        }
+        Ok(served(CutRequest::wrap_answer(wait)))
+    }
+
+    async fn read(&self, key: (CutId, PartitionId), query: &[u8]) -> Result<Answer, Refusal> {
+        let state = (self.states.lock().kept.get(&key)).map(|it| Arc::clone(&it.0));
+        let state = state.ok_or_else(|| invalid(STATE_LOST))?;
+        let query = ReadQuery::decode(query).map_err(invalid)?;
+        if let Some(Query::BackUpOpen(query)) = &query.query {
+            let (view, begun) = (state.view.clone(), state.begun.clone());
+            return (self.backups.open_view(view, begun, query)).map(Answer::BackUpOpen);
+        }
+        let backups = self.backups.clone();
+        (self.seams.blocking(move || state.answer(&query, &backups))).await
+    }
+}
+
+impl State {
+    /// Blocks.
+    fn answer(&self, query: &ReadQuery, backups: &Backups) -> Result<Answer, Refusal> {
+        match &query.query {
+            Some(Query::BackUpPage(query)) => {
+                (backups.page(self.view.partition(), query)).map(Answer::BackUpPage)
+            }
+            Some(Query::Export(query)) => {
+                let scope = self.scope.as_ref().map(|it| (&it.0, &it.1));
+                answer::export_view(&self.view, scope, query).map(Answer::Export)
+            }
+            Some(Query::Exists(query)) => {
+                let ids = query.ids.iter().map(|id| MemoryId::new(id.as_str()));
+                let ids = ids.collect::<Result<Vec<_>, _>>().map_err(invalid)?;
+                let found = self.view.get(&ids, false)?;
+                let exists = found.memories.iter().map(Option::is_some).collect();
+                Ok(Answer::Exists(ExistsAnswer { exists }))
+            }
+            _ => Err(invalid("unknown query type")),
+        }
+    }
+}
+
+/// Ends when no state is left, so that an idle node has no timer.
+async fn sweep(seams: Seams, map: watch::Receiver<Arc<ClusterMap>>, states: Weak<Mutex<States>>) {
+    loop {
+        seams.clock.sleep(SWEEP_EVERY).await;
+        let Some(states) = states.upgrade() else {
+            return;
+        };
+        let (map, now) = (Arc::clone(&map.borrow()), seams.clock.monotonic());
+        let mut states = states.lock();
+        // The state of a dropped space would keep its records on disk.
+        states.kept.retain(|_, (state, renewed)| {
+            now.saturating_sub(*renewed) < SNAPSHOT_IDLE_MAX
+                && map.spaces.contains_key(&state.space)
+        });
+        if states.kept.is_empty() {
+            states.is_swept = false;
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn holds_of_all_nodes_overlap_and_take_a_tenth_of_the_time() {
+        let mut schedule = Schedule::default();
+        let mut wait = |first, last_hold, now| {
+            let [last_hold, now] = [last_hold, now].map(Duration::from_millis);
+            (schedule.next(PartitionId(first), last_hold, now)).as_millis()
+        };
+        assert_eq!(wait(1, 0, 100), 0);
+        assert_eq!(wait(1, 5, 106), 44);
+        assert_eq!(wait(1, 7, 120), 30, "another node joins that hold");
+        assert_eq!(wait(2, 7, 120), 0, "another space");
+        assert_eq!(wait(1, 5, 300), 0, "writers have had their time");
+        assert_eq!(wait(1, 1_000, 1_300), 2_000, "the period has a limit");
+    }
+}
