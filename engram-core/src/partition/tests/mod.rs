@@ -15,6 +15,7 @@ mod history;
 mod loads;
 mod model;
 mod overlay;
+mod prepared;
 mod purges;
 mod recall;
 mod reembed;

@@ -47,7 +47,7 @@ fn ask(driven: &Driven, question: &GraphQuestion) -> GraphAnswer {
     driven.partition.graph_view(None).answer(question).unwrap()
 }
 
-fn premises(driven: &Driven, reads: Vec<Observation>) -> Premises {
+pub(super) fn premises(driven: &Driven, reads: Vec<Observation>) -> Premises {
     let GraphAnswer::Digests(digests) = ask(driven, &GraphQuestion::Observe(reads.clone())) else {
         panic!("no digests");
     };
@@ -58,7 +58,7 @@ fn premises(driven: &Driven, reads: Vec<Observation>) -> Premises {
     }
 }
 
-fn commit(counter: u64, premises: Premises, ops: Vec<Op>) -> Commit {
+pub(super) fn commit(counter: u64, premises: Premises, ops: Vec<Op>) -> Commit {
     let write = Write {
         client: CLIENT,
         counter: 500 + counter,
