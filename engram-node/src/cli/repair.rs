@@ -47,6 +47,7 @@ pub fn run(args: &RepairArgs, seams: &Seams) -> Result<Exit, Failure> {
         "originals": originals.as_ref().map(|path| path.display().to_string()),
         "findings": report.findings,
         "tail_lost": report.is_tail_lost,
+        "may_split_transactions": report.may_split_transactions(),
         "groups": report.groups.iter().map(group_json).collect::<Vec<_>>(),
     });
     let text = || text(&report, originals.as_deref());
@@ -142,6 +143,13 @@ fn text(report: &Report, originals: Option<&Path>) -> String {
     if report.is_tail_lost {
         lines.push(
             "The end of the log is lost: the newest acknowledged writes may be missing from this node."
+                .into(),
+        );
+    }
+    if report.may_split_transactions() {
+        lines.push(
+            "In a space of several partitions, a recent transaction may now be applied only in part. \
+             Check the newest writes, or restore a backup."
                 .into(),
         );
     }

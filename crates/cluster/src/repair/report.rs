@@ -19,6 +19,17 @@ impl Report {
     pub fn needs_repair(&self) -> bool {
         !self.findings.is_empty()
     }
+
+    /// Whether entries of a partition may be gone for good, and with them one part or the decision of a transaction.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn may_split_transactions(&self) -> bool {
+        self.groups.iter().any(|it| {
+            let loses =
+                self.is_tail_lost || it.lost_entries > 0 || it.outcome != Outcome::Continues;
+            loses && it.group != GroupId::CONTROL && !it.outcome.is_restored()
+        })
+    }
 }
 
 /// What becomes of one Raft group's replica.
@@ -66,6 +77,35 @@ impl Outcome {
             Self::Continues => "continues",
             Self::Incomplete => "incomplete",
             Self::Removed => "removed",
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_loss_that_no_replica_restores_can_split_a_transaction() {
+        for (outcome, lost_entries, is_tail_lost, splits) in [
+            (Outcome::Continues, 1, false, true),
+            (Outcome::Continues, 0, true, true),
+            (Outcome::Continues, 0, false, false),
+            (Outcome::Fenced, 1, true, false),
+        ] {
+            let group = GroupReport {
+                group: GroupId(5),
+                partitions: Vec::new(),
+                kept_index: None,
+                lost_entries,
+                outcome,
+            };
+            let report = Report {
+                findings: Vec::new(),
+                groups: vec![group],
+                is_tail_lost,
+            };
+            assert_eq!(report.may_split_transactions(), splits, "{report:?}");
         }
     }
 }
