@@ -1,12 +1,13 @@
 //! Which nodes a Bolt client should use. The cluster map has no Bolt addresses, so the nodes are asked for theirs.
 
+use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::root_space;
 use engram_cluster::seams::BoxFuture;
-use engram_core::scope::split_space;
+use engram_core::scope::{Scope, split_space};
 use engram_core::types::NodeId;
 use futures::future::{join_all, ready};
 use http::uri::PathAndQuery;
@@ -18,7 +19,7 @@ use super::QueryRoom;
 use crate::api::base::access::Principal;
 
 /// The nodes in one routing table.
-const ROUTED_NODES_MAX: usize = 9;
+const ROUTED_NODES_MAX: usize = 64;
 /// A node that takes longer to tell its address is left out.
 const ADDRESS_WAIT: Duration = Duration::from_secs(1);
 /// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port.
@@ -29,8 +30,15 @@ pub(crate) struct BoltRoutes {
     pub routers: Vec<String>,
     /// Those with a replica, if any serves Bolt.
     pub readers: Vec<String>,
-    /// The primary, if it serves Bolt.
-    pub writer: Option<String>,
+    /// For one partition or a scope the primary, to which the others would only forward. Otherwise all voters.
+    pub writers: Vec<String>,
+}
+
+/// The nodes with a replica of a database.
+#[derive(Default)]
+struct Hosts {
+    writers: BTreeSet<NodeId>,
+    readers: BTreeSet<NodeId>,
 }
 
 impl QueryRoom {
@@ -41,9 +49,16 @@ impl QueryRoom {
 
     /// A space that the caller may not see is routed like one that does not exist.
     pub(crate) async fn bolt_routes(&self, name: &str, caller: &Principal) -> BoltRoutes {
-        let (replicas, others) = self.nodes_for(root_space(split_space(name).0), caller);
+        let Hosts { writers, readers } = self.hosts_of(name, caller);
+        let (local, map) = (self.router().local(), self.router().map());
         let mut nodes = Vec::new();
-        for node in replicas.iter().copied().chain(others) {
+        for node in writers
+            .iter()
+            .chain(&readers)
+            .chain([&local])
+            .chain(map.nodes.keys())
+            .copied()
+        {
             if nodes.len() < ROUTED_NODES_MAX
                 && !nodes.contains(&node)
                 && self.inner.beats.is_alive(node)
@@ -52,30 +67,44 @@ impl QueryRoom {
             }
         }
         let addresses = join_all(nodes.iter().map(|node| self.bolt_address_of(*node))).await;
-        let (mut routers, mut readers) = (Vec::new(), Vec::new());
-        for (node, address) in nodes.iter().zip(addresses) {
-            readers.extend(address.clone().filter(|_| replicas.contains(node)));
-            routers.extend(address);
-        }
-        if readers.is_empty() {
-            readers.clone_from(&routers);
-        }
+        let addresses_of = |wanted: &BTreeSet<NodeId>| {
+            let found = nodes
+                .iter()
+                .zip(&addresses)
+                .filter(|(node, _)| wanted.contains(node));
+            let found = Vec::from_iter(found.filter_map(|(_, address)| address.clone()));
+            (!found.is_empty()).then_some(found)
+        };
+        let routers = Vec::from_iter(addresses.iter().flatten().cloned());
+        let readers = addresses_of(&readers).unwrap_or_else(|| routers.clone());
         BoltRoutes {
-            writer: readers.first().cloned(),
+            writers: addresses_of(&writers).unwrap_or_else(|| readers.clone()),
             routers,
             readers,
         }
     }
 
-    /// The replicas of the space's first partition, the primary first; and all nodes, this one first.
-    fn nodes_for(&self, space: &str, caller: &Principal) -> (Vec<NodeId>, Vec<NodeId>) {
-        let (router, map) = (self.router(), self.router().map());
-        let space = map.space(space).filter(|_| caller.sees_part_of(space));
-        let group = space.and_then(|it| Some(it.partitions.first()?.group));
-        let mut replicas = Vec::from_iter(group.and_then(|it| router.believed_leader(it)));
-        replicas.extend(group.iter().flat_map(|it| map.replicas(*it)));
-        let all = [router.local()].into_iter();
-        (replicas, all.chain(map.nodes.keys().copied()).collect())
+    fn hosts_of(&self, database: &str, caller: &Principal) -> Hosts {
+        let (name, scope) = split_space(database);
+        let (name, map, mut hosts) = (root_space(name), self.router().map(), Hosts::default());
+        let Some(space) = map.space(name).filter(|_| caller.sees_part_of(name)) else {
+            return hosts;
+        };
+        let places = match scope.and_then(|scope| Scope::new(scope).ok()) {
+            Some(scope) => vec![space.partition_of(scope.slot())],
+            None => space.partitions.clone(),
+        };
+        for place in &places {
+            hosts.readers.extend(map.serving(place.group));
+            let voters = map.replicas(place.group);
+            if places.len() == 1 {
+                let primary = self.router().believed_leader(place.group);
+                hosts.writers.extend(primary.or(voters.first().copied()));
+            } else {
+                hosts.writers.extend(voters);
+            }
+        }
+        hosts
     }
 
     fn own_bolt_address(&self) -> Option<String> {

@@ -376,7 +376,7 @@ impl Caller {
             lifetime: TABLE_LIFETIME,
             routers: routes.routers,
             readers: routes.readers,
-            writers: Vec::from_iter(routes.writer),
+            writers: routes.writers,
         };
         // A single node is where the client has reached it, also behind a mapped port or a tunnel.
         let is_alone = config.advertise.is_none() && services.router().map().nodes.len() == 1;
