@@ -33,12 +33,24 @@ const AMPLE_FOR: Duration = Duration::from_millis(250);
 #[must_use]
 pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
     let of_write = |write: &ClientWrite| write.ops.iter().filter_map(|(_, op)| of_op(op)).min();
-    if let Some((_, command)) = command.internal() {
-        return match &*command {
-            InternalCommand::SetCodes { .. } => None,
-            InternalCommand::Commit(commit) => {
-                let adds = commit.edges.iter().any(|(_, it)| *it != EdgeEdit::Remove);
-                of_write(&commit.write).or(adds.then_some(Fullness::Exhausted))
+    if let Some((_, internal)) = command.internal() {
+        return match &*internal {
+            // A prepared transaction has to end, and gives up its record for what it writes.
+            InternalCommand::SetCodes { .. }
+            | InternalCommand::Decide { .. }
+            | InternalCommand::Resolve { .. }
+            | InternalCommand::DeleteDecisions(_) => None,
+            InternalCommand::Commit(_)
+            | InternalCommand::Prepare(_)
+            | InternalCommand::Claimed(_) => {
+                let adds = command
+                    .edge_edits()
+                    .iter()
+                    .any(|(_, it)| *it != EdgeEdit::Remove);
+                command
+                    .write()
+                    .and_then(of_write)
+                    .or(adds.then_some(Fullness::Exhausted))
             }
         };
     }

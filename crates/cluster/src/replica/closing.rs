@@ -129,6 +129,7 @@ impl Shared {
             || status.purges.last > self.cleared.of(id)
             || partition.split_state().stage != SplitStage::Serving
             || partition.has_branches()
+            || partition.has_transactions()
             || partition.is_retired()
             || self
                 .findings

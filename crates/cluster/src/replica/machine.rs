@@ -9,7 +9,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use engram_core::command::{Applied, Op, OpOutcome, PartitionCommand, Rejection};
+use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::history::{Fork, HistoryError};
 use engram_core::index::Crew as _;
 use engram_core::partition::{
@@ -188,10 +188,12 @@ impl DataMachine {
         id: PartitionId,
         commands: &[PartitionCommand],
     ) -> Result<(), MachineError> {
-        let ops = commands.iter().flat_map(|command| match command {
-            PartitionCommand::Write(write) => &write.ops[..],
-            _ => &[],
-        });
+        let ops = commands
+            .iter()
+            .flat_map(|command| match (command.write(), command.carried()) {
+                (Some(write), None | Some(InternalCommand::Claimed(_))) => &write.ops[..],
+                _ => &[],
+            });
         let mut purged = Vec::from_iter(ops.filter_map(|(_, op)| match op {
             Op::Forget(forget) if forget.purge => Some(forget.id.hash()),
             Op::Detach(detach) if detach.purge => detach.targets.first().copied(),
@@ -313,8 +315,8 @@ impl DataMachine {
     /// the group's position.
     fn skip(&self, command: &PartitionCommand, batch: Batch) -> Result<Applied, MachineError> {
         self.shared.storage.write(batch, Durability::Buffered)?;
-        let outcomes = match command {
-            PartitionCommand::Write(write) => {
+        let outcomes = match (command.write(), command.carried()) {
+            (Some(write), None | Some(InternalCommand::Claimed(_))) => {
                 let rejected = OpOutcome::Rejected(Rejection::NotInPartition);
                 write
                     .ops
@@ -322,7 +324,7 @@ impl DataMachine {
                     .map(|(index, _)| (*index, rejected.clone()))
                     .collect()
             }
-            _ if command.commit().is_some() => {
+            (_, Some(_)) => {
                 vec![(0, OpOutcome::Rejected(Rejection::NotInPartition))]
             }
             _ => Vec::new(),

@@ -10,6 +10,8 @@ use engram_proto::peer::served::Answer;
 use engram_proto::peer::{MarkAnswer, MarkDigests, MarkQuery, ReadQuery, Served, StatusAnswer};
 use prost::Message as _;
 
+use super::transactions::LocksQuery;
+use super::wire::Serve as _;
 use super::{Here, ReadAt, answer, digests};
 use crate::replica::{Purpose, Summary};
 
@@ -36,6 +38,7 @@ pub fn closed_answers(partition: &Partition) -> (Box<[u8]>, Option<Box<[u8]>>) {
 pub(super) fn purpose_of(query: &ReadQuery, at: &ReadAt) -> Purpose {
     match (&query.query, at) {
         (Some(Query::Status(_) | Query::Mark(_)), ReadAt::Stale) => Purpose::Visit,
+        (Some(query), ReadAt::Stale) if LocksQuery::accepts(query) => Purpose::Visit,
         _ => Purpose::Use,
     }
 }
@@ -94,6 +97,8 @@ impl Here {
                 let digests = Some(MarkDigests::decode(summary.digests.as_deref()?).ok()?);
                 Answer::Mark(MarkAnswer { digests })
             }
+            // A lock keeps its partition open.
+            query if LocksQuery::accepts(query) => LocksQuery::wrap_answer(Vec::new()),
             _ => return None,
         };
         Some(Served {

@@ -24,6 +24,10 @@ fn message_of(name: &str, query: &Query) -> Option<Bytes> {
     Some(bytes.slice_ref(rest.strip_prefix(&[0])?))
 }
 
+pub(super) fn is_named(query: &Query) -> bool {
+    matches!(query, Query::Sync(bytes) if bytes.starts_with(&[0]))
+}
+
 impl<R: Named> Ask for R {
     type Partial = R::Reply;
 

@@ -20,6 +20,7 @@ use futures::future::{join, join_all};
 use super::reads::{Read, ReadAt};
 use super::refusal::Refusal;
 use super::snapshots::SnapshotRequest;
+use super::transactions::LeaseRequest;
 use super::wire::Serve as _;
 use super::{Deadline, Router};
 use crate::control::scaling::ReaderState;
@@ -250,6 +251,9 @@ impl Router {
     /// Whether the answer follows from the partition's state, which replicas share. The rest is known to
     /// the leader alone, or goes on where it began.
     fn is_of_state(&self, query: &ReadQuery) -> bool {
+        if query.query.as_ref().is_some_and(LeaseRequest::accepts) {
+            return false;
+        }
         self.here().reader_of(query).is_some()
             || query.query.as_ref().is_some_and(SnapshotRequest::accepts)
             || matches!(
@@ -277,7 +281,9 @@ impl Router {
             let mut caught_up = self.catch_up_with(leader, &question, wait).await;
             match caught_up.pop().unwrap_or(Err(Refusal::Behind)) {
                 Ok(()) => {
-                    let here = self.read_at(self.local(), place.id, query, &ReadAt::Stale, wait);
+                    // Any position will do, but a stale read would not wait for locks.
+                    let at = ReadAt::Session(EdgeContext::default());
+                    let here = self.read_at(self.local(), place.id, query, &at, wait);
                     if let answer @ (Ok(_) | Err(Refusal::Invalid(_))) = here.await {
                         return answer;
                     }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::command::{Applied, EdgeChange, Op, OpOutcome, PartitionCommand, Write};
+use engram_core::command::{
+    Applied, EdgeChange, InternalCommand, Op, OpOutcome, PartitionCommand, Write,
+};
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::partition::{LocalChange, LocalError, Partition};
 use engram_core::planted;
@@ -34,6 +36,7 @@ use super::refusal::Refusal;
 use super::snapshots::{SnapshotRequest, Snapshots};
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
+use super::transactions::{self, LeaseRequest, LocksQuery, lock_holder, turned_away};
 use super::turns::Turns;
 use super::volatile::Volatile;
 use super::wire::Serve as _;
@@ -73,6 +76,7 @@ struct Inner {
     /// How many writes with removals are on their way to the log, by what they have seen of it.
     removals: Mutex<RemovalsOnTheWay>,
     turns: Turns,
+    transactions: transactions::State,
     accepted: Arc<Accepted>,
     backups: Backups,
     cuts: Cuts,
@@ -106,6 +110,7 @@ impl Here {
                 stamps,
                 removals,
                 turns: Turns::default(),
+                transactions: transactions::State::default(),
                 accepted: Arc::default(),
                 volatile,
             }),
@@ -138,6 +143,14 @@ impl Here {
     #[must_use]
     pub fn snapshots(&self) -> &Snapshots {
         &self.inner.snapshots
+    }
+
+    pub(super) fn seams(&self) -> &Seams {
+        &self.inner.seams
+    }
+
+    pub(super) fn transactions(&self) -> &transactions::State {
+        &self.inner.transactions
     }
 
     pub(super) fn locals(&self) -> &dyn Locals {
@@ -232,7 +245,7 @@ impl Here {
         Ok(groups.read_position(group, follower, vote, wait).await?)
     }
 
-    fn check_leads(&self, group: GroupId) -> Result<(), Refusal> {
+    pub(super) fn check_leads(&self, group: GroupId) -> Result<(), Refusal> {
         match self.inner.groups.leadership(group).leader {
             Some(leader) if leader == self.inner.node => Ok(()),
             hint => Err(Refusal::NotLeader { hint }),
@@ -285,7 +298,7 @@ impl Here {
     }
 
     /// Proposes a command here. A write gets its stamp, and its removals the context that this
-    /// leader has after it proved that it leads.
+    /// leader has after it proved that it leads. A command that meets a lock waits, and is proposed again.
     ///
     /// # Errors
     /// See [`Refusal`].
@@ -298,8 +311,8 @@ impl Here {
         self.propose_in_place(partition, &mut command, wait).await
     }
 
-    /// As [`Self::propose`]. The command keeps its stamp and contexts, which any further attempt replaces.
-    pub(super) async fn propose_in_place(
+    /// One attempt of [`Self::propose`], which may answer that the command has met a lock.
+    pub(super) async fn propose_once(
         &self,
         partition: PartitionId,
         command: &mut PartitionCommand,
@@ -309,12 +322,19 @@ impl Here {
         let (group, replica) = self.replica(partition, Purpose::Use).await?;
         self.check_leads(group)?;
         self.inner.volatile.count_call(group);
+        if is_prepare(command) && !replica.takes_changes() {
+            return Ok(turned_away(&replica));
+        }
         self.check_split(&replica, command)?;
         self.check_room(group, &replica, command)?;
         let clock = &self.inner.seams.clock;
         let until = clock.monotonic() + wait;
         let mut removals = None;
         self.pass_gate(&replica, command, wait).await?;
+        let left = until.saturating_sub(clock.monotonic());
+        let Some(_in_flight) = self.pass_holds(partition, command, left / 2).await? else {
+            return Ok(turned_away(&replica));
+        };
         let left = until.saturating_sub(clock.monotonic());
         let turn = (self.inner.turns).take(&self.inner.seams, partition, command, left);
         let _turn = turn.await?;
@@ -347,7 +367,7 @@ impl Here {
         };
         let is_newer = |write: &Write| write.ops.iter().any(|(_, op)| op.release() > release);
         if command.write().is_some_and(is_newer)
-            || command.commit().is_some() && release < Release::THIRD
+            || command.carried().is_some_and(|it| it.release() > release)
         {
             return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
         }
@@ -355,7 +375,13 @@ impl Here {
             let adopt = PartitionCommand::Adopt { deltas };
             let entry = encode_group_command(release, partition, &adopt);
             let left = until.saturating_sub(clock.monotonic());
-            applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
+            let mut adopted = applied_of(&self.inner.groups.propose(group, entry, left).await?)?;
+            if lock_holder(&adopted).is_some() {
+                if is_prepare(command) {
+                    adopted.outcomes = vec![(0, OpOutcome::CONFLICT)];
+                }
+                return Ok(adopted);
+            }
         }
         let entry = encode_group_command(release, partition, command);
         let _tables = match self.inner.locals.staging() {
@@ -465,6 +491,12 @@ impl Here {
         let (group, replica) = self
             .replica(partition, closed::purpose_of(&query, at))
             .await?;
+        if let Some(query) = &query.query
+            && LeaseRequest::accepts(query)
+        {
+            let answer = Box::pin(self.serve_lease(group, &replica, query, wait)).await?;
+            return Ok(answer::served(&replica, answer));
+        }
         match at {
             ReadAt::Linearizable => {
                 self.check_leads(group)?;
@@ -486,6 +518,15 @@ impl Here {
             || is_survey && replica.split_state().stage == SplitStage::Retired)
         {
             return Err(Refusal::Stopped(SPLITTING.into()));
+        }
+        if query.query.as_ref().is_some_and(LocksQuery::accepts) {
+            let answer = self.report_locks(&replica);
+            self.after_snapshot(&replica)?;
+            return Ok(answer::served(&replica, answer));
+        }
+        if *at != ReadAt::Stale {
+            let awaited = self.awaited_by(&replica, &query);
+            self.await_unlocked(&replica, &awaited, wait / 2).await?;
         }
         if let Some(Query::Claim(claim)) = &query.query {
             let refractory = Box::pin(self.claim(group, claim)).await?;
@@ -745,6 +786,10 @@ impl Drop for RemovalOnTheWay {
 /// Whether a replica that has seen `held` may answer a session that has seen `wanted`.
 pub(super) fn covers(held: &EdgeContext, wanted: &EdgeContext) -> bool {
     held.sequence >= wanted.sequence && held.overlay.covers_all(&wanted.overlay)
+}
+
+pub(super) fn is_prepare(command: &PartitionCommand) -> bool {
+    matches!(command.carried(), Some(InternalCommand::Prepare(_)))
 }
 
 fn applied_of(reply: &[u8]) -> Result<Applied, Refusal> {

@@ -39,6 +39,8 @@ mod stamps;
 mod sync;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod transactions;
 mod turns;
 mod volatile;
 #[doc(hidden)]

@@ -1,6 +1,7 @@
 //! What routing knows of a read that the server defines (ADR 0037).
 
-use engram_core::partition::Partition;
+use engram_core::partition::{Locks, Partition};
+use engram_core::transaction::TransactionId;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 
@@ -14,6 +15,8 @@ pub struct Reader {
     pub answer: fn(&Partition, &Query) -> Result<Answer, Refusal>,
     /// The same answer, if it can be given without blocking and in so many steps of about a nanosecond.
     pub answer_within: fn(&Partition, &Query, usize) -> Option<Answer>,
+    /// The holders of those locks whose writes may change the answer.
+    pub awaits: fn(&Query, &Locks) -> Vec<TransactionId>,
 }
 
 /// All reads of the program. The server submits them at link time, because the released `Here::new` has no

@@ -38,10 +38,11 @@ pub(super) const PLACE: PartitionRecord = PartitionRecord {
 /// What leaders say that a read must show.
 const POSITION: u64 = 7;
 
-const GET: Reader = Reader {
+pub(super) const GET: Reader = Reader {
     accepts: |query| matches!(query, Query::Get(_)),
     answer: |_, _| Ok(served::Answer::Get(GetAnswer::default())),
     answer_within: |_, _, _| None,
+    awaits: |_, locks| locks.iter().map(|lock| lock.id).collect(),
 };
 
 /// What a node does with the requests it gets, in order; the last one for ever.

@@ -13,6 +13,7 @@ use super::ports::LinkError;
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
 use super::splits::SPLIT;
+use super::transactions::is_futile_to_repeat;
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
 
@@ -111,7 +112,8 @@ impl Router {
             if replicas.is_empty() {
                 return Err(self.give_up(place, open, started, &Refusal::NoReplica, cause, true));
             }
-            if deadline.has_passed(self.seams()) {
+            let left = deadline.left(self.seams());
+            if left.is_zero() || is_futile_to_repeat(&last, left) {
                 return Err(self.give_up(place, open, started, &last, cause, false));
             }
             let target = pursuit.target(self.believed_leader(place.group), &replicas);

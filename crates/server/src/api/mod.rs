@@ -297,6 +297,10 @@ macro_rules! operations {
             DescribeDisks: Read, listing describe_disks(_: DescribeDisksRequest) -> DescribeDisksResponse = lists();
         }
 
+        locks_server::{Locks, LocksServer} {
+            ListOverdueLocks: Read, listing list_overdue_locks(_: ListOverdueLocksRequest) -> ListOverdueLocksResponse = lists();
+        }
+
         spaces_server::{Spaces, SpacesServer} {
             CreateSpace: Admin, once create_space(it: CreateSpaceRequest) -> Space = administers(&it.name).naming(&it.embedder).building(true);
             ListSpaces: Read, custom list_spaces(_: ListSpacesRequest) -> ListSpacesResponse = lists();

@@ -167,7 +167,8 @@ impl Services {
     }
 
     /// Starts what runs beside the calls: the exchange, adoption and folding of edge changes, the
-    /// expiry sweep, the keyword backfill, changes of model, splits, the upkeep of history, and closing partitions.
+    /// expiry sweep, the keyword backfill, changes of model, splits, the upkeep of history, the recovery of
+    /// transactions, and closing partitions.
     pub fn start(&self) {
         let overlay = &self.for_peers.overlay;
         let Shared {
@@ -179,6 +180,7 @@ impl Services {
         self.start_keyword_backfill();
         self.start_reembeds();
         self.start_history_upkeep();
+        self.start_transaction_recovery();
         self.start_splits();
         self.start_automatic_splits();
         self.start_schedules();

@@ -138,6 +138,11 @@ pub const REGISTRY: &[Bug] = &[
         "equal topology digests: a replica that was restarted has other links",
     ),
     bug(
+        "decision-deleted-early",
+        "the home deletes a decision although another partition has not confirmed its part",
+        "transactions: a part of a commit is aborted",
+    ),
+    bug(
         "decision-evicted",
         "only the request table, which evicts, remembers that a transaction was committed",
         "transactions: only some parts of a transaction apply",
@@ -261,6 +266,11 @@ pub const REGISTRY: &[Bug] = &[
         "founding-pledge-not-stored",
         "an initial member keeps its pledge to the founder only in memory",
         "one cluster: after a restart it also pledges to a founder that lost its data directory",
+    ),
+    bug(
+        "get-ignores-locks",
+        "a plain read does not wait for the locks of prepared transactions",
+        "transactions: a get misses an acknowledged commit",
     ),
     bug(
         "get-reads-twice",
@@ -456,6 +466,11 @@ pub const REGISTRY: &[Bug] = &[
         "parent-does-not-link-back",
         "an embedding is linked to its nearest one, and that one not to it",
         "records: embeddings that no search can reach",
+    ),
+    bug(
+        "participant-aborts-alone",
+        "recovery aborts an old lock without asking the transaction's home",
+        "transactions: a part of a commit is aborted",
     ),
     bug(
         "prepare-applied-twice",

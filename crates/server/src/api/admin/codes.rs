@@ -8,7 +8,7 @@ use engram_cluster::control::extensions::ExtensionChange;
 use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::command::InternalCommand;
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_core::types::{IndexCodes, Release};
 use engram_proto::convert::DecodeError;
 use engram_proto::v1;
@@ -29,6 +29,10 @@ impl PartitionRead for CodesQuery {
             codes: partition.settled_codes().map_or(0, to_api),
             partitions_switching: 0,
         })
+    }
+
+    fn awaits(&self, _lock: &Lock) -> bool {
+        false
     }
 }
 

@@ -4,6 +4,7 @@ mod backup;
 mod cluster;
 pub(super) mod codes;
 pub(super) mod disk;
+mod locks;
 mod pack_backup;
 mod placement;
 mod probe;

@@ -2,7 +2,7 @@
 
 use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::{self, Deadline, Refusal};
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_core::state::UsagePart;
 use engram_core::types::Release;
 use engram_proto::v1;
@@ -24,6 +24,10 @@ impl PartitionRead for UsageQuery {
         };
         let parts = UsagePart::ALL.iter().map(part).collect();
         Ok(v1::GetUsageResponse { parts })
+    }
+
+    fn awaits(&self, _lock: &Lock) -> bool {
+        false
     }
 }
 

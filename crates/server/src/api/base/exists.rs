@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use engram_cluster::routing::Refusal;
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_proto::peer::{ExistsAnswer, ExistsQuery};
 
 use super::Base;
 use super::failure::Failure;
-use super::partition_read::{PartitionRead, memory_ids};
+use super::partition_read::{PartitionRead, holds_any, memory_ids};
 use super::reads::{Reading, by_partition};
 use super::token::Positions;
 
@@ -39,5 +39,9 @@ impl PartitionRead for ExistsQuery {
         Ok(ExistsAnswer {
             exists: found.memories.iter().map(Option::is_some).collect(),
         })
+    }
+
+    fn awaits(&self, lock: &Lock) -> bool {
+        holds_any(lock, &self.ids)
     }
 }

@@ -193,8 +193,11 @@ impl Base {
             let query = query.clone();
             if let Some(seen) = ready.get(&place.id) {
                 // It has seen enough; one that has begun anew since has not.
-                let (at, local) = (ReadAt::Session(seen.clone()), router.local());
-                let wait = reading.deadline.left(router.seams());
+                let at = match reading.freshness {
+                    Freshness::Stale => ReadAt::Stale,
+                    _ => ReadAt::Session(seen.clone()),
+                };
+                let (local, wait) = (router.local(), reading.deadline.left(router.seams()));
                 let query = read_query(reading.space, place.id, query.clone(), uses_vectors);
                 if let Ok(read) = router.read_at(local, place.id, &query, &at, wait).await {
                     return (place.id, Ok(read));

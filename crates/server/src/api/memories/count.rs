@@ -1,7 +1,7 @@
 //! Count: how many memories pass a filter.
 
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_core::types::Release;
 use engram_proto::peer::{CountAnswer, CountQuery};
 use engram_proto::v1;
@@ -47,6 +47,10 @@ impl PartitionRead for CountQuery {
             count: counted.matches,
             scanned: counted.scanned,
         })
+    }
+
+    fn awaits(&self, lock: &Lock) -> bool {
+        lock.holds_memories()
     }
 }
 

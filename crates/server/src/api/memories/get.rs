@@ -4,7 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::limits::GET_IDS_MAX;
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_core::transaction::is_schema_id;
 use engram_proto::convert::memory_to_api;
 use engram_proto::peer::{GetAnswer, GetQuery};
@@ -14,7 +14,7 @@ use prost::Message as _;
 use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::partition_read::{PartitionRead, check_size, memory_ids};
+use crate::api::base::partition_read::{PartitionRead, check_size, holds_any, memory_ids};
 use crate::api::base::reads::{Reading, by_partition};
 use crate::api::base::token::{Freshness, Positions};
 
@@ -135,5 +135,9 @@ impl PartitionRead for GetQuery {
 
     fn uses_vectors(&self) -> bool {
         self.with_embedding
+    }
+
+    fn awaits(&self, lock: &Lock) -> bool {
+        holds_any(lock, &self.ids)
     }
 }

@@ -2,7 +2,7 @@
 
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::index::DEFAULT_EFFORT;
-use engram_core::partition::{self, Partition, ReadError, RecalledId};
+use engram_core::partition::{self, Lock, Partition, ReadError, RecalledId};
 use engram_core::search::score;
 use engram_core::types::SpaceConfig;
 use engram_core::{limits, planted};
@@ -102,6 +102,10 @@ impl PartitionRead for RecallQuery {
 
     fn uses_vectors(&self) -> bool {
         true
+    }
+
+    fn awaits(&self, lock: &Lock) -> bool {
+        lock.holds_memories()
     }
 }
 

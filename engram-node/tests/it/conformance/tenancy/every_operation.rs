@@ -9,12 +9,13 @@ use serde_json::{Value, json};
 use super::{FOREIGN, HIDDEN, OWN, Tenants, key, mcp, wire};
 
 /// Methods that name no space and answer a tenant, with what concerns its own spaces.
-const LISTINGS: [&str; 5] = [
+const LISTINGS: [&str; 6] = [
     "ListSpaces",
     "Status",
     "ListNodes",
     "ListMoves",
     "DescribeDisks",
+    "ListOverdueLocks",
 ];
 /// Methods that name a space and are for an admin of all spaces nevertheless.
 const CLUSTER_WIDE: [&str; 3] = ["AlterSpace", "SetQuota", "SetScaling"];

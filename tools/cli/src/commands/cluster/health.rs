@@ -105,7 +105,25 @@ async fn look(
         full.iter()
             .map(|node| format!("the disk of node {node} is full")),
     );
+    let locks = match client.overdue_locks().await {
+        // A node before 0.4 has no locks.
+        Err(error) if error.kind == engram_client::ErrorKind::Unsupported => Vec::new(),
+        locks => locks?,
+    };
+    found.extend(locks.iter().map(overdue_lock));
     Ok((found, warnings))
+}
+
+fn overdue_lock(lock: &v1::OverdueLock) -> String {
+    format!(
+        "transaction {} has held a lock in partition {} of {} for {} s; it ends when this partition \
+         and the deciding partition {} have a primary",
+        lock.transaction,
+        lock.partition,
+        lock.space,
+        lock.held_millis / 1_000,
+        lock.deciding_partition
+    )
 }
 
 /// Whether other nodes have taken over all that a leaving node did.

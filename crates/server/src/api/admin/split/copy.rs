@@ -9,6 +9,7 @@ use std::time::Duration;
 use engram_cluster::control::{
     ClusterMap, ControlCommand, PartitionRecord, SpaceRecord, SplitChange,
 };
+use engram_cluster::routing::transactions::Unsettled;
 use engram_cluster::routing::{Refusal, WriteError};
 use engram_core::command::{Applied, OpOutcome, PartitionCommand};
 use engram_core::partition::{Partition, SplitPage, SplitSource, SplitSourceError};
@@ -48,6 +49,8 @@ pub(super) enum CopyError {
     Storage(#[from] StorageError),
     #[error(transparent)]
     Control(#[from] Failure),
+    #[error(transparent)]
+    Transactions(#[from] Unsettled),
 }
 
 /// One partition of the family.
@@ -156,7 +159,7 @@ impl Copying {
         }
         let clock = Arc::clone(&self.services.router().seams().clock);
         let sealed_at = clock.monotonic();
-        self.tell_parents(SplitCommand::Seal { attempt }).await?;
+        Box::pin(self.seal(attempt)).await?;
         self.check_no_device()?;
         source.next_round()?;
         self.send_round(source, attempt).await?;
@@ -165,6 +168,16 @@ impl Copying {
         metrics::histogram!("engram_split_sealed_seconds").record(sealed_for);
         tracing::info!(partition = %self.place.id, ?sealed_for, "partition copied into its children");
         Ok(())
+    }
+
+    /// Children inherit no locks and no decisions. All members are drained first, since a sealed one answers no Decide.
+    async fn seal(&self, attempt: u64) -> Result<(), CopyError> {
+        let mut draining = Vec::with_capacity(self.members.len());
+        for member in &self.members {
+            draining.push(self.services.router().drain(&member.parent, COMMAND_WAIT));
+        }
+        let _drained = try_join_all(draining).await?;
+        self.tell_parents(SplitCommand::Seal { attempt }).await
     }
 
     async fn send_round(
@@ -254,6 +267,13 @@ impl Copying {
     async fn tell_parents(&self, command: SplitCommand) -> Result<(), CopyError> {
         for member in &self.members {
             let applied = self.propose(member.parent.id(), command.clone()).await?;
+            if applied
+                .outcomes
+                .iter()
+                .any(|(_, it)| it.lock_holder().is_some())
+            {
+                return Err(Unsettled::Locked(member.parent.id()).into());
+            }
             outcome_of(&applied).map_err(|_| CopyError::Outdated)?;
         }
         Ok(())

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use engram_cluster::routing::wire::{Ask, Serve};
 use engram_cluster::routing::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE, Read, Reader, Refusal};
-use engram_core::partition::Partition;
+use engram_core::partition::{Lock, Partition};
 use engram_core::types::{EdgeContext, MemoryId, NodeId, PartitionId, Relation};
 
 use super::failure::{Failure, InputError};
@@ -27,6 +27,11 @@ pub(in crate::api) trait PartitionRead: Serve {
     /// saves the switch to another thread.
     fn answer_within(&self, _partition: &Partition, _steps: usize) -> Option<Self::Partial> {
         None
+    }
+
+    /// Whether the read waits for this lock, because the prepared writes may change its answer.
+    fn awaits(&self, _lock: &Lock) -> bool {
+        true
     }
 
     /// Whether the query brings or fetches vectors. A partition of another model then refuses it.
@@ -85,6 +90,13 @@ pub(in crate::api) const fn reader<R: PartitionRead>() -> Reader {
             let read = R::from_query(query)?;
             read.answer_within(partition, steps).map(R::wrap_answer)
         },
+        awaits: |query, locks| {
+            let read = R::from_query(query);
+            let awaited = locks
+                .iter()
+                .filter(|lock| read.as_ref().is_some_and(|read| read.awaits(lock)));
+            awaited.map(|lock| lock.id).collect()
+        },
     }
 }
 
@@ -111,6 +123,11 @@ impl From<InputError> for Refusal {
 pub(in crate::api) fn memory_ids(ids: &[String]) -> Result<Vec<MemoryId>, InputError> {
     let id = |id: &String| input::memory_id("a memory's id", id);
     ids.iter().map(id).collect()
+}
+
+/// Whether a lock covers one of these memories.
+pub(in crate::api) fn holds_any(lock: &Lock, ids: &[String]) -> bool {
+    memory_ids(ids).is_ok_and(|ids| ids.iter().any(|id| lock.holds_memory(id.hash())))
 }
 
 pub(in crate::api) fn relations(names: &[String]) -> Result<BTreeSet<Relation>, InputError> {

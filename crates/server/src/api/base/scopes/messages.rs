@@ -94,7 +94,7 @@ whole_space! {
     MergeRequest MoveReplicaRequest ProbeRequest RebalanceRequest ReembedRequest RestoreKeyRequest RetireDeviceRequest
     RevertRequest RevokeKeyRequest SetCodesRequest SetNodeStateRequest SetQuotaRequest SetRefractoryPeriodRequest
     SetRetentionRequest SetScalingRequest SetScheduleRequest SplitSpaceRequest SyncRequest TransferPrimaryRequest VerifyRequest
-    DescribeDisksRequest ListMovesRequest ListNodesRequest ListPartitionsRequest StatusRequest
+    DescribeDisksRequest ListMovesRequest ListNodesRequest ListOverdueLocksRequest ListPartitionsRequest StatusRequest
 }
 
 ids! {
@@ -162,7 +162,7 @@ without_ids! {
     MergeResponse MoveReplicaResponse ProbeResponse Quota RebalanceResponse ReembedResponse ReplaceEdgesResponse
     RetireDeviceResponse SetNodeStateResponse SetRetentionResponse Space SplitProgress SyncResponse Tag
     TransferPrimaryResponse UpdateResponse VerifyResponse
-    DescribeDisksResponse ListMovesResponse ListNodesResponse ListPartitionsResponse StatusResponse
+    DescribeDisksResponse ListMovesResponse ListNodesResponse ListOverdueLocksResponse ListPartitionsResponse StatusResponse
 }
 
 impl Ids for Memory {

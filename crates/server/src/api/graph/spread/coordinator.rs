@@ -559,7 +559,7 @@ impl GraphRoom {
     async fn route(&self, reading: &Reading<'_>, allows_loss: bool) -> Result<Route, Failure> {
         let (router, places) = (self.router(), &reading.space.partitions);
         let at = |partition| reading.at_id(partition);
-        let ready = router.ready_here(places, at, reading.deadline).await;
+        let ready = router.unlocked_here(places, at, reading.deadline).await;
         let as_of = reading.space.as_of.as_deref();
         let ready_at = |partition| {
             let newest = ready.get(&partition)?;

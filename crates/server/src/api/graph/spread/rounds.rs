@@ -228,7 +228,7 @@ impl Rounds {
             Vec::from_iter(ids.iter().filter_map(|id| Some(map.partition(*id)?.1)))
         };
         let ready = router
-            .ready_here(&places, |id| wanted.at(id), deadline)
+            .unlocked_here(&places, |id| wanted.at(id), deadline)
             .await;
         if let Some(id) = ids.iter().find(|id| !ready.contains_key(id)) {
             return Err(format!("partition {id} cannot be read here now"));
