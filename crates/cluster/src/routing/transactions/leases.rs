@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engram_core::partition::Partition;
 use engram_core::transaction::TransactionId;
-use engram_core::types::{EdgeContext, GroupId, NodeId, PartitionId, Release};
+use engram_core::types::{GroupId, NodeId, PartitionId, Release};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use futures::future::join_all;
@@ -195,7 +195,6 @@ impl Drop for Lease {
 /// The holds of several partitions. Dropping it releases them.
 pub struct Hold {
     _leases: Vec<Lease>,
-    positions: Vec<(PartitionId, EdgeContext)>,
     is_quiet: bool,
 }
 
@@ -204,12 +203,6 @@ impl Hold {
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.is_quiet
-    }
-
-    /// Where each partition that is held has stopped.
-    #[must_use]
-    pub fn positions(&self) -> &[(PartitionId, EdgeContext)] {
-        &self.positions
     }
 }
 
@@ -227,15 +220,10 @@ impl Router {
         for place in places {
             asked.push(self.lease(*place, LeaseRequest::Hold(terms), deadline));
         }
-        let (mut leases, mut positions) = (Vec::new(), Vec::new());
-        for (lease, position) in join_all(asked).await.into_iter().flatten() {
-            positions.push((lease.partition, position));
-            leases.push(lease);
-        }
+        let leases = Vec::from_iter(join_all(asked).await.into_iter().flatten());
         Hold {
             is_quiet: leases.len() == places.len(),
             _leases: leases,
-            positions,
         }
     }
 
@@ -257,10 +245,7 @@ impl Router {
         keys: BTreeSet<u64>,
         deadline: Deadline,
     ) -> Option<Lease> {
-        let (lease, _) = self
-            .lease(place, LeaseRequest::Turn(keys), deadline)
-            .await?;
-        Some(lease)
+        self.lease(place, LeaseRequest::Turn(keys), deadline).await
     }
 
     async fn lease(
@@ -268,19 +253,18 @@ impl Router {
         place: PartitionRecord,
         request: LeaseRequest,
         deadline: Deadline,
-    ) -> Option<(Lease, EdgeContext)> {
+    ) -> Option<Lease> {
         if self.map().release < Release::FOURTH {
             return None;
         }
         let query = request.into_read_query();
         let read = Box::pin(self.read(place, &query, &ReadAt::Linearizable, deadline));
         let read = read.await.ok()?;
-        let lease = Lease {
+        Some(Lease {
             grant: LeaseRequest::unwrap_answer(read.answer)??,
             router: self.clone(),
             node: read.node,
             partition: place.id,
-        };
-        Some((lease, read.position))
+        })
     }
 }

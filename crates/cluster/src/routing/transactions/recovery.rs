@@ -155,12 +155,17 @@ impl Router {
     #[doc(hidden)]
     pub async fn drain(&self, replica: &Partition, wait: Duration) -> Result<Drained, Unsettled> {
         let hold = self.here().transactions().gates.hold(replica.id(), None);
+        if planted!("seal-ignores-locks") {
+            return Ok(Drained { _hold: hold });
+        }
         let drained = self
             .seams()
             .timeout(wait, hold.drain(self.here(), replica))
             .await;
         drained.map_err(|_| Unsettled::Locked(replica.id()))?;
-        self.recover(replica).await?;
+        if !planted!("seal-ignores-decisions") {
+            self.recover(replica).await?;
+        }
         Ok(Drained { _hold: hold })
     }
 
