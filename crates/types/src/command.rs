@@ -99,7 +99,6 @@ pub enum InternalCommand {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InternalOutcome {
     Locked(TransactionId),
-    Unclaimed,
     CommitUnknown,
 }
 

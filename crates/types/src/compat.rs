@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use crate::command::{InternalCommand, InternalOutcome, OpOutcome, PartitionCommand, Write};
+use crate::command::{
+    InternalCommand, InternalOutcome, OpOutcome, PartitionCommand, Rejection, Write,
+};
 use crate::history::{HistoryCommand, HistoryOutcome};
 use crate::model::{EdgeKey, Hlc, Release};
 use crate::transaction::{Commit, EdgeEdit, TransactionId};
@@ -124,6 +126,9 @@ impl PartitionCommand {
     }
 }
 
+/// Marks the rejection that stands for [`OpOutcome::unclaimed`]. An [`InternalOutcome`] is `Copy`, so it holds no list.
+const UNCLAIMED: &str = "a reservation of its unique values";
+
 impl OpOutcome {
     /// An internal command was applied.
     #[doc(hidden)]
@@ -131,13 +136,34 @@ impl OpOutcome {
     /// What a transaction has read has changed, so nothing of it was applied.
     #[doc(hidden)]
     pub const CONFLICT: Self = Self::History(HistoryOutcome::Conflict);
-    /// A plain write gains a unique value that other partitions may hold. Nothing was applied or recorded.
-    #[doc(hidden)]
-    pub const UNCLAIMED: Self = Self::History(HistoryOutcome::Internal(InternalOutcome::Unclaimed));
     /// The home has forgotten the transaction. If it was committed, it holds no lock any more.
     #[doc(hidden)]
     pub const COMMIT_UNKNOWN: Self =
         Self::History(HistoryOutcome::Internal(InternalOutcome::CommitUnknown));
+
+    /// A plain write gains these encoded unique values, which other partitions may hold. Nothing was applied or recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unclaimed(claims: &[u8]) -> Self {
+        Self::Rejected(Rejection::VersionMismatch {
+            expected: UNCLAIMED.to_owned(),
+            found: claims.iter().copied().map(char::from).collect(),
+        })
+    }
+
+    /// The inverse of [`Self::unclaimed`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn claims(&self) -> Option<Vec<u8>> {
+        match self {
+            Self::Rejected(Rejection::VersionMismatch { expected, found })
+                if expected == UNCLAIMED =>
+            {
+                found.chars().map(|it| u8::try_from(it).ok()).collect()
+            }
+            _ => None,
+        }
+    }
 
     /// The command has met this transaction's lock. Nothing was applied or recorded, so it can be proposed again.
     #[doc(hidden)]

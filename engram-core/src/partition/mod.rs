@@ -105,8 +105,9 @@ pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 #[doc(hidden)]
 pub use transaction::{
-    Duplicate, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
-    Standing, WholeEdge, WholeMemory, WholeRecord,
+    Claim, ClaimAnswer, Duplicate, DuplicateAnswer, DuplicateQuestion, GraphAnswer, GraphEdge,
+    GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor, Standing, StoredSchema,
+    ValueHolders, WholeEdge, WholeMemory, WholeRecord,
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;

@@ -123,6 +123,10 @@ impl Executor<'_> {
             }
             Some(it) => self.graph.undefine(it),
             None if if_exists => Ok(()),
+            None if self.graph.usable_schema()?.get(&name).is_some() => schema_error(
+                "SchemaRuleNotFound",
+                format!("`{name}` belongs to the whole space; drop it without naming a scope"),
+            ),
             None => schema_error(
                 "SchemaRuleNotFound",
                 format!("there is no {wanted} `{name}`; add IF EXISTS"),

@@ -101,7 +101,7 @@ fn definitions(
     is_listed: impl Fn(&Definition) -> bool,
     own_columns: fn(&Definition) -> Columns,
 ) -> Result<Vec<Map>> {
-    let schema = graph.schema()?;
+    let schema = graph.usable_schema()?;
     let names = |names: &[Arc<str>]| Value::List(names.iter().cloned().collect());
     let listed = schema
         .definitions

@@ -10,6 +10,7 @@ pub const VECTOR_DIMENSION_MAX: usize = 4_096;
 
 const CONFIG: &str = "indexConfig";
 const SIMILARITY: &str = "vector.similarity_function";
+const SCOPES: &str = "scopes";
 const ANALYSER: &str = "fulltext.analyzer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,8 +84,24 @@ impl Definition {
         match self.kind {
             DefinitionKind::VectorIndex => self.vector_settings().map(drop),
             DefinitionKind::FullTextIndex => self.analyser().map(drop),
+            DefinitionKind::UniqueConstraint
+                if self.options.contains_key(SCOPES) && !self.holds_in_each_scope() =>
+            {
+                let message = format!("the option `{SCOPES}` of a constraint must be 'each'");
+                Err(Error::new(
+                    ErrorKind::Argument,
+                    "InvalidArgumentValue",
+                    message,
+                ))
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Whether it is a constraint with `OPTIONS {scopes: 'each'}`.
+    #[doc(hidden)]
+    pub fn holds_in_each_scope(&self) -> bool {
+        self.is_constraint() && self.options.get(SCOPES).and_then(Value::as_str) == Some("each")
     }
 
     /// The options with the defaults that clients read.

@@ -269,6 +269,44 @@ pub trait Store {
     /// The declared indexes and constraints.
     fn schema(&self) -> Result<Arc<Schema>>;
 
+    /// If the store shows one scope of a larger graph, the definitions of that graph that apply in it.
+    #[doc(hidden)]
+    fn inherited_schema(&self) -> Result<Option<Arc<Schema>>> {
+        Ok(None)
+    }
+
+    /// Its own definitions, and the inherited ones whose names are free.
+    #[doc(hidden)]
+    fn usable_schema(&self) -> Result<Arc<Schema>> {
+        let mut schema = self.schema()?;
+        let inherited = self.inherited_schema()?;
+        for definition in inherited.iter().flat_map(|it| &it.definitions) {
+            if schema.get(&definition.name).is_none() {
+                Arc::make_mut(&mut schema)
+                    .definitions
+                    .push(definition.clone());
+            }
+        }
+        Ok(schema)
+    }
+
+    /// The schemas whose constraints cover a written node and its outgoing relationships: the store's own, and one that
+    /// holds within the node's scope. `stored` is `None` for a new node.
+    #[doc(hidden)]
+    fn schemas_at(
+        &self,
+        _stored: Option<NodeId>,
+        _element_id: &dyn Fn() -> Result<Arc<str>>,
+    ) -> Result<(Arc<Schema>, Option<Arc<Schema>>)> {
+        Ok((self.schema()?, self.inherited_schema()?))
+    }
+
+    /// The scope of a node, if the store shows several.
+    #[doc(hidden)]
+    fn scope_of(&self, _element_id: &str) -> Option<Arc<str>> {
+        None
+    }
+
     /// The labels, relationship types or property keys in use, in any order. The default reads the whole graph.
     /// `progress` is as in [`Store::topology`].
     fn names_in_use(

@@ -1,19 +1,41 @@
 //! What must hold at the end of a statement: no deleted node has relationships, and unique values are unique.
 
-use rustc_hash::FxHashSet;
+use std::sync::Arc;
+
+use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::graph::{Entity, Graph};
 use crate::error::{Error, ErrorKind, Result};
-use crate::schema::{Definition, EntityKind};
+use crate::schema::{Definition, EntityKind, Schema};
 use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// A unique constraint in tokens.
-struct Unique<'d> {
-    definition: &'d Definition,
+struct Unique {
+    schema: Arc<Schema>,
+    /// The place of its definition in `schema`.
+    index: usize,
     label: Token,
     keys: Vec<Token>,
+    is_per_scope: bool,
 }
+
+impl Unique {
+    fn definition(&self) -> &Definition {
+        &self.schema.definitions[self.index]
+    }
+}
+
+/// The constraints that cover an entity, and the schemas that they come from. The next entity usually has the same.
+#[derive(Default)]
+struct Covering {
+    schemas: [Option<Arc<Schema>>; 2],
+    constraints: Vec<Unique>,
+}
+
+type Groups = FxHashSet<Option<Arc<str>>>;
+/// For values that several scopes have, the scopes that have them twice. So a statement looks each value up once.
+type Holders = FxHashMap<(EntityKind, Token, Vec<Token>, Vec<Value>), Groups>;
 
 impl Graph<'_> {
     /// Checks the entities that were written since the last check.
@@ -26,18 +48,14 @@ impl Graph<'_> {
             let handle = self.buffer.relationships.all()[at].handle;
             written.push(Entity::Relationship(RelationshipId(handle)));
         }
-        if written.is_empty() {
-            return Ok(());
-        }
-        let schema = self.schema()?;
-        let constraints = schema.definitions.iter().filter(|it| it.is_constraint());
-        let constraints: Vec<_> = constraints
-            .map(|it| self.resolve(it))
-            .collect::<Result<_>>()?;
+        let (mut covering, mut holders) = (Covering::default(), Holders::default());
         for entity in written {
-            self.budget.work(1 + constraints.len())?;
+            self.budget.work(1 + covering.constraints.len())?;
             if !self.is_deleted(entity) {
-                (constraints.iter()).try_for_each(|it| self.check_unique(it, entity))?;
+                self.find_constraints(entity, &mut covering)?;
+                for unique in &covering.constraints {
+                    self.check_unique(unique, entity, &mut holders)?;
+                }
             } else if let Entity::Node(node) = entity {
                 self.check_detached(node)?;
             }
@@ -45,9 +63,48 @@ impl Graph<'_> {
         Ok(())
     }
 
+    /// A relationship is stored with its start node, and is in that node's scope.
+    fn owner(&self, entity: Entity) -> Result<NodeId> {
+        match entity {
+            Entity::Node(node) => Ok(node),
+            Entity::Relationship(it) => Ok(self.ends(it)?.start),
+        }
+    }
+
+    /// Two entities may have the same values only if this differs.
+    fn group_of(&self, unique: &Unique, entity: Entity) -> Result<Option<Arc<str>>> {
+        if !unique.is_per_scope {
+            return Ok(None);
+        }
+        Ok(self.store.scope_of(&self.element_id(self.owner(entity)?)?))
+    }
+
+    fn find_constraints(&self, entity: Entity, covering: &mut Covering) -> Result<()> {
+        let node = self.owner(entity)?;
+        let stored = (!Entity::Node(node).is_created()).then_some(node);
+        let (own, of_scope) = self.store.schemas_at(stored, &|| self.element_id(node))?;
+        let schemas = [self.buffer.schema.clone().or(Some(own)), of_scope];
+        let address = |it: &Option<Arc<Schema>>| it.as_ref().map(Arc::as_ptr);
+        if schemas.each_ref().map(address) == covering.schemas.each_ref().map(address) {
+            return Ok(());
+        }
+        covering.constraints.clear();
+        for (schema, is_of_scope) in schemas.iter().zip([false, true]) {
+            let Some(schema) = schema else { continue };
+            let definitions = schema.definitions.iter().enumerate();
+            for (index, _) in definitions.filter(|it| it.1.is_constraint()) {
+                covering
+                    .constraints
+                    .push(self.resolve(schema, index, is_of_scope)?);
+            }
+        }
+        covering.schemas = schemas;
+        Ok(())
+    }
+
     /// Checks that the whole graph satisfies a new unique constraint.
     pub fn check_new_constraint(&self, definition: &Definition) -> Result<()> {
-        let unique = self.resolve(definition)?;
+        let unique = self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0, false)?;
         let mut held = self.budget.reserve();
         let mut seen = FxHashSet::default();
         let mut visit = |entity| {
@@ -56,8 +113,8 @@ impl Graph<'_> {
                 return Ok(());
             };
             held.grow(values.iter().map(|it| 2 * it.size_bytes()).sum())?;
-            match seen.replace(values) {
-                Some(values) => Err(violation(definition, &values)),
+            match seen.replace((self.group_of(&unique, entity)?, values)) {
+                Some((_, values)) => Err(violation(definition, &values)),
                 None => Ok(()),
             }
         };
@@ -73,22 +130,21 @@ impl Graph<'_> {
         Ok(())
     }
 
-    fn resolve<'d>(&self, definition: &'d Definition) -> Result<Unique<'d>> {
+    fn resolve(&self, schema: &Arc<Schema>, index: usize, is_of_scope: bool) -> Result<Unique> {
+        let definition = &schema.definitions[index];
         let keys = definition.properties.iter().map(|it| self.token(it));
         Ok(Unique {
-            definition,
+            schema: Arc::clone(schema),
+            index,
+            is_per_scope: is_of_scope || definition.holds_in_each_scope(),
             label: self.token(definition.labels.first().map_or("", |it| it))?,
             keys: keys.collect::<Result<_>>()?,
         })
     }
 
     /// The entity's values for the constraint's keys, if the constraint applies to it.
-    fn constrained_values(
-        &self,
-        unique: &Unique<'_>,
-        entity: Entity,
-    ) -> Result<Option<Vec<Value>>> {
-        let applies = match (entity, unique.definition.entity) {
+    fn constrained_values(&self, unique: &Unique, entity: Entity) -> Result<Option<Vec<Value>>> {
+        let applies = match (entity, unique.definition().entity) {
             (Entity::Node(node), EntityKind::Node) => self.has_label(node, unique.label)?,
             (Entity::Relationship(it), EntityKind::Relationship) => {
                 self.ends(it)?.kind == unique.label
@@ -103,26 +159,69 @@ impl Graph<'_> {
         Ok(Some(values).filter(|it| !it.is_empty() && !it.iter().any(Value::is_null)))
     }
 
-    fn check_unique(&self, unique: &Unique<'_>, entity: Entity) -> Result<()> {
+    fn check_unique(&self, unique: &Unique, entity: Entity, holders: &mut Holders) -> Result<()> {
         let Some(values) = self.constrained_values(unique, entity)? else {
             return Ok(());
         };
-        let compare = |other: Entity| {
-            self.budget.work(1)?;
-            if other != entity && self.constrained_values(unique, other)?.as_ref() == Some(&values)
-            {
-                return Err(violation(unique.definition, &values));
+        if !unique.is_per_scope {
+            return self.visit_others(unique, (entity, &values), &mut |_| {
+                Err(violation(unique.definition(), &values))
+            });
+        }
+        let key = (
+            unique.definition().entity,
+            unique.label,
+            unique.keys.clone(),
+            values,
+        );
+        let group = self.group_of(unique, entity)?;
+        let check = |repeated: &Groups| match repeated.contains(&group) {
+            true => Err(violation(unique.definition(), &key.3)),
+            false => Ok(()),
+        };
+        if let Some(repeated) = holders.get(&key) {
+            return check(repeated);
+        }
+        let (mut firsts, mut repeated) = (FxHashMap::default(), Groups::default());
+        firsts.insert(group.clone(), entity);
+        self.visit_others(unique, (entity, &key.3), &mut |other| {
+            let group = self.group_of(unique, other)?;
+            if *firsts.entry(group.clone()).or_insert(other) != other {
+                repeated.insert(group);
             }
             Ok(())
+        })?;
+        check(&repeated)?;
+        if firsts.len() > 1 {
+            holders.insert(key, repeated);
+        }
+        Ok(())
+    }
+
+    /// Visits the other entities of all scopes that have these values under a constraint.
+    fn visit_others(
+        &self,
+        unique: &Unique,
+        (entity, values): (Entity, &[Value]),
+        visit: &mut dyn FnMut(Entity) -> Result<()>,
+    ) -> Result<()> {
+        let mut compare = |other: Entity| {
+            self.budget.work(1)?;
+            match other != entity
+                && self.constrained_values(unique, other)?.as_deref() == Some(values)
+            {
+                true => visit(other),
+                false => Ok(()),
+            }
         };
-        if let Entity::Relationship(_) = entity {
+        if unique.definition().entity == EntityKind::Relationship {
             let others = self.relationships_with(unique.label, unique.keys[0], &values[0])?;
             return (others.into_iter()).try_for_each(|it| compare(Entity::Relationship(it)));
         }
         let predicates = unique
             .keys
             .iter()
-            .zip(&values)
+            .zip(values)
             .map(|(&key, value)| Predicate {
                 key,
                 test: Test::Equals(value.clone()),

@@ -310,6 +310,10 @@ impl Store for Graph<'_> {
         }
     }
 
+    fn inherited_schema(&self) -> Result<Option<Arc<Schema>>> {
+        self.store.inherited_schema()
+    }
+
     fn names_in_use(
         &self,
         kind: NameKind,

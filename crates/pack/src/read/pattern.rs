@@ -113,6 +113,7 @@ impl Pack {
             GraphQuestion::Observe(_)
             | GraphQuestion::FarEnds(_)
             | GraphQuestion::Duplicates
+            | GraphQuestion::DuplicatesAcross(_)
             | GraphQuestion::Records(_)
             | GraphQuestion::Declared(_) => {
                 return Err(Error::invalid(

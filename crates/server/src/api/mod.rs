@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use engram_cluster::routing::{Reader, Readers, wire};
 use engram_core::device_sync::Version;
-use engram_core::partition::MergeGrowth;
+use engram_core::partition::{ClaimAnswer, DuplicateAnswer, MergeGrowth, StoredSchema};
 use engram_core::types::MemoryHash;
 use engram_proto::{peer, v1};
 use futures::Stream;
@@ -35,7 +35,8 @@ use tonic::Status;
 
 use self::admin::{codes, scope_size, usage};
 use self::base::partition_read::{reader, readers};
-use self::memories::{export, purge, turns};
+use self::base::{claims, schema_copies};
+use self::memories::{constraints, export, purge, turns};
 use self::text::search;
 
 pub use self::base::access::Access;
@@ -93,10 +94,13 @@ readers! {
     peer::ReachQuery,
     peer::RecallQuery,
     peer::TextQuery;
+    "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
+    "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, RecordInProtobuf;
     "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
     "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
     "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
+    "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;
     "standing": base::cuts::StandingQuery => engram_core::partition::Standing, Record;

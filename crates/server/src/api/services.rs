@@ -177,6 +177,7 @@ impl Services {
         engram_cluster::overlay::start(overlay, Arc::clone(links), membership.clone());
         self.start_access();
         self.start_expiry();
+        self.start_schema_copies();
         self.start_keyword_backfill();
         self.start_reembeds();
         self.start_history_upkeep();

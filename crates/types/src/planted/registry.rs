@@ -93,6 +93,16 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: write skew, or a stale read",
     ),
     bug(
+        "claims-ignore-locks",
+        "a plain write that gains a unique value ignores the locks and reservations of others",
+        "transactions: two nodes with one unique value",
+    ),
+    bug(
+        "stale-schema-copy",
+        "a change of the schema does not reach its copies in other partitions",
+        "transactions: two nodes with one unique value",
+    ),
+    bug(
         "commit-ignores-lookups",
         "a commit does not check that its index lookups still find the same memories",
         "transactions: write skew, or two nodes from one MERGE",

@@ -1,8 +1,12 @@
 //! The record that holds the indexes and constraints of a space, or of one scope (ADR 0055). It is stored in the format
-//! of a memory, so branches, backups and sync carry it, but it is not one.
+//! of a memory, so branches, backups and sync carry it, but it is not one. Every partition has the space's: the one
+//! that owns its id has the original, and the others have copies.
 
+use std::sync::LazyLock;
+
+use crate::command::Op;
 use crate::filter::Filter;
-use crate::model::{Memory, MemoryHash, Value};
+use crate::model::{HashSlot, Memory, MemoryHash, SlotRange, Value, Values};
 use crate::scope::split_id;
 
 /// Its plain id. Releases before 0.3 stored any id and label, so random digits keep it apart from those of programs.
@@ -22,6 +26,8 @@ pub const DUPLICATES_STATEMENT: &str =
     "CALL engram.duplicates() YIELD description RETURN description";
 const ON_MEMORIES: &str = "node";
 const ON_EDGES: &str = "relationship";
+
+static SPACE_SCHEMA: LazyLock<MemoryHash> = LazyLock::new(|| MemoryHash::of(SCHEMA_ID));
 
 /// Whether a stored id is reserved for the schema of a space or of a scope.
 #[doc(hidden)]
@@ -52,8 +58,43 @@ pub fn is_in_feed(record: &Memory, filter: &Filter) -> bool {
 pub fn schema_hash(scope: Option<&str>) -> MemoryHash {
     match scope {
         Some(name) => MemoryHash::of(&format!("{{{name}}}{SCHEMA_ID}")),
-        None => MemoryHash::of(SCHEMA_ID),
+        None => *SPACE_SCHEMA,
     }
+}
+
+/// Whether a record of a partition with these slots is a copy of the space's schema. Copies never leave their
+/// partition: backups, exports, merges and syncs take the original.
+#[doc(hidden)]
+#[must_use]
+pub fn is_schema_copy(slots: SlotRange, record: MemoryHash) -> bool {
+    record == *SPACE_SCHEMA && !slots.contains(HashSlot::of(SCHEMA_ID))
+}
+
+/// Whether an operation writes the space's schema, which any partition accepts.
+#[doc(hidden)]
+#[must_use]
+pub fn is_in_every_partition(op: &Op) -> bool {
+    let id = match op {
+        Op::Forget(forget) => Some(&forget.id),
+        Op::IndexText(index) => Some(&index.id),
+        Op::Expire(id) => Some(id),
+        _ => op.memory().map(|memory| &memory.id),
+    };
+    id.is_some_and(|id| id.as_str() == SCHEMA_ID)
+}
+
+fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+    match object {
+        Value::Object(fields) => fields.get(name),
+        _ => None,
+    }
+}
+
+/// The name of a definition that has `OPTIONS {scopes: 'each'}`.
+fn name_if_for_each_scope(definition: &Value) -> Option<&str> {
+    let scopes = field(field(definition, "options")?, "scopes")?.as_text()?;
+    let name = field(definition, "name")?.as_text();
+    name.filter(|_| scopes == "each")
 }
 
 /// No two memories with the label, or edges of that type, have the same values under all of the keys.
@@ -70,12 +111,38 @@ impl UniqueKey {
     /// The constraints of a schema. An entry of another form is none.
     #[must_use]
     pub fn of_schema(schema: &Memory) -> Vec<Self> {
-        match schema.values.get(UNIQUE_PROPERTY) {
-            Some(Value::List(entries)) if schema.labels.contains(SCHEMA_LABEL) => {
-                entries.iter().filter_map(Self::of_entry).collect()
-            }
-            _ => Vec::new(),
+        match schema.labels.contains(SCHEMA_LABEL) {
+            true => Self::of_properties(&schema.values),
+            false => Vec::new(),
         }
+    }
+
+    /// As [`Self::of_schema`], from the properties of its record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_properties(schema: &Values) -> Vec<Self> {
+        let entries = schema.get(UNIQUE_PROPERTY).and_then(Value::as_list);
+        entries
+            .into_iter()
+            .flatten()
+            .filter_map(Self::of_entry)
+            .collect()
+    }
+
+    /// The constraints of a space's schema that also hold within each scope.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_each_scope(schema: &Values) -> Vec<Self> {
+        let definitions = schema.get(DEFINITIONS_PROPERTY).and_then(Value::as_list);
+        let names = Vec::from_iter(
+            definitions
+                .into_iter()
+                .flatten()
+                .filter_map(name_if_for_each_scope),
+        );
+        let mut constraints = Self::of_properties(schema);
+        constraints.retain(|it| names.contains(&it.name.as_str()));
+        constraints
     }
 
     /// The reverse of [`Self::to_entry`].

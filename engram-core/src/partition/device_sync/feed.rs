@@ -15,6 +15,7 @@ use crate::partition::Partition;
 use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_in_feed;
+use crate::transaction::is_schema_copy;
 use crate::types::{EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId};
 
 /// The memory at which an edge starts.
@@ -252,12 +253,15 @@ impl Partition {
     ) -> Result<(Page, Place, bool), StorageError> {
         let reader = &*self.view().reader;
         let mut pager = self.pager(reader, filter, shares);
+        let slots = self.slots();
         for subject in subjects_after(reader, self.id, &place) {
             if pager.room.is_full() {
                 return Ok((pager.page, place, true));
             }
             let ((subject, next), bytes) = subject?;
-            pager.add_unchanged(&subject, &bytes)?;
+            if !is_schema_copy(slots, subject.home()) {
+                pager.add_unchanged(&subject, &bytes)?;
+            }
             place = next;
         }
         let (mut tick, complete) = match place {

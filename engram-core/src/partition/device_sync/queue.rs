@@ -17,6 +17,7 @@ use crate::limits::sync_page_items_max;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::storage::{Family, StorageError};
+use crate::transaction::is_schema_copy;
 use crate::types::{MemoryHash, MemoryId};
 
 /// What a device has seen of the hub's state. It shows nothing of an edge outside its filter.
@@ -184,6 +185,7 @@ impl Syncing<'_, '_> {
             let ((subject, place), _) = subject?;
             self.settings.backfill = place;
             match subject {
+                Subject::Memory(hash) if is_schema_copy(self.step.state.slots, hash) => {}
                 Subject::Memory(hash) => self.backfill_memory(hash)?,
                 Subject::Edge(key) => self.track_held_edge(&key, None)?,
             }

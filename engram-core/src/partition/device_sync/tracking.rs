@@ -14,6 +14,7 @@ use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::storage::StorageError;
 use crate::text::document::PROPERTY;
+use crate::transaction::is_schema_copy;
 use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};
 
 impl ChangedEdge {
@@ -43,6 +44,7 @@ impl Step<'_> {
         let (stamp, writer) = (self.changes.stamp, self.changes.writer);
         let mut memories = self.changes.changed_memories();
         memories.extend(self.changes.purged_memories.keys());
+        memories.retain(|hash| !is_schema_copy(self.state.slots, *hash));
         let mut sync = Syncing::open(self, stamp)?;
         if sync.settings.role == Role::None {
             return Ok(());

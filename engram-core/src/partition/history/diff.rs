@@ -111,7 +111,7 @@ impl Partition {
                     return Ok(page);
                 }
                 count += 1;
-                if let Some(subject) = logged.subject()
+                if let Some(subject) = span.timeline.own_subject(&logged)
                     && is_last(subject, logged.sequence, &spans[number..])?
                     && let Some(difference) = compare(subject, &sides, span)?
                 {

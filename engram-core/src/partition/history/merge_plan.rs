@@ -223,7 +223,7 @@ impl Partition {
                 page.next = Some(logged.position());
                 break;
             }
-            let Some(subject) = logged.subject() else {
+            let Some(subject) = ours.own_subject(&logged) else {
                 continue;
             };
             match subject {

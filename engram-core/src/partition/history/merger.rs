@@ -129,7 +129,7 @@ impl<'a> Merger<'a> {
 
     /// The subject of a change, if this is the change at which it is decided: its last one.
     pub fn due<'b>(&self, logged: &'b Logged) -> Result<Option<&'b Subject>, StorageError> {
-        let Some(subject) = logged.subject() else {
+        let Some(subject) = self.theirs.own_subject(logged) else {
             return Ok(None);
         };
         // A write that follows the start of a revert stays.

@@ -15,7 +15,8 @@ use crate::partition::records::history::{
 };
 use crate::partition::records::{MemoryRecord, StateRecord, numbered, read};
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence};
+use crate::transaction::is_schema_copy;
+use crate::types::{ClientId, EdgeKey, MemoryHash, PartitionId, Sequence, SlotRange};
 
 #[derive(Clone)]
 pub struct Timeline {
@@ -24,6 +25,7 @@ pub struct Timeline {
     pub reader: Arc<dyn Reader>,
     pub sequence: Sequence,
     pub settings: Arc<Settings>,
+    slots: SlotRange,
 }
 
 /// An entry of the change log.
@@ -60,6 +62,7 @@ impl PartitionView {
             reader: Arc::clone(&self.reader),
             sequence: self.sequence(),
             settings: Arc::clone(&self.history),
+            slots: self.state.slots,
         }
     }
 }
@@ -72,14 +75,24 @@ impl Timeline {
             read::record(&**store, Family::Metadata, &state, "the state")?;
         let installing = store.get(Family::Metadata, &keys::installing(partition))?;
         let state = state.filter(|_| installing.is_none());
-        let sequence = state.ok_or(HistoryError::Behind)?.sequence;
+        let StateRecord {
+            sequence, slots, ..
+        } = state.ok_or(HistoryError::Behind)?;
         let settings = Settings::read(&**store, partition)?;
         Ok(Self {
             partition,
             reader: Lineage::read(&**store, partition, &settings)?.reader(store),
             sequence,
             settings: Arc::new(settings),
+            slots,
         })
+    }
+
+    /// The subject of a change that merges and diffs take. A copy of the schema follows its original instead.
+    pub fn own_subject<'a>(&self, logged: &'a Logged) -> Option<&'a Subject> {
+        logged
+            .subject()
+            .filter(|it| !is_schema_copy(self.slots, it.home()))
     }
 
     /// Whether the state after a command, and all changes since, can be read.

@@ -13,7 +13,7 @@ use crate::partition::records::history::Settings;
 use crate::partition::records::{MemoryRecord, SourceRemovals, StateRecord, read};
 use crate::planted;
 use crate::storage::{Order, Reader, StorageError, overlaid};
-use crate::transaction::is_schema;
+use crate::transaction::{is_schema, is_schema_copy};
 use crate::types::{
     Dot, EdgeContext, EdgeKey, Hlc, Memory, MemoryHash, MemoryId, PartitionId, Relation, Sequence,
     Unit,
@@ -396,7 +396,7 @@ impl PartitionView {
                 });
             }
             let record = MemoryRecord::decode(&value)?;
-            if record.memory.is_expired(self.now_millis) {
+            if record.memory.is_expired(self.now_millis) || is_schema_copy(self.state.slots, hash) {
                 continue;
             }
             let found = self.found(record, true)?;

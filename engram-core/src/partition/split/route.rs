@@ -2,19 +2,20 @@
 //!
 //! Keys hold hashes, from which no slot follows, so a slot is looked up in any record that names the
 //! id. Only an edge whose source was never a memory may have none. Such an edge goes to every child,
-//! and readers see it in the one that gets its source.
+//! and readers see it in the one that gets its source. Every child gets the space's schema, with its history.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use crate::history::Subject;
-use crate::keys::{self, split::Kind};
+use crate::keys::{self, Section, split::Kind};
 use crate::partition::device_sync::{home_of_queued, slot_in_sync};
 use crate::partition::history::{own_entries, slot_in_history};
 use crate::partition::records::{MemoryRecord, read};
 use crate::split::CopiedRecord;
 use crate::storage::{Family, Reader, StorageError};
+use crate::transaction::schema_hash;
 use crate::types::{HashSlot, MemoryHash, PartitionId, Sequence, SlotRange};
 
 pub struct Routes {
@@ -25,6 +26,7 @@ pub struct Routes {
     slots: BTreeMap<MemoryHash, HashSlot>,
     /// Looked up in vain in this view.
     last_unknown: Option<MemoryHash>,
+    pub copies_schema: bool,
 }
 
 /// The owner in a vector record, without its components.
@@ -45,6 +47,7 @@ impl Routes {
             children,
             slots: BTreeMap::new(),
             last_unknown: None,
+            copies_schema: false,
         }
     }
 
@@ -91,7 +94,13 @@ impl Routes {
                     let slot = MemoryRecord::decode(value)?.memory.id.hash_slot();
                     self.slots.insert(hash, slot);
                 }
-                self.children_of(hash)?
+                self.holders_of(hash)?
+            }
+            (Kind::Of(hash), _)
+                if self.is_copied(hash)
+                    && matches!(Section::of(family, name), Some((Section::MemoryUndos, _))) =>
+            {
+                all
             }
             (Kind::Of(hash), _) => self.children_of(hash)?,
             (Kind::Vector(vector), Some(value)) => {
@@ -100,10 +109,10 @@ impl Routes {
                     .get(Family::Metadata, &keys::death(parent, vector))?
                 {
                     Some(_) => 0..0,
-                    None => self.children_of(owner_of(value)?)?,
+                    None => self.holders_of(owner_of(value)?)?,
                 }
             }
-            (Kind::FormerVector, Some(value)) => self.children_of(owner_of(value)?)?,
+            (Kind::FormerVector, Some(value)) => self.holders_of(owner_of(value)?)?,
             (Kind::Merged(subject), _) => {
                 let subject = keys::decode::<Subject>(subject);
                 self.children_of(
@@ -116,7 +125,7 @@ impl Routes {
             (Kind::ChangeLog, Some(value)) => {
                 let store = self.store();
                 let records = own_entries((&*store, parent), value, all.len(), |hash| {
-                    self.child_of(hash)
+                    Ok(self.child_of(hash)?.filter(|_| !self.is_copied(hash)))
                 })?;
                 for (child, own) in records {
                     send(child, record(family, name, Some(&own)));
@@ -126,6 +135,18 @@ impl Routes {
         };
         children.for_each(|child| send(child, record(family, name, value)));
         Ok(())
+    }
+
+    fn is_copied(&self, hash: MemoryHash) -> bool {
+        self.copies_schema && hash == schema_hash(None)
+    }
+
+    /// The children that store the record of a memory or a schema.
+    fn holders_of(&mut self, hash: MemoryHash) -> Result<Range<usize>, StorageError> {
+        match self.is_copied(hash) {
+            true => Ok(0..self.children()),
+            false => self.children_of(hash),
+        }
     }
 
     fn children_of(&mut self, hash: MemoryHash) -> Result<Range<usize>, StorageError> {

@@ -11,8 +11,8 @@ use crate::partition::records::read;
 use crate::planted::Limit;
 use crate::scope::Scope;
 use crate::storage::StorageError;
-use crate::transaction::{SCHEMA_ID, schema_hash};
-use crate::types::{EdgeKey, HashSlot, MemoryHash, Value, Values};
+use crate::transaction::schema_hash;
+use crate::types::{EdgeKey, MemoryHash, Value, Values};
 
 /// Keys that are listed at a time.
 const PAGE_KEYS: Limit = scaled(16 << 10, 32);
@@ -176,13 +176,19 @@ impl GraphView {
         })
     }
 
-    /// The properties of the schema of the view's scope. `None` if another partition would have it.
-    pub(in crate::partition) fn own_schema(&self) -> Result<Option<Values>, StorageError> {
-        let scope = self.scope.as_deref();
-        if scope.is_none() && !self.view.state.slots.contains(HashSlot::of(SCHEMA_ID)) {
-            return Ok(None);
-        }
-        let schema = self.node(schema_hash(scope), false)?;
-        Ok(Some(schema.map(|it| it.properties).unwrap_or_default()))
+    /// The properties of the schema of a scope, or of the space.
+    pub(in crate::partition) fn schema_of(
+        &self,
+        scope: Option<&str>,
+    ) -> Result<Option<Values>, StorageError> {
+        Ok(self
+            .node(schema_hash(scope), false)?
+            .map(|it| it.properties))
+    }
+
+    /// Whether the partition has a memory in any scope.
+    #[must_use]
+    pub fn has_scopes(&self) -> bool {
+        self.attributes.has_scopes()
     }
 }

@@ -1,20 +1,21 @@
 //! Finds where unique constraints are broken: in a state, or in the state that a merge would leave.
 //!
-//! Merges, syncs, restores and bulk loads write in parts, so they are checked as a whole, before or afterwards.
+//! Merges, syncs, restores and bulk loads write in parts, so they are checked as a whole, before or afterwards. A
+//! partition checks its scopes alone. For the rest of a space of several partitions it answers [`DuplicateQuestion`]s.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::GraphView;
+use super::claims::value_of;
 use super::observe::digest_of;
-use super::unique::value_of;
 use crate::history::{HistoryError, MergeSpec, Position, Subject};
 use crate::partition::history::{EdgeDecision, Merger};
 use crate::partition::{Direction, Partition};
 use crate::scope::split_id;
 use crate::storage::StorageError;
-use crate::transaction::{Lookup, SCHEMA_LABEL, UniqueKey, schema_hash};
+use crate::transaction::{Lookup, SCHEMA_LABEL, UniqueKey, is_schema, is_schema_copy, schema_hash};
 use crate::types::{EdgeKey, Memory, MemoryHash, Value, Values};
 use crate::value::ValueRef;
 
@@ -32,6 +33,77 @@ pub struct Duplicate {
     pub values: Values,
     /// Plain ids. An edge is `FROM -> TO`.
     pub holders: [String; 2],
+}
+
+impl Duplicate {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn new(
+        scope: Option<String>,
+        constraint: String,
+        values: Values,
+        mut holders: [String; 2],
+    ) -> Self {
+        holders.sort();
+        Self {
+            scope,
+            constraint,
+            values,
+            holders,
+        }
+    }
+}
+
+/// One step of the search in a space of several partitions. Each `schema` is the properties of the space's schema,
+/// since a partition's copy may lag behind a merge or a sync. Field and variant order is the format.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub enum DuplicateQuestion {
+    /// The original of the space's schema.
+    Schema,
+    InScopes {
+        schema: Values,
+    },
+    /// The lowest digests of constrained values outside the scopes, behind `after`. One that repeats is listed twice.
+    Digests {
+        schema: Values,
+        after: Option<u64>,
+        limit: usize,
+    },
+    Holders {
+        schema: Values,
+        digests: BTreeSet<u64>,
+    },
+    /// The ids of those memories that exist.
+    Ids(BTreeSet<MemoryHash>),
+}
+
+/// Each question fills its own field.
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct DuplicateAnswer {
+    pub schema: Option<Values>,
+    pub duplicates: Vec<Duplicate>,
+    pub digests: Vec<u64>,
+    /// By the whole digest of the constraint and the values.
+    pub holders: BTreeMap<u128, ValueHolders>,
+    pub ids: BTreeMap<MemoryHash, String>,
+}
+
+/// The first memories or edges with the same values under a constraint. The target of an edge may not exist.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct ValueHolders {
+    pub constraint: String,
+    pub values: Values,
+    pub subjects: Vec<Subject>,
+}
+
+/// Takes a memory or an edge that a constraint covers, with its values.
+type Visit<'a> = &'a mut dyn FnMut(&UniqueKey, &Subject, Values) -> Result<(), StorageError>;
+
+fn value_digest(constraint: &UniqueKey, values: &Values) -> u128 {
+    digest_of(&(&constraint.name, ValueRef::Object(values).equality_key()))
 }
 
 type ScopeName = Option<String>;
@@ -100,8 +172,16 @@ impl<'a> State<'a> {
         }
     }
 
-    /// The scopes that may have a schema, each with its changed memories.
-    fn scopes(&self) -> Result<BTreeMap<ScopeName, Vec<MemoryHash>>, StorageError> {
+    fn schema(&self, scope: Option<&str>) -> Result<Option<Values>, StorageError> {
+        let schema = self.memory(schema_hash(scope))?;
+        Ok(schema.filter(is_schema).map(|it| it.values))
+    }
+
+    /// All scopes, or those that may have a schema, each with its changed memories.
+    fn scopes(
+        &self,
+        takes_all: bool,
+    ) -> Result<BTreeMap<ScopeName, Vec<MemoryHash>>, StorageError> {
         if self.view.scope.is_some() {
             return Ok(BTreeMap::from([(self.view.scope.clone(), Vec::new())]));
         }
@@ -115,7 +195,137 @@ impl<'a> State<'a> {
                 changed.or_default().extend(is_changed.then_some(hash));
             }
         }
+        if takes_all {
+            for name in attributes.scope_names() {
+                scopes.entry(Some(name.to_string())).or_default();
+            }
+        }
         Ok(scopes)
+    }
+
+    /// The duplicates within each scope, and outside the scopes if `is_whole_space`.
+    fn duplicates(
+        &self,
+        of_space: &Values,
+        is_whole_space: bool,
+    ) -> Result<Vec<Duplicate>, StorageError> {
+        let (of_each, mut found) = (UniqueKey::of_each_scope(of_space), Vec::new());
+        for (scope, changed) in self.scopes(!of_each.is_empty())? {
+            let mut constraints = match &scope {
+                Some(_) => of_each.clone(),
+                None if is_whole_space => Vec::new(),
+                None => continue,
+            };
+            let own = self.schema(scope.as_deref())?.unwrap_or_default();
+            constraints.extend(UniqueKey::of_properties(&own));
+            for constraint in &constraints {
+                self.find_pairs((&scope, constraint), &changed, &mut found)?;
+            }
+            if found.len() == DUPLICATES_LISTED_MAX {
+                break;
+            }
+        }
+        Ok(found)
+    }
+
+    fn find_pairs(
+        &self,
+        (scope, constraint): (&ScopeName, &UniqueKey),
+        changed: &[MemoryHash],
+        found: &mut Vec<Duplicate>,
+    ) -> Result<(), StorageError> {
+        let mut firsts = BTreeMap::<u128, Subject>::new();
+        let visit: Visit<'_> = &mut |constraint, subject, values| {
+            let first = firsts.entry(value_digest(constraint, &values));
+            let first = first.or_insert_with(|| subject.clone());
+            if *first != *subject && found.len() < DUPLICATES_LISTED_MAX {
+                let holders = [self.name(first)?, self.name(subject)?];
+                found.push(Duplicate::new(
+                    scope.clone(),
+                    constraint.name.clone(),
+                    values,
+                    holders,
+                ));
+            }
+            Ok(())
+        };
+        let mut search = Search {
+            state: self,
+            scope,
+            constraint,
+            spans_partitions: false,
+            visit,
+        };
+        search.run(changed)
+    }
+
+    /// Visits all that the space's constraints cover outside the scopes.
+    fn visit_unscoped(&self, schema: &Values, visit: Visit<'_>) -> Result<(), StorageError> {
+        let changed = Vec::from_iter(self.memories.iter().copied());
+        for constraint in &UniqueKey::of_properties(schema) {
+            let mut search = Search {
+                state: self,
+                scope: &None,
+                constraint,
+                spans_partitions: true,
+                visit: &mut *visit,
+            };
+            search.run(&changed)?;
+        }
+        Ok(())
+    }
+
+    fn answer(&self, question: &DuplicateQuestion) -> Result<DuplicateAnswer, StorageError> {
+        let mut answer = DuplicateAnswer::default();
+        match question {
+            DuplicateQuestion::Schema => {
+                let is_copy = is_schema_copy(self.view.view.state.slots, schema_hash(None));
+                answer.schema = self.schema(None)?.filter(|_| !is_copy);
+            }
+            DuplicateQuestion::InScopes { schema } => {
+                answer.duplicates = self.duplicates(schema, false)?;
+            }
+            DuplicateQuestion::Digests {
+                schema,
+                after,
+                limit,
+            } => {
+                let mut all = Vec::<u64>::new();
+                self.visit_unscoped(schema, &mut |constraint, _, values| {
+                    let digest = Some(value_digest(constraint, &values) as u64);
+                    all.extend(digest.filter(|_| digest > *after));
+                    Ok(())
+                })?;
+                all.sort_unstable();
+                let runs = all.chunk_by(|a, b| a == b).take(*limit);
+                answer.digests = runs.flat_map(|run| run.iter().take(2).copied()).collect();
+            }
+            DuplicateQuestion::Holders { schema, digests } => {
+                self.visit_unscoped(schema, &mut |constraint, subject, values| {
+                    let digest = value_digest(constraint, &values);
+                    if digests.contains(&(digest as u64)) {
+                        let holders = answer.holders.entry(digest).or_insert(ValueHolders {
+                            constraint: constraint.name.clone(),
+                            values,
+                            subjects: Vec::new(),
+                        });
+                        if holders.subjects.len() <= DUPLICATES_LISTED_MAX {
+                            holders.subjects.push(subject.clone());
+                        }
+                    }
+                    Ok(())
+                })?;
+            }
+            DuplicateQuestion::Ids(memories) => {
+                for hash in memories {
+                    let memory = self.memory(*hash)?;
+                    answer
+                        .ids
+                        .extend(memory.map(|it| (*hash, it.id.to_string())));
+                }
+            }
+        }
+        self.view.check().map(|()| answer)
     }
 
     fn name(&self, subject: &Subject) -> Result<String, StorageError> {
@@ -130,17 +340,24 @@ impl<'a> State<'a> {
     }
 }
 
-/// The search for the duplicates of one constraint.
+/// The walk over what one constraint covers.
 struct Search<'a> {
     state: &'a State<'a>,
     scope: &'a ScopeName,
     constraint: &'a UniqueKey,
-    /// By the digest of their values.
-    holders: BTreeMap<u128, Subject>,
-    found: &'a mut Vec<Duplicate>,
+    /// Another partition may have the same value, or the target of an edge.
+    spans_partitions: bool,
+    visit: Visit<'a>,
 }
 
 impl Search<'_> {
+    fn run(&mut self, changed: &[MemoryHash]) -> Result<(), StorageError> {
+        match self.constraint.is_on_edges {
+            true => self.edges(changed),
+            false => self.memories(changed),
+        }
+    }
+
     fn memories(&mut self, changed: &[MemoryHash]) -> Result<(), StorageError> {
         let (state, key) = (self.state, &self.constraint.keys[0]);
         let mut new_values = Vec::new();
@@ -155,7 +372,7 @@ impl Search<'_> {
         })?;
         let attributes = &state.view.attributes;
         // This saves reading most records. It visits the values of all scopes, so one scope does without it.
-        if self.scope.is_none() {
+        if self.scope.is_none() && !self.spans_partitions {
             let lone = attributes.rows_with_own_value(key, &new_values);
             rows.retain(|row| lone.binary_search(row).is_err());
         }
@@ -194,7 +411,7 @@ impl Search<'_> {
             }
             for key in keys {
                 if let Some(mut values) = state.edge(&key)?
-                    && state.memory(key.to)?.is_some()
+                    && (self.spans_partitions || state.memory(key.to)?.is_some())
                 {
                     values.retain(|_, value| *value != Value::Null);
                     self.enter(&Subject::Edge(key), &|name| values.get(name).cloned())?;
@@ -216,22 +433,9 @@ impl Search<'_> {
     ) -> Result<(), StorageError> {
         let keys = self.constraint.keys.iter();
         let values: Option<Values> = keys.map(|key| Some((key.clone(), value(key)?))).collect();
-        let Some(values) = values.filter(|_| self.found.len() < DUPLICATES_LISTED_MAX) else {
-            return Ok(());
-        };
-        let claim = digest_of(&ValueRef::Object(&values).equality_key());
-        let first = self.holders.entry(claim).or_insert_with(|| subject.clone());
-        if first != subject {
-            let mut holders = [self.state.name(first)?, self.state.name(subject)?];
-            holders.sort();
-            self.found.push(Duplicate {
-                scope: self.scope.clone(),
-                constraint: self.constraint.name.clone(),
-                values,
-                holders,
-            });
-        }
-        Ok(())
+        values.map_or(Ok(()), |values| {
+            (self.visit)(self.constraint, subject, values)
+        })
     }
 }
 
@@ -240,27 +444,16 @@ impl GraphView {
         &self,
         merger: Option<&Merger<'_>>,
     ) -> Result<Vec<Duplicate>, StorageError> {
-        let (state, mut found) = (State::new(self, merger)?, Vec::new());
-        for (scope, changed) in state.scopes()? {
-            let schema = state.memory(schema_hash(scope.as_deref()))?;
-            for constraint in schema.iter().flat_map(UniqueKey::of_schema) {
-                let mut search = Search {
-                    state: &state,
-                    scope: &scope,
-                    constraint: &constraint,
-                    holders: BTreeMap::new(),
-                    found: &mut found,
-                };
-                match constraint.is_on_edges {
-                    true => search.edges(&changed)?,
-                    false => search.memories(&changed)?,
-                }
-            }
-            if found.len() == DUPLICATES_LISTED_MAX {
-                break;
-            }
-        }
+        let state = State::new(self, merger)?;
+        let found = state.duplicates(&state.schema(None)?.unwrap_or_default(), true)?;
         self.check().map(|()| found)
+    }
+
+    pub(super) fn answer_duplicates(
+        &self,
+        question: &DuplicateQuestion,
+    ) -> Result<DuplicateAnswer, StorageError> {
+        State::new(self, None)?.answer(question)
     }
 }
 
@@ -282,5 +475,20 @@ impl Partition {
         let merger = merge.map(|spec| Merger::open(&self.store.view(), self.id, spec));
         let (merger, view) = (merger.transpose()?, self.record_view());
         Ok(view.duplicates(merger.as_ref())?)
+    }
+
+    /// Answers about its state now, or after a merge. May block.
+    ///
+    /// # Errors
+    /// As [`Self::duplicates`].
+    #[doc(hidden)]
+    pub fn answer_duplicates(
+        &self,
+        question: &DuplicateQuestion,
+        merge: Option<&MergeSpec>,
+    ) -> Result<DuplicateAnswer, HistoryError> {
+        let merger = merge.map(|spec| Merger::open(&self.store.view(), self.id, spec));
+        let (merger, view) = (merger.transpose()?, self.record_view());
+        Ok(State::new(&view, merger.as_ref())?.answer(question)?)
     }
 }

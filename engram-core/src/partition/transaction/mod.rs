@@ -2,7 +2,9 @@
 
 mod changed;
 mod check;
+mod claims;
 mod commit;
+mod copies;
 mod declared;
 mod duplicates;
 mod edges;
@@ -17,10 +19,12 @@ mod standing;
 mod unique;
 mod view;
 
-pub use duplicates::Duplicate;
+pub use claims::{Claim, ClaimAnswer};
+pub use copies::StoredSchema;
+pub use duplicates::{Duplicate, DuplicateAnswer, DuplicateQuestion, ValueHolders};
 pub use edges::Neighbor;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};
 pub use records::{WholeEdge, WholeMemory, WholeRecord};
 pub use standing::Standing;
-pub(super) use unique::Uniqueness;
+pub(super) use unique::{Uniquely, Uniqueness};
 pub use view::GraphView;

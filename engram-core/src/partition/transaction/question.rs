@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::edges::FarEnds;
 use super::observe::digest_of;
-use super::{Duplicate, GraphView, WholeRecord};
+use super::{Duplicate, DuplicateAnswer, DuplicateQuestion, GraphView, WholeRecord};
 use crate::partition::FoundMemory;
 use crate::partition::declared;
 use crate::partition::device_sync::is_device;
@@ -71,6 +71,7 @@ pub enum GraphQuestion {
     Declared(Box<declared::Request>),
     /// Since release 0.4. The memories whose existence each observation reads beside its own keys.
     FarEnds(Vec<Observation>),
+    DuplicatesAcross(DuplicateQuestion),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -97,6 +98,7 @@ pub enum GraphAnswer {
     Records(Vec<WholeRecord>, Option<BackupKey>),
     Declared(declared::Answer),
     FarEnds(Vec<FarEnds>),
+    DuplicatesAcross(Box<DuplicateAnswer>),
 }
 
 /// What a snapshot is.
@@ -243,6 +245,9 @@ impl GraphView {
                 GraphAnswer::IsCopy(is_branch || is_device(&*view.reader, view.partition)?)
             }
             GraphQuestion::Duplicates => GraphAnswer::Duplicates(self.duplicates(None)?),
+            GraphQuestion::DuplicatesAcross(question) => {
+                GraphAnswer::DuplicatesAcross(Box::new(self.answer_duplicates(question)?))
+            }
             GraphQuestion::Ids(memories) => {
                 GraphAnswer::Ids(memories.iter().map(|it| self.attributes.id(*it)).collect())
             }

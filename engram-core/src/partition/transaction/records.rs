@@ -17,7 +17,7 @@ use crate::planted;
 use crate::scope::Scope;
 use crate::storage::{Family, Records, StorageError};
 use crate::text::MemoryText;
-use crate::transaction::is_schema;
+use crate::transaction::{is_schema, is_schema_copy};
 use crate::types::{
     BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Relation, Values,
 };
@@ -73,7 +73,9 @@ impl GraphView {
         let mut cursor = scope.is_none().then(|| EdgeCursor::new(&self.view, after));
         for entry in self.stored_memories(scope.as_ref(), begun) {
             let (hash, record) = entry?;
-            if record.memory.is_expired(self.view.now_millis) {
+            if record.memory.is_expired(self.view.now_millis)
+                || is_schema_copy(self.view.state.slots, hash)
+            {
                 continue;
             }
             let (from, has_edges) = (record.memory.id.clone(), !is_schema(&record.memory));

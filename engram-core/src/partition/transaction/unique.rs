@@ -1,58 +1,96 @@
 //! Unique constraints for the writes outside transactions. A transaction checks them with reads that its commit validates.
+//!
+//! A partition decides alone within a scope, and if it is the whole space. Otherwise it turns the write back with the
+//! values that it gains, and the node proposes it again with the other partitions' verdicts (ADR 0055).
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
-use super::GraphView;
-use crate::command::{Op, Rejection};
+use super::{Claim, GraphView};
+use crate::command::{Op, OpOutcome, Rejection};
+use crate::keys;
 use crate::partition::Partition;
 use crate::partition::records::read;
 use crate::partition::writes::apply_op::updated;
 use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
-use crate::transaction::{Lookup, SCHEMA_ID, UniqueKey, ValueTest, schema_hash};
-use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange};
-use crate::value::{PropertiesRef, ValueRef};
+use crate::transaction::{
+    ClaimVerdict, SCHEMA_ID, SCHEMA_LABEL, TransactionId, UniqueKey, is_schema_copy, schema_hash,
+};
+use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange, Values};
 
-/// The equality keys of a memory's values under the keys of a constraint.
-type Claim = Vec<Vec<u8>>;
+/// What the unique constraints say about one operation.
+pub enum Uniquely {
+    Fine,
+    Rejected(Rejection),
+    /// It depends on this prepared transaction.
+    Locked(TransactionId),
+}
 
 /// What the writes of one run share.
 pub struct Uniqueness<'a> {
     partition: &'a Partition,
     /// The state before the run.
     before: Option<GraphView>,
-    /// By the hash of their schema.
+    /// By the hash of their scope's schema.
     constraints: BTreeMap<MemoryHash, Arc<[UniqueKey]>>,
+    /// The space's constraints that hold within each scope.
+    of_each_scope: Option<Vec<UniqueKey>>,
+    has_written_schema: bool,
     /// Memories of the run, which the attribute index does not show yet.
     written: Vec<MemoryHash>,
-    /// Those of `written` by what they claim, and how many of them were entered.
-    claims: BTreeMap<UniqueKey, (usize, BTreeMap<Claim, Vec<MemoryHash>>)>,
+    /// How many of them the commands before the current one have written.
+    kept: usize,
+    /// Those of `written` by the digests of their claims, and how many of them were entered.
+    claims: BTreeMap<UniqueKey, (usize, BTreeMap<u128, Vec<MemoryHash>>)>,
+    /// The claims that the current command has reserved, each with its holder in another partition.
+    verdicts: BTreeMap<u128, Option<String>>,
+    /// Those that it should have reserved too.
+    unclaimed: Vec<Claim>,
 }
 
-pub(super) fn value_of<'a>(memory: &'a Memory, key: &str) -> Option<ValueRef<'a>> {
-    let value = PropertiesRef::new(&memory.properties, &memory.values).get(key);
-    value.filter(|value| !matches!(value, ValueRef::Null))
+fn lock_on(step: &Step<'_>, record: MemoryHash) -> Option<Uniquely> {
+    let lock = step.locks.iter().find(|it| it.holds_memory(record))?;
+    Some(Uniquely::Locked(lock.id))
 }
 
-fn claim_of(memory: &Memory, constraint: &UniqueKey) -> Option<Claim> {
-    let part = |key: &String| value_of(memory, key).map(ValueRef::equality_key);
-    let is_covered = memory.labels.contains(&constraint.label);
-    is_covered.then(|| constraint.keys.iter().map(part).collect())?
+/// Reads a record without entering it in the step. Candidates depend on the run and on the index, so they must not
+/// decide which locks the step meets.
+fn peek<'a>(step: &'a Step<'_>, hash: MemoryHash) -> Result<Option<Cow<'a, Memory>>, StorageError> {
+    Ok(match step.changes.memories.get(&hash) {
+        Some(touched) => touched.now().map(|it| Cow::Borrowed(&it.memory)),
+        None => read::memory(step.reader, step.partition, hash)?.map(|it| Cow::Owned(it.memory)),
+    })
 }
 
-/// Finds at least the memories with this value.
-fn test_for(key: &str, value: ValueRef<'_>) -> (String, ValueTest) {
-    match value {
-        ValueRef::Object(fields) => match fields.first_key_value() {
-            Some((field, inner)) => test_for(&format!("{key}.{field}"), inner.view()),
-            None => (key.to_owned(), ValueTest::Exists),
-        },
-        ValueRef::List(_) | ValueRef::Null => (key.to_owned(), ValueTest::Exists),
-        scalar => (key.to_owned(), ValueTest::OneOf(vec![scalar.to_value()])),
+fn taken(constraint: &UniqueKey, holder: &str) -> Uniquely {
+    let (keys, label) = (constraint.keys.join(", "), &constraint.label);
+    Uniquely::Rejected(Rejection::VersionMismatch {
+        expected: format!("a unique value of {keys} for the label {label}"),
+        found: format!("{:?} already has that value", split_id(holder).1),
+    })
+}
+
+/// The labels and properties that an operation would leave.
+fn memory_after(op: &Op, before: Option<&Memory>) -> Option<Memory> {
+    if let Op::Update(update) = op {
+        return Some(updated(before?.clone(), update));
     }
+    op.memory().map(|given| Memory {
+        id: given.id.clone(),
+        content: String::new(),
+        embedding_model: String::new(),
+        labels: given.labels.clone(),
+        properties: given.properties.clone(),
+        values: given.values.clone(),
+        confidence: given.confidence,
+        version: Default::default(),
+        created: Default::default(),
+        updated: Default::default(),
+        expires_at_millis: None,
+    })
 }
 
 impl<'a> Uniqueness<'a> {
@@ -61,88 +99,158 @@ impl<'a> Uniqueness<'a> {
             partition,
             before: None,
             constraints: BTreeMap::new(),
+            of_each_scope: None,
+            has_written_schema: false,
             written: Vec::new(),
+            kept: 0,
             claims: BTreeMap::new(),
+            verdicts: BTreeMap::new(),
+            unclaimed: Vec::new(),
         }
     }
 
-    /// Why an operation must not apply. To be called before each operation of the run that is not known yet.
+    /// Takes the verdicts of a command whose reservation still holds.
+    pub fn clear(&mut self, verdicts: &[ClaimVerdict]) {
+        self.verdicts = verdicts
+            .iter()
+            .map(|it| (it.claim, it.holder.clone()))
+            .collect();
+    }
+
+    /// To be called after the last operation of a write. With an outcome, its step must be discarded.
+    pub fn take_unclaimed(&mut self) -> Option<OpOutcome> {
+        self.verdicts.clear();
+        let claims = std::mem::take(&mut self.unclaimed);
+        if claims.is_empty() {
+            self.kept = self.written.len();
+            return None;
+        }
+        Some(OpOutcome::unclaimed(&keys::encode(&claims)))
+    }
+
+    /// Forgets what was read from a step that is discarded.
+    pub fn discard(&mut self) {
+        if self.has_written_schema {
+            self.forget_constraints();
+        }
+        self.written.truncate(self.kept);
+        self.claims.clear();
+        self.verdicts.clear();
+        self.unclaimed.clear();
+    }
+
+    fn forget_constraints(&mut self) {
+        self.constraints.clear();
+        self.of_each_scope = None;
+    }
+
+    /// To be called before each operation of the run that is not known yet.
     pub fn check(
         &mut self,
         step: &mut Step<'_>,
         op: &Op,
         now_millis: u64,
-    ) -> Result<Option<Rejection>, StorageError> {
+    ) -> Result<Uniquely, StorageError> {
         let id = match op {
             Op::Update(update) => &update.id,
             Op::Forget(forget) => &forget.id,
             Op::Expire(id) => id,
             _ => match op.memory() {
                 Some(memory) => &memory.id,
-                None => return Ok(None),
+                None => return Ok(Uniquely::Fine),
             },
         };
         if step.release < Release::THIRD {
-            return Ok(None);
+            return Ok(Uniquely::Fine);
         }
-        let (hash, (scope, plain_id)) = (id.hash(), split_id(id.as_str()));
-        let rejection = match plain_id == SCHEMA_ID {
-            true => self.constraints.remove(&hash).and(None),
-            false => self.violation(step, (op, id, scope), now_millis)?,
+        let (scope, plain_id) = split_id(id.as_str());
+        let obstacle = match op {
+            _ if plain_id == SCHEMA_ID => {
+                self.has_written_schema = true;
+                self.forget_constraints();
+                None
+            }
+            Op::Update(_) | Op::Remember(_) | Op::RememberText(..) => {
+                self.obstacle(step, (op, id, scope), now_millis)?
+            }
+            // A restore brings back what was stored, even if a sync had made duplicates.
+            _ => None,
         };
-        self.written.push(hash);
-        Ok(rejection)
+        self.written.push(id.hash());
+        Ok(obstacle.unwrap_or(Uniquely::Fine))
     }
 
-    fn violation(
+    fn obstacle(
         &mut self,
         step: &mut Step<'_>,
         (op, id, scope): (&Op, &MemoryId, Option<&str>),
         now_millis: u64,
-    ) -> Result<Option<Rejection>, StorageError> {
+    ) -> Result<Option<Uniquely>, StorageError> {
+        // A new constraint may have passed its check of the data already.
+        if !step.locks.is_empty()
+            && let Some(locked) = [None, scope]
+                .into_iter()
+                .find_map(|it| lock_on(step, schema_hash(it)))
+        {
+            return Ok(Some(locked));
+        }
         let constraints = self.constraints_of(step, scope)?;
         if constraints.is_empty() {
             return Ok(None);
         }
         let before = step.memory(id.hash())?.map(|it| it.memory.clone());
         let before = before.filter(|it| !it.is_expired(now_millis));
-        let after = match (op, &before) {
-            (Op::Update(update), Some(before)) => updated(before.clone(), update),
-            (Op::Remember(given) | Op::RememberText(given, _), _) => Memory {
-                id: id.clone(),
-                content: String::new(),
-                embedding_model: String::new(),
-                labels: given.labels.clone(),
-                properties: given.properties.clone(),
-                values: given.values.clone(),
-                confidence: given.confidence,
-                version: step.sequence(),
-                created: Default::default(),
-                updated: Default::default(),
-                expires_at_millis: None,
-            },
-            // A restore brings back what was stored, even if a sync had made duplicates.
-            _ => return Ok(None),
+        let Some(after) = memory_after(op, before.as_ref()) else {
+            return Ok(None);
         };
+        let spans_partitions = scope.is_none() && step.state.slots != SlotRange::ALL;
         for constraint in constraints.iter() {
-            let held = before.as_ref().and_then(|it| claim_of(it, constraint));
-            let Some(claim) = claim_of(&after, constraint).filter(|it| held.as_ref() != Some(it))
-            else {
+            let is_gained = |claim: &Claim| !before.as_ref().is_some_and(|it| claim.is_held_by(it));
+            let Some(claim) = Claim::of(&after, constraint).filter(is_gained) else {
                 continue;
             };
-            for candidate in self.candidates(step, (constraint, &claim), &after)? {
-                let other = step.memory(candidate)?.map(|it| &it.memory);
-                let Some(other) = other.filter(|it| !it.is_expired(now_millis)) else {
-                    continue;
-                };
-                let (other_scope, plain_id) = split_id(other.id.as_str());
-                if other_scope == scope && claim_of(other, constraint).as_ref() == Some(&claim) {
-                    let (keys, label) = (constraint.keys.join(", "), &constraint.label);
-                    return Ok(Some(Rejection::VersionMismatch {
-                        expected: format!("a unique value of {keys} for the label {label}"),
-                        found: format!("{plain_id:?} already has that value"),
-                    }));
+            let digest = claim.digest();
+            if let Some(obstacle) = self.rival(step, (constraint, &claim, digest), now_millis)? {
+                return Ok(Some(obstacle));
+            }
+            if spans_partitions && !self.verdicts.contains_key(&digest) {
+                self.unclaimed.push(claim);
+            }
+        }
+        Ok(None)
+    }
+
+    /// Another memory that has a claim, or a prepared transaction that may change whether one does.
+    fn rival(
+        &mut self,
+        step: &Step<'_>,
+        (constraint, claim, digest): (&UniqueKey, &Claim, u128),
+        now_millis: u64,
+    ) -> Result<Option<Uniquely>, StorageError> {
+        match self.verdicts.get(&digest) {
+            Some(Some(holder)) => return Ok(Some(taken(constraint, holder))),
+            // A transaction that has prepared since meets the reservation, or this write, in its check.
+            Some(None) => {}
+            None => {
+                let rivals = claim.rivals(&step.locks);
+                if let Some(lock) = rivals.iter().find(|it| it.holds_memories()) {
+                    return Ok(Some(Uniquely::Locked(lock.id)));
                 }
+            }
+        }
+        let mut candidates = self.indexed(claim)?;
+        candidates.extend(self.claimants_in_run(step, constraint, digest)?);
+        candidates.sort_unstable();
+        for candidate in candidates {
+            let other = peek(step, candidate)?;
+            let Some(other) = other.filter(|it| claim.is_held_by(it)) else {
+                continue;
+            };
+            let rejection =
+                (!other.is_expired(now_millis)).then(|| taken(constraint, other.id.as_str()));
+            // The transaction may change its expiry.
+            if let Some(obstacle) = lock_on(step, candidate).or(rejection) {
+                return Ok(Some(obstacle));
             }
         }
         Ok(None)
@@ -153,66 +261,69 @@ impl<'a> Uniqueness<'a> {
         step: &Step<'_>,
         scope: Option<&str>,
     ) -> Result<Arc<[UniqueKey]>, StorageError> {
-        if scope.is_none() && step.state.slots != SlotRange::ALL {
-            return Ok(Arc::default());
+        let (hash, of_space) = (schema_hash(scope), schema_hash(None));
+        if let Some(known) = self.constraints.get(&hash) {
+            return Ok(Arc::clone(known));
         }
-        let hash = schema_hash(scope);
-        Ok(Arc::clone(match self.constraints.entry(hash) {
-            Entry::Occupied(known) => known.into_mut(),
-            Entry::Vacant(unknown) => {
-                let schema = match step.changes.memories.get(&hash) {
-                    Some(touched) => touched.now().cloned(),
-                    None => read::memory(step.reader, step.partition, hash)?,
-                };
-                let constraints = schema.map(|it| UniqueKey::of_schema(&it.memory));
-                let constraints = constraints.into_iter().flatten();
-                unknown.insert(constraints.filter(|it| !it.is_on_edges).collect())
+        // Only 0.4 makes copies, so they bind even if the leader's map lags.
+        let is_upgraded =
+            step.release >= Release::FOURTH || is_schema_copy(step.state.slots, of_space);
+        let mut constraints = Vec::new();
+        if is_upgraded || scope.is_some() || step.state.slots == SlotRange::ALL {
+            constraints = UniqueKey::of_properties(&self.schema(step, hash)?);
+        }
+        if is_upgraded && scope.is_some() {
+            if self.of_each_scope.is_none() {
+                self.of_each_scope = Some(UniqueKey::of_each_scope(&self.schema(step, of_space)?));
             }
-        }))
+            constraints.extend(self.of_each_scope.iter().flatten().cloned());
+        }
+        constraints.retain(|it| !it.is_on_edges);
+        Ok(Arc::clone(
+            self.constraints.entry(hash).or_insert(constraints.into()),
+        ))
     }
 
-    /// At least the memories that have a claim, in the order of their hashes.
-    fn candidates(
+    /// The properties of a schema, or none.
+    fn schema(&self, step: &Step<'_>, hash: MemoryHash) -> Result<Values, StorageError> {
+        // The store would search every level for a record that most spaces lack.
+        let is_absent = !self.has_written_schema && {
+            let published = self.partition.published.read();
+            published.attributes.row_of(hash).is_none() && published.health.check().is_ok()
+        };
+        if is_absent {
+            return Ok(Values::new());
+        }
+        let record = peek(step, hash)?.filter(|it| it.labels.contains(SCHEMA_LABEL));
+        Ok(record.map(|it| it.into_owned().values).unwrap_or_default())
+    }
+
+    /// At least those memories of the run that have a claim.
+    fn claimants_in_run(
         &mut self,
-        step: &mut Step<'_>,
-        (constraint, claim): (&UniqueKey, &Claim),
-        memory: &Memory,
+        step: &Step<'_>,
+        constraint: &UniqueKey,
+        digest: u128,
     ) -> Result<Vec<MemoryHash>, StorageError> {
-        let mut found = self.indexed(constraint, memory)?;
         let (entered, claims) = self.claims.entry(constraint.clone()).or_default();
         for hash in &self.written[*entered..] {
-            let record = step.memory(*hash)?;
-            if let Some(claim) = record.and_then(|it| claim_of(&it.memory, constraint)) {
-                claims.entry(claim).or_default().push(*hash);
+            let record = peek(step, *hash)?;
+            if let Some(claim) = record.and_then(|it| Claim::of(&it, constraint)) {
+                claims.entry(claim.digest()).or_default().push(*hash);
             }
         }
         *entered = self.written.len();
-        found.extend(claims.get(claim).into_iter().flatten());
-        found.sort_unstable();
-        Ok(found)
+        Ok(claims.get(&digest).cloned().unwrap_or_default())
     }
 
-    /// The candidates of the state before the run, by the key that has the fewest.
-    fn indexed(
-        &mut self,
-        constraint: &UniqueKey,
-        memory: &Memory,
-    ) -> Result<Vec<MemoryHash>, StorageError> {
-        let lookups = constraint.keys.iter().map(|key| Lookup {
-            scope: split_id(memory.id.as_str()).0.map(str::to_owned),
-            labels: vec![constraint.label.clone()],
-            property: value_of(memory, key).map(|value| test_for(key, value)),
-        });
-        let fewest = |view: &GraphView| {
-            let lookup = (lookups.clone()).min_by_key(|it| view.attributes.entries_for(it));
-            view.find(&lookup.unwrap_or_default())
-        };
+    /// The candidates of the state before the run.
+    fn indexed(&mut self, claim: &Claim) -> Result<Vec<MemoryHash>, StorageError> {
         let view = || self.partition.record_view().logged(0);
         let mut view = self.before.take().unwrap_or_else(view);
-        let mut found = fewest(&view)?;
+        let mut found = claim.candidates(&view)?;
         if view.check().is_err() {
             view = view.with_fresh_index()?;
-            found = fewest(&view)?;
+            found = claim.candidates(&view)?;
         }
         self.before = Some(view);
         Ok(found)

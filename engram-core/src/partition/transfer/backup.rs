@@ -13,6 +13,7 @@ use crate::partition::records::{MemoryRecord, read};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::text::MemoryText;
+use crate::transaction::is_schema_copy;
 use crate::types::{EdgeKey, Embedding, Memory, MemoryHash, MemoryId};
 
 pub use crate::types::BackupKey;
@@ -58,7 +59,7 @@ impl PartitionView {
         for entry in read::memories(&*self.reader, self.partition, after) {
             let (hash, value) = entry?;
             let record = MemoryRecord::decode(&value)?;
-            if record.memory.is_expired(self.now_millis) {
+            if record.memory.is_expired(self.now_millis) || is_schema_copy(self.state.slots, hash) {
                 continue;
             }
             let vector = read::embedding(&*self.reader, self.partition, record.vector)?;

@@ -14,6 +14,7 @@ use crate::partition::records::MemoryRecord;
 use crate::planted;
 use crate::storage::StorageError;
 use crate::text::MemoryText;
+use crate::transaction::is_in_every_partition;
 use crate::types::{
     Embedding, Hlc, Memory, MemoryHash, MemoryId, Metric, Sequence, Values,
     check_parts_with_values, set_property,
@@ -26,7 +27,12 @@ pub(in crate::partition) fn apply_op(
     op: &Op,
 ) -> Result<OpOutcome, StorageError> {
     if !step.state.slots.contains(op.home()) {
-        return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
+        if !is_in_every_partition(op) {
+            return Ok(OpOutcome::Rejected(Rejection::NotInPartition));
+        }
+        if planted!("stale-schema-copy") {
+            return Ok(OpOutcome::Restored { fresh: false });
+        }
     }
     let evidence = Evidence {
         write,

@@ -295,7 +295,7 @@ impl Planner<'_> {
     fn is_indexed(&self, kind: Token, key: Token) -> Result<bool> {
         let graph = self.sources.graph;
         let (kind, key) = (graph.name(kind)?, graph.name(key)?);
-        Ok(graph.schema()?.definitions.iter().any(|it| {
+        Ok(graph.usable_schema()?.definitions.iter().any(|it| {
             matches!(
                 it.kind,
                 DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint

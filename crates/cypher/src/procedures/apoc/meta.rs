@@ -172,7 +172,7 @@ fn key_rows(schema: &Schema, (entity, label): (EntityKind, &Arc<str>), keys: &Ke
 fn meta_data(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
     let (sample, schema) = (
         Sample::take(&arguments[0], context)?,
-        context.graph().schema()?,
+        context.graph().usable_schema()?,
     );
     let mut rows = Rows::new();
     for label in &sample.labels {

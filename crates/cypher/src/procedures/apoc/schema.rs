@@ -98,7 +98,7 @@ fn distinct_values(
 }
 
 fn indexes_on_nodes(_: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
-    let (schema, mut rows) = (context.graph().schema()?, Rows::new());
+    let (schema, mut rows) = (context.graph().usable_schema()?, Rows::new());
     for it in schema
         .definitions
         .iter()

@@ -4,11 +4,13 @@ use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::command::{Op, OpOutcome, PartitionCommand, Write};
 use engram_core::text::MemoryText;
+use engram_core::transaction::is_in_every_partition;
 use engram_core::types::{Hlc, PartitionId, Sequence};
 use engram_proto::v1;
 use futures::future::join_all;
 
 use super::Base;
+use super::claims::claims_in;
 use super::failure::Failure;
 use super::input::Requester;
 use super::releases::op_for;
@@ -83,9 +85,29 @@ impl Base {
         write: Write,
         deadline: Deadline,
     ) -> Result<Written, WriteError> {
+        let writes_schema = write.ops.iter().any(|(_, op)| is_in_every_partition(op));
+        let copied = writes_schema
+            .then(|| self.space_of_original(place))
+            .flatten();
         let mut command = PartitionCommand::Write(write);
-        let error = match self.router().pursue(place, &mut command, deadline).await {
+        let result = self.router().pursue(place, &mut command, deadline).await;
+        let result = match (result, &mut command) {
+            (Ok(applied), PartitionCommand::Write(write)) if claims_in(&applied).is_some() => {
+                Box::pin(self.write_claimed(place, write, applied, deadline)).await
+            }
+            (result, _) => result,
+        };
+        let error = match result {
             Ok(applied) => {
+                if let Some(space) = copied {
+                    let aligned = Box::pin(self.align_schema(space, deadline)).await;
+                    aligned.map_err(|cause| WriteError::Unknown {
+                        partition: place.id,
+                        waited: Default::default(),
+                        cause: cause.to_string(),
+                        leader: None,
+                    })?;
+                }
                 return Ok(Written {
                     positions: Positions::written(place.id, applied.sequence),
                     outcomes: applied.outcomes,

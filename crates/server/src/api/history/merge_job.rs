@@ -88,6 +88,7 @@ impl HistoryRoom {
                 }
             }
         }
+        Box::pin(self.align_schema(space.config.space, repair_by)).await?;
         self.change_history(space, finish, repair_by).await?;
         for ((place, _), (progress, sequence)) in parts().zip(merged) {
             applied

@@ -1,10 +1,10 @@
 //! Unique constraints and the writes that cannot check them one by one: merges, syncs, restores and bulk loads.
 
 use engram_cluster::control::{ControlRefusal, SpaceRecord};
-use engram_cluster::routing::Deadline;
 use engram_cluster::routing::wire::{Duplicates, HasSchema};
+use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::history::MergeSpec;
-use engram_core::partition::Duplicate;
+use engram_core::partition::{Duplicate, DuplicateAnswer, DuplicateQuestion, Partition};
 use engram_core::transaction::{SCHEMA_ID, UNIQUE_PROPERTY};
 use engram_core::types::Release;
 use engram_cypher::{Error, ErrorKind};
@@ -13,7 +13,9 @@ use futures::future::try_join_all;
 
 use super::MemoriesRoom;
 use super::cypher_values::from_stored;
+use super::duplicates::find_across;
 use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::partition_read::PartitionRead;
 use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Freshness;
 
@@ -40,14 +42,51 @@ pub(in crate::api) fn describe(duplicate: &Duplicate) -> String {
 }
 
 /// `None` if there are none.
-fn describe_first(found: &[Vec<Duplicate>]) -> Option<String> {
-    let mut all = found.iter().flatten().map(describe);
+fn describe_first(found: &[Duplicate]) -> Option<String> {
+    let mut all = found.iter().map(describe);
     let mut named = Vec::from_iter(all.by_ref().take(NAMED_MAX));
     named.extend(all.next().map(|_| "and more".to_owned()));
     (!named.is_empty()).then(|| named.join("; "))
 }
 
+/// A question about a partition as it is, or as its part of a merge would leave it.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+pub(in crate::api) struct DuplicatesQuery(DuplicateQuestion, Option<MergeSpec>);
+
+impl PartitionRead for DuplicatesQuery {
+    fn answer(&self, partition: &Partition) -> Result<DuplicateAnswer, Refusal> {
+        Ok(partition.answer_duplicates(&self.0, self.1.as_ref())?)
+    }
+}
+
 impl MemoriesRoom {
+    /// The first duplicates of a space: after a merge whose `specs` are in slot order, or now if there are none.
+    async fn find_duplicates(
+        &self,
+        space: &SpaceRecord,
+        specs: &[MergeSpec],
+        deadline: Deadline,
+    ) -> Result<Vec<Duplicate>, Failure> {
+        let (reading, places) = (&linearizable(space, deadline), &space.partitions);
+        if places.len() > 1 && self.router().map().release >= Release::FOURTH {
+            let ask_all = |question: DuplicateQuestion| {
+                let query = |at: usize| DuplicatesQuery(question.clone(), specs.get(at).cloned());
+                let reads = Vec::from_iter((0..places.len()).map(|at| (places[at], query(at))));
+                async move {
+                    self.read_each(reading, reads, &mut Default::default())
+                        .await
+                }
+            };
+            return find_across(places.len(), ask_all).await;
+        }
+        let mut asked = Vec::new();
+        for (at, place) in places.iter().enumerate() {
+            asked.push(self.ask(reading, *place, Duplicates(specs.get(at).cloned())));
+        }
+        let parts = try_join_all(asked).await?;
+        Ok(parts.into_iter().flat_map(|part| part.answer).collect())
+    }
+
     /// Whether a space has indexes or constraints, in any scope.
     pub(in crate::api) async fn has_schema(
         &self,
@@ -70,13 +109,8 @@ impl MemoriesRoom {
         specs: &[MergeSpec],
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        let reading = &linearizable(target, deadline);
-        let parts = target.partitions.iter().zip(specs);
-        let asked = parts.map(|(place, spec)| async move {
-            let asked = self.ask(reading, *place, Duplicates(Some(spec.clone())));
-            asked.await.map(|part| part.answer)
-        });
-        let Some(found) = describe_first(&try_join_all(asked).await?) else {
+        let found = Box::pin(self.find_duplicates(target, specs, deadline)).await?;
+        let Some(found) = describe_first(&found) else {
             return Ok(());
         };
         let message = format!(
@@ -92,10 +126,9 @@ impl MemoriesRoom {
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        let reading = linearizable(space, deadline);
         let found = match self.router().map().release < Release::THIRD {
             true => Ok(Vec::new()),
-            false => self.ask_all(&reading, Duplicates(None)).await,
+            false => Box::pin(self.find_duplicates(space, &[], deadline)).await,
         };
         let found = found.map_err(|cause| Failure::Incomplete {
             what: "the changes were applied, but the unique constraints were not checked",
@@ -104,12 +137,15 @@ impl MemoriesRoom {
         describe_first(&found).map_or(Ok(()), |it| Err(QueryFailure::ConstraintBroken(it).into()))
     }
 
-    /// No partition could check a constraint alone after a split. Those of a scope stay with the scope.
+    /// Nodes of 0.3 cannot check a constraint across partitions. Those of a scope stay with the scope.
     pub(in crate::api) async fn check_no_constraint(
         &self,
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<(), Failure> {
+        if self.router().map().release >= Release::FOURTH {
+            return Ok(());
+        }
         let reading = Reading::new(space, &Freshness::Linearizable, deadline);
         let ids = [SCHEMA_ID.to_owned()];
         let stored = self.stored_schemas(&reading, &ids).await?;
@@ -122,7 +158,7 @@ impl MemoriesRoom {
         }
         let name = &space.config.name;
         let reason = format!(
-            "space {name:?} has unique constraints, which need one partition; drop them first (SHOW CONSTRAINTS)"
+            "space {name:?} has unique constraints, which need one partition until the cluster is upgraded; run engram cluster upgrade"
         );
         Err(ControlRefusal::NotPossible { reason }.into())
     }

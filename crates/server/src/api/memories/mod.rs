@@ -6,6 +6,7 @@ pub(super) mod content;
 mod count;
 pub(super) mod cypher_values;
 pub(super) mod documents;
+pub(super) mod duplicates;
 mod expiry;
 pub(super) mod export;
 mod forget;

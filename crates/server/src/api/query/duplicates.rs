@@ -1,11 +1,15 @@
 //! `engram.duplicates`: the pairs that break a unique constraint.
 
 use engram_cluster::routing::Deadline;
-use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::types::Value as Stored;
+use engram_core::partition::{
+    Duplicate, DuplicateAnswer, DuplicateQuestion, GraphAnswer, GraphQuestion,
+};
+use engram_core::types::{Release, Value as Stored};
 use engram_cypher::procedures::{FieldType, Rows, Signature};
 use engram_cypher::{Error, Outcome, Store as _, Value};
 use engram_proto::v1;
+use futures::FutureExt as _;
+use futures::future::ready;
 
 use super::store::EngineStore;
 use super::{QueryRoom, Reply};
@@ -13,6 +17,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::token::Freshness;
 use crate::api::memories::constraints::describe;
 use crate::api::memories::cypher_values::from_stored;
+use crate::api::memories::duplicates::find_across;
 
 pub const PROCEDURE: &str = "engram.duplicates";
 
@@ -29,27 +34,48 @@ pub fn signature() -> Signature {
 
 pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
     store.observe_everything();
+    let partitions = store.snapshot().parts.len();
+    if partitions > 1 && store.link.services.router().map().release >= Release::FOURTH {
+        // Each question blocks until it has its answers, so the search never suspends.
+        let found = find_across(partitions, |question| ready(ask_all(store, question)));
+        let found = found.now_or_never().ok_or_else(|| store.unfit())??;
+        return Ok(found.iter().map(row).collect());
+    }
     let mut rows = unenforced(store)?;
     for answer in store.ask_all(&GraphQuestion::Duplicates)? {
         let GraphAnswer::Duplicates(found) = answer else {
             return Err(store.unfit());
         };
-        rows.extend(found.iter().map(|it| {
-            vec![
-                Value::from(it.constraint.as_str()),
-                it.scope.as_deref().into(),
-                from_stored(Stored::Object(it.values.clone())),
-                it.holders[0].as_str().into(),
-                it.holders[1].as_str().into(),
-                describe(it).as_str().into(),
-            ]
-        }));
+        rows.extend(found.iter().map(row));
     }
     Ok(rows)
 }
 
-/// An import, a restore or a sync can bring a constraint into a space of several partitions. Only the partition with the
-/// schema knows of it, so finding no pair there does not show that it holds.
+fn ask_all(
+    store: &EngineStore,
+    question: DuplicateQuestion,
+) -> Result<Vec<DuplicateAnswer>, Error> {
+    let answers = store.ask_all(&GraphQuestion::DuplicatesAcross(question))?;
+    let unpack = |answer| match answer {
+        GraphAnswer::DuplicatesAcross(answer) => Ok(*answer),
+        _ => Err(store.unfit()),
+    };
+    answers.into_iter().map(unpack).collect()
+}
+
+fn row(pair: &Duplicate) -> Vec<Value> {
+    vec![
+        Value::from(pair.constraint.as_str()),
+        pair.scope.as_deref().into(),
+        from_stored(Stored::Object(pair.values.clone())),
+        pair.holders[0].as_str().into(),
+        pair.holders[1].as_str().into(),
+        describe(pair).as_str().into(),
+    ]
+}
+
+/// An import, a restore or a sync can bring a constraint into a space of several partitions. Before the upgrade to 0.4,
+/// only the partition with the schema knows of it, so finding no pair there does not show that it holds.
 fn unenforced(store: &EngineStore) -> Result<Rows, Error> {
     let partitions = store.snapshot().parts.len();
     if partitions == 1 {
@@ -59,7 +85,7 @@ fn unenforced(store: &EngineStore) -> Result<Rows, Error> {
     let constraints = schema.definitions.iter().filter(|it| it.is_constraint());
     Ok(Rows::from_iter(constraints.map(|it| {
         let description = format!(
-            "the constraint {} is neither enforced nor checked, because the space has {partitions} partitions; drop it, or use a space of one",
+            "the constraint {} is neither enforced nor checked, because the space has {partitions} partitions; run engram cluster upgrade",
             it.name
         );
         let mut row = vec![Value::from(&*it.name)];

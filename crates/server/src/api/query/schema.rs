@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use engram_core::transaction::{DEFINITIONS_PROPERTY, UNIQUE_PROPERTY, UniqueKey};
 use engram_core::types::{Value as Stored, Values};
-use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema};
+use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema, SchemaChange};
 use engram_cypher::{Error, Value};
 
+use super::store::EngineStore;
+use crate::api::base::failure::InputError;
 use crate::api::memories::cypher_values::{from_stored, to_stored};
 
 /// The names are stored.
@@ -79,6 +81,17 @@ fn definition(entry: &Value) -> Option<Definition> {
     );
     definition.options = entry.get("options")?.as_map()?.iter().cloned().collect();
     Some(definition)
+}
+
+/// Refuses what nodes of 0.3 would store, but not enforce.
+pub fn check_released(store: &EngineStore, changes: &[SchemaChange]) -> Result<(), Error> {
+    let is_new = |change: &SchemaChange| matches!(change, SchemaChange::Create(it) if it.holds_in_each_scope());
+    match changes.iter().any(is_new) {
+        true => Err(store
+            .link
+            .fail(InputError::UpgradePending("a constraint for each scope"))),
+        false => Ok(()),
+    }
 }
 
 pub fn encode(schema: &Schema) -> Result<Values, Error> {

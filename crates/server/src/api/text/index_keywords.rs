@@ -15,14 +15,15 @@ use engram_core::command::{IndexText, Op};
 use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_core::text::{BatchAnalyser, NAME_LABEL};
-use engram_core::types::{Memory, MemoryHash};
+use engram_core::transaction::is_in_every_partition;
+use engram_core::types::{HashSlot, Memory, MemoryHash};
 use engram_proto::v1;
 
 use super::TextRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
-use crate::api::base::writes::no_text;
+use crate::api::base::writes::{no_text, write_of};
 use crate::jobs::Job;
 
 const BACKFILL_PERIOD: Duration = Duration::from_millis(500);
@@ -91,6 +92,7 @@ impl TextRoom {
         partition: Arc<Partition>,
         after: Option<MemoryHash>,
     ) -> Result<Option<MemoryHash>, Failure> {
+        let place = space.partition_of(HashSlot(partition.slots().start));
         let analyse = move || {
             let found = partition.unindexed(after, BACKFILL_MEMORIES_MAX.get(), BACKFILL_BYTES_MAX);
             let found = found.map_err(|error| Failure::Disk(error.to_string()))?;
@@ -99,8 +101,13 @@ impl TextRoom {
             let ops = found.into_iter().map(|it| index_text(it, &mut analyser));
             Ok::<_, Failure>((Vec::from_iter(ops), last))
         };
-        let (ops, last) = self.router().seams().blocking(analyse).await?;
+        let (mut ops, last) = self.router().seams().blocking(analyse).await?;
         let (count, deadline) = (ops.len() as u64, self.router().deadline(BACKFILL_WAIT));
+        // A copy of the schema is not in the partition that its id names.
+        if let Some(at) = ops.iter().position(is_in_every_partition) {
+            let write = write_of(self.requester(None)?, vec![(0, ops.remove(at))]);
+            self.router().write(place, write, deadline).await?;
+        }
         self.write_all(space, ops, deadline, &mut Positions::default())
             .await?;
         metrics::counter!("engram_keyword_backfilled_total").increment(count);

@@ -85,6 +85,14 @@ impl Attributes {
         rows_of(&self.labels, label)
     }
 
+    pub fn scope_names(&self) -> Vec<std::sync::Arc<str>> {
+        self.scopes.distinct_keys()
+    }
+
+    pub fn has_scopes(&self) -> bool {
+        self.scopes.len() > 0
+    }
+
     /// The rows that hold schemas, in all scopes.
     pub fn schemas(&self) -> impl Iterator<Item = Row> + '_ {
         (self.labelled(SCHEMA_LABEL)).filter(|row| self.has_schema_id(*row))

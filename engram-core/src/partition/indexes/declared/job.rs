@@ -14,7 +14,7 @@ use crate::partition::{GraphView, Partition};
 use crate::planted::Limit;
 use crate::split::SplitStage;
 use crate::storage::StorageError;
-use crate::transaction::schema_hash;
+use crate::transaction::{is_schema_copy, schema_hash};
 use crate::types::Sequence;
 
 /// Fewer changes are left to the readers.
@@ -38,6 +38,8 @@ const SCHEMA_DELAY: Duration = Duration::from_secs(1);
 pub struct SchemaWatch {
     read_at: Option<Sequence>,
     due: Option<Duration>,
+    /// Whether the partition has had the schema since it was opened.
+    was_stored: bool,
     /// Each is started only once, so a build that fails is not repeated until a statement asks for it.
     started: Vec<Shape>,
 }
@@ -94,7 +96,7 @@ impl Pin {
 }
 
 impl Partition {
-    /// May block. If this partition holds the space's schema, adds the indexes that are new in it, which
+    /// May block. Adds the indexes that are new in the space's schema, which
     /// [`Self::maintain_declared`] then builds. Reads nothing unless a command was applied since it last did.
     ///
     /// # Errors
@@ -126,8 +128,9 @@ impl Partition {
             watch.started.clear();
             return Ok(());
         }
+        watch.was_stored = true;
         let view = self.declared_view(None);
-        if let Some((pin, schema)) = view.declared.pin.as_ref().zip(view.own_schema()?) {
+        if let Some((pin, schema)) = view.declared.pin.as_ref().zip(view.schema_of(None)?) {
             let shapes = language.eager_shapes(schema);
             for shape in shapes.iter().filter(|it| !watch.started.contains(it)) {
                 pin.shared
@@ -157,7 +160,7 @@ impl Partition {
         let mut has_worked = false;
         for index in shared.all() {
             let kept = self
-                .is_wanted(&index, (now, end), language)
+                .is_wanted((&shared, &index), (now, end), language)
                 .and_then(|is_wanted| {
                     has_worked |=
                         is_wanted && self.maintain_index((&shared, &index), end, language)?;
@@ -191,7 +194,7 @@ impl Partition {
 
     fn is_wanted(
         &self,
-        index: &Index,
+        (shared, index): (&Shared, &Index),
         (now, end): (Duration, usize),
         language: &dyn Language,
     ) -> Result<bool, StorageError> {
@@ -216,12 +219,22 @@ impl Partition {
             return Ok(true);
         }
         schedule.checked_at = now;
-        Ok(
-            match self.declared_view(shape.scope.clone()).own_schema()? {
-                Some(schema) => language.declares(schema, shape),
-                None => now < schedule.used_at + DECLARED_INDEX_IDLE_MAX,
-            },
-        )
+        let view = self.declared_view(None);
+        if let Some(scope) = shape.scope.as_deref()
+            && view
+                .schema_of(Some(scope))?
+                .is_some_and(|it| language.declares(it, shape))
+        {
+            return Ok(true);
+        }
+        // Until the cluster's upgrade to 0.4, a partition has no copy of the schema.
+        let may_lack_copy = shape.scope.is_none()
+            && is_schema_copy(self.slots(), schema_hash(None))
+            && !shared.schema.lock().was_stored;
+        Ok(match view.schema_of(None)? {
+            Some(schema) => language.declares(schema, shape),
+            None => may_lack_copy && now < schedule.used_at + DECLARED_INDEX_IDLE_MAX,
+        })
     }
 
     fn maintain_index(

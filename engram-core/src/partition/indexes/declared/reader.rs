@@ -41,7 +41,7 @@ type Outcome = Result<ControlFlow<Answer, Arc<Version>>, StorageError>;
 impl Partition {
     pub(in crate::partition) fn pin_declared(&self, published: &Published) -> PinnedDeclared {
         let declared = &published.declared;
-        // Of several partitions, only one has the schema.
+        // One of several partitions may still lack its copy of the schema.
         let may_have = published.state.slots != SlotRange::ALL
             || declared.is_on()
             || published.attributes.count_labelled(SCHEMA_LABEL) > 0;

@@ -9,7 +9,7 @@ use crate::checkpoint::{Reader, Writer};
 use crate::history::Subject;
 use crate::keys;
 use crate::partition::indexes::attributes::Attributes;
-use crate::transaction::schema_hash;
+use crate::scope::Scope;
 use crate::types::Sequence;
 
 impl Version {
@@ -53,11 +53,11 @@ impl DeclaredIndexes {
         last_purge: Sequence,
     ) -> io::Result<()> {
         // The name of a purged scope must not stay either.
-        let has_schema = |name: &str| attributes.row_of(schema_hash(Some(name))).is_some();
+        let exists =
+            |name: &str| Scope::new(name).is_ok_and(|it| attributes.members(&it).next().is_some());
         for index in self.shared.all() {
             let version = index.latest().moved_to(&self.log);
-            if let Some(version) =
-                version.filter(|it| it.shape.scope.as_deref().is_none_or(has_schema))
+            if let Some(version) = version.filter(|it| it.shape.scope.as_deref().is_none_or(exists))
             {
                 writer.separate()?;
                 writer.value(&true);

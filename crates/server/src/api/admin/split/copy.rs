@@ -15,7 +15,7 @@ use engram_core::command::{Applied, OpOutcome, PartitionCommand};
 use engram_core::partition::{Partition, SplitPage, SplitSource, SplitSourceError};
 use engram_core::split::{SplitCommand, SplitOutcome, SplitStage, SplitState};
 use engram_core::storage::StorageError;
-use engram_core::types::{PartitionId, SpaceId};
+use engram_core::types::{PartitionId, Release, SpaceId};
 use futures::future::try_join_all;
 
 use crate::api::WAIT_DEFAULT;
@@ -149,6 +149,9 @@ impl Copying {
         let parents = Vec::from_iter(self.members.iter().map(|it| Arc::clone(&it.parent)));
         let slots = self.members[0].children.iter().map(|it| it.slots).collect();
         let mut source = SplitSource::new(Arc::clone(&parents[0]), parents[1..].to_vec(), slots);
+        if self.services.router().map().release >= Release::FOURTH {
+            source.copy_schema();
+        }
         source = self.send_round(source, attempt).await?;
         for _ in 0..ROUNDS_MAX {
             let changed = source.next_round()?;

@@ -17,6 +17,7 @@ use engram_core::device_sync::{InvalidChange, MemoryState, Model, SyncCommand, S
 use engram_core::limits::{HASH_SLOTS, SYNC_PAGE_ITEMS_MAX};
 use engram_core::planted::{Limit, limit};
 use engram_core::text::BatchAnalyser;
+use engram_core::transaction::schema_hash;
 use engram_core::types::{HashSlot, Hlc, PartitionId};
 use engram_proto::convert::{decode_record, encode_record};
 use engram_proto::v1;
@@ -122,12 +123,24 @@ impl HistoryRoom {
         deadline: Deadline,
     ) -> Result<SyncOutcome, Failure> {
         let stamp = Hlc::default();
+        let may_change_schema = matches!(
+            command,
+            SyncCommand::Resolve { .. } | SyncCommand::Rejoin(_)
+        ) || command.states().any(|it| it.hash == schema_hash(None));
+        let copied = may_change_schema
+            .then(|| self.space_of_original(place))
+            .flatten();
         let command = PartitionCommand::Sync { stamp, command };
         match self.command_one(place, command, deadline).await?.0 {
             OpOutcome::Sync(SyncOutcome::Refused(refusal)) => {
                 Err(SyncFailure::from(refusal).into())
             }
-            OpOutcome::Sync(outcome) => Ok(outcome),
+            OpOutcome::Sync(outcome) => {
+                if let Some(space) = copied {
+                    Box::pin(self.align_schema(space, deadline)).await?;
+                }
+                Ok(outcome)
+            }
             other => Err(crate::api::base::writes::unfit(&other)),
         }
     }

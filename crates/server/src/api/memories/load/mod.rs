@@ -130,6 +130,9 @@ impl MemoriesRoom {
         filled.extend(idle.iter().map(|it| (it.place, Ok(Counts::default()))));
         // A partition with a constraint is not empty, but the rows may bring one along.
         if !is_import && filled.iter().all(|(_, result)| result.is_ok()) {
+            let aligned =
+                self.align_schema(begun.space.config.space, self.router().deadline(LOOK_WAIT));
+            Box::pin(aligned).await.map_err(refuse)?;
             let checked = self.check_stayed_unique(&begun.space, self.router().deadline(LOOK_WAIT));
             checked.await.map_err(refuse)?;
         }

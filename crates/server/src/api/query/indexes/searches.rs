@@ -112,7 +112,7 @@ fn definition(
     name: &Value,
     context: &Context<'_, '_>,
 ) -> Result<Definition> {
-    let schema = context.graph().schema()?;
+    let schema = context.graph().usable_schema()?;
     let found = name.as_str().and_then(|it| schema.get(it));
     let found = found.filter(|it| it.kind == kind).ok_or_else(|| {
         let why = format!("there is no {noun} index {name}; SHOW INDEXES lists all");
@@ -391,7 +391,7 @@ fn await_indexes(
     arguments: &[Value],
     context: &mut Context<'_, '_>,
 ) -> Result<Rows> {
-    let (schema, clock) = (context.graph().schema()?, &store.link.seams().clock);
+    let (schema, clock) = (context.graph().usable_schema()?, &store.link.seams().clock);
     let seconds = arguments
         .last()
         .and_then(Value::as_int)

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use engram_core::partition::{JoinedColumns, Name};
 use engram_core::transaction::{Heading, Lookup};
 use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
-use engram_cypher::schema::Schema;
 use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
 use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -398,7 +397,7 @@ pub struct Caches {
     pub narrow_scans: usize,
     /// The labels and keys whose column was searched for a value.
     pub searched: FxHashSet<(Vec<Token>, Token)>,
-    pub schema: Option<Arc<Schema>>,
+    pub schemas: super::schemas::Schemas,
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,
     pub last_drawn: u128,

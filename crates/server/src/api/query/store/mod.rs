@@ -16,6 +16,7 @@ mod observed;
 mod ranking;
 mod regions;
 mod relationships;
+mod schemas;
 mod subjects;
 mod threads;
 mod topology;
@@ -24,7 +25,7 @@ use std::cell::{Ref, RefCell};
 use std::sync::Arc;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion, JoinedColumns};
-use engram_core::transaction::{Observation, schema_hash};
+use engram_core::transaction::Observation;
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{
     Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,
@@ -41,7 +42,6 @@ use self::observed::{Observed, Read};
 pub use self::regions::Region;
 use super::link::Link;
 use super::memory::Grant;
-use super::schema;
 use super::snapshot::Snapshot;
 use crate::api::base::reads::unfit;
 
@@ -441,21 +441,23 @@ impl Store for EngineStore {
     }
 
     fn schema(&self) -> Result<Arc<Schema>> {
-        if let Some(schema) = &self.caches.borrow().schema {
-            return Ok(Arc::clone(schema));
-        }
-        self.observe(|| Observation::Version(schema_hash(self.scope().as_deref())));
-        let slot = self
-            .stored_id(engram_core::transaction::SCHEMA_ID)?
-            .hash_slot();
-        let part = self.snapshot().part_of(slot);
-        let GraphAnswer::Nodes(mut found) = self.ask(part, GraphQuestion::Schema)? else {
-            return Err(self.unfit());
-        };
-        let properties = found.pop().flatten().map(|it| it.properties);
-        let schema = Arc::new(schema::decode(properties.unwrap_or_default()));
-        self.caches.borrow_mut().schema = Some(Arc::clone(&schema));
-        Ok(schema)
+        self.own_schema()
+    }
+
+    fn inherited_schema(&self) -> Result<Option<Arc<Schema>>> {
+        Ok(self.schemas_in_scope()?.and_then(|it| it.1))
+    }
+
+    fn schemas_at(
+        &self,
+        stored: Option<NodeId>,
+        element_id: &dyn Fn() -> Result<Arc<str>>,
+    ) -> Result<schemas::Pair> {
+        self.schemas_of_node(stored, element_id)
+    }
+
+    fn scope_of(&self, element_id: &str) -> Option<Arc<str>> {
+        self.scope_of_id(element_id)
     }
 
     fn names_in_use(

@@ -1,0 +1,201 @@
+//! A plain write that gains unique values in a space of several partitions (ADR 0055).
+//!
+//! ```text
+//! turned back with its claims -> reserve them in its partition -> ask all partitions -> write with their verdicts
+//! ```
+//!
+//! What must hold: every partition is asked after the reservation, and the verdicts count only while that lasts. So of two
+//! writers of one value, at least one meets the other's lock or memory.
+
+use std::collections::BTreeMap;
+
+use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::{Deadline, Pauses, Refusal, WriteError};
+use engram_core::command::{Applied, InternalCommand, OpOutcome, PartitionCommand, Write};
+use engram_core::keys::decode;
+use engram_core::partition::{Claim, ClaimAnswer, Lock, Partition, ReadError};
+use engram_core::transaction::{ClaimVerdict, Claimed, Prepare, TransactionId};
+use engram_core::types::HashSlot;
+
+use super::Base;
+use super::failure::Failure;
+use super::partition_read::PartitionRead;
+use super::reads::linearizable;
+use super::writes::write_of;
+
+/// Claims, and their reservation.
+#[derive(Clone, serde::Serialize, serde::Deserialize)]
+pub(in crate::api) struct ClaimsQuery(Vec<Claim>, TransactionId);
+
+impl PartitionRead for ClaimsQuery {
+    fn answer(&self, partition: &Partition) -> Result<ClaimAnswer, Refusal> {
+        Ok(partition
+            .answer_claims(&self.0, self.1)
+            .map_err(ReadError::from)?)
+    }
+
+    /// It reports the locks. Two writers would otherwise wait for each other.
+    fn awaits(&self, _: &Lock) -> bool {
+        false
+    }
+}
+
+/// The encoded claims with which a partition has turned a write back.
+pub(super) fn claims_in(applied: &Applied) -> Option<Vec<u8>> {
+    applied.outcomes.first()?.1.claims()
+}
+
+/// The claims of one write, through all its attempts.
+struct Claimant<'a> {
+    base: &'a Base,
+    place: PartitionRecord,
+    /// By their digests.
+    claims: BTreeMap<u128, Claim>,
+    age: u64,
+    deadline: Deadline,
+}
+
+impl Base {
+    /// Applies a write that its partition has answered with `applied`, which lists claims.
+    pub(super) async fn write_claimed(
+        &self,
+        place: PartitionRecord,
+        write: &mut Write,
+        mut applied: Applied,
+        deadline: Deadline,
+    ) -> Result<Applied, WriteError> {
+        let mut claimant = Claimant {
+            base: self,
+            place,
+            claims: BTreeMap::new(),
+            age: self.router().seams().clock.wall_millis(),
+            deadline,
+        };
+        // It comes back again if the reservation has lapsed, or if a record or the schema has changed meanwhile.
+        while let Some(encoded) = claims_in(&applied) {
+            let claims = decode::<Vec<Claim>>(&encoded).map_err(|it| claimant.not_applied(&it))?;
+            claimant
+                .claims
+                .extend(claims.into_iter().map(|it| (it.digest(), it)));
+            let settled = claimant.settle().await;
+            let (reservation, verdicts) = settled.map_err(|it| claimant.not_applied(&it))?;
+            let claimed = Claimed {
+                reservation,
+                verdicts,
+                write: write.clone(),
+            };
+            let result = claimant
+                .propose(InternalCommand::Claimed(Box::new(claimed)))
+                .await;
+            write.retried |= matches!(result, Err(WriteError::Unknown { .. }));
+            applied = result?;
+        }
+        Ok(applied)
+    }
+}
+
+impl Claimant<'_> {
+    fn not_applied(&self, cause: &dyn std::fmt::Display) -> WriteError {
+        WriteError::NotApplied {
+            partition: self.place.id,
+            cause: format!("its unique values could not be checked in all partitions: {cause}"),
+            leader: None,
+        }
+    }
+
+    async fn propose(&self, command: InternalCommand) -> Result<Applied, WriteError> {
+        let command = PartitionCommand::from(command);
+        Box::pin(
+            self.base
+                .router()
+                .command(self.place, command, self.deadline),
+        )
+        .await
+    }
+
+    /// Reserves the claims and gets a verdict on each. At the deadline, the next proposal fails.
+    async fn settle(&self) -> Result<(TransactionId, Vec<ClaimVerdict>), Failure> {
+        let (seams, mut pauses) = (self.base.router().seams(), Pauses::default());
+        loop {
+            if let Some(id) = self.reserve().await? {
+                let asked = match self.ask(id).await {
+                    Ok(Some(verdicts)) => return Ok((id, verdicts)),
+                    asked => asked,
+                };
+                // If this fails, the leader releases the reservation.
+                drop(
+                    self.propose(InternalCommand::Decide { id, commit: false })
+                        .await,
+                );
+                asked?;
+            }
+            pauses.pause(seams, self.deadline).await;
+        }
+    }
+
+    /// `None` if the partition takes no locks at the moment.
+    async fn reserve(&self) -> Result<Option<TransactionId>, Failure> {
+        let write = write_of(self.base.requester(None)?, Vec::new());
+        let id = TransactionId::of(&write);
+        let prepare = Prepare {
+            age: self.age,
+            home: HashSlot(self.place.slots.start),
+            others: Vec::new(),
+            reserved: Claim::reserved(self.claims.values()),
+            edges: Vec::new(),
+            write,
+        };
+        let applied = self
+            .propose(InternalCommand::Prepare(Box::new(prepare)))
+            .await?;
+        if applied
+            .outcomes
+            .first()
+            .is_some_and(|it| it.1 == OpOutcome::DONE)
+        {
+            return Ok(Some(id));
+        }
+        self.base
+            .router()
+            .await_admission(&[self.place], self.deadline)
+            .await;
+        Ok(None)
+    }
+
+    /// Waits for younger locks. `None` if the reservation has to give way.
+    async fn ask(&self, id: TransactionId) -> Result<Option<Vec<ClaimVerdict>>, Failure> {
+        let (router, mut pauses) = (self.base.router(), Pauses::default());
+        while !self.deadline.has_passed(router.seams()) {
+            let map = router.map();
+            let Some((space, _)) = map.partition(self.place.id) else {
+                break;
+            };
+            let reading = linearizable(space, self.deadline);
+            let query = ClaimsQuery(self.claims.values().cloned().collect(), id);
+            let (mut holders, mut waits) = (BTreeMap::new(), false);
+            for (_, part) in self.base.read_all(&reading, query).await {
+                if part.is_err() && self.base.was_split(space) {
+                    return Ok(None);
+                }
+                match part?.answer {
+                    ClaimAnswer::Taken(taken) => {
+                        holders.extend(taken.into_iter().map(|it| (it.claim, it.holder)))
+                    }
+                    ClaimAnswer::Locked(age, other) if (self.age, id) < (age, other) => {
+                        waits = true
+                    }
+                    ClaimAnswer::Locked(..) | ClaimAnswer::Expiring => return Ok(None),
+                }
+            }
+            if !waits {
+                let verdicts = self.claims.keys().map(|claim| ClaimVerdict {
+                    claim: *claim,
+                    holder: holders.remove(claim).flatten(),
+                });
+                return Ok(Some(verdicts.collect()));
+            }
+            pauses.pause(router.seams(), self.deadline).await;
+        }
+        Ok(None)
+    }
+}
