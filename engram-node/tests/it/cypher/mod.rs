@@ -8,6 +8,7 @@ mod columns;
 mod commands;
 mod constraints;
 mod copies;
+mod cuts;
 mod direct_import;
 mod documents;
 mod duplicates;

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::cuts::{CutRequest, HOLD_PERIOD_MAX};
-use engram_cluster::routing::holds::{HOLD_MAX, Hold, HoldTerms};
+use engram_cluster::routing::transactions::{HOLD_MAX, Hold, HoldTerms};
 use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt, ReadError, Refusal};
 use engram_core::partition::{Partition, Standing};
