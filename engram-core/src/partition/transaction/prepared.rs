@@ -83,7 +83,9 @@ impl Partition {
     }
 
     /// A transaction for which a split has to wait, because children inherit neither locks nor decisions.
-    pub(in crate::partition) fn unfinished_transaction(&self) -> Option<TransactionId> {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unfinished_transaction(&self) -> Option<TransactionId> {
         let published = self.published.read();
         let lock = published.locks.iter().next().map(|it| it.id);
         let decision = published.decisions.keys().next().copied();

@@ -8,7 +8,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::command::{InternalCommand, PartitionCommand};
-use engram_core::partition::Partition;
 use engram_core::transaction::TransactionId;
 use engram_core::types::PartitionId;
 use parking_lot::Mutex;
@@ -142,10 +141,9 @@ impl LocalHold {
         self.gates.until(self.partition, is_answered).await;
     }
 
-    /// Waits until the partition has no lock, and none is on its way.
-    pub(super) async fn drain(&self, here: &Here, replica: &Partition) {
+    /// After this, the partition gets no new lock.
+    pub(super) async fn until_prepares_are_answered(&self) {
         self.until_answered(Kind::Prepare).await;
-        here.until_locks(replica, |locks| locks.is_empty()).await;
     }
 
     /// Delays further changes, and waits for those that are on their way.

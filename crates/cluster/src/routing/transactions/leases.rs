@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::partition::Partition;
+use engram_core::partition::{Locks, Partition};
 use engram_core::transaction::TransactionId;
 use engram_core::types::{GroupId, NodeId, PartitionId, Release};
 use engram_proto::peer::read_query::Query;
@@ -139,7 +139,8 @@ impl Here {
         let ends = Deadline::after(seams, terms.lasts.min(HOLD_MAX));
         let hold = state.gates.hold(replica.id(), terms.passes);
         let quiet = async {
-            hold.drain(self, replica).await;
+            hold.until_prepares_are_answered().await;
+            self.until_locks(replica, Locks::is_empty).await;
             hold.delay_changes().await;
         };
         seams

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use engram_core::command::{InternalCommand, OpOutcome};
 use engram_core::limits::DECISIONS_PER_PARTITION_MAX;
-use engram_core::partition::{Decision, Lock, Partition};
+use engram_core::partition::{Decision, Lock, Locks, Partition};
 use engram_core::planted;
 use engram_core::transaction::TransactionId;
 use engram_core::types::{HashSlot, PartitionId};
@@ -155,15 +155,15 @@ impl Router {
     #[doc(hidden)]
     pub async fn drain(&self, replica: &Partition, wait: Duration) -> Result<Drained, Unsettled> {
         let hold = self.here().transactions().gates.hold(replica.id(), None);
-        if planted!("seal-ignores-locks") {
-            return Ok(Drained { _hold: hold });
-        }
-        let drained = self
-            .seams()
-            .timeout(wait, hold.drain(self.here(), replica))
-            .await;
-        drained.map_err(|_| Unsettled::Locked(replica.id()))?;
-        if !planted!("seal-ignores-decisions") {
+        let unlocked = async {
+            hold.until_prepares_are_answered().await;
+            let is_unlocked =
+                |locks: &Locks| locks.is_empty() || replica.unfinished_transaction().is_none();
+            self.here().until_locks(replica, is_unlocked).await;
+        };
+        let unlocked = self.seams().timeout(wait, unlocked).await;
+        unlocked.map_err(|_| Unsettled::Locked(replica.id()))?;
+        if replica.unfinished_transaction().is_some() {
             self.recover(replica).await?;
         }
         Ok(Drained { _hold: hold })
