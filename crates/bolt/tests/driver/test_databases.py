@@ -120,18 +120,14 @@ def test_a_transaction_changes_indexes_on_several_partitions(node, driver, new_n
     assert refusal(driver, new_name, unique).code.endswith("WriteSpansPartitions")
 
 
-def test_a_constraint_that_cannot_hold_is_reported(node, driver, database, tmp_path, capfd):
+def test_a_restored_constraint_holds_on_more_partitions(node, driver, database, tmp_path, capfd):
     values(driver, database, "CREATE CONSTRAINT one FOR (n:Person) REQUIRE n.name IS UNIQUE")
     node.engram("backup", "create", tmp_path, "--space", database)
     copy = f"{database}-copy"
-    with pytest.raises(subprocess.CalledProcessError) as raised:
-        node.engram("restore", tmp_path, "--space", database, "--as", copy, "--partitions=4")
-    assert raised.value.returncode == 1
-    assert "one is neither enforced nor checked" in raised.value.stdout + capfd.readouterr().err
-    listed = "CALL engram.duplicates() YIELD constraint, first RETURN [constraint, first]"
-    assert (values(driver, copy, listed), values(driver, database, listed)) == ([["one", None]], [])
-    values(driver, copy, "DROP CONSTRAINT one")
-    assert values(driver, copy, listed) == []
+    node.engram("restore", tmp_path, "--space", database, "--as", copy, "--partitions=4")
+    create = "CREATE (:Person {name: 'Zoe'})"
+    values(driver, copy, create)
+    assert "constraint one forbids" in refusal(driver, copy, create).message
 
     node.engram("branch", "create", database, "draft")
     for side in (database, f"{database}@draft"):

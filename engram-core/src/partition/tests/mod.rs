@@ -5,6 +5,7 @@ mod backup;
 mod basics;
 mod cache;
 mod checkpoints;
+mod claims;
 mod codes;
 mod columns;
 mod converge;

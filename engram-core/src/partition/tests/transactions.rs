@@ -31,7 +31,7 @@ fn person(name: &str, key: &str, value: Value) -> Op {
     Op::Remember(memory)
 }
 
-fn aged(name: &str, age: i128) -> Op {
+pub(super) fn aged(name: &str, age: i128) -> Op {
     person(name, "age", Value::Integer(age))
 }
 
@@ -179,7 +179,7 @@ fn new_properties_keep_the_evidence_and_go_with_it() {
     driven.assert_scrubs();
 }
 
-fn unique_ages() -> Op {
+pub(super) fn unique_ages() -> Op {
     let constraint = UniqueKey {
         name: "one".into(),
         is_on_edges: false,

@@ -99,9 +99,12 @@ async fn run_all(space: &SpaceClient, statements: &[&str]) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_merge_that_would_break_a_constraint_applies_nothing() {
     let node = Node::open().await;
-    for (number, (shared, [ours, theirs], named)) in MERGES.iter().enumerate() {
+    let cases = [1, 2]
+        .into_iter()
+        .flat_map(|partitions| MERGES.iter().map(move |it| (partitions, it)));
+    for (number, (partitions, (shared, [ours, theirs], named))) in cases.enumerate() {
         let (name, branch) = (format!("s{number}"), format!("s{number}@idea"));
-        let space = node.create(&name).await;
+        let space = super::support::create(&node, &name, partitions, 1).await;
         run_all(&space, shared).await;
         space.create_branch("idea").await.unwrap();
         run_all(&space, ours).await;

@@ -52,6 +52,8 @@ struct Claimant<'a> {
     /// By their digests.
     claims: BTreeMap<u128, Claim>,
     age: u64,
+    /// An earlier attempt got no answer, and may still apply.
+    may_be_applied: bool,
     deadline: Deadline,
 }
 
@@ -69,38 +71,61 @@ impl Base {
             place,
             claims: BTreeMap::new(),
             age: self.router().seams().clock.wall_millis(),
+            may_be_applied: write.retried,
             deadline,
         };
         // It comes back again if the reservation has lapsed, or if a record or the schema has changed meanwhile.
         while let Some(encoded) = claims_in(&applied) {
-            let claims = decode::<Vec<Claim>>(&encoded).map_err(|it| claimant.not_applied(&it))?;
+            let claims = decode::<Vec<Claim>>(&encoded).map_err(|it| claimant.error(&it))?;
             claimant
                 .claims
                 .extend(claims.into_iter().map(|it| (it.digest(), it)));
             let settled = claimant.settle().await;
-            let (reservation, verdicts) = settled.map_err(|it| claimant.not_applied(&it))?;
-            let claimed = Claimed {
+            let (reservation, verdicts) = settled.map_err(|it| claimant.error(&it))?;
+            let claimed = Box::new(Claimed {
                 reservation,
                 verdicts,
                 write: write.clone(),
-            };
-            let result = claimant
-                .propose(InternalCommand::Claimed(Box::new(claimed)))
-                .await;
-            write.retried |= matches!(result, Err(WriteError::Unknown { .. }));
-            applied = result?;
+            });
+            let mut command = PartitionCommand::from(InternalCommand::Claimed(claimed));
+            let result = Box::pin(self.router().pursue(place, &mut command, deadline)).await;
+            write.retried |= command.write().is_some_and(|it| it.retried);
+            applied = result.map_err(|error| match claimant.may_be_applied {
+                true => claimant.error(&error),
+                false => error,
+            })?;
+            if claims_in(&applied).is_some() {
+                claimant.may_be_applied = write.retried;
+                claimant.release(reservation).await;
+            }
         }
         Ok(applied)
     }
 }
 
 impl Claimant<'_> {
-    fn not_applied(&self, cause: &dyn std::fmt::Display) -> WriteError {
-        WriteError::NotApplied {
-            partition: self.place.id,
-            cause: format!("its unique values could not be checked in all partitions: {cause}"),
-            leader: None,
+    fn error(&self, cause: &dyn std::fmt::Display) -> WriteError {
+        let (partition, leader) = (self.place.id, None);
+        let cause = format!("its unique values could not be checked in all partitions: {cause}");
+        match self.may_be_applied {
+            true => WriteError::Unknown {
+                partition,
+                waited: Default::default(),
+                cause,
+                leader,
+            },
+            false => WriteError::NotApplied {
+                partition,
+                cause,
+                leader,
+            },
         }
+    }
+
+    /// If this fails, the leader releases the reservation later.
+    async fn release(&self, id: TransactionId) {
+        let abort = InternalCommand::Decide { id, commit: false };
+        drop(self.propose(abort).await);
     }
 
     async fn propose(&self, command: InternalCommand) -> Result<Applied, WriteError> {
@@ -122,11 +147,7 @@ impl Claimant<'_> {
                     Ok(Some(verdicts)) => return Ok((id, verdicts)),
                     asked => asked,
                 };
-                // If this fails, the leader releases the reservation.
-                drop(
-                    self.propose(InternalCommand::Decide { id, commit: false })
-                        .await,
-                );
+                self.release(id).await;
                 asked?;
             }
             pauses.pause(seams, self.deadline).await;
