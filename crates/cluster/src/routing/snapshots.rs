@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView, Partition};
+use engram_core::partition::{
+    ChangePin, GraphAnswer, GraphQuestion, GraphSummary, GraphView, Partition,
+};
+use engram_core::transaction::{ReadKeys, TransactionId, Verdict, WriteKeys};
+use engram_core::types::Sequence;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use parking_lot::Mutex;
@@ -32,6 +36,40 @@ pub enum SnapshotRequest {
     Open(Option<String>),
     Ask(SnapshotId, GraphQuestion),
     Release(SnapshotId),
+    /// As `Open`, and also asks for the locked keys. This and the following are of release 0.4.
+    Pin(Option<String>),
+    Since(SnapshotId, Since),
+    /// Asks only for the position that comes with every answer.
+    Position,
+}
+
+/// A question about what has happened in a partition since a snapshot. Variant order is part of the peer protocol.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Since {
+    Unsettled,
+    /// The lock of this transaction does not count.
+    Check(ReadKeys, Option<TransactionId>),
+}
+
+impl Since {
+    /// `sequence` is that of the snapshot.
+    pub async fn answer(
+        self,
+        seams: &Seams,
+        replica: Arc<Partition>,
+        (pin, sequence): (ChangePin, Sequence),
+    ) -> SnapshotReply {
+        let is_unchanged = replica.sequence() == sequence;
+        let answer = move || match self {
+            Self::Unsettled => SnapshotReply::Unsettled(replica.unsettled(&pin)),
+            Self::Check(reads, own) => SnapshotReply::Checked(replica.check(&pin, &reads, own)),
+        };
+        match is_unchanged {
+            true => answer(),
+            // The first to ask computes the keys of the changes.
+            false => seams.blocking(answer).await,
+        }
+    }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,6 +77,9 @@ pub enum SnapshotReply {
     Opened(SnapshotId, GraphSummary),
     Answer(GraphAnswer),
     Gone,
+    Pinned(SnapshotId, GraphSummary, WriteKeys),
+    Unsettled(WriteKeys),
+    Checked(Verdict),
 }
 
 impl Named for SnapshotRequest {
@@ -75,11 +116,28 @@ impl Snapshots {
 
     pub(super) async fn serve(
         &self,
-        replica: &Partition,
+        replica: &Arc<Partition>,
         query: &Query,
     ) -> Result<Answer, Refusal> {
         let reply = match SnapshotRequest::parse(query)?.into_owned() {
-            SnapshotRequest::Open(scope) => self.open(replica.graph_view(scope))?,
+            SnapshotRequest::Open(scope) => {
+                let (id, summary) = self.open(replica.graph_view(scope))?;
+                SnapshotReply::Opened(id, summary)
+            }
+            SnapshotRequest::Pin(scope) => {
+                let view = replica.graph_view(scope);
+                let locked = view.locked_keys();
+                let (id, summary) = self.open(view)?;
+                SnapshotReply::Pinned(id, summary, locked)
+            }
+            SnapshotRequest::Since(id, since) => match self.renewed(id) {
+                Some(view) => {
+                    let pinned = (view.pin(), view.summary().sequence);
+                    since.answer(&self.seams, Arc::clone(replica), pinned).await
+                }
+                None => SnapshotReply::Gone,
+            },
+            SnapshotRequest::Position => SnapshotReply::Gone,
             SnapshotRequest::Ask(id, question) => match self.renewed(id) {
                 Some(view) => {
                     let answer = self.seams.blocking(move || view.answer(&question)).await;
@@ -98,7 +156,7 @@ impl Snapshots {
         }
     }
 
-    fn open(&self, view: GraphView) -> Result<SnapshotReply, Refusal> {
+    fn open(&self, view: GraphView) -> Result<(SnapshotId, GraphSummary), Refusal> {
         let (id, summary) = (self.seams.random_id(), view.summary());
         let mut state = self.state.lock();
         if state.open.len() >= SNAPSHOTS_MAX {
@@ -111,7 +169,7 @@ impl Snapshots {
             let state = Arc::downgrade(&self.state);
             (self.seams).spawn("snapshot-sweep", sweep(self.seams.clone(), state));
         }
-        Ok(SnapshotReply::Opened(id, summary))
+        Ok((id, summary))
     }
 
     fn renewed(&self, id: SnapshotId) -> Option<Arc<GraphView>> {

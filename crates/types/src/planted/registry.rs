@@ -63,6 +63,11 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: two nodes from one MERGE",
     ),
     bug(
+        "check-before-prepare",
+        "a transaction checks its reads before it has its locks",
+        "serializability: write skew across partitions",
+    ),
+    bug(
         "check-compares-digests",
         "a check passes if the partition's digests are those of the view, whatever came and went",
         "transactions: a reader sees a state that never existed",
@@ -73,9 +78,19 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: write skew, or half of a transfer",
     ),
     bug(
+        "check-skipped",
+        "a commit across partitions does not check its reads",
+        "serializability: a lost update",
+    ),
+    bug(
         "check-trusts-lost-ring",
         "a replica that no longer knows the changes since a view reports none",
         "transactions: a lost update",
+    ),
+    bug(
+        "check-without-barrier",
+        "a replica checks reads without catching up with its leader",
+        "serializability: a lost update or a stale read through a follower",
     ),
     bug(
         "checkpoint-not-verified",
@@ -96,6 +111,16 @@ pub const REGISTRY: &[Bug] = &[
         "claims-ignore-locks",
         "a plain write that gains a unique value ignores the locks and reservations of others",
         "transactions: two nodes with one unique value",
+    ),
+    bug(
+        "reader-ignores-locks",
+        "a statement that reads one partition ignores the locks in its view",
+        "serializability: a scope lacks a transaction that another read has shown",
+    ),
+    bug(
+        "reader-unchecked",
+        "a statement returns rows although it has read an unsettled key",
+        "serializability: a read of half a transaction",
     ),
     bug(
         "stale-schema-copy",

@@ -31,6 +31,7 @@ pub(crate) mod status;
 pub(super) mod survey;
 pub(super) mod token;
 mod unpacking;
+pub(super) mod views;
 pub(super) mod writes;
 
 use std::sync::atomic::AtomicBool;

@@ -649,7 +649,7 @@ fn judge_query(failure: &QueryFailure) -> Verdict {
         QueryFailure::SpansPartitions { .. } => refused(
             Code::FailedPrecondition,
             "WRITE_SPANS_PARTITIONS",
-            "name a scope with --scope, or use a space of one partition",
+            "run engram cluster upgrade, or name a scope with --scope",
         ),
         QueryFailure::Conflict => passing(Code::Aborted, "TRANSACTION_CONFLICT", AGAIN),
         QueryFailure::UnknownTransaction => passing(Code::Aborted, "UNKNOWN_TRANSACTION", AGAIN),

@@ -11,7 +11,7 @@ use engram_core::limits::{
     COMMAND_BYTES_MAX, INDEXED_VALUES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
 };
 use engram_core::text::document::PROPERTY;
-use engram_core::transaction::{EdgeEdit, Premises, SCHEMA_ID, SCHEMA_LABEL};
+use engram_core::transaction::{EdgeEdit, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
     EdgeKey, Embedding, MemoryHash, MemoryId, Relation, Unit, Value as Stored, Values,
     check_parts_with_values, values_bytes,
@@ -24,6 +24,7 @@ use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value
 
 use super::documents::Chunks;
 use super::schema;
+use super::shares::{Validation, validation};
 use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIGHT};
 use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::base::input;
@@ -38,8 +39,10 @@ const EDGES_PER_READ: usize = 256;
 /// A commit before its texts have their terms and vectors.
 pub struct Draft {
     pub space: SpaceRecord,
-    pub premises: Premises,
+    pub validation: Validation,
     pub edges: Vec<(EdgeKey, EdgeEdit)>,
+    /// The part that has the source of each of these edges, if there are several.
+    pub sources: BTreeMap<MemoryHash, usize>,
     pub ops: Vec<Op>,
     /// The updates of chunks to which the rules of documents apply.
     pub revised: Vec<Op>,
@@ -67,8 +70,9 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
         store,
         draft: Draft {
             space: store.snapshot().space.clone(),
-            premises: Premises::default(),
+            validation: Validation::Across(Vec::new()),
             edges: Vec::new(),
+            sources: BTreeMap::new(),
             ops: Vec::new(),
             revised: Vec::new(),
             orphans: Orphans::default(),
@@ -82,7 +86,7 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
     if draft.ops.is_empty() && draft.revised.is_empty() && draft.edges.is_empty() {
         return Ok(None);
     }
-    draft.premises = store.premises()?;
+    draft.validation = validation(store, &draft)?;
     Ok(Some(draft))
 }
 
@@ -98,10 +102,10 @@ impl Builder<'_> {
         self.schema(&changes.schema)?;
         let mut changed = Vec::new();
         for it in &changes.stored_relationships {
-            let (_, key) = self.store.key_of(it.handle)?;
+            let (part, key) = self.store.key_of(it.handle)?;
             match &it.properties {
-                Some(written) => changed.push((key, it.handle, written)),
-                None => self.edit(key, EdgeEdit::Remove)?,
+                Some(written) => changed.push(((part, key), it.handle, written)),
+                None => self.edit((part, key), EdgeEdit::Remove)?,
             }
         }
         for it in &changes.deleted_nodes {
@@ -133,12 +137,12 @@ impl Builder<'_> {
             )?;
         }
         changed.sort_by(|a, b| a.0.cmp(&b.0));
-        for part in changed.chunks(EDGES_PER_READ) {
-            let stored = self
-                .store
-                .stored_edges(&Vec::from_iter(part.iter().map(|it| &it.0)))?;
-            for ((key, handle, written), before) in part.iter().zip(stored) {
-                self.change_edge((key, *handle), written, &before)?;
+        let by_part = changed.chunk_by(|a, b| a.0.0 == b.0.0);
+        for run in by_part.flat_map(|it| it.chunks(EDGES_PER_READ)) {
+            let keys = Vec::from_iter(run.iter().map(|it| &it.0.1));
+            let stored = self.store.stored_edges(run[0].0.0, &keys)?;
+            for (((part, key), handle, written), before) in run.iter().zip(stored) {
+                self.change_edge((*part, key, *handle), written, &before)?;
             }
         }
         // Each replica then reads and writes its store from front to back.
@@ -196,7 +200,7 @@ impl Builder<'_> {
         self.draft.bytes += bytes;
         match self.draft.bytes {
             // The estimates err upwards, and the leader checks the exact size.
-            bytes if bytes > 6 * COMMAND_BYTES_MAX => {
+            bytes if bytes / self.draft.space.partitions.len() > 6 * COMMAND_BYTES_MAX => {
                 Err(self.store.link.fail(QueryFailure::TooLarge { bytes }))
             }
             _ => Ok(()),
@@ -209,12 +213,15 @@ impl Builder<'_> {
         Ok(())
     }
 
-    fn edit(&mut self, key: EdgeKey, edit: EdgeEdit) -> Result<(), Error> {
+    fn edit(&mut self, (part, key): (usize, EdgeKey), edit: EdgeEdit) -> Result<(), Error> {
         let properties = match &edit {
             EdgeEdit::Properties(values) => values_bytes(values),
             EdgeEdit::Remove => 0,
         };
         self.count(EDIT_BYTES + key.relation.as_str().len() + properties)?;
+        if self.draft.space.partitions.len() > 1 {
+            self.draft.sources.insert(key.from, part);
+        }
         self.draft.edges.push((key, edit));
         Ok(())
     }
@@ -225,16 +232,8 @@ impl Builder<'_> {
         }
         let mut schema = Arc::unwrap_or_clone(self.store.schema()?);
         changes.iter().for_each(|change| schema.apply(change));
-        let space = &self.draft.space;
-        let adds_constraint = |change: &SchemaChange| matches!(change, SchemaChange::Create(it) if it.is_constraint());
-        if space.scope().is_none()
-            && space.target_partitions() > 1
-            && changes.iter().any(adds_constraint)
-        {
-            return Err(self.store.link.fail(QueryFailure::SpansPartitions {
-                space: self.store.link.space.clone(),
-                partitions: space.target_partitions(),
-            }));
+        if !self.store.link.services.spans_partitions() {
+            schema::check_released(self.store, changes)?;
         }
         let id = self.store.stored_id(SCHEMA_ID)?;
         if schema.definitions.is_empty() {
@@ -454,7 +453,7 @@ impl Builder<'_> {
 
     fn change_edge(
         &mut self,
-        (key, handle): (&EdgeKey, RelationshipId),
+        (part, key, handle): (usize, &EdgeKey, RelationshipId),
         written: &Entries,
         before: &Values,
     ) -> Result<(), Error> {
@@ -472,7 +471,7 @@ impl Builder<'_> {
                 self.put_edge([&*start, &*end], key.relation.clone(), weight, properties)
             }
             None if Stored::are_identical(&properties, before) => Ok(()),
-            None => self.edit(key.clone(), EdgeEdit::Properties(properties)),
+            None => self.edit((part, key.clone()), EdgeEdit::Properties(properties)),
         }
     }
 

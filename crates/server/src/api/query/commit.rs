@@ -1,20 +1,25 @@
-//! Commits a transaction: quota and embedder, then one command for the log.
+//! Commits a transaction: quota and embedder, then one command for the log, or the commit across partitions.
 
-use engram_cluster::routing::{Deadline, WriteError};
-use engram_core::command::{InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
+use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::{Router, WriteError};
+use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::limits::COMMAND_BYTES_MAX;
-use engram_core::transaction::Commit;
+use engram_core::transaction::{Commit, Premises, ReadKeys, Verdict};
+use engram_core::types::Sequence;
 use engram_proto::log;
 use prost::Message as _;
 
 use super::QueryRoom;
 use super::changes::Draft;
+use super::coordinator::{Share, commit_across};
 use super::link::Link;
+use super::shares::{Validation, take_shares};
 use super::turns::Opening;
 use crate::api::base::access::rules;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::base::views::Pin;
 use crate::api::base::writes::{only_outcome, unfit, write_of};
 use crate::api::memories::content::text_writes::has_content;
 use crate::api::memories::documents::Forgotten;
@@ -39,7 +44,7 @@ impl Link {
         };
         let need = rules::commits(&self.space, ops, &draft.edges, bytes_of);
         let receipt = services.authorize_step(&self.caller, need).await?;
-        let committed = Box::pin(services.commit_draft(draft, self.deadline)).await;
+        let committed = Box::pin(services.commit_draft(draft, self)).await;
         if matches!(committed, Err(Failure::Query(QueryFailure::Conflict))) {
             self.set_first_attempt(false);
         }
@@ -55,12 +60,8 @@ impl Link {
 }
 
 impl QueryRoom {
-    async fn commit_draft(
-        &self,
-        mut draft: Draft,
-        deadline: Deadline,
-    ) -> Result<Positions, Failure> {
-        let space = draft.space.clone();
+    async fn commit_draft(&self, mut draft: Draft, link: &Link) -> Result<Positions, Failure> {
+        let (space, deadline) = (draft.space.clone(), link.deadline);
         let embeds = |op: &Op| op.has_embedding() || space.embedder().is_some() && has_content(op);
         if draft.ops.iter().chain(&draft.revised).any(embeds) {
             self.inner.room.admit_embeddings().await?;
@@ -80,7 +81,7 @@ impl QueryRoom {
         }
         repair.unlinked.extend(&draft.orphans.names);
         let mut intent = self.intend(&space, &repair).await;
-        let committed = self.propose_commit(draft, deadline).await;
+        let committed = propose(link, draft).await;
         self.discard_if_refused(&mut intent, committed.as_ref().err())
             .await;
         let mut positions = committed?;
@@ -93,47 +94,109 @@ impl QueryRoom {
             QueryFailure::PartlyCommitted { what, cause }.into()
         })
     }
+}
 
-    async fn propose_commit(&self, draft: Draft, deadline: Deadline) -> Result<Positions, Failure> {
-        let place = draft.space.partitions[0];
-        // The operations now have their terms and vectors.
-        let estimate = draft.bytes + draft.ops.iter().map(Op::estimated_bytes).sum::<usize>();
-        let commit = Box::new(Commit {
-            premises: draft.premises,
-            edges: draft.edges,
-            write: write_of(self.requester(None)?, (0..).zip(draft.ops).collect()),
-        });
-        let mut command = PartitionCommand::from(InternalCommand::Commit(commit));
-        if estimate > COMMAND_BYTES_MAX / 4 {
-            let bytes = log::PartitionCommand::from(&command).encoded_len() + LEADER_BYTES;
-            if bytes > COMMAND_BYTES_MAX {
-                return Err(QueryFailure::TooLarge { bytes }.into());
-            }
+async fn propose(link: &Link, mut draft: Draft) -> Result<Positions, Failure> {
+    // The operations now have their terms and vectors.
+    let bytes = draft.bytes + draft.ops.iter().map(Op::estimated_bytes).sum::<usize>();
+    let mut shares = take_shares(&mut draft);
+    let first = shares[0].place.id;
+    let committed = match draft.validation {
+        Validation::Within(premises, reads) => {
+            commit_within(link, (shares.swap_remove(0), bytes), premises, reads).await
         }
-        let was_split = || self.router().successors(place.id).is_some();
-        let applied = match self.router().pursue(place, &mut command, deadline).await {
-            Ok(applied) => applied,
-            Err(unknown @ WriteError::Unknown { .. }) => {
-                return Err(QueryFailure::CommitUnknown(unknown.to_string()).into());
+        Validation::Across(reads) => Box::pin(commit_across(link, (shares, bytes), reads)).await,
+    };
+    if matches!(committed, Err(Failure::Query(QueryFailure::Conflict))) {
+        metrics::counter!("engram_transaction_conflicts_total").increment(1);
+        link.services.note_conflict(Opening::of_partition(first));
+    }
+    committed
+}
+
+/// Commits with one log entry. Premises that list no reads hold only for one state: `reads` carry them to the newest, and
+/// if that is overtaken too, the transaction takes a lock instead.
+async fn commit_within(
+    link: &Link,
+    (share, bytes): (Share, usize),
+    mut premises: Premises,
+    mut reads: Option<Box<(Pin, ReadKeys)>>,
+) -> Result<Positions, Failure> {
+    let (router, place, deadline) = (link.services.router(), share.place, link.deadline);
+    if let Some(known) = reads.take() {
+        let verdict = Box::pin(link.services.check_applied(&known, None, deadline)).await;
+        match verdict {
+            Verdict::Clear {
+                state,
+                has_locks: false,
+            } => (premises.state, reads) = (state, Some(known)),
+            Verdict::Clear { .. } | Verdict::Locked { .. } => {
+                return Box::pin(commit_across(link, (vec![share], bytes), vec![*known])).await;
             }
-            Err(WriteError::NotApplied { .. }) if was_split() => {
-                return Err(QueryFailure::Conflict.into());
-            }
-            Err(error) => return Err(error.into()),
-        };
-        match only_outcome(place.id, applied.outcomes) {
-            Ok(OpOutcome::DONE) => Ok(Positions::written(place.id, applied.sequence)),
-            Ok(OpOutcome::CONFLICT) => {
-                metrics::counter!("engram_transaction_conflicts_total").increment(1);
-                self.note_conflict(Opening::of_partition(place.id));
-                Err(QueryFailure::Conflict.into())
-            }
-            Ok(OpOutcome::OverLimit) => Err(over_limit().into()),
-            Ok(other) => Err(unfit(&other)),
-            Err(old @ Failure::Rejected(Rejection::RequestTooOld)) => {
-                Err(QueryFailure::CommitUnknown(old.to_string()).into())
-            }
-            Err(failure) => Err(failure),
+            Verdict::Changed => return Err(QueryFailure::Conflict.into()),
+            Verdict::CannotTell => {}
         }
+    }
+    let mut command = PartitionCommand::from(InternalCommand::Commit(Box::new(Commit {
+        premises,
+        edges: share.edges,
+        write: write_of(link.next_requester()?, share.ops),
+    })));
+    check_size(&command, bytes)?;
+    let answer = router.pursue(place, &mut command, deadline).await;
+    match (committed_at(router, place, answer), reads) {
+        (Err(Failure::Query(QueryFailure::Conflict)), Some(reads)) => {
+            let ops = command.write_mut().map(|it| std::mem::take(&mut it.ops));
+            let share = Share {
+                place,
+                edges: command.edge_edits().to_vec(),
+                ops: ops.unwrap_or_default(),
+            };
+            Box::pin(commit_across(link, (vec![share], bytes), vec![*reads])).await
+        }
+        (sequence, _) => Ok(Positions::written(place.id, sequence?)),
+    }
+}
+
+/// Measures a command only if the estimate of its size is near the limit.
+pub fn check_size(command: &PartitionCommand, estimate: usize) -> Result<(), Failure> {
+    if estimate > COMMAND_BYTES_MAX / 4 {
+        let bytes = log::PartitionCommand::from(command).encoded_len() + LEADER_BYTES;
+        if bytes > COMMAND_BYTES_MAX {
+            return Err(QueryFailure::TooLarge { bytes }.into());
+        }
+    }
+    Ok(())
+}
+
+/// The sequence at which a partition has accepted a transaction's command, or why it has not.
+pub fn committed_at(
+    router: &Router,
+    place: PartitionRecord,
+    answer: Result<Applied, WriteError>,
+) -> Result<Sequence, Failure> {
+    let applied = match answer {
+        Ok(applied) => applied,
+        Err(unknown @ WriteError::Unknown { .. }) => {
+            return Err(QueryFailure::CommitUnknown(unknown.to_string()).into());
+        }
+        Err(WriteError::NotApplied { .. }) if router.successors(place.id).is_some() => {
+            return Err(QueryFailure::Conflict.into());
+        }
+        Err(error) => return Err(error.into()),
+    };
+    match only_outcome(place.id, applied.outcomes) {
+        Ok(OpOutcome::DONE) => Ok(applied.sequence),
+        Ok(OpOutcome::CONFLICT) => Err(QueryFailure::Conflict.into()),
+        Ok(outcome) if outcome == OpOutcome::COMMIT_UNKNOWN => {
+            let cause = format!("partition {} no longer knows its decision", place.id);
+            Err(QueryFailure::CommitUnknown(cause).into())
+        }
+        Ok(OpOutcome::OverLimit) => Err(over_limit().into()),
+        Ok(other) => Err(unfit(&other)),
+        Err(old @ Failure::Rejected(Rejection::RequestTooOld)) => {
+            Err(QueryFailure::CommitUnknown(old.to_string()).into())
+        }
+        Err(failure) => Err(failure),
     }
 }

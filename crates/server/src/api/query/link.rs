@@ -1,7 +1,7 @@
 //! What a statement on a blocking thread has of its call: the deadline, the caller, and a way to wait for tasks.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::QueryRoom;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::input::Requester;
 use crate::api::base::token::Freshness;
 
 /// Cheap to clone.
@@ -27,6 +28,8 @@ pub struct Call {
     is_cancelled: AtomicBool,
     has_committed: AtomicBool,
     is_first_attempt: AtomicBool,
+    age: AtomicU64,
+    requester: Mutex<Option<Requester>>,
     /// The executor carries only its own errors, so the cause of one waits here.
     failure: Mutex<Option<Failure>>,
 }
@@ -64,6 +67,8 @@ impl Link {
             is_cancelled: AtomicBool::new(false),
             has_committed: AtomicBool::new(false),
             is_first_attempt: AtomicBool::new(false),
+            age: AtomicU64::new(services.router().seams().clock.wall_millis()),
+            requester: Mutex::default(),
             failure: Mutex::default(),
         }));
         (link.clone(), Cancel(link))
@@ -80,6 +85,23 @@ impl Link {
 
     pub fn note_committed_batch(&self) {
         self.has_committed.store(true, Ordering::Relaxed);
+        (self.age).store(self.seams().clock.wall_millis(), Ordering::Relaxed);
+    }
+
+    /// When the first attempt of the present commit began, in milliseconds. It only decides who yields to whom.
+    pub fn age(&self) -> u64 {
+        self.age.load(Ordering::Relaxed)
+    }
+
+    /// Chooses the request id of the next commit, so that a hold can let it pass.
+    pub fn set_requester(&self, requester: Option<Requester>) {
+        *self.requester.lock() = requester;
+    }
+
+    /// A request id that no attempt has used.
+    pub fn next_requester(&self) -> Result<Requester, Failure> {
+        let chosen = self.requester.lock().take();
+        chosen.map_or_else(|| self.services.requester(None), Ok)
     }
 
     /// Whether the node would repeat the statement after a conflict, and has not had to.

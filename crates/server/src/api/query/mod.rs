@@ -5,6 +5,7 @@
 //! snapshot     one pinned state of each partition, here or on another node
 //! running      the executor on a blocking thread: it reads through `store`, and buffers its writes
 //! commit       `changes` as one log command, which validates what was read
+//! coordinator  or, across partitions: lock the writes, check the reads, decide (ADR 0064)
 //! ```
 //!
 //! What must hold: a caller without the role `write` runs no statement that can write; a statement that fails has
@@ -13,6 +14,7 @@
 pub(super) mod bolt_routes;
 mod changes;
 mod commit;
+mod coordinator;
 mod databases;
 mod documents;
 mod duplicates;
@@ -23,9 +25,11 @@ mod memory;
 mod places;
 mod procedures;
 mod reply;
+mod rereads;
 mod running;
 mod schema;
 mod session;
+mod shares;
 mod snapshot;
 mod statements;
 mod store;
@@ -39,7 +43,7 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
 use engram_cluster::replica::Hands;
-use engram_cluster::routing::{Deadline, Pauses};
+use engram_cluster::routing::{Deadline, Pauses, ReadError};
 use engram_core::transaction::{DUPLICATES_STATEMENT, SCHEMA_ID};
 use engram_core::types::{HashSlot, Release};
 use engram_cypher::{Map, Prepared};
@@ -51,9 +55,10 @@ pub use self::installed::install_procedures;
 use self::link::Link;
 pub(crate) use self::memory::{Memory, ReplyMemory};
 pub(crate) use self::reply::{QueryReply, Reply};
+use self::rereads::Rereads;
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
-pub(super) use self::snapshot::Remote;
+use self::snapshot::Settle;
 use super::admin::AdminRoom;
 use super::base::access::{Principal, rules};
 use super::base::failure::{Failure, HistoryFailure, InputError, QueryFailure};
@@ -152,10 +157,21 @@ impl QueryRoom {
     }
 
     async fn run_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
-        let attempt = || Box::pin(self.query_alone(link, statement));
-        match statement.prepared.writes() {
-            true => attempt().await,
-            false => self.across_splits(attempt).await,
+        if statement.prepared.writes() {
+            return Box::pin(self.query_alone(link, statement)).await;
+        }
+        (self.across_splits(|| Box::pin(self.read_alone(link, statement)))).await
+    }
+
+    async fn read_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
+        let (mut rereads, mut settle) = (Rereads::new(link), Settle::Now);
+        loop {
+            let space = self.space_for(&link.space, &link.freshness, link.deadline);
+            let failure = match waiting::read_alone(link, space.await?, statement, settle).await {
+                Ok(response) => return Ok(response),
+                Err(failure) => failure,
+            };
+            settle = rereads.after(link, failure).await?;
         }
     }
 
@@ -199,13 +215,10 @@ impl QueryRoom {
         loop {
             let space = self.space_for(&link.space, &link.freshness, deadline);
             let mut space = space.await?;
-            if !statement.prepared.writes() {
-                return waiting::read_alone(link, space, statement).await;
-            }
-            if statement.prepared.changes_index() {
+            if statement.prepared.changes_index() && !self.spans_partitions() {
                 narrow_to_schema(&mut space);
             }
-            check_writable(&space, &link.space)?;
+            self.check_writable(&space, &link.space)?;
             let turn = &self.queries.turns[space.partitions[0].id.0 as usize % TURNS];
             let wait = deadline.left(seams).min(TURN_WAIT);
             let _turn = match conflicts {
@@ -219,6 +232,9 @@ impl QueryRoom {
                     return Err(QueryFailure::PartlyCommitted { what, cause }.into());
                 }
                 Err(Failure::Query(QueryFailure::Conflict)) if !deadline.has_passed(seams) => {}
+                Err(Failure::Read(ReadError::Unavailable { partition, .. }))
+                    if self.router().successors(partition).is_some()
+                        && !deadline.has_passed(seams) => {}
                 Err(Failure::Query(QueryFailure::Timeout)) if conflicts > 0 => {
                     return Err(QueryFailure::Conflict.into());
                 }
@@ -240,37 +256,35 @@ impl QueryRoom {
         space: SpaceRecord,
         statement: &Statement,
     ) -> Result<R, Failure> {
-        let running = Running::open(link, space, true).await?;
+        let running = Running::open(link, space, true, Settle::Later).await?;
         let (mut response, draft) = running.execute_alone::<R>(statement).await?;
         if let Some(draft) = draft {
             response.set_token(Box::pin(link.commit(draft)).await?.token());
         }
         Ok(response)
     }
+
+    /// `name` is the space as the request names it.
+    fn check_writable(&self, space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+        if space.as_of.is_some() {
+            return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
+        }
+        self.check_layout(space, name)
+    }
+
+    fn check_layout(&self, space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+        let partitions = space.partitions.len();
+        if partitions == 1 || self.spans_partitions() {
+            return Ok(());
+        }
+        let space = name.to_owned();
+        Err(QueryFailure::SpansPartitions { space, partitions }.into())
+    }
 }
 
-/// Leaves the one partition that a change of an index reads and writes.
+/// Leaves the one partition that a change of an index reads and writes before release 0.4.
 fn narrow_to_schema(space: &mut SpaceRecord) {
     if space.partitions.len() > 1 {
         space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
-    }
-}
-
-/// `name` is the space as the request names it.
-fn check_writable(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
-    if space.as_of.is_some() {
-        return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
-    }
-    check_one_partition(space, name)
-}
-
-fn check_one_partition(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
-    match space.partitions.len() {
-        1 => Ok(()),
-        partitions => Err(QueryFailure::SpansPartitions {
-            space: name.to_owned(),
-            partitions,
-        }
-        .into()),
     }
 }

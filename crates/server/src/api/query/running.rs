@@ -13,10 +13,11 @@ use super::installed::installed;
 use super::link::Link;
 use super::memory::Memory;
 use super::procedures::Retrieval;
-use super::snapshot::Snapshot;
+use super::snapshot::{Settle, Snapshot};
 use super::store::EngineStore;
 use super::{Reply, Statement};
 use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::views::View;
 
 /// Nodes and relationships that one transaction creates, changes or deletes.
 const ENTITIES_WRITTEN_MAX: usize = 100_000;
@@ -26,6 +27,9 @@ pub struct Running {
     transaction: Transaction,
     /// For the executor's buffers and the transaction's writes.
     memory: Memory,
+    pub may_write: bool,
+    /// Whether its client has seen the result of a statement.
+    pub has_answered: bool,
 }
 
 /// Whether a statement may commit in batches.
@@ -36,17 +40,20 @@ enum Batches {
 }
 
 impl Running {
-    /// `may_write`: it records its reads.
     pub async fn open(
         link: &Link,
         space: SpaceRecord,
         may_write: bool,
+        settle: Settle,
     ) -> Result<Box<Self>, Failure> {
-        let snapshot = Snapshot::open(link, space).await?;
+        let snapshot = Snapshot::open(link, space, settle).await?;
+        let observes = may_write || !snapshot.is_settled();
         Ok(Box::new(Self {
-            store: EngineStore::new(link.clone(), snapshot, may_write),
+            store: EngineStore::new(link.clone(), snapshot, observes),
             transaction: Transaction::new(),
             memory: Memory::new(&link.services),
+            may_write,
+            has_answered: false,
         }))
     }
 
@@ -66,6 +73,14 @@ impl Running {
             .collect()
     }
 
+    pub fn is_settled(&self) -> bool {
+        self.store.snapshot().is_settled()
+    }
+
+    pub fn renew_views(&self) {
+        self.store.snapshot().views().for_each(View::renew);
+    }
+
     pub fn with_link(mut self: Box<Self>, link: Link) -> Box<Self> {
         self.store.link = link;
         self
@@ -78,8 +93,13 @@ impl Running {
     ) -> Result<(R, Option<Draft>), Failure> {
         let statement = statement.clone();
         self.off_thread(move |mut running| {
-            let response = running.execute_here(&statement, Batches::Allowed)?;
-            Ok((response, running.finish_here()?))
+            let response = running.execute_here(&statement, Batches::Allowed);
+            let outcome = response.and_then(|it| Ok((it, running.finish_here()?)));
+            match outcome {
+                // The commit checks the reads.
+                Ok((_, Some(_))) => outcome,
+                _ => running.if_settled(outcome),
+            }
         })
         .await
     }
@@ -92,7 +112,9 @@ impl Running {
     ) -> Result<(R, Box<Self>), Failure> {
         self.store.link = link.clone();
         self.off_thread(move |mut running| {
-            let response = running.execute_here(&statement, Batches::Refused)?;
+            let response = running.execute_here(&statement, Batches::Refused);
+            let response = running.if_settled(response)?;
+            running.has_answered = true;
             // The client may stay away for long, and others need the memory.
             running.store.rest();
             if !running.transaction.has_writes() {
@@ -107,7 +129,13 @@ impl Running {
     pub async fn finish(mut self: Box<Self>, link: &Link) -> Result<Option<Draft>, Failure> {
         self.store.link = link.clone();
         match self.transaction.has_writes() {
-            true => self.off_thread(|running| running.finish_here()).await,
+            true => {
+                let finish = |mut running: Box<Self>| match running.finish_here() {
+                    Ok(Some(draft)) => Ok(Some(draft)),
+                    outcome => running.if_settled(outcome),
+                };
+                self.off_thread(finish).await
+            }
             false => Ok(None),
         }
     }
@@ -168,11 +196,21 @@ impl Running {
         Ok(response)
     }
 
-    fn finish_here(self: Box<Self>) -> Result<Option<Draft>, Error> {
+    /// Replaces rows or an error by a conflict, if they may come from a state that never existed. A statement that has
+    /// committed a batch has no single state, and cannot run again.
+    fn if_settled<T>(&self, outcome: Result<T, Error>) -> Result<T, Error> {
+        let is_interrupted = matches!(&outcome, Err(it) if it.kind() == ErrorKind::Interrupted);
+        if !is_interrupted && !self.store.link.has_committed() {
+            self.store.check_settled()?;
+        }
+        outcome
+    }
+
+    fn finish_here(&mut self) -> Result<Option<Draft>, Error> {
         if !self.transaction.has_writes() {
             return Ok(None);
         }
-        let changes = self.transaction.finish(&self.store)?;
+        let changes = std::mem::take(&mut self.transaction).finish(&self.store)?;
         draft(&self.store, &changes)
     }
 }
@@ -186,22 +224,25 @@ pub fn limits(link: &Link) -> Limits {
 
 /// After a conflict of the first batch, the whole statement runs again. After that of a later one, only the batch.
 fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> Result<(), Error> {
-    let Some(draft) = draft(store, changes)? else {
-        return Ok(());
-    };
-    let pause = pauses.next(store.link.seams());
+    let draft = draft(store, changes)?;
+    if draft.is_none() {
+        match store.check_settled().map_err(|it| store.link.cause_of(it)) {
+            Err(Failure::Query(QueryFailure::Conflict)) => {}
+            outcome => return outcome.map_err(|it| store.link.fail(it)),
+        }
+    }
+    let (pause, space) = (
+        pauses.next(store.link.seams()),
+        store.snapshot().space.clone(),
+    );
     let (snapshot, is_committed) = store.link.wait(|link| async move {
-        let space = draft.space.clone();
-        let was_split = || {
-            (link.services.router())
-                .successors(space.partitions[0].id)
-                .is_some()
+        let committed = match draft {
+            Some(draft) => Box::pin(link.commit(draft)).await,
+            None => Err(QueryFailure::Conflict.into()),
         };
-        let is_committed = match Box::pin(link.commit(draft)).await {
+        let is_committed = match committed {
             Ok(_) => true,
-            Err(Failure::Query(QueryFailure::Conflict)) if link.has_committed() && !was_split() => {
-                false
-            }
+            Err(Failure::Query(QueryFailure::Conflict)) if link.has_committed() => false,
             Err(failure) => return Err(failure),
         };
         if is_committed {
@@ -214,9 +255,17 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
                 .sleep(pause.min(link.deadline.left(seams)))
                 .await;
         }
-        Ok((Snapshot::open(&link, space).await?, is_committed))
+        let next = link.services.across_splits(|| {
+            let is_split = link.services.was_split(&space) && link.services.spans_partitions();
+            let now = is_split
+                .then(|| link.services.after_split(&space))
+                .flatten();
+            let space = now.unwrap_or_else(|| space.clone());
+            Box::pin(Snapshot::open(&link, space, Settle::Later))
+        });
+        Ok((next.await?, is_committed))
     })?;
-    store.move_to(snapshot);
+    store.move_to(snapshot)?;
     if !is_committed {
         let message = QueryFailure::Conflict.to_string();
         return Err(Error::new(ErrorKind::Conflict, "BatchConflict", message));

@@ -100,7 +100,10 @@ impl SessionTransaction {
                     let space = services.space_for(name, &Freshness::Linearizable, deadline);
                     let space = Box::pin(space).await?;
                     let turn = services.take_turn(&space, (opening, &statement.prepared), deadline);
-                    match statement.prepared.changes_index() && space.partitions.len() > 1 {
+                    match statement.prepared.changes_index()
+                        && space.partitions.len() > 1
+                        && !services.spans_partitions()
+                    {
                         true => (Purpose::Indexes, turn.await),
                         false => (Purpose::WritesIfPossible, turn.await),
                     }

@@ -1,29 +1,30 @@
-//! One pinned state of each partition of a space. Together they are no snapshot of the space.
+//! One pinned state of each partition of a space. Together they show one moment, except for their unsettled keys (ADR 0064).
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
-use engram_cluster::routing::snapshots::{SnapshotId, SnapshotReply, SnapshotRequest};
-use engram_cluster::routing::wire::Ask as _;
-use engram_cluster::routing::{Deadline, Read, ReadAt, ReadError, Refusal, Router};
+use engram_cluster::routing::ReadAt;
 use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView};
-use engram_core::types::{Decay, HashSlot, NodeId, PartitionId, Sequence};
+use engram_core::planted;
+use engram_core::transaction::{ReadKeys, WriteKeys};
+use engram_core::types::{Decay, HashSlot, Sequence};
 use engram_cypher::Error;
 use engram_pack::Pack;
 use futures::future::try_join_all;
 
-use super::QueryRoom;
 use super::link::Link;
-use crate::api::WAIT_DEFAULT;
-use crate::api::base::failure::Failure;
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::base::views::{View, unavailable};
 
 pub struct Snapshot {
     pub space: SpaceRecord,
     /// In the order of the space's partitions.
     pub parts: Vec<Part>,
     pub positions: Positions,
+    /// By part, once it is known. Empty if no key is unsettled, or the call asks for no single moment.
+    unsettled: OnceLock<Vec<WriteKeys>>,
 }
 
 pub struct Part {
@@ -33,106 +34,112 @@ pub struct Part {
 }
 
 enum Home {
-    Here(Arc<GraphView>),
-    There(Arc<Remote>),
+    Replica(View),
     Pack(Arc<Pack>),
     Unpacked(Arc<GraphView>),
 }
 
-/// A snapshot that its node keeps until this is dropped, or is not asked for a while.
-pub struct Remote {
-    router: Router,
-    node: NodeId,
-    partition: PartitionId,
-    id: SnapshotId,
-}
-
-fn unavailable(partition: PartitionId, cause: String) -> Failure {
-    Failure::Read(ReadError::Unavailable {
-        partition,
-        cause,
-        leader: None,
-    })
-}
-
-/// Has a replica of each partition take a snapshot. Take all before a failure is returned, so that all are released.
-async fn open_all(
-    services: &QueryRoom,
-    reading: &Reading<'_>,
-) -> Vec<Result<(Read, SnapshotId, GraphSummary), Failure>> {
-    let open = SnapshotRequest::Open(reading.space.scope().map(|it| it.name().to_owned()));
-    let reads = services.send_all(reading, &open.into_query(), false).await;
-    let opened = |read: Read| match SnapshotRequest::unwrap_answer(read.answer.clone()) {
-        Some(SnapshotReply::Opened(id, summary)) => Ok((read, id, summary)),
-        _ => Err(unfit("opening a snapshot")),
-    };
-    reads.into_iter().map(|(_, read)| opened(read?)).collect()
+/// When a snapshot learns which of its keys are unsettled.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Settle {
+    /// Only if needed. A commit checks its reads anyway.
+    Later,
+    /// At once, while they are fewest.
+    Now,
+    /// It is a cut, which has none, but may delay writers.
+    Cut,
 }
 
 impl Snapshot {
-    pub async fn open(link: &Link, space: SpaceRecord) -> Result<Self, Failure> {
-        if let Some(pack) = link.services.pack() {
+    pub async fn open(link: &Link, space: SpaceRecord, settle: Settle) -> Result<Self, Failure> {
+        let (services, deadline) = (&link.services, link.deadline);
+        if let Some(pack) = services.pack() {
             let now_millis = link.seams().clock.wall_millis();
             let mut snapshot = Self::of_pack(pack, space, now_millis);
-            if let Some(view) = link.services.unpacked_view(&snapshot.space, now_millis) {
+            if let Some(view) = services.unpacked_view(&snapshot.space, now_millis) {
                 snapshot.parts[0].home = Home::Unpacked(Arc::new(view));
             }
             return Ok(snapshot);
         }
-        // Whatever the leader shows is fresh enough, but weaker reads must not wait for its barrier.
-        if let ([place], None, Freshness::Linearizable) =
-            (&space.partitions[..], &space.as_of, &link.freshness)
-        {
-            let (place, router) = (*place, link.services.router());
-            let view = router
-                .leader_view(place, space.scope(), link.deadline)
-                .await;
-            if let Some((view, position)) = view {
-                let mut positions = Positions::default();
-                positions.note(place.id, &position);
-                let parts = vec![Part {
-                    place,
-                    summary: view.summary(),
-                    home: Home::Here(view),
-                }];
-                return Ok(Self {
-                    space,
-                    parts,
-                    positions,
-                });
+        let is_strict = matches!(link.freshness, Freshness::Linearizable);
+        let is_exempt = space.as_of.is_some() || matches!(link.freshness, Freshness::Stale);
+        let is_joint =
+            is_strict && !is_exempt && space.partitions.len() > 1 && services.spans_partitions();
+        let reading = Reading::new(&space, &link.freshness, deadline);
+        let cut = || Box::pin(services.cut_views(&space, deadline));
+        let (views, unsettled) = match (is_joint, settle) {
+            (true, Settle::Later) => (services.pin_views(&reading).await?, None),
+            (true, Settle::Now) => {
+                let (views, keys) = Box::pin(services.pin_and_settle(&space, deadline)).await?;
+                (views, Some(keys))
             }
+            (true, Settle::Cut) => (cut().await?, Some(Vec::new())),
+            (false, _) => {
+                let (views, mut locked) = (services.pin_views(&reading).await?, Vec::new());
+                if !is_exempt && !planted!("reader-ignores-locks") {
+                    locked.extend(views.iter().map(|it| locked_for(&reading, it)));
+                }
+                match settle == Settle::Cut && is_strict && !locked.iter().all(WriteKeys::is_empty)
+                {
+                    true => (cut().await?, Some(Vec::new())),
+                    false => (views, Some(locked)),
+                }
+            }
+        };
+        let (mut positions, mut parts) = (Positions::default(), Vec::with_capacity(views.len()));
+        for view in views {
+            positions.note(view.place.id, &view.position);
+            parts.push(Part {
+                place: view.place,
+                summary: view.summary,
+                home: Home::Replica(view),
+            });
         }
-        Box::pin(Self::open_anywhere(link, space)).await
+        Ok(Self {
+            space,
+            parts,
+            positions,
+            unsettled: unsettled.map(OnceLock::from).unwrap_or_default(),
+        })
     }
 
-    async fn open_anywhere(link: &Link, space: SpaceRecord) -> Result<Self, Failure> {
-        let (router, mut positions) = (link.services.router(), Positions::default());
-        let opened = open_all(
-            &link.services,
-            &Reading::new(&space, &link.freshness, link.deadline),
-        )
-        .await;
-        let parts = Vec::from_iter(space.partitions.iter().zip(opened).map(|(place, opened)| {
-            let (read, id, summary) = opened?;
-            positions.note(place.id, &read.position);
-            let is_here = read.node == router.local();
-            let home = match is_here
-                .then(|| router.here().snapshots().take(id))
-                .flatten()
-            {
-                Some(view) => Home::Here(view),
-                None => Home::There(Remote::new(router, read.node, place.id, id)),
-            };
-            Ok::<_, Failure>(Part {
-                place: *place,
-                summary,
-                home,
-            })
-        }));
-        Ok(Self {
-            parts: parts.into_iter().collect::<Result<_, _>>()?,
-            space,
-            positions,
+    /// Whether any read is known to be valid, so that a reader need not record its reads.
+    pub fn is_settled(&self) -> bool {
+        (self.unsettled.get()).is_some_and(|it| it.iter().all(WriteKeys::is_empty))
+    }
+
+    /// May block. Fails with a conflict unless these reads, by part, show one moment.
+    pub fn check_settled(
+        &self,
+        link: &Link,
+        reads: impl FnOnce() -> Result<Vec<ReadKeys>, Error>,
+    ) -> Result<(), Error> {
+        if self.unsettled.get().is_none() {
+            let views = Vec::from_iter(self.views().cloned());
+            let unsettled = link.wait(|link| async move {
+                Ok(link.services.unsettled(&views, link.deadline).await)
+            })?;
+            drop(self.unsettled.set(unsettled));
+        }
+        if self.is_settled() || planted!("reader-unchecked") {
+            return Ok(());
+        }
+        let (reads, unsettled) = (reads()?, self.unsettled.get().into_iter().flatten());
+        match reads
+            .iter()
+            .zip(unsettled)
+            .any(|(reads, it)| reads.meets(it))
+        {
+            true => Err(link.fail(QueryFailure::Conflict)),
+            false => Ok(()),
+        }
+    }
+
+    /// One for each part, unless the snapshot is of a pack.
+    pub fn views(&self) -> impl Iterator<Item = &View> {
+        self.parts.iter().filter_map(|part| match &part.home {
+            Home::Replica(view) => Some(view),
+            Home::Pack(_) | Home::Unpacked(_) => None,
         })
     }
 
@@ -152,6 +159,7 @@ impl Snapshot {
             space,
             parts: vec![part],
             positions: Positions::default(),
+            unsettled: OnceLock::from(Vec::new()),
         }
     }
 
@@ -181,13 +189,15 @@ impl Snapshot {
         question: GraphQuestion,
     ) -> Result<GraphAnswer, Error> {
         let part = &self.parts[part];
+        let answer = |view: &GraphView, question: &GraphQuestion| {
+            (view.answer(question)).map_err(|it| link.fail(part.unreadable(&it)))
+        };
         match &part.home {
-            Home::Here(view) | Home::Unpacked(view) => {
-                (view.answer(&question)).map_err(|it| link.fail(part.unreadable(&it)))
-            }
-            Home::There(remote) => {
-                link.wait(|link| Arc::clone(remote).ask(link.deadline, question))
-            }
+            Home::Unpacked(view) => answer(view, &question),
+            Home::Replica(view) => match view.local() {
+                Some(view) => answer(view, &question),
+                None => link.wait(|link| view.clone().ask(link.deadline, question)),
+            },
             Home::Pack(pack) => {
                 let (pack, scope, now_millis) = (
                     Arc::clone(pack),
@@ -211,13 +221,11 @@ impl Snapshot {
         let (mut answers, mut asked) = (Vec::with_capacity(questions.len()), Vec::new());
         for (part, question) in questions {
             answers.push(match &self.parts[part].home {
-                Home::Here(_) | Home::Pack(_) | Home::Unpacked(_) => {
-                    Some(self.ask(link, part, question)?)
-                }
-                Home::There(remote) => {
-                    asked.push(Arc::clone(remote).ask(link.deadline, question));
+                Home::Replica(view) if view.local().is_none() => {
+                    asked.push(view.clone().ask(link.deadline, question));
                     None
                 }
+                _ => Some(self.ask(link, part, question)?),
             });
         }
         let remote = match asked.is_empty() {
@@ -247,8 +255,9 @@ impl Part {
     #[inline]
     pub fn view(&self) -> Option<&GraphView> {
         match &self.home {
-            Home::Here(view) | Home::Unpacked(view) => Some(view),
-            Home::There(_) | Home::Pack(_) => None,
+            Home::Replica(view) => view.local().map(|it| &**it),
+            Home::Unpacked(view) => Some(view),
+            Home::Pack(_) => None,
         }
     }
 
@@ -260,64 +269,20 @@ impl Part {
     }
 }
 
-impl Remote {
-    fn new(router: &Router, node: NodeId, partition: PartitionId, id: SnapshotId) -> Arc<Self> {
-        Arc::new(Self {
-            router: router.clone(),
-            node,
-            partition,
-            id,
-        })
-    }
-
-    /// One for each partition, also for those of this node.
-    pub(in crate::api) async fn open(
-        services: &QueryRoom,
-        reading: &Reading<'_>,
-    ) -> Result<Vec<Arc<Self>>, Failure> {
-        let opened = open_all(services, reading)
-            .await
-            .into_iter()
-            .zip(&reading.space.partitions);
-        let all = Vec::from_iter(opened.map(|(opened, place)| {
-            opened.map(|(read, id, _)| Self::new(services.router(), read.node, place.id, id))
-        }));
-        all.into_iter().collect()
-    }
-
-    pub async fn ask(
-        self: Arc<Self>,
-        deadline: Deadline,
-        question: GraphQuestion,
-    ) -> Result<GraphAnswer, Failure> {
-        let query = SnapshotRequest::Ask(self.id, question).into_read_query();
-        let wait = deadline.left(self.router.seams());
-        let read = (self.router).read_at(self.node, self.partition, &query, &ReadAt::Stale, wait);
-        let cause = match read
-            .await
-            .map(|it| SnapshotRequest::unwrap_answer(it.answer))
-        {
-            Ok(Some(SnapshotReply::Answer(answer))) => return Ok(answer),
-            Ok(Some(SnapshotReply::Gone)) => "it no longer has the snapshot".to_owned(),
-            Ok(_) => return Err(unfit("a question about a snapshot")),
-            Err(Refusal::Invalid(reason)) => return Err(ReadError::Invalid(reason).into()),
-            Err(refusal) => refusal.to_string(),
-        };
-        Err(unavailable(
-            self.partition,
-            format!("node {}: {cause}", self.node),
-        ))
-    }
-}
-
-impl Drop for Remote {
-    fn drop(&mut self) {
-        let (router, node, partition) = (self.router.clone(), self.node, self.partition);
-        let query = SnapshotRequest::Release(self.id).into_read_query();
-        // If this is lost, the snapshot expires.
-        self.router.seams().spawn("snapshot-release", async move {
-            let read = router.read_at(node, partition, &query, &ReadAt::Stale, WAIT_DEFAULT);
-            drop(read.await);
-        });
+/// The locked keys that a reader of one partition must not read. A session minds only the locks that it has reached, since
+/// one may be of its own commit.
+fn locked_for(reading: &Reading<'_>, view: &View) -> WriteKeys {
+    match (reading.freshness, view.local()) {
+        (Freshness::Session(_), Some(local)) => match reading.at(view.place) {
+            ReadAt::Session(seen) => {
+                let reached = local
+                    .locks()
+                    .iter()
+                    .filter(|it| it.sequence <= seen.sequence);
+                WriteKeys::union(reached.map(|it| &it.keys))
+            }
+            _ => view.locked_keys(),
+        },
+        _ => view.locked_keys(),
     }
 }

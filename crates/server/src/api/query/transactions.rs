@@ -1,4 +1,5 @@
-//! Explicit transactions. Each lives on the node that began it, and holds no lock, so one that is abandoned delays nobody.
+//! Explicit transactions. Each lives on the node that began it, and holds no lock before its commit, so one that is
+//! abandoned delays nobody.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,10 +11,10 @@ use engram_proto::v1;
 use parking_lot::Mutex;
 
 use super::link::Link;
+use super::rereads::Rereads;
 use super::running::Running;
-use super::{
-    QueryReply, QueryRoom, Reply, Statement, check_one_partition, check_writable, narrow_to_schema,
-};
+use super::snapshot::Settle;
+use super::{QueryReply, QueryRoom, Reply, Statement, narrow_to_schema};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::token::Freshness;
@@ -53,13 +54,13 @@ struct Entry {
 /// What a transaction is opened for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Its space must have one partition.
+    /// Before release 0.4, its space must have one partition.
     Writes,
-    /// On several partitions, and in the past, it can only read.
+    /// In the past, and on several partitions before release 0.4, it can only read.
     WritesIfPossible,
     /// The caller gives it no statement that writes.
     Reads,
-    /// The caller gives it only statements that change indexes, since it sees only the partition with the schema.
+    /// Before release 0.4. The caller gives it only statements that change indexes, since it sees only the partition with the schema.
     Indexes,
 }
 
@@ -115,15 +116,20 @@ impl QueryRoom {
         let running = self.across_splits(|| async {
             let mut space = self.space_for(&name, freshness, deadline).await?;
             let may_write = match purpose {
-                Purpose::Writes => check_one_partition(&space, &name).map(|()| true)?,
-                Purpose::WritesIfPossible => check_writable(&space, &name).is_ok(),
+                Purpose::Writes => self.check_layout(&space, &name).map(|()| true)?,
+                Purpose::WritesIfPossible => self.check_writable(&space, &name).is_ok(),
                 Purpose::Reads => false,
                 Purpose::Indexes => {
                     narrow_to_schema(&mut space);
-                    check_writable(&space, &name).map(|()| true)?
+                    self.check_writable(&space, &name).map(|()| true)?
                 }
             };
-            Running::open(&link, space, may_write).await
+            // A transaction that only reads never conflicts.
+            let settle = match purpose {
+                Purpose::Reads => Settle::Cut,
+                _ => Settle::Now,
+            };
+            Running::open(&link, space, may_write, settle).await
         });
         let running = Some(Box::pin(running).await?);
         let seams = self.router().seams();
@@ -177,13 +183,42 @@ impl QueryRoom {
         caller: &Principal,
     ) -> Result<R, Failure> {
         if statement.prepared.writes() {
-            check_writable(&running.space(), space)?;
+            self.check_writable(&running.space(), space)?;
+            if !running.may_write {
+                // It began before the upgrade, and has not recorded its reads.
+                return Err(QueryFailure::Conflict.into());
+            }
         }
         let named = (space, &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
-        let (response, running) = running.execute(&link, statement).await?;
+        let (response, running) = match running.has_answered || running.is_settled() {
+            true => running.execute(&link, statement).await?,
+            false => Box::pin(self.execute_first(running, &link, statement)).await?,
+        };
         borrowed.give_back(running, self.router().seams().clock.monotonic())?;
         Ok(response)
+    }
+
+    /// The client has seen nothing yet, so the transaction can begin again after a conflict.
+    async fn execute_first<R: Reply>(
+        &self,
+        mut running: Box<Running>,
+        link: &Link,
+        statement: Statement,
+    ) -> Result<(R, Box<Running>), Failure> {
+        let (mut rereads, may_write) = (Rereads::new(link), running.may_write);
+        loop {
+            let failure = match running.execute(link, statement.clone()).await {
+                Ok(executed) => return Ok(executed),
+                Err(failure) => failure,
+            };
+            let settle = rereads.after(link, failure).await?;
+            let reopened = self.across_splits(|| async {
+                let space = self.space_for(&link.space, &link.freshness, link.deadline);
+                Running::open(link, space.await?, may_write, settle).await
+            });
+            running = Box::pin(reopened).await?;
+        }
     }
 
     pub(crate) async fn commit_transaction(
@@ -259,6 +294,8 @@ impl QueryRoom {
             let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
             !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX
         });
+        let resting = state.open.values().filter_map(|it| it.running.as_deref());
+        resting.for_each(Running::renew_views);
         state.is_swept = !state.open.is_empty();
         state.is_swept
     }

@@ -12,6 +12,7 @@ use engram_cypher::ErrorKind;
 
 use super::link::Link;
 use super::running::Running;
+use super::snapshot::Settle;
 use super::{Reply, Statement};
 use crate::api::base::failure::{Failure, QueryFailure};
 
@@ -27,8 +28,9 @@ pub async fn read_alone<R: Reply>(
     link: &Link,
     space: SpaceRecord,
     statement: &Statement,
+    settle: Settle,
 ) -> Result<R, Failure> {
-    let mut running = Running::open(link, space, false).await?;
+    let mut running = Running::open(link, space, false, settle).await?;
     let pending = running.pending_columns();
     if !pending.is_empty() {
         let (seams, space) = (link.seams(), running.space());
@@ -50,7 +52,7 @@ pub async fn read_alone<R: Reply>(
         while pending.iter().any(PendingColumns::is_pending) && link.deadline.left(seams) > share {
             seams.clock.sleep(POLL_PERIOD).await;
         }
-        running = Running::open(link, space, false).await?;
+        running = Running::open(link, space, false, settle).await?;
     }
     let lacks_columns = pending.iter().any(PendingColumns::is_pending);
     let outcome = running.execute_alone(statement).await;

@@ -19,7 +19,7 @@ pub enum QueryFailure {
     #[error("the statement can write, but the call is read-only")]
     ReadOnly,
     #[error(
-        "space {space:?} has {partitions} partitions, and a statement that writes or a transaction needs one"
+        "space {space:?} has {partitions} partitions, and a statement that writes or a transaction needs one until the cluster is upgraded"
     )]
     SpansPartitions { space: String, partitions: usize },
     #[error(
@@ -40,7 +40,7 @@ pub enum QueryFailure {
     #[error("{what}: {cause}")]
     PartlyCommitted { what: &'static str, cause: String },
     #[error(
-        "the changes need about {bytes} bytes in the log; one transaction may have {COMMAND_BYTES_MAX}"
+        "the changes need about {bytes} bytes in the log; one transaction may have {COMMAND_BYTES_MAX} in each partition"
     )]
     TooLarge { bytes: usize },
     #[error(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use engram_core::partition::{JoinedColumns, Name};
 use engram_core::transaction::{Heading, Lookup};
-use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
+use engram_core::types::{EdgeKey, HashSlot, MemoryHash, Relation, Values};
 use engram_cypher::store::{Ends, ID_FIELD, NO_HANDLE, Neighbor, Token};
 use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -165,6 +165,10 @@ impl Handles {
             nodes.len() as u32 - 1
         });
         NodeId((*number).into())
+    }
+
+    pub fn set_part(&mut self, node: NodeId, part: usize) {
+        self.nodes[node.0 as usize].part = part as u16;
     }
 
     /// Gives the memory a new handle if it is found again.
@@ -401,6 +405,8 @@ pub struct Caches {
     /// The memories whose ids the transaction has drawn.
     pub drawn: FxHashSet<MemoryHash>,
     pub last_drawn: u128,
+    /// The slot of the first node that the transaction has named by its id, or created.
+    pub first_slot: Option<HashSlot>,
     /// For two memories and a type, the positions that the snapshot has and the next one to try.
     pub positions: FxHashMap<EdgeKey, (Vec<u32>, u32)>,
     /// Whether the space is a branch or a device.

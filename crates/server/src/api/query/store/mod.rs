@@ -17,6 +17,7 @@ mod ranking;
 mod regions;
 mod relationships;
 mod schemas;
+mod splits;
 mod subjects;
 mod threads;
 mod topology;
@@ -128,9 +129,14 @@ impl EngineStore {
     }
 
     /// Goes on with a later state, as a new transaction. Handles keep their meaning.
-    pub fn move_to(&self, snapshot: Snapshot) {
-        self.snapshot.replace(Arc::new(snapshot));
+    pub fn move_to(&self, snapshot: Snapshot) -> Result<()> {
+        let before = self.snapshot.replace(Arc::new(snapshot));
         self.forget_reads();
+        let is_split = before.parts.len() != self.snapshot().parts.len();
+        match is_split {
+            true => self.follow_split(&before),
+            false => Ok(()),
+        }
     }
 
     /// After a batch has committed. The handles of what it has deleted must not name what is later created in its place.
@@ -156,6 +162,11 @@ impl EngineStore {
         self.decoded.take();
         self.handles.borrow_mut().forget_labels();
         self.observed.iter().for_each(|it| drop(it.take()));
+    }
+
+    /// May block. Fails with a conflict unless all reads so far show one moment.
+    pub fn check_settled(&self) -> Result<()> {
+        (self.snapshot()).check_settled(&self.link, || self.read_keys())
     }
 
     pub fn scope(&self) -> Option<String> {
@@ -476,6 +487,11 @@ impl Store for EngineStore {
         projection: &Projection,
         progress: &mut dyn FnMut(usize) -> Result<()>,
     ) -> Result<Topology> {
-        self.gather_topology(projection, progress)
+        let topology = self.gather_topology(projection, progress)?;
+        // A conflict would otherwise show only after the algorithm has run.
+        if !self.link.has_committed() {
+            self.check_settled()?;
+        }
+        Ok(topology)
     }
 }

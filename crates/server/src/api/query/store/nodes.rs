@@ -20,6 +20,10 @@ use crate::api::base::failure::InputError;
 use crate::api::base::scopes::{Way, translate_marks_in};
 use crate::api::query::changes::vector_of;
 
+/// A transaction that creates more nodes spreads the others over all partitions.
+const NEARBY_IDS: usize = 16;
+const DRAWS_PER_PART: usize = 32;
+
 /// The first 63 bits, so that numbers are in the order of hashes.
 pub fn number_of(hash: MemoryHash) -> i64 {
     (u128::from_be_bytes(hash.0) >> 65) as i64
@@ -48,6 +52,10 @@ impl EngineStore {
     }
 
     pub fn nodes_by_stored_id(&self, ids: &[&str]) -> Result<Vec<Option<NodeId>>> {
+        if let Some(id) = ids.first() {
+            let slot = &mut self.caches.borrow_mut().first_slot;
+            slot.get_or_insert_with(|| HashSlot::of(id));
+        }
         let place = |id: &&str| {
             (
                 self.snapshot().part_of(HashSlot::of(id)),
@@ -149,10 +157,15 @@ impl EngineStore {
         }
     }
 
-    /// A memory of the only partition, as it is stored.
+    pub(super) fn part_with(&self, id: &MemoryId) -> usize {
+        self.snapshot().part_of(id.hash_slot())
+    }
+
+    /// A memory as it is stored.
     pub fn stored_node(&self, id: &MemoryId) -> Result<GraphNode> {
-        self.observe(|| Observation::Version(id.hash()));
-        self.fetch((0, id.hash()), false)
+        let part = self.part_with(id);
+        self.observe_in(part, || Observation::Version(id.hash()));
+        self.fetch((part, id.hash()), false)
     }
 
     pub(super) fn load_records(&self, nodes: &[NodeId]) -> Result<()> {
@@ -250,7 +263,7 @@ impl EngineStore {
     }
 
     pub(super) fn name_node(&self, given: Option<&str>) -> Result<Identity> {
-        let element_id: Arc<str> = given.map_or_else(|| self.draw_id(), Arc::from);
+        let element_id: Arc<str> = given.map_or_else(|| self.draw_nearby_id(), Arc::from);
         let id = self.stored_id(&element_id)?;
         if split_id(id.as_str()).1 == SCHEMA_ID {
             return Err(self
@@ -267,6 +280,24 @@ impl EngineStore {
         }
         let id = number_of(hash);
         Ok(Identity { element_id, id })
+    }
+
+    /// The first ids fall into the partition of the first node that the transaction has named or created, so that a
+    /// small transaction writes one partition.
+    fn draw_nearby_id(&self) -> Arc<str> {
+        let (snapshot, mut id) = (self.snapshot(), self.draw_id());
+        if snapshot.parts.len() == 1 || self.caches.borrow().drawn.len() >= NEARBY_IDS {
+            return id;
+        }
+        let first = *(self.caches.borrow_mut().first_slot).get_or_insert(HashSlot::of(&id));
+        let slots = snapshot.parts[snapshot.part_of(first)].place.slots;
+        for _ in 0..DRAWS_PER_PART * snapshot.parts.len() {
+            if slots.contains(HashSlot::of(&id)) {
+                break;
+            }
+            id = self.draw_id();
+        }
+        id
     }
 
     /// They ascend within a millisecond too.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use engram_core::limits::RELATION_BYTES_MAX;
 use engram_core::partition::{GraphAnswer, GraphEdge, GraphQuestion, GraphView};
 use engram_core::transaction::{Heading, Observation};
-use engram_core::types::{EdgeKey, MemoryHash, Relation, Values};
+use engram_core::types::{EdgeKey, MemoryHash, MemoryId, Relation, Values};
 use engram_cypher::store::{Direction, Identity, Neighbor, Selection, Token, Way};
 use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result, Store as _, Value};
 use rustc_hash::FxHashMap;
@@ -316,21 +316,23 @@ impl EngineStore {
         })
     }
 
-    /// The stored properties of ascending edges of the only partition, which the transaction has read before.
-    pub fn stored_edges(&self, keys: &[&EdgeKey]) -> Result<Vec<Values>> {
+    /// The stored properties of ascending edges of one part, which the transaction has read before.
+    pub fn stored_edges(&self, number: usize, keys: &[&EdgeKey]) -> Result<Vec<Values>> {
         // The statement may have found one in an earlier snapshot. Its batch would then conflict again and again.
         for key in keys.iter().filter(|_| self.link.has_committed()) {
-            if !(self.between((0, key.from), key.to)?).contains(&key.relation) {
+            if !(self.between((number, key.from), key.to)?).contains(&key.relation) {
                 return Err(gone("relationship"));
             }
         }
-        let part = &self.snapshot().parts[0];
+        let part = &self.snapshot().parts[number];
         if let Some(view) = part.view() {
             return view
                 .edge_properties(keys)
                 .map_err(|it| self.link.fail(part.unreadable(&it)));
         }
-        let edges = self.fetch_edges(&Vec::from_iter(keys.iter().map(|it| (0, (*it).clone()))))?;
+        let edges = self.fetch_edges(&Vec::from_iter(
+            keys.iter().map(|it| (number, (*it).clone())),
+        ))?;
         Ok(edges.into_iter().map(|it| it.properties).collect())
     }
 
@@ -447,14 +449,15 @@ impl EngineStore {
             Error::new(ErrorKind::Argument, "InvalidArgumentValue", message)
         };
         let relation = Relation::new(kind).filter(|it| it.type_name() == kind);
+        let ends = [self.stored_id(start)?, self.stored_id(end)?];
         let first = EdgeKey {
-            from: self.stored_id(start)?.hash(),
-            to: self.stored_id(end)?.hash(),
+            from: ends[0].hash(),
+            to: ends[1].hash(),
             relation: relation.ok_or_else(invalid)?,
         };
         let known = self.caches.borrow_mut().positions.remove(&first);
         let (taken, mut position) =
-            known.map_or_else(|| self.taken(&first).map(|it| (it, 0)), Ok)?;
+            known.map_or_else(|| self.taken(&first, &ends).map(|it| (it, 0)), Ok)?;
         while taken.binary_search(&position).is_ok() {
             position += 1;
         }
@@ -497,13 +500,17 @@ impl EngineStore {
 
     /// Ascending: the positions that the snapshot has for the ends and the type of a new edge. The ends must still exist
     /// at the commit.
-    fn taken(&self, key: &EdgeKey) -> Result<Vec<u32>> {
+    fn taken(&self, key: &EdgeKey, ends: &[MemoryId; 2]) -> Result<Vec<u32>> {
         let stored = self.stored_ends(key);
-        (stored.iter().flatten()).for_each(|end| self.observe(|| Observation::Exists(*end)));
+        for (hash, id) in stored.iter().zip(ends) {
+            if let Some(hash) = hash {
+                self.observe_in(self.part_with(id), || Observation::Exists(*hash));
+            }
+        }
         if stored.contains(&None) {
             return Ok(Vec::new());
         }
-        let mut relations = self.between((0, key.from), key.to)?;
+        let mut relations = self.between((self.part_with(&ends[0]), key.from), key.to)?;
         relations.retain(|it| it.is_of(&key.relation));
         let position = |it: &Relation| Relation::position_of(it.as_str()).unwrap_or(0);
         Ok(relations.iter().map(position).collect())

@@ -1,0 +1,317 @@
+//! Commits a transaction across partitions: lock the writes, check the reads, decide (ADR 0064).
+//!
+//! What must hold: the check begins after every part is prepared. The coordinator aborts parts by itself only if it has
+//! never asked the home to commit. It stores nothing, so recovery can end whatever it leaves.
+
+use std::time::Duration;
+
+use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::{Deadline, WriteError};
+use engram_core::backoff::Backoff;
+use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
+use engram_core::planted;
+use engram_core::transaction::{EdgeEdit, Prepare, ReadKeys, TransactionId, Verdict, WriteKeys};
+use engram_core::types::{EdgeKey, HashSlot, Sequence};
+use futures::future::join_all;
+use tokio::sync::oneshot;
+
+use super::commit::{check_size, committed_at};
+use super::link::Link;
+use crate::api::WAIT_DEFAULT;
+use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::token::Positions;
+use crate::api::base::views::Pin;
+use crate::api::base::writes::write_of;
+
+/// How long the check of a transaction waits for the locks of younger ones.
+const YOUNGER_LOCK_WAIT_MAX: Duration = Duration::from_millis(500);
+const LOCK_POLL: Backoff =
+    Backoff::doubling(Duration::from_millis(1)).up_to(Duration::from_millis(32));
+/// How long an answer waits until the transaction's locks are gone, so that its client does not meet them.
+const RESOLVE_WAIT_MAX: Duration = Duration::from_millis(500);
+
+/// What a transaction writes in one partition.
+pub struct Share {
+    pub place: PartitionRecord,
+    pub edges: Vec<(EdgeKey, EdgeEdit)>,
+    pub ops: Vec<(u32, Op)>,
+}
+
+struct Coordinator {
+    link: Link,
+    age: u64,
+    /// The written partitions, of which the first is the home.
+    places: Vec<PartitionRecord>,
+    /// One for each place.
+    prepares: Vec<PartitionCommand>,
+    reads: Vec<(Pin, ReadKeys)>,
+}
+
+/// A partition's answer to `Prepare`.
+enum Vote {
+    Prepared(Sequence),
+    /// A hold or a split has turned it away, which is no conflict.
+    Deferred,
+    Failed(Failure),
+}
+
+/// Any failure but [`QueryFailure::CommitUnknown`] means that nothing is applied. `bytes` is about the size of all shares.
+pub async fn commit_across(
+    link: &Link,
+    (mut shares, bytes): (Vec<Share>, usize),
+    mut reads: Vec<(Pin, ReadKeys)>,
+) -> Result<Positions, Failure> {
+    let here = link.services.router().here();
+    // A home that this node leads saves a hop.
+    shares.sort_by_cached_key(|it| !here.leads(it.place.group));
+    reads.retain(|it| !it.1.is_empty());
+    let places = Vec::from_iter(shares.iter().map(|it| it.place));
+    let slots = Vec::from_iter(places.iter().map(|it| HashSlot(it.slots.start)));
+    let (requester, age, mut prepares) = (link.next_requester()?, link.age(), Vec::new());
+    for share in shares {
+        let prepare = PartitionCommand::from(InternalCommand::Prepare(Box::new(Prepare {
+            age,
+            home: slots[0],
+            others: slots[1..].to_vec(),
+            reserved: WriteKeys::default(),
+            edges: share.edges,
+            write: write_of(requester, share.ops),
+        })));
+        check_size(&prepare, bytes)?;
+        prepares.push(prepare);
+    }
+    let id = TransactionId {
+        client: requester.client,
+        counter: requester.counter,
+    };
+    let coordinator = Coordinator {
+        link: link.clone(),
+        age,
+        places,
+        prepares,
+        reads,
+    };
+    // In a task, because a client that goes away would otherwise leave its locks to recovery.
+    let (done, outcome) = oneshot::channel();
+    link.seams().spawn("transaction-commit", async move {
+        drop(done.send(Box::pin(coordinator.run(id)).await));
+    });
+    let stopped = |_| QueryFailure::CommitUnknown("the node is stopping".into());
+    outcome.await.map_err(stopped)?
+}
+
+impl Coordinator {
+    async fn run(mut self, mut id: TransactionId) -> Result<Positions, Failure> {
+        if planted!("check-before-prepare") {
+            self.check(id).await?;
+            self.reads.clear();
+        }
+        let prepared = loop {
+            match self.prepare(id).await? {
+                Some(prepared) => break prepared,
+                None => id = self.await_admission().await?,
+            }
+        };
+        if let Err(conflict) = self.check(id).await {
+            self.resolve(id, false, &self.places).await;
+            return Err(conflict);
+        }
+        self.reads.clear();
+        self.prepares.clear();
+        self.decide(id, &prepared).await
+    }
+
+    /// Returns the sequence of each lock, or `None` if the attempt was deferred. Unless it gets all locks, it releases all.
+    async fn prepare(&mut self, id: TransactionId) -> Result<Option<Vec<Sequence>>, Failure> {
+        let mut asked = Vec::new();
+        for (place, command) in self.places.iter().zip(&mut self.prepares) {
+            asked.push(Box::pin(vote(&self.link, *place, command)));
+        }
+        let votes = join_all(asked).await;
+        let (mut prepared, mut locked, mut failure) = (Vec::new(), Vec::new(), None);
+        for (place, (vote, may_be_locked)) in self.places.iter().zip(votes) {
+            locked.extend(may_be_locked.then_some(*place));
+            match vote {
+                Vote::Prepared(sequence) => prepared.push(sequence),
+                Vote::Deferred => {}
+                Vote::Failed(cause) => failure = failure.or(Some(cause)),
+            }
+        }
+        if prepared.len() == self.places.len() {
+            return Ok(Some(prepared));
+        }
+        self.resolve(id, false, &locked).await;
+        // An operation may be invalid only because it was computed from a state that never existed.
+        if matches!(failure, Some(Failure::Rejected(_) | Failure::Input(_))) {
+            self.check(id).await?;
+        }
+        failure.map_or(Ok(None), Err)
+    }
+
+    /// Waits until the partitions take a `Prepare` again, and returns the id of the next attempt.
+    async fn await_admission(&mut self) -> Result<TransactionId, Failure> {
+        let (router, deadline) = (self.link.services.router(), self.link.deadline);
+        Box::pin(router.await_admission(&self.places, deadline)).await;
+        if deadline.has_passed(router.seams()) {
+            return Err(QueryFailure::Conflict.into());
+        }
+        let next = self.link.next_requester()?;
+        let (client, counter) = (next.client, next.counter);
+        for write in (self.prepares.iter_mut()).filter_map(PartitionCommand::write_mut) {
+            (write.client, write.counter, write.retried) = (client, counter, false);
+        }
+        Ok(TransactionId { client, counter })
+    }
+
+    async fn check(&self, id: TransactionId) -> Result<(), Failure> {
+        let (services, seams, deadline) =
+            (&self.link.services, self.link.seams(), self.link.deadline);
+        if self.reads.is_empty() || planted!("check-skipped") {
+            return Ok(());
+        }
+        let verdicts = services.check_reads(&self.reads, id, deadline).await;
+        let own = (self.age, id);
+        if verdicts.iter().any(|it| step_after(it, own) == Step::Abort) {
+            return Err(QueryFailure::Conflict.into());
+        }
+        let (until, mut polls) = (Deadline::after(seams, YOUNGER_LOCK_WAIT_MAX), 0);
+        for (reads, mut verdict) in self.reads.iter().zip(verdicts) {
+            while step_after(&verdict, own) == Step::Wait && !until.has_passed(seams) {
+                seams.clock.sleep(LOCK_POLL.pause(polls)).await;
+                polls += 1;
+                verdict = services.check_applied(reads, Some(id), deadline).await;
+            }
+            if step_after(&verdict, own) != Step::Proceed {
+                return Err(QueryFailure::Conflict.into());
+            }
+        }
+        Ok(())
+    }
+
+    async fn decide(&self, id: TransactionId, prepared: &[Sequence]) -> Result<Positions, Failure> {
+        let (router, home, others) = (
+            self.link.services.router(),
+            self.places[0],
+            &self.places[1..],
+        );
+        let decide = InternalCommand::Decide { id, commit: true };
+        let answer = Box::pin(router.command(home, decide.into(), self.link.deadline)).await;
+        let is_aborted = outcome_of(&answer) == Some(&OpOutcome::CONFLICT);
+        if is_aborted {
+            self.resolve(id, false, others).await;
+        }
+        // Without the home's answer, the locks are left to recovery.
+        let mut positions = Positions::written(home.id, committed_at(router, home, answer)?);
+        let resolved = self.resolve(id, true, others).await;
+        for (at, place) in others.iter().enumerate() {
+            // A session that has reached the lock waits for it.
+            let sequence = resolved
+                .get(at)
+                .copied()
+                .flatten()
+                .unwrap_or(prepared[at + 1]);
+            positions.join(&Positions::written(place.id, sequence));
+        }
+        Ok(positions)
+    }
+
+    /// Ends the transaction in some partitions. Returns the sequences of that if all answer soon; else a task goes on.
+    async fn resolve(
+        &self,
+        id: TransactionId,
+        commit: bool,
+        places: &[PartitionRecord],
+    ) -> Vec<Option<Sequence>> {
+        if places.is_empty() {
+            return Vec::new();
+        }
+        let mut asked = Vec::new();
+        for &place in places {
+            let command = match place == self.places[0] {
+                true => InternalCommand::Decide { id, commit },
+                false => InternalCommand::Resolve { id, commit },
+            };
+            let router = self.link.services.router().clone();
+            asked.push(async move {
+                let answer = router.command(place, command.into(), router.deadline(WAIT_DEFAULT));
+                Box::pin(answer).await.ok().map(|it| it.sequence)
+            });
+        }
+        let (seams, (done, resolved)) = (self.link.seams(), oneshot::channel());
+        seams.spawn("transaction-resolve", async move {
+            drop(done.send(join_all(asked).await));
+        });
+        let wait = self.link.deadline.left(seams).min(RESOLVE_WAIT_MAX);
+        let resolved = seams.timeout(wait, resolved).await;
+        resolved.ok().and_then(Result::ok).unwrap_or_default()
+    }
+}
+
+fn outcome_of(answer: &Result<Applied, WriteError>) -> Option<&OpOutcome> {
+    answer.as_ref().ok()?.outcomes.first().map(|it| &it.1)
+}
+
+/// Proposes a `Prepare`. Also returns whether the partition may hold its lock, now or later.
+async fn vote(link: &Link, place: PartitionRecord, command: &mut PartitionCommand) -> (Vote, bool) {
+    let router = link.services.router();
+    let answer = router.pursue(place, command, link.deadline).await;
+    // Without a decision to commit, an unknown outcome of this command is an abort of the transaction.
+    let answer = answer.map_err(|error| match error {
+        WriteError::Unknown {
+            partition,
+            cause,
+            leader,
+            ..
+        } => WriteError::NotApplied {
+            partition,
+            cause,
+            leader,
+        },
+        other => other,
+    });
+    let vote = match outcome_of(&answer) {
+        Some(outcome) if outcome.lock_holder().is_some() => Vote::Deferred,
+        Some(OpOutcome::Rejected(Rejection::RequestTooOld)) => {
+            Vote::Failed(QueryFailure::Conflict.into())
+        }
+        _ => committed_at(router, place, answer).map_or_else(Vote::Failed, Vote::Prepared),
+    };
+    let may_be_locked =
+        matches!(vote, Vote::Prepared(_)) || command.write().is_some_and(|it| it.retried);
+    (vote, may_be_locked)
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Step {
+    Proceed,
+    Wait,
+    Abort,
+}
+
+/// A transaction waits only for younger ones, so waits form no cycle.
+fn step_after(verdict: &Verdict, own: (u64, TransactionId)) -> Step {
+    match *verdict {
+        Verdict::Clear { .. } => Step::Proceed,
+        Verdict::Locked { age, id } if own < (age, id) => Step::Wait,
+        Verdict::Locked { .. } | Verdict::Changed | Verdict::CannotTell => Step::Abort,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_two_transactions_that_meet_only_the_older_waits() {
+        let id = |counter| TransactionId {
+            counter,
+            ..TransactionId::default()
+        };
+        let meets = |own, (age, id)| step_after(&Verdict::Locked { age, id }, own);
+        for (older, younger) in [((1, id(9)), (2, id(1))), ((1, id(1)), (1, id(2)))] {
+            assert_eq!(meets(older, younger), Step::Wait);
+            assert_eq!(meets(younger, older), Step::Abort);
+        }
+        assert_eq!(step_after(&Verdict::CannotTell, (0, id(0))), Step::Abort);
+    }
+}
