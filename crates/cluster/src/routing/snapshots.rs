@@ -157,19 +157,28 @@ impl Snapshots {
     }
 
     fn open(&self, view: GraphView) -> Result<(SnapshotId, GraphSummary), Refusal> {
-        let (id, summary) = (self.seams.random_id(), view.summary());
+        let summary = view.summary();
+        Ok((self.insert(Arc::new(view))?, summary))
+    }
+
+    /// The reverse of [`Self::take`].
+    ///
+    /// # Errors
+    /// When the node keeps too many snapshots.
+    pub fn insert(&self, view: Arc<GraphView>) -> Result<SnapshotId, Refusal> {
+        let id = self.seams.random_id();
         let mut state = self.state.lock();
         if state.open.len() >= SNAPSHOTS_MAX {
             let why = format!("it keeps {SNAPSHOTS_MAX} snapshots for queries");
             return Err(Refusal::Overloaded(why));
         }
         let now = self.seams.clock.monotonic();
-        state.open.insert(id, (Arc::new(view), now));
+        state.open.insert(id, (view, now));
         if !std::mem::replace(&mut state.is_swept, true) {
             let state = Arc::downgrade(&self.state);
             (self.seams).spawn("snapshot-sweep", sweep(self.seams.clone(), state));
         }
-        Ok((id, summary))
+        Ok(id)
     }
 
     fn renewed(&self, id: SnapshotId) -> Option<Arc<GraphView>> {

@@ -15,10 +15,10 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::cuts::{CutRequest, HOLD_PERIOD_MAX};
 use engram_cluster::routing::transactions::{HOLD_MAX, Hold, HoldTerms};
 use engram_cluster::routing::wire::Ask as _;
-use engram_cluster::routing::{Deadline, ReadAt, ReadError, Refusal};
+use engram_cluster::routing::{Deadline, ReadAt, Refusal};
 use engram_core::partition::{Partition, Standing};
 use engram_core::planted;
-use engram_core::types::{PartitionId, Release, Sequence};
+use engram_core::types::{PartitionId, Sequence};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -26,7 +26,7 @@ use super::Base;
 use super::failure::Failure;
 use super::partition_read::PartitionRead;
 use super::reads::linearizable;
-use super::views::View;
+use super::views::{View, unavailable};
 
 /// When the first hold of a cut expires. Each further one may last twice as long.
 const FIRST_HOLD: Duration = Duration::from_millis(250);
@@ -176,20 +176,14 @@ impl Drop for Attempts<'_> {
 }
 
 fn too_busy(space: &SpaceRecord) -> Failure {
-    Failure::Read(ReadError::Unavailable {
-        partition: space.partitions[0].id,
-        cause: "no snapshot of all partitions could be taken before the deadline; allow more time"
-            .into(),
-        leader: None,
-    })
+    let cause = "no snapshot of all partitions could be taken before the deadline; allow more time";
+    unavailable(space.partitions[0].id, cause.into())
 }
 
 impl Base {
     /// A pack and a past state never change, and nodes before 0.4 cannot confirm a cut.
     pub(in crate::api) fn takes_cuts(&self, space: &SpaceRecord) -> bool {
-        space.as_of.is_none()
-            && self.pack().is_none()
-            && self.router().map().release >= Release::FOURTH
+        space.as_of.is_none() && self.pack().is_none() && self.spans_partitions()
     }
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.
@@ -211,7 +205,8 @@ impl Base {
             let arrivals = queue.arrivals.load(Ordering::SeqCst);
             let views = self.pin_views(&reading).await?;
             let pinned = Vec::from_iter(views.iter().map(|it| it.summary.sequence));
-            if attempts.confirm(&pinned).await? {
+            let is_settled = matches!(&views[..], [only] if only.locked_keys().is_empty());
+            if is_settled || attempts.confirm(&pinned).await? {
                 *last = (arrivals, views);
             }
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::cuts::{CutId, CutRequest, Keep};
 use engram_cluster::routing::wire::Ask;
-use engram_cluster::routing::{ATTEMPT_MAX, Deadline, Pauses, ReadAt, ReadError, Refusal, Router};
+use engram_cluster::routing::{ATTEMPT_MAX, Deadline, Pauses, ReadAt, Refusal, Router};
 use engram_core::limits::PARTITIONS_MAX;
 use engram_core::types::{NodeId, PartitionId, Sequence};
 use engram_proto::peer::ReadQuery;
@@ -19,6 +19,7 @@ use super::cuts::Attempts;
 use super::failure::{Failure, InputError};
 use super::partition_read::Part;
 use super::reads::linearizable;
+use super::views::unavailable;
 
 const RENEW_EVERY: Duration = Duration::from_secs(15);
 /// Unanswered requests after which a state counts as lost with its node.
@@ -70,14 +71,6 @@ impl Base {
     }
 }
 
-fn lost(partition: PartitionId, cause: String) -> Failure {
-    Failure::Read(ReadError::Unavailable {
-        partition,
-        cause,
-        leader: None,
-    })
-}
-
 impl KeptCut {
     /// Leaves the states to later calls, on any node, that bring this text.
     pub fn into_token(mut self) -> String {
@@ -114,7 +107,7 @@ impl KeptCut {
         CutRequest::Read(self.id, query.encode_to_vec()).into_read_query()
     }
 
-    /// Reads the kept state of a partition. A state that is lost is [`ReadError::Unavailable`].
+    /// Reads the kept state of a partition. A state that is lost is reported as unavailable.
     pub async fn ask<R: Ask>(
         &self,
         partition: PartitionId,
@@ -122,7 +115,8 @@ impl KeptCut {
         deadline: Deadline,
     ) -> Result<Part<R>, Failure> {
         let node = self.node_of(partition);
-        let node = node.ok_or_else(|| lost(partition, "it is not in the snapshot".into()))?;
+        let node =
+            node.ok_or_else(|| unavailable(partition, "it is not in the snapshot".into()))?;
         let query = self.wrap(&read.into_read_query());
         let (seams, mut pauses, mut silences) = (self.router.seams(), Pauses::default(), 0);
         loop {
@@ -134,7 +128,7 @@ impl KeptCut {
             silences += u32::from(matches!(refusal, Refusal::Silent(_)));
             let may_pass = matches!(refusal, Refusal::Silent(_) | Refusal::Overloaded(_));
             if !may_pass || silences == SILENT_ATTEMPTS || deadline.has_passed(seams) {
-                return Err(lost(partition, format!("node {node}: {refusal}")));
+                return Err(unavailable(partition, format!("node {node}: {refusal}")));
             }
             pauses.pause(seams, deadline).await;
         }

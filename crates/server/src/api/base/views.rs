@@ -98,6 +98,24 @@ impl View {
         }
     }
 
+    /// Makes a view of this node expire when it is idle, like one of another node.
+    pub fn expiring(mut self) -> Result<Self, Failure> {
+        if let Some(view) = self.local().cloned() {
+            let (router, partition) = (&self.router, self.place.id);
+            let locked = view.locked_keys();
+            let id = router.here().snapshots().insert(view);
+            self.site = Site::There(Arc::new(Remote {
+                router: router.clone(),
+                node: router.local(),
+                partition,
+                id: id.map_err(|it| unavailable(partition, it.to_string()))?,
+                locked,
+                renewed: Mutex::new(router.seams().clock.monotonic()),
+            }));
+        }
+        Ok(self)
+    }
+
     /// Keeps another node from dropping the view as idle.
     pub fn renew(&self) {
         if let Site::There(remote) = &self.site {

@@ -1,7 +1,6 @@
-//! ReadForPack: the records of one snapshot of each partition.
+//! ReadForPack: the records of one cut of all partitions.
 
 use std::collections::VecDeque;
-use std::sync::Arc;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
@@ -16,17 +15,17 @@ use futures::{StreamExt as _, stream};
 use super::PackRoom;
 use crate::api::Answers;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::reads::unfit;
 use crate::api::base::scopes::{Way, translate_marks_in};
 use crate::api::base::token::Freshness;
+use crate::api::base::views::View;
 use crate::api::memories::import::BATCH_WAIT;
-use crate::api::query::Remote;
 
 struct Input {
     services: PackRoom,
     scope: Option<Scope>,
     /// The partitions take turns, so that no snapshot expires. Those of a client that stops reading do, and hold up no purge.
-    left: VecDeque<(Arc<Remote>, Option<BackupKey>)>,
+    left: VecDeque<(View, Option<BackupKey>)>,
 }
 
 impl PackRoom {
@@ -38,7 +37,10 @@ impl PackRoom {
         self.require_nodes_of(Release::THIRD, "a pack")?;
         let freshness = Freshness::Linearizable;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let snapshots = Remote::open(self, &Reading::new(&space, &freshness, deadline)).await?;
+        let snapshots = Box::pin(self.cut_views(&space, deadline)).await?;
+        let left = snapshots
+            .into_iter()
+            .map(|it| it.expiring().map(|it| (it, None)));
         // Partitions switch one by one, so the snapshots could hold vectors of two models.
         let now = self.space_with_id(space.config.space)?;
         if space.reembedding().or(now.reembedding()).is_some() {
@@ -52,7 +54,7 @@ impl PackRoom {
         let input = Input {
             services: self.clone(),
             scope: space.scope().cloned(),
-            left: snapshots.into_iter().map(|it| (it, None)).collect(),
+            left: left.collect::<Result<_, _>>()?,
         };
         let pages = stream::try_unfold(input, |mut input| async move {
             let page = input
@@ -89,7 +91,9 @@ impl Input {
             return Ok(None);
         };
         let deadline = self.services.router().deadline(BATCH_WAIT);
-        let asked = Arc::clone(&snapshot).ask(deadline, GraphQuestion::Records(after));
+        let asked = snapshot
+            .clone()
+            .ask(deadline, GraphQuestion::Records(after));
         let GraphAnswer::Records(mut records, next) = asked.await? else {
             return Err(unfit("a page of records"));
         };

@@ -21,6 +21,7 @@ mod duplicates;
 mod indexes;
 mod installed;
 mod link;
+mod lone_reads;
 mod memory;
 mod places;
 mod procedures;
@@ -79,6 +80,7 @@ struct Queries {
     hands: OnceLock<Hands>,
     indexes: indexes::Indexes,
     memory: Arc<memory::Pool>,
+    lone_reads: lone_reads::LoneReads,
     places: places::Places,
     /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
     turns: [Arc<RwLock<()>>; TURNS],
@@ -98,6 +100,7 @@ impl Queries {
             hands: OnceLock::new(),
             indexes: indexes::Indexes::new(memory),
             memory: Arc::new(memory::Pool::new(memory)),
+            lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
             turns: std::array::from_fn(|_| Arc::default()),
             contended: turns::Contended::default(),

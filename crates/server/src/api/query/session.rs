@@ -92,10 +92,18 @@ impl SessionTransaction {
             });
         }
         let open = match &mut self.open {
-            Some(open) => open,
+            Some(open) => {
+                if target.is_read_only {
+                    (services.queries.lone_reads).note_further_statement(open.opening);
+                }
+                open
+            }
             none => {
                 let (purpose, turn) = if target.is_read_only {
-                    (Purpose::Reads, None)
+                    match services.queries.lone_reads.is_lone(opening) {
+                        true => (Purpose::ReadsOnce, None),
+                        false => (Purpose::Reads, None),
+                    }
                 } else {
                     let space = services.space_for(name, &Freshness::Linearizable, deadline);
                     let space = Box::pin(space).await?;
@@ -140,6 +148,9 @@ impl SessionTransaction {
             let changed = services.change_databases(changes, deadline, caller);
             return changed.await.map(|()| None);
         };
+        if open.purpose == Purpose::Reads {
+            services.queries.lone_reads.note_commit(open.opening);
+        }
         let request = v1::TransactionRequest {
             space: self.target.database.clone(),
             transaction: open.id.clone(),

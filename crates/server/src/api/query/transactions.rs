@@ -60,6 +60,8 @@ pub enum Purpose {
     WritesIfPossible,
     /// The caller gives it no statement that writes.
     Reads,
+    /// As `Reads`, and the caller expects a single statement.
+    ReadsOnce,
     /// Before release 0.4. The caller gives it only statements that change indexes, since it sees only the partition with the schema.
     Indexes,
 }
@@ -118,13 +120,13 @@ impl QueryRoom {
             let may_write = match purpose {
                 Purpose::Writes => self.check_layout(&space, &name).map(|()| true)?,
                 Purpose::WritesIfPossible => self.check_writable(&space, &name).is_ok(),
-                Purpose::Reads => false,
+                Purpose::Reads | Purpose::ReadsOnce => false,
                 Purpose::Indexes => {
                     narrow_to_schema(&mut space);
                     self.check_writable(&space, &name).map(|()| true)?
                 }
             };
-            // A transaction that only reads never conflicts.
+            // No statement conflicts in a cut. Without one, only the first can be repeated.
             let settle = match purpose {
                 Purpose::Reads => Settle::Cut,
                 _ => Settle::Now,
