@@ -22,6 +22,7 @@ use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::statement::Prepared;
 use crate::store::Store;
+use crate::value::{NodeId, RelationshipId};
 
 /// Buffers the writes of its statements, and shows them to later ones. Dropping it rolls it back.
 ///
@@ -61,6 +62,20 @@ impl Transaction {
     /// Whether any statement has written so far.
     pub fn has_writes(&self) -> bool {
         !self.buffer.is_empty()
+    }
+
+    /// The stored nodes and relationships that it changes or deletes, unless they are more than `most`.
+    #[doc(hidden)]
+    pub fn overwritten(&self, most: usize) -> Option<(Vec<NodeId>, Vec<RelationshipId>)> {
+        let nodes = self.buffer.nodes.stored_handles();
+        let edges = self.buffer.relationships.stored_handles();
+        if nodes.len() + edges.len() > most {
+            return None;
+        }
+        Some((
+            nodes.map(NodeId).collect(),
+            edges.map(RelationshipId).collect(),
+        ))
     }
 
     /// Ends the transaction. The caller commits what it returns.

@@ -59,6 +59,11 @@ impl Records {
         &self.list
     }
 
+    /// The handles of the entities that are also in the store, in any order.
+    pub fn stored_handles(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.stored.keys().copied()
+    }
+
     pub fn has_deletions(&self) -> bool {
         self.has_deletions
     }

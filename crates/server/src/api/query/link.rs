@@ -9,6 +9,7 @@ use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
 use parking_lot::Mutex;
 
 use super::QueryRoom;
+use super::turns::Overwritten;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::input::Requester;
@@ -30,6 +31,8 @@ pub struct Call {
     is_first_attempt: AtomicBool,
     age: AtomicU64,
     requester: Mutex<Option<Requester>>,
+    /// By the statement that ran last, even if it then met a conflict.
+    pub overwritten: Mutex<Overwritten>,
     /// The executor carries only its own errors, so the cause of one waits here.
     failure: Mutex<Option<Failure>>,
 }
@@ -69,6 +72,7 @@ impl Link {
             is_first_attempt: AtomicBool::new(false),
             age: AtomicU64::new(services.router().seams().clock.wall_millis()),
             requester: Mutex::default(),
+            overwritten: Mutex::default(),
             failure: Mutex::default(),
         }));
         (link.clone(), Cancel(link))

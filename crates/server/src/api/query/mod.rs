@@ -39,7 +39,6 @@ mod turns;
 mod waiting;
 
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
@@ -49,7 +48,6 @@ use engram_core::transaction::{DUPLICATES_STATEMENT, SCHEMA_ID};
 use engram_core::types::{HashSlot, Release};
 use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
-use tokio::sync::RwLock;
 
 pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::installed::install_procedures;
@@ -60,17 +58,13 @@ use self::rereads::Rereads;
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
 use self::snapshot::Settle;
+use self::turns::{Attempts, Turn};
 use super::admin::AdminRoom;
 use super::base::access::{Principal, rules};
 use super::base::failure::{Failure, HistoryFailure, InputError, QueryFailure};
 use super::base::token::Freshness;
 use super::memories::cypher_values;
 use super::stands_on;
-
-/// Partitions share so many turns, by their ids.
-const TURNS: usize = 64;
-/// How long a statement waits for its turn. Then it goes ahead, since the commit alone decides.
-const TURN_WAIT: Duration = Duration::from_millis(250);
 
 /// What the statements of one node share.
 struct Queries {
@@ -82,9 +76,7 @@ struct Queries {
     memory: Arc<memory::Pool>,
     lone_reads: lone_reads::LoneReads,
     places: places::Places,
-    /// A statement that met a conflict runs again alone, so that it is not overtaken forever.
-    turns: [Arc<RwLock<()>>; TURNS],
-    contended: turns::Contended,
+    turns: turns::Turns,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
     tag_seed: OnceLock<u64>,
@@ -102,8 +94,7 @@ impl Queries {
             memory: Arc::new(memory::Pool::new(memory)),
             lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
-            turns: std::array::from_fn(|_| Arc::default()),
-            contended: turns::Contended::default(),
+            turns: turns::Turns::default(),
             transactions: transactions::Registry::default(),
             tag_seed: OnceLock::new(),
             bolt_address: OnceLock::new(),
@@ -213,7 +204,7 @@ impl QueryRoom {
         statement: &Statement,
     ) -> Result<R, Failure> {
         let (seams, deadline) = (self.router().seams(), link.deadline);
-        let (mut pauses, mut conflicts) = (Pauses::default(), 0);
+        let (mut pauses, mut attempts) = (Pauses::default(), Attempts::default());
         link.set_first_attempt(true);
         loop {
             let space = self.space_for(&link.space, &link.freshness, deadline);
@@ -222,13 +213,8 @@ impl QueryRoom {
                 narrow_to_schema(&mut space);
             }
             self.check_writable(&space, &link.space)?;
-            let turn = &self.queries.turns[space.partitions[0].id.0 as usize % TURNS];
-            let wait = deadline.left(seams).min(TURN_WAIT);
-            let _turn = match conflicts {
-                0 => (seams.timeout(wait, turn.read()).await.ok(), None),
-                _ => (None, seams.timeout(wait, turn.write()).await.ok()),
-            };
-            match Box::pin(self.write_alone(link, space, statement)).await {
+            let mut turn = attempts.next(link, &space, &statement.prepared).await;
+            match Box::pin(self.write_alone(link, space, statement, &mut turn)).await {
                 Err(failure) if link.has_committed() => {
                     let what = "earlier batches of the statement were committed";
                     let cause = failure.to_string();
@@ -238,16 +224,16 @@ impl QueryRoom {
                 Err(Failure::Read(ReadError::Unavailable { partition, .. }))
                     if self.router().successors(partition).is_some()
                         && !deadline.has_passed(seams) => {}
-                Err(Failure::Query(QueryFailure::Timeout)) if conflicts > 0 => {
+                Err(Failure::Query(QueryFailure::Timeout)) if attempts.conflicts > 0 => {
                     return Err(QueryFailure::Conflict.into());
                 }
                 result => return result,
             }
             metrics::counter!("engram_transaction_retries_total").increment(1);
-            drop(_turn);
-            conflicts += 1;
-            // The other writer is then on another node.
-            if conflicts > 1 {
+            attempts.note_conflict(&turn);
+            drop(turn);
+            // The other writer then takes no turns.
+            if attempts.conflicts > 1 {
                 pauses.pause(seams, deadline).await;
             }
         }
@@ -256,11 +242,20 @@ impl QueryRoom {
     async fn write_alone<R: Reply>(
         &self,
         link: &Link,
-        space: SpaceRecord,
+        mut space: SpaceRecord,
         statement: &Statement,
+        turn: &mut Turn,
     ) -> Result<R, Failure> {
-        let running = Running::open(link, space, true, Settle::Later).await?;
-        let (mut response, draft) = running.execute_alone::<R>(statement).await?;
+        let (mut response, draft) = loop {
+            let running = Running::open(link, space, true, Settle::Later).await?;
+            let executed = running.execute_alone::<R>(statement).await?;
+            match &executed.1 {
+                Some(draft) if turn.must_queue(link) => space = draft.space.clone(),
+                _ => break executed,
+            }
+            drop(executed);
+            Box::pin(turn.queue(link.deadline)).await;
+        };
         if let Some(draft) = draft {
             response.set_token(Box::pin(link.commit(draft)).await?.token());
         }

@@ -15,6 +15,7 @@ use super::memory::Memory;
 use super::procedures::Retrieval;
 use super::snapshot::{Settle, Snapshot};
 use super::store::EngineStore;
+use super::turns::Overwritten;
 use super::{Reply, Statement};
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::views::View;
@@ -193,6 +194,9 @@ impl Running {
         store.snapshot().check().map_err(|it| link.fail(it))?;
         let mut response = R::of(outcome?, &statement.prepared, &link.services)?;
         response.set_token(self.token());
+        if statement.prepared.writes() && !statement.prepared.commits_batches() {
+            *link.overwritten.lock() = Overwritten::of(store, &self.transaction);
+        }
         Ok(response)
     }
 

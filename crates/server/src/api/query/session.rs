@@ -50,7 +50,19 @@ struct Open {
     id: String,
     purpose: Purpose,
     opening: Opening,
-    _turn: Option<Turn>,
+    turn: Option<Turn>,
+    statements: usize,
+}
+
+impl Open {
+    fn note_failure(&self, services: &QueryRoom, failure: &Failure) {
+        // Only the first statement queues for its records.
+        if matches!(failure, Failure::Query(QueryFailure::Conflict))
+            && (self.turn.as_ref().is_none_or(Turn::note_conflict) || self.statements > 1)
+        {
+            services.note_conflict(self.opening);
+        }
+    }
 }
 
 impl SessionTransaction {
@@ -121,7 +133,8 @@ impl SessionTransaction {
                     id: Box::pin(id).await?,
                     purpose,
                     opening,
-                    _turn: turn,
+                    turn,
+                    statements: 0,
                 })
             }
         };
@@ -130,9 +143,12 @@ impl SessionTransaction {
             return Err(InputError::Invalid(why.into()).into());
         }
         let borrowed = services.borrow_transaction(&open.id, name)?;
-        let reply = services.execute_borrowed(borrowed, name, statement, deadline, caller);
+        open.statements += 1;
+        let turn = open.turn.as_mut();
+        let reply = services.execute_borrowed(borrowed, name, statement, turn, deadline, caller);
+        let reply = Box::pin(reply).await;
         Ok(Ran {
-            reply: Box::pin(reply).await?,
+            reply: reply.inspect_err(|it| open.note_failure(services, it))?,
             database_changes: 0,
         })
     }
@@ -156,10 +172,9 @@ impl SessionTransaction {
             transaction: open.id.clone(),
         };
         let committed = Box::pin(services.commit_transaction(request, deadline, caller)).await;
-        if committed == Err(QueryFailure::Conflict.into()) {
-            services.note_conflict(open.opening);
-        }
-        Ok(committed?.token)
+        Ok(committed
+            .inspect_err(|it| open.note_failure(services, it))?
+            .token)
     }
 }
 

@@ -14,6 +14,7 @@ use super::link::Link;
 use super::rereads::Rereads;
 use super::running::Running;
 use super::snapshot::Settle;
+use super::turns::Turn;
 use super::{QueryReply, QueryRoom, Reply, Statement, narrow_to_schema};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
@@ -173,7 +174,7 @@ impl QueryRoom {
         let id = std::mem::take(&mut request.transaction);
         let borrowed = self.borrow_transaction(&id, &request.space)?;
         let statement = self.statement(&mut request, caller).await?;
-        (self.execute_borrowed(borrowed, &request.space, statement, deadline, caller)).await
+        (self.execute_borrowed(borrowed, &request.space, statement, None, deadline, caller)).await
     }
 
     pub(super) async fn execute_borrowed<R: Reply>(
@@ -181,6 +182,7 @@ impl QueryRoom {
         (running, borrowed): (Box<Running>, Borrowed<'_>),
         space: &str,
         statement: Statement,
+        turn: Option<&mut Turn>,
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<R, Failure> {
@@ -193,28 +195,39 @@ impl QueryRoom {
         }
         let named = (space, &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
-        let (response, running) = match running.has_answered || running.is_settled() {
-            true => running.execute(&link, statement).await?,
-            false => Box::pin(self.execute_first(running, &link, statement)).await?,
-        };
+        let (response, running) =
+            match running.has_answered || running.is_settled() && turn.is_none() {
+                true => running.execute(&link, statement).await?,
+                false => Box::pin(self.execute_first(running, &link, statement, turn)).await?,
+            };
         borrowed.give_back(running, self.router().seams().clock.monotonic())?;
         Ok(response)
     }
 
-    /// The client has seen nothing yet, so the transaction can begin again after a conflict.
+    /// The client has seen nothing yet, so the transaction can begin again after a conflict, or in its turn.
     async fn execute_first<R: Reply>(
         &self,
         mut running: Box<Running>,
         link: &Link,
         statement: Statement,
+        mut turn: Option<&mut Turn>,
     ) -> Result<(R, Box<Running>), Failure> {
         let (mut rereads, may_write) = (Rereads::new(link), running.may_write);
         loop {
-            let failure = match running.execute(link, statement.clone()).await {
-                Ok(executed) => return Ok(executed),
-                Err(failure) => failure,
+            let executed = running.execute(link, statement.clone()).await;
+            let settle = if let Some(turn) = &mut turn
+                && turn.must_queue(link)
+            {
+                drop(executed);
+                Box::pin(turn.queue(link.deadline)).await;
+                rereads = Rereads::new(link);
+                Settle::Now
+            } else {
+                match executed {
+                    Ok(executed) => return Ok(executed),
+                    Err(failure) => rereads.after(link, failure).await?,
+                }
             };
-            let settle = rereads.after(link, failure).await?;
             let reopened = self.across_splits(|| async {
                 let space = self.space_for(&link.space, &link.freshness, link.deadline);
                 Running::open(link, space.await?, may_write, settle).await

@@ -1,30 +1,53 @@
-//! Turns for explicit transactions. The node cannot repeat one that conflicts, and a client waits a second or more before it
-//! does. So those that begin like one that has just conflicted run one at a time.
+//! Queues the transactions that would conflict. A driver sleeps for a second after a conflict, so waiting is far cheaper.
 //!
-//! What must hold: turns only make conflicts rarer. Nobody waits for one, or keeps one, beyond a fixed time.
+//! ```text
+//! records   A first statement shows what it overwrites. If others contend for that, it queues on this node and at the
+//!           records' leaders, and then runs again. Its client sees only the second run.
+//! alone     Where that has not prevented a conflict, such transactions run one at a time.
+//! hold      A statement that still conflicts pauses all other writers.
+//! ```
+//!
+//! What must hold: turns only make conflicts rarer. Nobody waits for one beyond a fixed time, and an uncontended
+//! transaction sends no message for it. All take their turns in one order: alone, this node's queues, the leaders' queues.
 
-use std::collections::BTreeMap;
-use std::hash::BuildHasher as _;
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, Hash};
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_cluster::control::SpaceRecord;
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
+use engram_cluster::routing::transactions::{
+    HOLD_MAX, HoldTerms, QUEUED_KEYS_MAX, Queues, TRANSACTION_TURN_MAX,
+};
+use engram_core::transaction::TransactionId;
 use engram_core::types::PartitionId;
-use engram_cypher::Prepared;
+use engram_cypher::{Prepared, Transaction};
+use futures::FutureExt as _;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{RwLock, oneshot};
 
-use super::{QueryRoom, TURN_WAIT, TURNS};
+use super::QueryRoom;
+use super::link::Link;
+use super::store::EngineStore;
 
-/// How long a conflict is remembered.
+/// Spaces share so many turns to run alone, by the ids of their first partitions.
+const TURNS: usize = 64;
+/// How long a conflict is remembered for an opening, and for a record.
 const CONTENDED_FOR: Duration = Duration::from_secs(30);
+const RECORD_CONTENDED_FOR: Duration = Duration::from_secs(5);
 /// The conflicts that are remembered.
 const CONTENDED_MAX: usize = 1_024;
-/// How long a transaction waits to run alone.
+/// How long a statement waits for one that runs alone. Then it goes ahead, since the commit alone decides.
+const TURN_WAIT: Duration = Duration::from_millis(250);
+/// How long a transaction waits for its records, or to run alone.
 const TRANSACTION_TURN_WAIT_MAX: Duration = Duration::from_secs(2);
-/// How long it keeps its turn. Its client may have vanished.
-const TRANSACTION_TURN_MAX: Duration = Duration::from_millis(500);
+/// A statement runs under a hold after each so many conflicts.
+const CONFLICTS_PER_HOLD: u32 = 3;
+
+fn key_of(subject: impl Hash) -> u64 {
+    rustc_hash::FxBuildHasher.hash_one(subject)
+}
 
 /// Stands for the transactions that begin with one text in one space.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,7 +55,7 @@ pub struct Opening(u64);
 
 impl Opening {
     pub fn of(space: &str, text: &str) -> Self {
-        Self(rustc_hash::FxBuildHasher.hash_one((space, text)))
+        Self(key_of((space, text)))
     }
 
     /// Stands for all transactions of a partition.
@@ -41,55 +64,280 @@ impl Opening {
     }
 }
 
-/// The times of the latest conflicts.
+/// The keys of the stored records that a transaction changes or deletes, by partition. Empty if they are too many.
 #[derive(Default)]
-pub struct Contended(Mutex<BTreeMap<Opening, Duration>>);
+pub struct Overwritten(BTreeMap<PartitionId, (PartitionRecord, BTreeSet<u64>)>);
 
-/// Ends when it is dropped, at the latest.
-pub struct Turn {
-    _ends: oneshot::Sender<()>,
+impl Overwritten {
+    pub fn of(store: &EngineStore, transaction: &Transaction) -> Self {
+        let (nodes, edges) = transaction.overwritten(QUEUED_KEYS_MAX).unwrap_or_default();
+        let nodes = nodes.into_iter().map(|node| store.place_of(node));
+        let edges = edges.into_iter().filter_map(|edge| store.key_of(edge).ok());
+        let nodes = nodes.map(|(part, hash)| (part, key_of(hash)));
+        let mut all = Self::default();
+        for (part, record) in nodes.chain(edges.map(|(part, edge)| (part, key_of(edge)))) {
+            let place = store.snapshot().parts[part].place;
+            let (_, keys) = all.0.entry(place.id).or_insert((place, BTreeSet::new()));
+            keys.insert(key_of((place.id, record)));
+        }
+        all
+    }
+
+    fn keys(&self) -> BTreeSet<u64> {
+        self.0
+            .values()
+            .flat_map(|(_, keys)| keys)
+            .copied()
+            .collect()
+    }
 }
 
-impl QueryRoom {
-    pub(super) fn note_conflict(&self, opening: Opening) {
-        let now = self.router().seams().clock.monotonic();
-        let mut contended = self.queries.contended.0.lock();
-        contended.retain(|_, at| now.saturating_sub(*at) < CONTENDED_FOR);
+/// Until when each key counts as contended.
+#[derive(Default)]
+struct Contended(Mutex<BTreeMap<u64, Duration>>);
+
+impl Contended {
+    fn note(&self, key: u64, now: Duration, lasts: Duration) {
+        let mut contended = self.0.lock();
+        if contended.len() == CONTENDED_MAX {
+            contended.retain(|other, until| *other != key && now < *until);
+        }
         if contended.len() < CONTENDED_MAX {
-            contended.insert(opening, now);
+            contended.insert(key, now + lasts);
         }
     }
 
-    pub(super) fn is_contended(&self, opening: Opening) -> bool {
-        let conflict = self.queries.contended.0.lock().get(&opening).copied();
-        conflict.is_some_and(|at| self.router().seams().clock.monotonic() < at + CONTENDED_FOR)
+    fn has(&self, key: u64, now: Duration) -> bool {
+        self.0.lock().get(&key).is_some_and(|until| now < *until)
+    }
+}
+
+/// What the turns of one node share.
+pub struct Turns {
+    /// Writers share one of these, so that they overtake none that runs alone.
+    alone: [Arc<RwLock<()>>; TURNS],
+    queues: Queues,
+    openings: Contended,
+    records: Contended,
+}
+
+impl Default for Turns {
+    fn default() -> Self {
+        Self {
+            alone: std::array::from_fn(|_| Arc::default()),
+            queues: Queues::default(),
+            openings: Contended::default(),
+            records: Contended::default(),
+        }
+    }
+}
+
+/// The turn of one attempt of a transaction. It ends when it is dropped, at the latest.
+pub struct Turn {
+    room: QueryRoom,
+    /// A client decides when the transaction ends, so its turn expires.
+    is_explicit: bool,
+    guards: Vec<Box<dyn Send + Sync>>,
+    records: Overwritten,
+    /// It has queued at the leaders, or has a hold.
+    has_queued: bool,
+}
+
+impl Turn {
+    fn new(room: &QueryRoom, is_explicit: bool) -> Self {
+        Self {
+            room: room.clone(),
+            is_explicit,
+            guards: Vec::new(),
+            records: Overwritten::default(),
+            has_queued: false,
+        }
     }
 
-    /// Transactions whose first statement writes share a turn, so that they overtake none that runs alone. Changes of
-    /// the schema all conflict with each other, and clients send many at once, so each runs alone.
+    fn keep(&mut self, guard: impl Send + Sync + 'static) {
+        if !self.is_explicit {
+            self.guards.push(Box::new(guard));
+            return;
+        }
+        // Dropping the turn frees the guard at once, so that the client's next transaction does not meet it.
+        let (guard, (ends, ended)) = (Arc::new(Mutex::new(Some(guard))), oneshot::channel::<()>());
+        let (expiring, seams) = (Arc::downgrade(&guard), self.room.router().seams().clone());
+        self.guards.push(Box::new((guard, ends)));
+        seams.clone().spawn("transaction-turn", async move {
+            let _ = seams.timeout(TRANSACTION_TURN_MAX, ended).await;
+            if let Some(guard) = expiring.upgrade() {
+                *guard.lock() = None;
+            }
+        });
+    }
+
+    async fn share(&mut self, first: PartitionRecord, wait: Duration) {
+        let shared = self.room.turn_of(first).read_owned();
+        let shared = self.room.router().seams().timeout(wait, shared).await;
+        self.keep(shared);
+    }
+
+    async fn be_alone(&mut self, first: PartitionRecord, wait: Duration) {
+        let router = self.room.router();
+        let (until, key) = (router.deadline(wait), BTreeSet::from([key_of(first.id)]));
+        let here = router
+            .seams()
+            .timeout(wait, self.room.turn_of(first).write_owned())
+            .await;
+        let everywhere = Box::pin(router.turn(first, key, until)).await;
+        self.keep((here, everywhere));
+    }
+
+    /// Takes the turn of the records that the call's statement has overwritten, if nobody contends for them. Otherwise
+    /// the caller discards that run, calls [`Self::queue`], and runs the statement again.
+    pub fn must_queue(&mut self, link: &Link) -> bool {
+        if self.has_queued || !self.records.0.is_empty() {
+            return false;
+        }
+        self.records = std::mem::take(&mut *link.overwritten.lock());
+        let (turns, keys) = (&link.services.queries.turns, self.records.keys());
+        if keys.is_empty() {
+            return false;
+        }
+        let now = self.room.now();
+        if keys.iter().any(|key| turns.records.has(*key, now)) {
+            return true;
+        }
+        let Some(front) = turns.queues.wait(&keys).now_or_never() else {
+            return true;
+        };
+        self.keep(front);
+        false
+    }
+
+    pub async fn queue(&mut self, deadline: Deadline) {
+        let (router, keys) = (self.room.router(), self.records.keys());
+        let wait = self.room.wait_within(deadline, TRANSACTION_TURN_WAIT_MAX);
+        let (until, queues) = (router.deadline(wait), &self.room.queries.turns.queues);
+        let front = router.seams().timeout(wait, queues.wait(&keys)).await.ok();
+        let mut leases = Vec::new();
+        for (place, keys) in self.records.0.values() {
+            leases.extend(router.turn(*place, keys.clone(), until).await);
+        }
+        if front.as_ref().is_none_or(|it| it.has_waited) || leases.iter().any(|it| it.has_waited())
+        {
+            metrics::counter!("engram_transaction_turn_waits_total").increment(1);
+            self.note_contention();
+        }
+        self.has_queued = true;
+        self.keep((leases, front));
+    }
+
+    fn note_contention(&self) {
+        let (records, now) = (&self.room.queries.turns.records, self.room.now());
+        for key in self.records.keys() {
+            records.note(key, now, RECORD_CONTENDED_FOR);
+        }
+    }
+
+    /// Notes a conflict. Returns whether the next attempt should run alone, because queues are of no further help.
+    pub fn note_conflict(&self) -> bool {
+        self.note_contention();
+        self.has_queued || self.records.0.is_empty()
+    }
+}
+
+/// The attempts of a statement that the node repeats after a conflict.
+#[derive(Default)]
+pub struct Attempts {
+    pub conflicts: u32,
+    runs_alone: bool,
+    began: Duration,
+    last_took: Duration,
+}
+
+impl Attempts {
+    pub async fn next(&mut self, link: &Link, space: &SpaceRecord, statement: &Prepared) -> Turn {
+        let (room, first) = (&link.services, space.partitions[0]);
+        let (mut turn, wait) = (
+            Turn::new(room, false),
+            room.wait_within(link.deadline, TURN_WAIT),
+        );
+        match self.runs_alone {
+            true => turn.be_alone(first, wait).await,
+            false => turn.share(first, wait).await,
+        }
+        // A hold lets only one commit through.
+        if self.deserves_hold()
+            && !statement.commits_batches()
+            && let Ok(requester) = room.requester(None)
+        {
+            let (client, counter) = (requester.client, requester.counter);
+            let terms = HoldTerms {
+                lasts: HOLD_MAX,
+                passes: Some(TransactionId { client, counter }),
+            };
+            link.set_requester(Some(requester));
+            let hold = Box::pin(room.router().hold(&space.partitions, terms, link.deadline)).await;
+            turn.has_queued = hold.is_quiet();
+            turn.keep(hold);
+        }
+        self.began = room.now();
+        turn
+    }
+
+    /// A statement that outlasts the hold would pause the others in vain.
+    fn deserves_hold(&self) -> bool {
+        self.conflicts > 0
+            && self.conflicts.is_multiple_of(CONFLICTS_PER_HOLD)
+            && self.last_took < HOLD_MAX
+    }
+
+    pub fn note_conflict(&mut self, turn: &Turn) {
+        self.conflicts += 1;
+        self.runs_alone = turn.note_conflict() || self.conflicts > 1;
+        self.last_took = turn.room.now().saturating_sub(self.began);
+    }
+}
+
+impl QueryRoom {
+    fn now(&self) -> Duration {
+        self.router().seams().clock.monotonic()
+    }
+
+    /// Half of the time is left for the transaction.
+    fn wait_within(&self, deadline: Deadline, most: Duration) -> Duration {
+        (deadline.left(self.router().seams()) / 2).min(most)
+    }
+
+    fn turn_of(&self, first: PartitionRecord) -> Arc<RwLock<()>> {
+        Arc::clone(&self.queries.turns.alone[first.id.0 as usize % TURNS])
+    }
+
+    pub(super) fn note_conflict(&self, opening: Opening) {
+        self.queries
+            .turns
+            .openings
+            .note(opening.0, self.now(), CONTENDED_FOR);
+    }
+
+    pub(super) fn is_contended(&self, opening: Opening) -> bool {
+        self.queries.turns.openings.has(opening.0, self.now())
+    }
+
+    /// The turn of an explicit transaction. Changes of the schema all conflict with each other, and clients send many at
+    /// once, so each runs alone.
     pub(super) async fn take_turn(
         &self,
         space: &SpaceRecord,
-        (opening, first): (Opening, &Prepared),
+        (opening, statement): (Opening, &Prepared),
         deadline: Deadline,
     ) -> Option<Turn> {
-        let (queries, seams) = (&self.queries, self.router().seams());
-        let turn = Arc::clone(&queries.turns[space.partitions.first()?.id.0 as usize % TURNS]);
-        let wait = |most| (deadline.left(seams) / 2).min(most);
-        let guard: Box<dyn Send> = if first.changes_schema() || self.is_contended(opening) {
-            let alone = seams.timeout(wait(TRANSACTION_TURN_WAIT_MAX), turn.write_owned());
-            Box::new(alone.await.ok()?)
-        } else if first.writes() {
-            let shared = seams.timeout(wait(TURN_WAIT), turn.read_owned());
-            Box::new(shared.await.ok()?)
+        let (mut turn, first) = (Turn::new(self, true), *space.partitions.first()?);
+        if statement.changes_schema() || self.is_contended(opening) {
+            turn.be_alone(first, self.wait_within(deadline, TRANSACTION_TURN_WAIT_MAX))
+                .await;
+        } else if statement.writes() {
+            turn.share(first, self.wait_within(deadline, TURN_WAIT))
+                .await;
         } else {
             return None;
-        };
-        let ((ends, ended), timer) = (oneshot::channel(), seams.clone());
-        seams.spawn("transaction-turn", async move {
-            drop(timer.timeout(TRANSACTION_TURN_MAX, ended).await);
-            drop(guard);
-        });
-        Some(Turn { _ends: ends })
+        }
+        Some(turn)
     }
 }

@@ -37,7 +37,7 @@ pub fn gone(entity: &str) -> Error {
 
 impl EngineStore {
     #[inline]
-    pub(super) fn place_of(&self, node: NodeId) -> (usize, MemoryHash) {
+    pub fn place_of(&self, node: NodeId) -> (usize, MemoryHash) {
         self.handles.borrow().place(node)
     }
 
