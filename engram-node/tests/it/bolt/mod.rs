@@ -1,5 +1,6 @@
 //! The Bolt port, from raw sockets. `crates/bolt/tests/driver` tests it with Neo4j's driver.
 
+mod cluster;
 mod drivers;
 mod limits;
 mod protocol;

@@ -33,19 +33,27 @@ pub struct Node {
 
 impl Node {
     pub async fn start(options: &[&str]) -> Self {
+        Self::first_of(1, options).await
+    }
+
+    pub async fn first_of(nodes: usize, options: &[&str]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let binary = Path::new(env!("CARGO_BIN_EXE_engram"));
         let clock = os::seams(RocksOptions::default()).clock;
-        let cluster = LocalCluster::new(binary, directory.path(), 1, Fate::Bound, clock);
+        let cluster = LocalCluster::new(binary, directory.path(), nodes, Fate::Bound, clock);
         let mut cluster = cluster.with_options(&[&["--bolt-listen=127.0.0.1:0"], options].concat());
         cluster.start().await.unwrap();
-        let addresses = std::fs::read(cluster.data_dir(0).join("addresses.json")).unwrap();
-        let addresses: serde_json::Value = serde_json::from_slice(&addresses).unwrap();
         Self {
-            address: addresses["bolt"].as_str().unwrap().to_owned(),
+            address: Self::bolt_address(&cluster, 0),
             cluster,
             _directory: directory,
         }
+    }
+
+    pub fn bolt_address(cluster: &LocalCluster, index: usize) -> String {
+        let addresses = std::fs::read(cluster.data_dir(index).join("addresses.json")).unwrap();
+        let addresses: serde_json::Value = serde_json::from_slice(&addresses).unwrap();
+        addresses["bolt"].as_str().unwrap().to_owned()
     }
 
     pub fn socket(&self) -> Wire {

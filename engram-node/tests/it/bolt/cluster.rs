@@ -1,0 +1,129 @@
+//! Three nodes with one partition each: routing tables, contenders for a record, and a lock whose home is down.
+
+use engram_bolt::packstream::encode;
+use engram_client::{Client, types as v1};
+use engram_core::storage::RocksOptions;
+use engram_core::types::HashSlot;
+use engram_cypher::{Map, Value};
+use engram_node::harness::wait::until;
+use engram_node::seams::os;
+
+use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, run};
+use crate::rig::LIMIT;
+
+const NODES: usize = 3;
+
+/// Sends the next client to this node.
+fn turn_to(node: &mut Node, index: usize) {
+    node.address = Node::bolt_address(&node.cluster, index);
+}
+
+fn id_in(partition: &v1::Partition) -> String {
+    let slots = partition.slot_start..partition.slot_end;
+    let mut ids = (0..1_000).map(|number| format!("n{number}"));
+    ids.find(|id| slots.contains(&u32::from(HashSlot::of(id).0)))
+        .unwrap()
+}
+
+fn every_node_with_a_replica_is_routed_to(node: &Node) {
+    // Each node is a router. One with a replica is a reader and a writer too.
+    for (database, expected) in [("neo4j", 3 * NODES), ("neo4j{ann}", NODES + 2)] {
+        let extra = Map::from_iter([("db", Value::from(database))]);
+        let message = [&[0xB3, 0x66, 0xA0, 0x90], &*encode(&Value::Map(extra))].concat();
+        let table = node.client().ask(&[&message]).remove(0);
+        assert_eq!(table.matches("127.0.0.1:").count(), expected, "{table}");
+    }
+}
+
+fn contenders_on_all_nodes_lose_no_write(node: &mut Node) {
+    node.client().query("CREATE (:Hub {_id: 'hub', n: 0})");
+    std::thread::scope(|threads| {
+        for index in 0..2 * NODES {
+            turn_to(node, index % NODES);
+            let mut wire = node.client();
+            threads.spawn(move || {
+                for _ in 0..4 {
+                    wire.query("MATCH (h {_id: 'hub'}) SET h.n = h.n + 1 CREATE (h)-[:R]->()");
+                }
+            });
+        }
+    });
+    let counts = node
+        .client()
+        .query("MATCH (h:Hub)-[r]->() RETURN h.n, count(r)");
+    assert_eq!(counts, "[24, 24]");
+}
+
+async fn health_names_a_lock_until_its_home_returns(node: &mut Node, partitions: &[v1::Partition]) {
+    let [home, _, coordinator] = [0, 1, 2].map(|at| {
+        node.cluster
+            .index_of(partitions[at].replicas[0].node)
+            .unwrap()
+    });
+    turn_to(node, coordinator);
+    let (mut wire, client) = (node.client(), node.cluster.client_of(coordinator).unwrap());
+    let (first, second) = (id_in(&partitions[0]), id_in(&partitions[1]));
+    let create = format!("CREATE (:Part {{_id: '{first}'}}), (:Part {{_id: '{second}'}})");
+    wire.ask(&[BEGIN, &run(&create), PULL_ALL]);
+    node.cluster.pause(home).unwrap();
+    wire.send(&[COMMIT]);
+    let lock = until_overdue(&client, 1).await.remove(0);
+    assert_eq!(
+        (lock.partition, lock.deciding_partition),
+        (partitions[1].id, partitions[0].id)
+    );
+    node.cluster.resume(home).unwrap();
+    let answer = wire.answer();
+    until_overdue(&client, 0).await;
+    let expected = if answer.starts_with("SUCCESS") {
+        "[2]"
+    } else {
+        "[0]"
+    };
+    assert_eq!(
+        node.client().query("MATCH (n:Part) RETURN count(n)"),
+        expected,
+        "{answer}"
+    );
+}
+
+async fn until_overdue(client: &Client, count: usize) -> Vec<v1::OverdueLock> {
+    let clock = os::seams(RocksOptions::default()).clock;
+    let listed = async || {
+        client
+            .overdue_locks()
+            .await
+            .ok()
+            .filter(|it| it.len() == count)
+    };
+    until(&*clock, LIMIT, "other locks were overdue", listed)
+        .await
+        .unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn three_nodes_serve_one_graph() {
+    let mut node = Node::first_of(NODES, &[]).await;
+    let client = node.cluster.client().unwrap().with_deadline(LIMIT);
+    let clock = os::seams(RocksOptions::default()).clock;
+    let alive = async || (client.status().await.ok()?.nodes_alive == NODES as u32).then_some(());
+    until(&*clock, LIMIT, "not all nodes were alive", alive)
+        .await
+        .unwrap();
+    let request = v1::CreateSpaceRequest {
+        name: "neo4j".into(),
+        dimension: 2,
+        partitions: NODES as u32,
+        replicas: 1,
+        ..Default::default()
+    };
+    client.create_space(request).await.unwrap();
+    contenders_on_all_nodes_lose_no_write(&mut node);
+    every_node_with_a_replica_is_routed_to(&node);
+    let partitions = client.partitions(Some("neo4j")).await.unwrap();
+    Box::pin(health_names_a_lock_until_its_home_returns(
+        &mut node,
+        &partitions,
+    ))
+    .await;
+}
