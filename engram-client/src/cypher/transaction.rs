@@ -58,7 +58,7 @@ impl fmt::Debug for Transaction {
 }
 
 impl SpaceClient {
-    /// Begins a transaction on a space of one partition, or on a scope.
+    /// Begins a transaction on a space or a scope.
     ///
     /// # Errors
     /// See [`Error`].

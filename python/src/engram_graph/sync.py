@@ -205,7 +205,7 @@ class Space:
     retire_device = _blocking(AsyncSpace.retire_device)
 
     def transaction(self) -> Transaction:
-        """Returns a transaction on a space of one partition, or on a scope.
+        """Returns a transaction on a space or a scope.
 
         As a context manager, it commits at the end of the block, or rolls back after an exception.
         Inside the block, this space's `query` joins it, and its other writes raise an error.

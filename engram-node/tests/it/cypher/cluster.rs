@@ -140,14 +140,14 @@ async fn replicas_decide_commits_alike(cluster: &Cluster) {
         .unwrap();
 }
 
-async fn a_write_needs_one_partition(cluster: &Cluster) {
-    let whole = create(&cluster.root, "users", 4, 1).await;
-    assert_eq!(
-        whole.error("CREATE ()").await.code,
-        "WRITE_SPANS_PARTITIONS"
-    );
-    let refused = whole.begin().await.expect_err("refused");
-    assert_eq!(refused.code, "WRITE_SPANS_PARTITIONS");
+async fn transactions_span_nodes(cluster: &Cluster) {
+    // With one replica, views are on other nodes. With three, they are on followers.
+    for (name, replicas) in [("users", 1), ("replicated", 3)] {
+        create(&cluster.root, name, 4, replicas).await;
+        let doors = cluster.doors(name, ROOT_TOKEN);
+        super::across::a_star_changes_as_a_whole(&doors).await;
+        transactions::racing_writers_lose_nothing(&doors).await;
+    }
     // Two of the nodes read and commit through another.
     transactions::racing_writers_lose_nothing(&cluster.doors("users{bank}", ROOT_TOKEN)).await;
 }
@@ -313,7 +313,7 @@ async fn on_three_nodes() {
     tokio::join!(
         Box::pin(every_layout_gives_the_same_rows(cluster)),
         Box::pin(replicas_decide_commits_alike(cluster)),
-        Box::pin(a_write_needs_one_partition(cluster)),
+        Box::pin(transactions_span_nodes(cluster)),
         Box::pin(a_key_stays_in_its_scope_and_its_role(cluster)),
         Box::pin(a_transaction_over_http_lives_on_one_node(cluster)),
     );

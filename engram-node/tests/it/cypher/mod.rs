@@ -1,5 +1,6 @@
 //! Cypher on real nodes, through the command line, its shell and the Rust client.
 
+mod across;
 mod batches;
 mod both_sides;
 mod client;

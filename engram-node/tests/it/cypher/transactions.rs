@@ -4,7 +4,7 @@ use engram_client::{Error, Outcome, SpaceClient};
 use futures::future::join_all;
 use serde_json::json;
 
-use super::support::{Ask as _, Node, associate, dissociate, edge, memory};
+use super::support::{Ask as _, Node, associate, create, dissociate, edge, memory};
 
 const ACCOUNTS: &str = "
     CREATE (a:Account {_id: 'a', owner: 'Ann', balance: 50})-[:PAYS {sum: 1}]->(b:Account {_id: 'b', owner: 'Bob', balance: 50}),
@@ -148,8 +148,20 @@ const RACES: &[(&str, &str, bool)] = &[
 async fn a_commit_fails_exactly_if_what_it_read_has_changed() {
     let node = Node::open().await;
     let whole = node.create("s").await;
-    for (number, (first, second, conflicts)) in RACES.iter().enumerate() {
-        let space = whole.scope(&number.to_string());
+    let four = create(&node, "four", 4, 1).await;
+    let cases = RACES.iter().enumerate().flat_map(|(number, race)| {
+        [
+            (whole.scope(&number.to_string()), 1, race),
+            (four.clone(), 4, race),
+        ]
+    });
+    for (space, partitions, (first, second, conflicts)) in cases {
+        if partitions > 1 {
+            space
+                .run("DROP CONSTRAINT constraint_Account_owner IF EXISTS")
+                .await;
+            space.run("MATCH (n) DETACH DELETE n").await;
+        }
         space.run(ACCOUNTS).await;
         let transaction = space.begin().await.unwrap();
         transaction.run(first).await;
@@ -158,7 +170,10 @@ async fn a_commit_fails_exactly_if_what_it_read_has_changed() {
         let error = transaction.commit().await.err();
         let code = error.as_ref().map(|it| (it.code.as_str(), it.retryable));
         let expected = conflicts.then_some(("TRANSACTION_CONFLICT", true));
-        assert_eq!(code, expected, "{first} | {second}");
+        assert_eq!(
+            code, expected,
+            "{first} | {second} | {partitions} partitions"
+        );
         if *conflicts {
             assert_eq!(space.graph().await, before, "{first}");
         }

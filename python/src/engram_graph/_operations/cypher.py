@@ -174,7 +174,7 @@ class Cypher(SpaceBase):
             raise _final_if_unknown(error) from None
 
     def transaction(self) -> AsyncTransaction:
-        """Returns a transaction on a space of one partition, or on a scope.
+        """Returns a transaction on a space or a scope.
 
         As a context manager, it commits at the end of the block, or rolls back after an exception.
         Inside the block, this space's `query` joins it, and its other writes raise an error.
