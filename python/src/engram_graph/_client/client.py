@@ -87,7 +87,7 @@ def _id_in(request: Any) -> str | None:
     if isinstance(request, pb.RememberRequest):
         return request.memory.id
     if isinstance(request, cypher.BeginRequest | cypher.QueryRequest):
-        # Cypher writes to one partition, and any id leads to the only one.
+        # Any id leads to the only partition. With several, any node can coordinate.
         return None if getattr(request, "read_only", False) else request.space
     id: str | None = getattr(getattr(request, "edge", None), "from", None)
     return id or getattr(request, "id", None)

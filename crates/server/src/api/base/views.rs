@@ -26,6 +26,7 @@ use crate::api::WAIT_DEFAULT;
 const VIEW_BARRIER_WAIT_MAX: Duration = Duration::from_secs(3);
 const CATCH_UP_POLL: Duration = Duration::from_millis(5);
 const RENEW_EVERY: Duration = Duration::from_secs(20);
+const VIEW_LOST: &str = "the snapshot on that node is lost";
 
 /// One state of a partition. Cheap to clone.
 #[derive(Clone)]
@@ -67,6 +68,11 @@ pub(in crate::api) fn unavailable(partition: PartitionId, cause: String) -> Fail
         cause,
         leader: None,
     })
+}
+
+/// Whether a read failed only because another node has stopped serving its view, so that a new view may help.
+pub(in crate::api) fn is_view_lost(failure: &Failure) -> bool {
+    matches!(failure, Failure::Read(ReadError::Unavailable { cause, .. }) if cause.ends_with(VIEW_LOST))
 }
 
 impl View {
@@ -145,10 +151,11 @@ impl View {
         let request = SnapshotRequest::Ask(remote.id, question);
         let cause = match remote.send(request, &ReadAt::Stale, deadline).await {
             Ok(Some(SnapshotReply::Answer(answer))) => return Ok(answer),
-            Ok(Some(SnapshotReply::Gone)) => "it no longer has the snapshot".to_owned(),
+            Ok(Some(SnapshotReply::Gone)) => VIEW_LOST.to_owned(),
             Ok(_) => return Err(unfit("a question about a snapshot")),
             Err(Refusal::Invalid(reason)) => return Err(ReadError::Invalid(reason).into()),
-            Err(refusal) => refusal.to_string(),
+            Err(refusal @ Refusal::Storage(_)) => refusal.to_string(),
+            Err(refusal) => format!("{refusal}; {VIEW_LOST}"),
         };
         let cause = format!("node {}: {cause}", remote.node);
         Err(unavailable(partition, cause))

@@ -188,10 +188,6 @@ pub fn committed_at(
     match only_outcome(place.id, applied.outcomes) {
         Ok(OpOutcome::DONE) => Ok(applied.sequence),
         Ok(OpOutcome::CONFLICT) => Err(QueryFailure::Conflict.into()),
-        Ok(outcome) if outcome == OpOutcome::COMMIT_UNKNOWN => {
-            let cause = format!("partition {} no longer knows its decision", place.id);
-            Err(QueryFailure::CommitUnknown(cause).into())
-        }
         Ok(OpOutcome::OverLimit) => Err(over_limit().into()),
         Ok(other) => Err(unfit(&other)),
         Err(old @ Failure::Rejected(Rejection::RequestTooOld)) => {

@@ -1,7 +1,7 @@
 //! Commits a transaction across partitions: lock the writes, check the reads, decide (ADR 0064).
 //!
-//! What must hold: the check begins after every part is prepared. The coordinator aborts parts by itself only if it has
-//! never asked the home to commit. It stores nothing, so recovery can end whatever it leaves.
+//! What must hold: the check begins after every part is prepared. The coordinator aborts parts by itself only if no
+//! request to commit can reach the home's log. It stores nothing, so recovery can end whatever it leaves.
 
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ use crate::api::base::writes::write_of;
 const YOUNGER_LOCK_WAIT_MAX: Duration = Duration::from_millis(500);
 const LOCK_POLL: Backoff =
     Backoff::doubling(Duration::from_millis(1)).up_to(Duration::from_millis(32));
+/// With less time left, a transaction aborts, because its outcome would probably stay unknown.
+const DECIDE_TIME: Duration = Duration::from_millis(20);
 /// How long an answer waits until the transaction's locks are gone, so that its client does not meet them.
 const RESOLVE_WAIT_MAX: Duration = Duration::from_millis(500);
 
@@ -116,6 +118,10 @@ impl Coordinator {
             self.resolve(id, false, &self.places).await;
             return Err(conflict);
         }
+        if self.link.deadline.left(self.link.seams()) < DECIDE_TIME {
+            self.resolve(id, false, &self.places).await;
+            return Err(QueryFailure::Timeout.into());
+        }
         self.reads.clear();
         self.prepares.clear();
         self.decide(id, &prepared).await
@@ -196,12 +202,25 @@ impl Coordinator {
         );
         let decide = InternalCommand::Decide { id, commit: true };
         let answer = Box::pin(router.command(home, decide.into(), self.link.deadline)).await;
-        let is_aborted = outcome_of(&answer) == Some(&OpOutcome::CONFLICT);
-        if is_aborted {
-            self.resolve(id, false, others).await;
-        }
-        // Without the home's answer, the locks are left to recovery.
-        let mut positions = Positions::written(home.id, committed_at(router, home, answer)?);
+        let mut positions = match (outcome_of(&answer).cloned(), answer) {
+            (Some(OpOutcome::DONE), Ok(applied)) => Positions::written(home.id, applied.sequence),
+            (Some(OpOutcome::CONFLICT), _) => {
+                self.resolve(id, false, others).await;
+                return Err(QueryFailure::Conflict.into());
+            }
+            // Without the home's decision, the locks are left to recovery.
+            (_, Ok(_)) => {
+                let cause = format!("partition {} no longer knows its decision", home.id);
+                return Err(QueryFailure::CommitUnknown(cause).into());
+            }
+            (_, Err(unknown @ WriteError::Unknown { .. })) => {
+                return Err(QueryFailure::CommitUnknown(unknown.to_string()).into());
+            }
+            (_, Err(refused)) => {
+                self.resolve(id, false, &self.places).await;
+                return Err(refused.into());
+            }
+        };
         let resolved = self.resolve(id, true, others).await;
         for (at, place) in others.iter().enumerate() {
             // A session that has reached the lock waits for it.

@@ -63,6 +63,7 @@ use super::admin::AdminRoom;
 use super::base::access::{Principal, rules};
 use super::base::failure::{Failure, HistoryFailure, InputError, QueryFailure};
 use super::base::token::Freshness;
+use super::base::views::is_view_lost;
 use super::memories::cypher_values;
 use super::stands_on;
 
@@ -224,6 +225,7 @@ impl QueryRoom {
                 Err(Failure::Read(ReadError::Unavailable { partition, .. }))
                     if self.router().successors(partition).is_some()
                         && !deadline.has_passed(seams) => {}
+                Err(failure) if is_view_lost(&failure) && !deadline.has_passed(seams) => {}
                 Err(Failure::Query(QueryFailure::Timeout)) if attempts.conflicts > 0 => {
                     return Err(QueryFailure::Conflict.into());
                 }

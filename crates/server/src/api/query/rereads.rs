@@ -1,4 +1,4 @@
-//! Repeats a statement that has read an unsettled key before its client has seen anything.
+//! Repeats a statement that has read an unsettled key, or lost a view, before its client has seen anything.
 
 use std::time::Duration;
 
@@ -7,6 +7,7 @@ use engram_core::backoff::Backoff;
 use super::link::Link;
 use super::snapshot::Settle;
 use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::views::is_view_lost;
 
 /// A statement takes a cut, which delays writers, after so many conflicts or so much time.
 const CONFLICTS_BEFORE_CUT: u32 = 4;
@@ -32,7 +33,7 @@ impl Rereads {
     pub async fn after(&mut self, link: &Link, failure: Failure) -> Result<Settle, Failure> {
         let (seams, pause) = (link.seams(), PAUSES.pause(self.conflicts));
         let is_conflict = matches!(failure, Failure::Query(QueryFailure::Conflict));
-        if !is_conflict || link.deadline.left(seams) <= pause {
+        if !(is_conflict || is_view_lost(&failure)) || link.deadline.left(seams) <= pause {
             return Err(failure);
         }
         metrics::counter!("engram_transaction_retries_total").increment(1);
