@@ -131,6 +131,7 @@ impl Prepared {
             parameters: &options.parameters,
             procedures: &self.procedures,
             text: &self.text,
+            writes: self.writes(),
             mode,
         };
         match &self.statement.body {

@@ -54,6 +54,7 @@ pub(crate) struct Sources<'q> {
     pub procedures: &'q [Signature],
     pub text: &'q str,
     pub mode: ast::Mode,
+    pub writes: bool,
 }
 
 pub(crate) fn plan_query<'q>(query: &'q ast::Query, sources: Sources<'q>) -> Result<Program> {

@@ -191,6 +191,13 @@ pub trait Store {
         Ok(found.iter().map(|it| it.relationship).collect())
     }
 
+    /// Asks whether [`Self::relationships_with`] may also be called for a key without an index. A statement that writes
+    /// prefers that to a scan of all nodes, which would conflict with every new node.
+    #[doc(hidden)]
+    fn accept_unindexed_lookup(&self, _kind: Token, _key: Token) -> bool {
+        false
+    }
+
     fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>>;
 
     fn ends(&self, relationship: RelationshipId) -> Result<Ends>;

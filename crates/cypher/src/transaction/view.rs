@@ -236,6 +236,10 @@ impl Store for Graph<'_> {
         Ok(found)
     }
 
+    fn accept_unindexed_lookup(&self, kind: Token, key: Token) -> bool {
+        self.store.accept_unindexed_lookup(kind, key)
+    }
+
     fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>> {
         let found = match self.buffer.created_relationships.get(element_id) {
             Some(&relationship) => Some(relationship),

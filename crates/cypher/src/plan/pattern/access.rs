@@ -70,6 +70,11 @@ impl Emitter<'_, '_> {
         let has_start = part
             .iter()
             .any(|&it| self.is_bound(it) || self.usable_facts(it).any(|it| is_equality(it.1)));
+        let sources = &self.planner.sources;
+        let is_any = |&it: &usize| {
+            self.pattern.nodes[it].labels.is_empty() && self.usable_facts(it).next().is_none()
+        };
+        let avoids_scan = sources.writes && part.iter().all(is_any);
         self.pending.iter().find_map(|&condition| {
             let facts = self.pattern.conditions[condition].facts.iter();
             let mut facts = facts.filter(|it| is_equality(it) && self.can_read(&it.value.reads));
@@ -88,7 +93,9 @@ impl Emitter<'_, '_> {
                     (Attribute::ElementId, _) => Some(LookupKey::RelationshipElementId),
                     (Attribute::Property(key), &[kind]) if !has_start => {
                         let is_indexed = self.planner.is_indexed(kind, key).unwrap_or(false);
-                        is_indexed.then_some(LookupKey::RelationshipProperty { kind, key })
+                        (is_indexed
+                            || avoids_scan && sources.graph.accept_unindexed_lookup(kind, key))
+                        .then_some(LookupKey::RelationshipProperty { kind, key })
                     }
                     _ => None,
                 };

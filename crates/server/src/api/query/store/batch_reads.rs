@@ -10,7 +10,7 @@ use super::EngineStore;
 use super::observed::Read;
 use super::relationships::headings;
 
-/// A transaction with more words of bits conflicts with any change of its partition.
+/// A transaction with more words of bits no longer lists its reads.
 const READ_WORDS_MAX: usize = 1 << 16;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -48,11 +48,12 @@ impl EngineStore {
         }
         if !self.can_observe(reads.count) || reads.words.len() > READ_WORDS_MAX {
             *reads = BatchReads::default();
-            self.observe_everything();
+            self.stop_listing();
         }
     }
 
     pub(super) fn observe_expansions(&self, nodes: &[u32], way: Way<'_>) {
+        self.observe_types(way.types);
         for heading in headings(way.direction)
             .iter()
             .filter(|_| self.is_observing())
@@ -64,6 +65,9 @@ impl EngineStore {
     /// Must precede the listing of the transaction's reads.
     pub(super) fn list_batch_reads(&self) {
         for ((kind, word), bits) in self.batch_reads.take().words {
+            if !self.is_observing() {
+                return;
+            }
             for bit in (0..u64::BITS).filter(|it| bits & (1 << it) != 0) {
                 let handle = word * u64::BITS + bit;
                 let node = NodeId(handle.into());

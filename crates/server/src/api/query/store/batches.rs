@@ -259,7 +259,8 @@ impl Columns for EngineStore {
         if !self.are_universal(labels) || !self.may_skip_scan(nodes.sum()) {
             return None;
         }
-        self.observe_everything();
+        self.stop_listing();
+        self.observe_types(types);
         direct.view.count_edges(&self.names_in(direct, types))
     }
 

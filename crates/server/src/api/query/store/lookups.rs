@@ -79,7 +79,7 @@ fn integer_range(test: &ValueTest) -> Option<(i64, i64)> {
 
 /// Whether the index would find a value.
 #[inline]
-fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
+pub fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
     let order = |other: &Stored| match (cell, other.view()) {
         (Cell::Text(it), ValueRef::Text(other)) => Some(it.cmp(other.as_bytes())),
         (Cell::Integer(it), other) => ValueRef::Number(Number::Integer(it.into())).compare(other),
@@ -198,13 +198,24 @@ impl EngineStore {
             )),
             ..self.lookup_of(&[])
         };
-        let mut found = self
-            .scan(as_property, Vec::new())
-            .collect::<Result<Vec<_>>>()?;
+        let scan = || self.scan(as_property.clone(), Vec::new());
+        let mut found = self.unobserved(scan).collect::<Result<Vec<_>>>()?;
         let stored = ids
             .iter()
             .filter_map(|it| self.plain_to_stored(it.as_str()?).ok());
         let stored = Vec::from_iter(stored);
+        // Only a plain write can give a memory this property. Watching all parts for that would make every write by id
+        // a transaction across partitions.
+        if found.is_empty() && stored.len() == ids.len() && self.observed.is_some() {
+            let parts = stored
+                .iter()
+                .map(|it| self.snapshot().part_of(it.hash_slot()));
+            for part in BTreeSet::from_iter(parts) {
+                self.observe_lookup(Some(part), &as_property);
+            }
+        } else {
+            self.observe_lookup(None, &as_property);
+        }
         let stored = Vec::from_iter(stored.iter().map(|it| it.as_str()));
         found.extend(self.nodes_by_stored_id(&stored)?.into_iter().flatten());
         found.sort_unstable_by_key(|node| self.place_of(*node).1);
@@ -227,7 +238,7 @@ impl EngineStore {
 
     /// `labels` are those of the lookup.
     pub(super) fn scan(&self, lookup: Lookup, labels: Vec<Token>) -> Nodes<'_> {
-        self.observe(|| Observation::Lookup(lookup.clone()));
+        self.observe_lookup(None, &lookup);
         let (mut page, mut next) = (Vec::new().into_iter(), Some(None));
         Box::new(std::iter::from_fn(move || {
             while page.len() == 0 {
@@ -446,7 +457,10 @@ impl EngineStore {
         let lookup = self.lookup_of(&[]);
         let first = self.page(&lookup, after, 1)?.0.into_iter().next();
         let found = first.filter(|(hash, _)| number_of(*hash) == number);
-        self.observe(|| found.map_or(Observation::Lookup(lookup), |it| Observation::Exists(it.0)));
+        match found {
+            Some((hash, part)) => self.observe_in(part, || Observation::Exists(hash)),
+            None => self.observe_lookup(None, &lookup),
+        }
         Ok(found.map(|(hash, part)| self.handles.borrow_mut().node(part, hash)))
     }
 }

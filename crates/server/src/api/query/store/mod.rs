@@ -8,12 +8,14 @@ mod by_value;
 mod caches;
 mod columns;
 mod decoded;
+mod edge_lookups;
 mod estimates;
 mod lookups;
 mod matches;
 mod nodes;
 mod observed;
 mod ranking;
+mod read_keys;
 mod regions;
 mod relationships;
 mod schemas;
@@ -33,6 +35,7 @@ use engram_cypher::store::{
     Topology, scan_names,
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
+use rustc_hash::FxHashSet;
 
 use self::batch_reads::BatchReads;
 use self::caches::{Caches, Handles};
@@ -73,6 +76,8 @@ pub struct EngineStore {
     /// `None` in a transaction that cannot write.
     observed: Option<RefCell<Observed>>,
     batch_reads: RefCell<BatchReads>,
+    /// The types and keys by which relationships are looked up without a declared index.
+    unindexed: RefCell<FxHashSet<(Token, Token)>>,
     memory: Grant,
 }
 
@@ -90,6 +95,7 @@ impl EngineStore {
             decoded: RefCell::default(),
             has_begun: false,
             batch_reads: RefCell::default(),
+            unindexed: RefCell::default(),
             handles: RefCell::default(),
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
@@ -161,7 +167,10 @@ impl EngineStore {
         self.batch_reads.take();
         self.decoded.take();
         self.handles.borrow_mut().forget_labels();
-        self.observed.iter().for_each(|it| drop(it.take()));
+        if let Some(observed) = &self.observed {
+            observed.take();
+            observed.borrow_mut().has_old_handles = true;
+        }
     }
 
     /// May block. Fails with a conflict unless all reads so far show one moment.
@@ -224,11 +233,11 @@ impl EngineStore {
     }
 
     /// The handles to read along with one that is missing. Handles are numbered as they are found, so a statement that
-    /// reads one from another node usually reads the next ones soon. A transaction that may write reads only what it needs.
+    /// reads one from another node usually reads the next ones soon. A small transaction reads only what it needs.
     fn read_ahead(&self, handle: u64, handles: usize, most: u64) -> std::ops::Range<u64> {
         // What does not fit into the caches would be read again for each handle.
         let most = (most >> (2 * self.caches.borrow().floods.min(16))).max(1);
-        match self.observed.is_none() && !self.snapshot().is_local() {
+        match !self.snapshot().is_local() && !self.has_few_reads() {
             true => handle..(handle + most).min(handles as u64),
             false => handle..handle + 1,
         }
@@ -277,7 +286,7 @@ impl Store for EngineStore {
 
     fn count_nodes(&self, label: Option<Token>) -> Result<Option<u64>> {
         let lookup = self.lookup_of(label.as_slice());
-        self.observe(|| Observation::Lookup(lookup.clone()));
+        self.observe_lookup(None, &lookup);
         self.count(lookup).map(Some)
     }
 
@@ -367,6 +376,14 @@ impl Store for EngineStore {
         value: &Value,
     ) -> Result<Vec<RelationshipId>> {
         self.relationships_by_value(kind, key, value)
+    }
+
+    fn accept_unindexed_lookup(&self, kind: Token, key: Token) -> bool {
+        let accepts = self.observes_edge_values(key);
+        self.unindexed
+            .borrow_mut()
+            .extend(accepts.then_some((kind, key)));
+        accepts
     }
 
     fn relationship_by_element_id(&self, element_id: &str) -> Result<Option<RelationshipId>> {

@@ -63,7 +63,8 @@ impl EngineStore {
             )
         };
         let places = Vec::from_iter(ids.iter().map(place));
-        (places.iter()).for_each(|(_, hash)| self.observe(|| Observation::Exists(*hash)));
+        (places.iter())
+            .for_each(|(part, hash)| self.observe_in(*part, || Observation::Exists(*hash)));
         self.existing(&places)
     }
 
@@ -91,12 +92,12 @@ impl EngineStore {
             return Ok(known);
         }
         let (part, hash) = self.place_of(node);
-        self.observe_read(Read::Node(node));
+        self.observe_label(node, label);
         let here = (self.snapshot().parts[part].view())
             .map(|view| view.has_label(hash, self.handles.borrow().name(label)));
         let is_present = match here {
             Some(is_present) => is_present,
-            None => self.record(node)?.labels.contains(&label),
+            None => self.unobserved_record(node)?.labels.contains(&label),
         };
         (self.handles.borrow_mut()).note_label(node, label, is_present);
         Ok(is_present)
@@ -128,7 +129,7 @@ impl EngineStore {
         }))
     }
 
-    /// For what never changes in a record.
+    /// For what never changes in a record, or is observed otherwise.
     #[inline]
     pub(super) fn unobserved_record(&self, node: NodeId) -> Result<Arc<NodeRecord>> {
         if let Some(record) = self.caches.borrow().records.get(&node) {

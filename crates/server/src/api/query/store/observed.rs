@@ -1,10 +1,16 @@
-//! The reads of a transaction that may write, which its commit validates.
+//! What a transaction has read. Up to a limit it lists each read, and a commit can carry their digests.
+//!
+//! Beyond the limit it notes only how it came by its nodes and relationships: lookups, followed types, searches and
+//! ids. All that these find then counts as read in full, so reading a value costs nothing more.
 
-use std::cell::RefCell;
+use std::cell::RefMut;
 
 use engram_core::keys::encode;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::transaction::{Heading, Lookup, Observation, Premises, ValueTest};
+use engram_core::transaction::{
+    CONFLICT_KEYS_MAX, ConflictKey, Heading, Lookup, Observation, Premises, ValueTest,
+};
+use engram_core::types::Release;
 use engram_cypher::store::Token;
 use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashSet;
@@ -12,7 +18,7 @@ use rustc_hash::FxHashSet;
 use super::{EngineStore, Region};
 use crate::api::query::turns::Opening;
 
-/// The reads that one commit lists, in bytes. A transaction that reads more conflicts with any change of its partition.
+/// The reads that one transaction lists, in bytes. One that reads more conflicts by label and type.
 const OBSERVED_BYTES_MAX: usize = 1 << 20;
 /// So few reads are always listed.
 const FEW_READS_BYTES: usize = 2 << 10;
@@ -24,48 +30,82 @@ const MEMORY_READ_BYTES: usize = 17 + DIGEST_BYTES;
 /// store, and of a lookup that costs a bit for each memory.
 const EDGE_WORK_BYTES: usize = 8;
 const SCAN_WORK_BYTES: usize = 4 << 10;
-/// Beyond so many, the test of a label that a lookup has found counts as a read of its node.
+/// Beyond so many, the test of a label that a lookup has found counts as a read of its own.
 const FOUND_LABELS_MAX: usize = 1 << 17;
+/// A lookup is compared with so many of the latest ones, which spares each row of a statement its keys.
+const RECENT_LOOKUPS: usize = 32;
+/// With more keys than this, an unlisted read of a pair counts as one of all relationships.
+const PAIR_KEYS: usize = 16 << 10;
+
+/// The part in which something was read. `None` stands for all.
+pub type Holder = Option<usize>;
 
 /// A read by its handles, which is cheap to note. It becomes an [`Observation`] at the commit.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Read {
     Node(NodeId),
+    Label(NodeId, Token),
     Relationship(RelationshipId),
     /// With the number of a list of types.
     Edges(NodeId, Heading, u32),
     Between([NodeId; 2]),
 }
 
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Detail {
+    #[default]
+    Listed,
+    Coarse,
+    /// The transaction conflicts with any change.
+    Everything,
+}
+
 #[derive(Default)]
 pub struct Observed {
-    by_handle: Vec<Read>,
+    pub detail: Detail,
+    pub by_handle: Vec<Read>,
     known_by_handle: FxHashSet<Read>,
     /// The labels that an observed lookup has shown on a node. Testing one is no further read.
     found_labels: FxHashSet<(NodeId, Token)>,
     /// The labels of which all nodes were looked up.
     scanned_labels: Vec<Token>,
 
-    reads: Vec<Observation>,
-    known: FxHashSet<Box<[u8]>>,
+    pub reads: Vec<(Holder, Observation)>,
+    known: FxHashSet<(Holder, Vec<u8>)>,
+    /// So many of `reads` have their far ends among `keys`.
+    pub resolved: usize,
     /// They become reads at the commit, so a transaction that writes nothing pays nothing for them.
-    regions: Vec<Region>,
+    pub regions: Vec<Region>,
     known_regions: FxHashSet<Region>,
     bytes: usize,
     /// The reads are many, and are listed all the same.
     needs_digests: bool,
+    /// Some read has only keys.
+    lacks_digests: bool,
+
+    pub keys: Vec<(Holder, ConflictKey)>,
+    /// Without their values.
+    recent_lookups: Vec<(Holder, Lookup)>,
+    /// By the number of a list of types: whether relationships of them were followed.
+    pub followed: Vec<bool>,
+    /// Handles from an earlier snapshot may be in use, and nothing tells how they were found.
+    pub has_old_handles: bool,
 }
 
 impl Observed {
-    fn is_full(&self) -> bool {
-        self.bytes > OBSERVED_BYTES_MAX
+    pub fn with(detail: Detail) -> Self {
+        Self {
+            detail,
+            ..Self::default()
+        }
     }
 
-    fn add(&mut self, observation: Observation) {
+    fn is_listing(&self) -> bool {
+        self.detail == Detail::Listed
+    }
+
+    fn add(&mut self, holder: Holder, observation: Observation) {
         let encoded = encode(&observation);
-        if !self.known.insert(encoded.as_slice().into()) {
-            return;
-        }
         let work = match &observation {
             Observation::Lookup(Lookup {
                 property: Some((_, ValueTest::Between(..) | ValueTest::Exists)),
@@ -73,43 +113,132 @@ impl Observed {
             }) => SCAN_WORK_BYTES,
             _ => 0,
         };
-        self.reads.push(observation);
-        self.grow(encoded.len() + DIGEST_BYTES + work);
+        let bytes = encoded.len() + DIGEST_BYTES + work;
+        if self.known.insert((holder, encoded)) {
+            self.reads.push((holder, observation));
+            self.grow(bytes);
+        }
     }
 
     fn add_read(&mut self, read: Read, edges: usize) {
-        if !self.is_full() && self.known_by_handle.insert(read) {
+        if self.is_listing() && self.known_by_handle.insert(read) {
             self.by_handle.push(read);
             self.grow(MEMORY_READ_BYTES + edges * EDGE_WORK_BYTES);
         }
     }
 
+    pub fn add_keys(&mut self, keys: impl IntoIterator<Item = (Holder, ConflictKey)>) {
+        self.keys.extend(keys);
+        if self.keys.len() > CONFLICT_KEYS_MAX {
+            *self = Self::with(Detail::Everything);
+        }
+    }
+
+    fn add_coarse(&mut self, holder: Holder, observation: &Observation) {
+        let keys = super::read_keys::coarse_keys(holder, observation);
+        self.add_keys(keys.into_iter().map(|it| (holder, it)));
+    }
+
+    fn add_coarse_lookup(&mut self, holder: Holder, lookup: &Lookup) {
+        let path = lookup.property.as_ref().map(|it| &it.0);
+        let is_same = |(other, it): &(Holder, Lookup)| {
+            (*other, &it.scope, &it.labels) == (holder, &lookup.scope, &lookup.labels)
+                && it.property.as_ref().map(|it| &it.0) == path
+        };
+        if self.recent_lookups.iter().any(is_same) {
+            return;
+        }
+        let any_value = Lookup {
+            scope: lookup.scope.clone(),
+            labels: lookup.labels.clone(),
+            property: path.map(|it| (it.clone(), ValueTest::Exists)),
+        };
+        self.recent_lookups.truncate(RECENT_LOOKUPS - 1);
+        self.recent_lookups.insert(0, (holder, any_value.clone()));
+        self.add_coarse(holder, &Observation::Lookup(any_value));
+    }
+
+    #[inline]
+    fn follow(&mut self, types: u32) {
+        let types = types as usize;
+        self.followed
+            .resize(self.followed.len().max(types + 1), false);
+        self.followed[types] = true;
+    }
+
     fn grow(&mut self, bytes: usize) {
         self.bytes += bytes;
-        if self.is_full() {
-            *self = Self {
-                bytes: self.bytes,
-                ..Self::default()
-            };
+        if self.bytes > OBSERVED_BYTES_MAX {
+            self.detail = self.detail.max(Detail::Coarse);
         }
     }
 }
 
 impl EngineStore {
+    /// `None` if further reads make no difference.
+    #[inline]
+    pub(super) fn notes(&self) -> Option<RefMut<'_, Observed>> {
+        let observed = self.observed.as_ref()?.borrow_mut();
+        (observed.detail != Detail::Everything).then_some(observed)
+    }
+
+    /// Whether commits may be validated by conflict keys.
+    pub(super) fn has_conflict_keys(&self) -> bool {
+        self.link.services.router().map().release >= Release::FOURTH
+    }
+
+    /// A read in all parts.
     #[inline]
     pub(super) fn observe(&self, observation: impl FnOnce() -> Observation) {
-        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
-            let observation = observation();
-            observed.borrow_mut().add(observation);
-            self.stop_listing_if_alone(observed);
+        self.observe_at(None, observation);
+    }
+
+    #[inline]
+    pub fn observe_in(&self, part: usize, observation: impl FnOnce() -> Observation) {
+        self.observe_at(Some(part), observation);
+    }
+
+    #[inline]
+    fn observe_at(&self, holder: Holder, observation: impl FnOnce() -> Observation) {
+        match self.notes() {
+            Some(mut observed) if observed.is_listing() => observed.add(holder, observation()),
+            Some(mut observed) => return observed.add_coarse(holder, &observation()),
+            None => return,
+        }
+        self.stop_listing_if_alone();
+    }
+
+    /// A lookup in one part only must have found nothing.
+    pub(super) fn observe_lookup(&self, holder: Holder, lookup: &Lookup) {
+        if self.is_observing() {
+            self.observe_at(holder, || Observation::Lookup(lookup.clone()));
+        } else if let Some(mut observed) = self.notes() {
+            observed.add_coarse_lookup(holder, lookup);
+        }
+    }
+
+    /// For a read that no replica can repeat.
+    pub(super) fn observe_keys(&self, keys: Vec<ConflictKey>) {
+        if let Some(mut observed) = self.notes() {
+            observed.lacks_digests = true;
+            observed.add_keys(keys.into_iter().map(|it| (None, it)));
         }
     }
 
     #[inline]
     pub(super) fn observe_read(&self, read: Read) {
-        if let Some(observed) = &self.observed {
-            observed.borrow_mut().add_read(read, 0);
-            self.stop_listing_if_alone(observed);
+        let Some(mut observed) = self.notes() else {
+            return;
+        };
+        if observed.is_listing() {
+            observed.add_read(read, 0);
+            drop(observed);
+            self.stop_listing_if_alone();
+        } else if let Read::Between(ends) = read {
+            match observed.keys.len() < PAIR_KEYS {
+                true => observed.add_keys([self.pair_key(ends)]),
+                false => observed.follow(self.type_list(&[])),
+            }
         }
     }
 
@@ -120,33 +249,41 @@ impl EngineStore {
         types: &[Token],
         edges: usize,
     ) {
-        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
-            observed
-                .borrow_mut()
-                .add_read(Read::Edges(node, heading, self.type_list(types)), edges);
+        if let Some(mut observed) = self.notes() {
+            let types = self.type_list(types);
+            observed.follow(types);
+            observed.add_read(Read::Edges(node, heading, types), edges);
+        }
+    }
+
+    /// Notes that relationships of these types are followed. This counts only once the reads are not listed.
+    pub(super) fn observe_types(&self, types: &[Token]) {
+        if let Some(mut observed) = self.notes() {
+            observed.follow(self.type_list(types));
         }
     }
 
     #[inline]
     pub(super) fn observe_label(&self, node: NodeId, label: Token) {
-        if let Some(mut observed) = self.observed.as_ref().map(|it| it.borrow_mut())
+        if let Some(mut observed) = self.notes()
+            && observed.is_listing()
             && !observed.scanned_labels.contains(&label)
             && !observed.found_labels.contains(&(node, label))
+            && !observed.known_by_handle.contains(&Read::Node(node))
         {
-            observed.add_read(Read::Node(node), 0);
+            observed.add_read(Read::Label(node, label), 0);
         }
     }
 
     /// Notes that an observed lookup with these labels has found these nodes.
     pub(super) fn note_found(&self, lookup: &Lookup, labels: &[Token], nodes: &[u32]) {
-        let Some(mut observed) = self.observed.as_ref().map(|it| it.borrow_mut()) else {
+        let Some(mut observed) = self.notes().filter(|it| it.is_listing()) else {
             return;
         };
         match (labels, &lookup.property) {
             ([label], None) if observed.scanned_labels.contains(label) => {}
             ([label], None) => observed.scanned_labels.push(*label),
-            _ if observed.is_full()
-                || observed.found_labels.len() + nodes.len() * labels.len() > FOUND_LABELS_MAX => {}
+            _ if observed.found_labels.len() + nodes.len() * labels.len() > FOUND_LABELS_MAX => {}
             _ => {
                 for label in labels {
                     observed
@@ -157,26 +294,42 @@ impl EngineStore {
         }
     }
 
-    fn observation_of(&self, read: Read) -> Result<Observation> {
-        let hash = |node| self.place_of(node).1;
-        Ok(match read {
-            Read::Node(node) => Observation::Version(hash(node)),
-            Read::Relationship(it) => Observation::Edge(self.key_of(it)?.1),
-            Read::Edges(node, heading, types) => Observation::Edges(
-                hash(node),
-                heading,
-                self.caches.borrow().type_lists[types as usize].1.to_vec(),
-            ),
-            Read::Between([from, to]) => Observation::Between(hash(from), hash(to)),
-        })
+    fn observation_of(&self, read: Read) -> Result<(Holder, Observation)> {
+        let (part, hash) = match read {
+            Read::Node(node)
+            | Read::Label(node, _)
+            | Read::Edges(node, ..)
+            | Read::Between([node, _]) => self.place_of(node),
+            Read::Relationship(it) => {
+                let (part, key) = self.key_of(it)?;
+                return Ok((Some(part), Observation::Edge(key)));
+            }
+        };
+        let observation = match read {
+            Read::Label(_, label) if self.has_conflict_keys() => {
+                Observation::Label(hash, self.handles.borrow().name(label).to_string())
+            }
+            Read::Edges(_, heading, types) => {
+                let types = self.caches.borrow().type_lists[types as usize].1.to_vec();
+                Observation::Edges(hash, heading, types)
+            }
+            Read::Between([_, to]) => Observation::Between(hash, self.place_of(to).1),
+            _ => Observation::Version(hash),
+        };
+        // An edge is stored with its source.
+        let is_incoming = matches!(read, Read::Edges(_, Heading::In, _));
+        Ok(((!is_incoming).then_some(part), observation))
     }
 
     /// For a search, which depends on all of a region.
     pub fn observe_search(&self, region: impl FnOnce() -> Region) {
-        let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) else {
+        let Some(mut observed) = self.notes() else {
             return;
         };
-        let (region, mut observed) = (region(), observed.borrow_mut());
+        let region = match region() {
+            Region::Around { .. } if !observed.is_listing() => Region::WholeGraph,
+            region => region,
+        };
         if observed.known_regions.insert(region.clone()) {
             let seeds = match &region {
                 Region::Around { seeds, .. } => seeds.len(),
@@ -195,88 +348,119 @@ impl EngineStore {
     /// Whether the reads of so many memories could be listed.
     pub(super) fn can_observe(&self, memories: u64) -> bool {
         memories <= (OBSERVED_BYTES_MAX / MEMORY_READ_BYTES) as u64
-            && self
-                .observed
-                .as_ref()
-                .is_some_and(|it| !it.borrow().is_full())
+            && self.notes().is_some_and(|it| it.is_listing())
     }
 
-    /// For a read that no observation describes. Any change of the partition then conflicts with the commit.
+    pub(super) fn has_few_reads(&self) -> bool {
+        self.notes()
+            .is_some_and(|it| it.is_listing() && it.bytes <= FEW_READS_BYTES)
+    }
+
+    pub(super) fn stop_listing(&self) {
+        if let Some(mut observed) = self.notes() {
+            observed.detail = Detail::Coarse;
+        }
+    }
+
+    /// For a read that no key describes. Any change then conflicts with the commit.
     pub fn observe_everything(&self) {
-        if let Some(observed) = self.observed.as_ref().filter(|it| !it.borrow().is_full()) {
-            observed.borrow_mut().grow(OBSERVED_BYTES_MAX + 1);
+        if let Some(mut observed) = self.notes() {
+            *observed = Observed::with(Detail::Everything);
         }
     }
 
-    /// To be called for the edges that an observation covers.
-    #[inline]
-    pub(super) fn count_observed_edges(&self, edges: usize) {
-        if let Some(observed) = &self.observed {
-            observed.borrow_mut().grow(edges * EDGE_WORK_BYTES);
-        }
+    /// Runs reads for which the caller observes something narrower.
+    pub(super) fn unobserved<T>(&self, read: impl FnOnce() -> T) -> T {
+        let Some(observed) = &self.observed else {
+            return read();
+        };
+        let detail = std::mem::replace(&mut observed.borrow_mut().detail, Detail::Everything);
+        let result = read();
+        observed.borrow_mut().detail = detail;
+        result
     }
 
     /// Decides once, as soon as the reads are many.
     #[inline]
-    fn stop_listing_if_alone(&self, observed: &RefCell<Observed>) {
-        let is_due = {
-            let observed = observed.borrow();
-            observed.bytes > FEW_READS_BYTES && !observed.is_full() && !observed.needs_digests
-        };
-        match is_due {
-            true if self.can_skip_digests() => self.observe_everything(),
-            true => observed.borrow_mut().needs_digests = true,
-            false => {}
+    fn stop_listing_if_alone(&self) {
+        if let Some(mut observed) = self.notes()
+            && observed.bytes > FEW_READS_BYTES
+            && !observed.needs_digests
+        {
+            match self.is_alone() {
+                true => observed.detail = Detail::Coarse,
+                false => observed.needs_digests = true,
+            }
         }
     }
 
-    /// Whether the statement has many reads, and no other writer is in sight. It then saves their digests, at the risk
-    /// of running once more.
-    fn can_skip_digests(&self) -> bool {
+    /// Whether no other writer is in sight. A statement with many reads then saves their digests, at the risk of running
+    /// once more.
+    fn is_alone(&self) -> bool {
         let (services, snapshot) = (&self.link.services, self.snapshot());
-        let part = &snapshot.parts[0];
-        self.observed.as_ref().is_some_and(|it| it.borrow().bytes > FEW_READS_BYTES)
-            && self.link.is_first_attempt()
+        let [part] = &snapshot.parts[..] else {
+            return false;
+        };
+        self.link.is_first_attempt()
             // The embedder would run before the commit, and run again.
             && snapshot.space.embedder().is_none()
             && !services.is_contended(Opening::of_partition(part.place.id))
             && (services.router().here().partition(part.place.id)).is_some_and(|it| it.sequence() == part.summary.sequence)
     }
 
-    /// Of the only partition.
-    pub fn premises(&self) -> Result<Premises> {
-        self.list_batch_reads();
-        if self.can_skip_digests() {
-            self.observe_everything();
-        }
-        let regions = self.observed.as_ref();
-        let regions = regions.map(|it| std::mem::take(&mut it.borrow_mut().regions));
-        for region in regions.unwrap_or_default() {
-            self.observe_region(&region)?;
-        }
-        let mut observed = self.observed.as_ref().map(|it| it.take());
-        if let Some(observed) = &mut observed {
-            observed.bytes -= observed.by_handle.len() * MEMORY_READ_BYTES;
-            for read in std::mem::take(&mut observed.by_handle) {
-                observed.add(self.observation_of(read)?);
+    /// Turns the reads by handle into observations, while they are listed.
+    pub(super) fn list_handles(&self) -> Result<()> {
+        let Some(mut observed) = self.notes().filter(|it| it.is_listing()) else {
+            return Ok(());
+        };
+        observed.bytes -= observed.by_handle.len() * MEMORY_READ_BYTES;
+        for read in std::mem::take(&mut observed.by_handle) {
+            if !matches!(read, Read::Label(node, _) if observed.known_by_handle.contains(&Read::Node(node)))
+            {
+                let (holder, observation) = self.observation_of(read)?;
+                observed.add(holder, observation);
             }
         }
-        let observed = match observed.filter(|it| !it.is_full()) {
-            Some(Observed { reads, .. }) => {
-                match self.ask(0, GraphQuestion::Observe(reads.clone()))? {
-                    GraphAnswer::Digests(digests) if digests.len() == reads.len() => {
-                        Some(reads.into_iter().zip(digests).collect())
-                    }
-                    _ => return Err(self.unfit()),
+        Ok(())
+    }
+
+    /// For a transaction that has read no other part.
+    pub fn premises(&self, part: usize) -> Result<Premises> {
+        let observed = match self.repeatable_reads(part)? {
+            Some(reads) => match self.ask(part, GraphQuestion::Observe(reads.clone()))? {
+                GraphAnswer::Digests(digests) if digests.len() == reads.len() => {
+                    Some(reads.into_iter().zip(digests).collect())
                 }
-            }
+                _ => return Err(self.unfit()),
+            },
             None => None,
         };
-        let summary = self.snapshot().parts[0].summary;
+        let summary = self.snapshot().parts[part].summary;
         Ok(Premises {
             state: summary.state,
             now_millis: summary.now_millis,
             observed,
         })
+    }
+
+    /// `None` unless they cover all that was read in the part.
+    fn repeatable_reads(&self, part: usize) -> Result<Option<Vec<Observation>>> {
+        self.list_batch_reads();
+        if self.is_observing() && !self.has_few_reads() && self.is_alone() {
+            self.stop_listing();
+        }
+        let listed = || {
+            self.notes()
+                .filter(|it| it.is_listing() && !it.lacks_digests)
+        };
+        let Some(regions) = listed().map(|it| it.regions.clone()) else {
+            return Ok(None);
+        };
+        regions.iter().try_for_each(|it| self.observe_region(it))?;
+        self.list_handles()?;
+        Ok(listed().map(|observed| {
+            let here = (observed.reads.iter()).filter(|it| it.0.is_none_or(|it| it == part));
+            here.map(|it| it.1.clone()).collect()
+        }))
     }
 }

@@ -47,14 +47,13 @@ impl EngineStore {
         if !is_long || is_node_field(key) || self.is_translated(key) || !self.may_skip_scan(nodes) {
             return None;
         }
-        let labels = self.names_in(direct, labels);
-        let found = direct.view.first_nodes(
-            &labels,
-            (&self.name_in(direct, key), descends),
-            count,
-            self,
-        )?;
-        self.observe_everything();
+        let names = self.names_in(direct, labels);
+        let found =
+            direct
+                .view
+                .first_nodes(&names, (&self.name_in(direct, key), descends), count, self)?;
+        self.stop_listing();
+        self.observe_lookup(None, &self.lookup_of(labels));
         Some(found)
     }
 }

@@ -4,16 +4,16 @@
 
 use std::sync::Arc;
 
-use engram_core::transaction::{Lookup, Observation, ValueTest};
+use engram_core::transaction::{Lookup, ValueTest};
 use engram_cypher::store::{Direction, Token};
 use engram_cypher::{NodeId, Result, Store as _};
 use rustc_hash::FxHashSet;
 
 use super::EngineStore;
 use super::caches::is_node_field;
+use super::observed::Read;
 
-/// A statement that the node can repeat first spares itself the listing of a region with more nodes, and conflicts with
-/// any write.
+/// A statement that the node can repeat first spares itself the listing of a region with more nodes.
 const FIRST_ATTEMPT_NODES_MAX: u64 = 256;
 /// Nodes whose relationships are read at a time.
 const EXPANDED_NODES: usize = 256;
@@ -59,7 +59,7 @@ impl EngineStore {
             Region::AllNodes => self.observe_versions(self.lookup_of(&[])),
             // The digests of the partition say the same at no cost.
             Region::WholeGraph if self.scope().is_none() => {
-                self.observe_everything();
+                self.stop_listing();
                 Ok(())
             }
             Region::WholeGraph => {
@@ -97,7 +97,7 @@ impl EngineStore {
         if !self.can_observe(count)
             || count > FIRST_ATTEMPT_NODES_MAX && self.link.is_first_attempt()
         {
-            self.observe_everything();
+            self.stop_listing();
             return Ok(Vec::new());
         }
         self.scan(lookup, Vec::new()).collect()
@@ -105,7 +105,7 @@ impl EngineStore {
 
     fn observe_versions(&self, lookup: Lookup) -> Result<()> {
         for node in self.members(lookup)? {
-            self.observe(|| Observation::Version(self.place_of(node).1));
+            self.observe_read(Read::Node(node));
         }
         Ok(())
     }
@@ -130,7 +130,7 @@ impl EngineStore {
         for hop in 0..=hops {
             frontier.retain(|node| seen.insert(*node));
             for node in &frontier {
-                self.observe(|| Observation::Version(self.place_of(*node).1));
+                self.observe_read(Read::Node(*node));
             }
             if hop == hops || frontier.is_empty() {
                 break;
@@ -158,8 +158,7 @@ impl EngineStore {
                 }
                 self.neighbors(*node, direction, types, &mut found)?;
                 for neighbor in found.drain(..) {
-                    let (_, key) = self.key_of(neighbor.relationship)?;
-                    self.observe(|| Observation::Edge(key));
+                    self.observe_read(Read::Relationship(neighbor.relationship));
                     ends.push(neighbor.node);
                 }
             }

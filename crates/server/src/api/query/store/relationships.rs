@@ -6,16 +6,13 @@ use engram_core::limits::RELATION_BYTES_MAX;
 use engram_core::partition::{GraphAnswer, GraphEdge, GraphQuestion, GraphView};
 use engram_core::transaction::{Heading, Observation};
 use engram_core::types::{EdgeKey, MemoryHash, MemoryId, Relation, Values};
-use engram_cypher::store::{Direction, Identity, Neighbor, Selection, Token, Way};
-use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result, Store as _, Value};
-use rustc_hash::FxHashMap;
+use engram_cypher::store::{Direction, Identity, Neighbor, Token, Way};
+use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result};
 
 use super::caches::{ENTRY_BYTES, EdgeRecord, WEIGHT_TOKEN};
 use super::nodes::{gone, number_of};
+use super::observed::Read;
 use super::{EngineStore, LISTS_AHEAD, RECORDS_AHEAD};
-
-/// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
-const INDEXED_FROM: u64 = 1_024;
 
 /// The other end of an edge, with its part.
 pub type End = (MemoryHash, Relation, usize);
@@ -92,6 +89,7 @@ impl EngineStore {
         }
         for heading in headings(direction) {
             let list = self.list(node, *heading, types)?;
+            self.observe_edges((node, *heading), types, list.len());
             match (direction, heading) {
                 (Direction::Both, Heading::In) => {
                     found.extend(list.iter().filter(|it| it.node != node));
@@ -148,7 +146,7 @@ impl EngineStore {
     }
 
     fn between(&self, (part, from): (usize, MemoryHash), to: MemoryHash) -> Result<Vec<Relation>> {
-        self.observe(|| Observation::Between(from, to));
+        self.observe_in(part, || Observation::Between(from, to));
         match self.ask(part, GraphQuestion::Between(from, to))? {
             GraphAnswer::Between(relations) => Ok(relations),
             _ => Err(self.unfit()),
@@ -166,6 +164,7 @@ impl EngineStore {
         }) as u32
     }
 
+    /// This is not observed.
     #[inline]
     fn list(&self, node: NodeId, heading: Heading, types: &[Token]) -> Result<Arc<[Neighbor]>> {
         let key = (node, heading, self.type_list(types));
@@ -228,8 +227,6 @@ impl EngineStore {
             }
         };
         for (node, list) in nodes.iter().zip(&lists) {
-            self.observe(|| Observation::Edges(self.place_of(*node).1, heading, names.to_vec()));
-            self.count_observed_edges(list.len());
             let mut caches = self.caches.borrow_mut();
             caches.bytes += ENTRY_BYTES + size_of_val(&**list);
             (caches.neighbors).insert((*node, heading, types), Arc::clone(list));
@@ -337,6 +334,7 @@ impl EngineStore {
     }
 
     pub(super) fn edge_record(&self, relationship: RelationshipId) -> Result<Arc<EdgeRecord>> {
+        self.observe_read(Read::Relationship(relationship));
         if let Some(record) = self.caches.borrow().edges.get(&relationship) {
             return Ok(Arc::clone(record));
         }
@@ -354,7 +352,6 @@ impl EngineStore {
     ) -> Result<Vec<Arc<EdgeRecord>>> {
         let keys = relationships.iter().map(|it| self.key_of(*it));
         let keys = keys.collect::<Result<Vec<_>>>()?;
-        (keys.iter()).for_each(|(_, key)| self.observe(|| Observation::Edge(key.clone())));
         let stored = self.fetch_edges(&keys)?;
         let (mut handles, mut caches) = (self.handles.borrow_mut(), self.caches.borrow_mut());
         let records = relationships.iter().zip(stored).map(|(handle, edge)| {
@@ -369,59 +366,18 @@ impl EngineStore {
         Ok(records.collect())
     }
 
-    /// In a small graph the first call of a transaction reads all of the type, which conflicts with fewer writes.
-    pub(super) fn relationships_by_value(
-        &self,
-        kind: Token,
-        key: Token,
-        value: &Value,
-    ) -> Result<Vec<RelationshipId>> {
-        if key != WEIGHT_TOKEN && self.is_large(kind)? {
-            self.observe_everything();
-            return self.indexed_relationships((kind, key), value);
-        }
-        if !self.caches.borrow().by_value.contains_key(&(kind, key)) {
-            let mut by_value = FxHashMap::<Value, Vec<RelationshipId>>::default();
-            for node in self.nodes(&Selection::default())? {
-                self.link.check_interrupt()?;
-                let mut found = Vec::new();
-                self.neighbors(node?, Direction::Outgoing, &[kind], &mut found)?;
-                for it in found {
-                    let value = self.relationship_property(it.relationship, key)?;
-                    by_value.entry(value).or_default().push(it.relationship);
-                }
-            }
-            self.caches
-                .borrow_mut()
-                .by_value
-                .insert((kind, key), by_value);
-        }
-        let caches = self.caches.borrow();
-        let found = caches
-            .by_value
-            .get(&(kind, key))
-            .and_then(|it| it.get(value));
-        Ok(found.cloned().unwrap_or_default())
-    }
-
-    fn is_large(&self, kind: Token) -> Result<bool> {
-        if let Some(known) = self.caches.borrow().is_large.get(&kind) {
-            return Ok(*known);
-        }
-        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM
-            || self.estimate_all(Some(kind))? >= INDEXED_FROM;
-        self.caches.borrow_mut().is_large.insert(kind, is_large);
-        Ok(is_large)
-    }
-
     pub(super) fn find_relationship(&self, element_id: &str) -> Result<Option<RelationshipId>> {
         let Some(key) = key_in(element_id) else {
             return Ok(None);
         };
         let node = |hash| {
-            self.observe(|| Observation::Exists(hash));
             let places = Vec::from_iter((0..self.snapshot().parts.len()).map(|part| (part, hash)));
-            Ok::<_, Error>(self.existing(&places)?.into_iter().flatten().next())
+            let found = self.existing(&places)?.into_iter().flatten().next();
+            match found {
+                Some(node) => self.observe_in(self.place_of(node).0, || Observation::Exists(hash)),
+                None => self.observe(|| Observation::Exists(hash)),
+            }
+            Ok::<_, Error>(found)
         };
         let (Some(from), Some(to)) = (node(key.from)?, node(key.to)?) else {
             return Ok(None);

@@ -2,7 +2,7 @@
 
 use engram_core::history::Subject;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::transaction::Heading;
+use engram_core::transaction::{Heading, Observation};
 use engram_cypher::{Result, Value};
 
 use super::EngineStore;
@@ -23,13 +23,17 @@ impl EngineStore {
         }
     }
 
-    /// The nodes and relationships that the snapshot shows for these keys. This is not observed.
+    /// The nodes and relationships that the snapshot shows for these keys. Only those of edges are observed.
     pub fn entities(&self, subjects: &[(usize, Subject)]) -> Result<Vec<Option<Value>>> {
         let homes = Vec::from_iter(subjects.iter().map(|(part, it)| (*part, it.home())));
         let homes = self.existing(&homes)?;
         let mut entities = vec![None; subjects.len()];
         let (mut sources, mut edges) = (Vec::new(), Vec::new());
         for (at, ((part, subject), home)) in subjects.iter().zip(homes).enumerate() {
+            if let Subject::Edge(key) = subject {
+                self.observe_in(*part, || Observation::Exists(key.from));
+                self.observe_in(*part, || Observation::Between(key.from, key.to));
+            }
             match (subject, home) {
                 (Subject::Edge(key), Some(source)) => {
                     sources.push((at, source));
@@ -48,6 +52,9 @@ impl EngineStore {
                 Some(((source, key), (self.snapshot().part_of(slot?), key.to)))
             })
             .unzip();
+        for (part, target) in &targets {
+            self.observe_in(*part, || Observation::Exists(*target));
+        }
         for (((at, source), key), target) in live.into_iter().zip(self.existing(&targets)?) {
             let mut handles = self.handles.borrow_mut();
             let found =

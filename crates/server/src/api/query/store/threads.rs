@@ -1,12 +1,15 @@
 //! Lends the idle cores to a large scan. Each piece of it reads the same snapshot through a store of its own.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use engram_cluster::replica::Hands;
 use engram_core::spread::Crew as _;
 use engram_cypher::store::Piece;
+use parking_lot::Mutex;
 
 use super::EngineStore;
+use super::observed::{Detail, Observed};
 
 impl EngineStore {
     fn hands(&self) -> &Hands {
@@ -27,8 +30,11 @@ impl EngineStore {
     pub(super) fn run_pieces(&self, pieces: usize, work: &(dyn Fn(Piece<'_>) + Sync)) {
         let (link, view) = (&self.link, &self.lent().view);
         let (snapshot, handles) = (&*self.snapshot.borrow(), &*self.handles.borrow());
+        self.stop_listing();
+        let (observes, keys) = (self.notes().is_some(), Mutex::new(Vec::new()));
         let run = |number| {
             let mut store = Self::sharing(link.clone(), Arc::clone(snapshot), false);
+            store.observed = observes.then(|| RefCell::new(Observed::with(Detail::Coarse)));
             store.handles.get_mut().clone_from(handles);
             store.use_positions(Arc::clone(view));
             work(Piece {
@@ -36,11 +42,19 @@ impl EngineStore {
                 store: &store,
                 interrupt: &|| link.check_interrupt(),
             });
+            let read = store.located_keys();
+            keys.lock().push(read);
         };
         match link.seams().tasks.work_can_wait() {
             true => self.hands().run(pieces, &run),
             // A simulation has one thread, which alone may read its clock.
             false => (0..pieces).rev().for_each(run),
+        }
+        for read in keys.into_inner() {
+            match read.zip(self.notes()) {
+                Some((read, mut observed)) => observed.add_keys(read),
+                None => self.observe_everything(),
+            }
         }
     }
 }

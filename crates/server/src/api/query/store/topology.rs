@@ -1,6 +1,6 @@
 //! A part of the graph as arrays, for algorithms. Where it can, it copies the engine's columns and makes no handles for edges.
 
-use engram_core::transaction::{Heading, Observation};
+use engram_core::transaction::Heading;
 use engram_cypher::store::{Projection, Topology, gather_topology};
 use engram_cypher::{NodeId, Result};
 use rustc_hash::FxHashMap;
@@ -39,7 +39,6 @@ impl EngineStore {
         topology.offsets.push(0);
         for node in &topology.nodes {
             let ((part, hash), before) = (handles.place(*node), topology.targets.len());
-            self.observe(|| Observation::Edges(hash, Heading::Out, types.clone()));
             let part = &snapshot.parts[part];
             let view = part.view().ok_or_else(|| self.unfit())?;
             let read = view.edges((hash, Heading::Out), &types, &mut |edge| {
@@ -50,7 +49,11 @@ impl EngineStore {
             });
             read.map_err(|it| self.link.fail(part.unreadable(&it)))?;
             topology.offsets.push(topology.targets.len());
-            self.count_observed_edges(topology.targets.len() - before);
+            self.observe_edges(
+                (*node, Heading::Out),
+                &projection.types,
+                topology.targets.len() - before,
+            );
             progress((topology.targets.len() - before) * EDGE_BYTES)?;
         }
         Ok(topology)

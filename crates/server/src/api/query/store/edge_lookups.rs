@@ -1,0 +1,142 @@
+//! Relationships by the value of a property: from a declared index, or else by a scan of their type. Either way the
+//! transaction has read only that value.
+
+use std::hash::BuildHasher as _;
+use std::sync::Arc;
+
+use engram_core::transaction::{KeyGroup, Observation, ValueTest};
+use engram_core::value::Cell;
+use engram_cypher::store::{Columns, Direction, Expansion, Selection, Token, Way};
+use engram_cypher::{RelationshipId, Result, Store as _, Value};
+use rustc_hash::FxBuildHasher;
+
+use super::EngineStore;
+use super::caches::WEIGHT_TOKEN;
+use super::lookups::{FIRST_PAGE_NODES, passes};
+use crate::api::memories::cypher_values::plain_scalar;
+
+/// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
+const INDEXED_FROM: u64 = 1_024;
+
+/// The relationships of a type that have a value under one key, by its hash.
+pub type EdgeTable = Arc<[(u64, RelationshipId)]>;
+
+impl EngineStore {
+    /// Whether a lookup can be observed by the conflict key of its value.
+    pub(super) fn observes_edge_values(&self, key: Token) -> bool {
+        key != WEIGHT_TOKEN && self.observed.is_some() && self.has_conflict_keys()
+    }
+
+    pub(super) fn relationships_by_value(
+        &self,
+        kind: Token,
+        key: Token,
+        value: &Value,
+    ) -> Result<Vec<RelationshipId>> {
+        let has_index = key != WEIGHT_TOKEN && !self.unindexed.borrow().contains(&(kind, key));
+        let is_large = has_index && self.is_large(kind)?;
+        if !self.observes_edge_values(key) {
+            if !is_large {
+                return self.scan_by_value((kind, key), value);
+            }
+            self.observe_everything();
+            return self.indexed_relationships((kind, key), value);
+        }
+        let test = plain_scalar(value).map_or(ValueTest::Exists, |it| ValueTest::OneOf(vec![it]));
+        let mut keys = Vec::new();
+        let group = KeyGroup::edges(self.scope().as_deref(), Some(&*self.name(kind)?));
+        group.push_test(&self.name(key)?, &test, &mut keys);
+        self.observe_keys(keys);
+        // Unlike a scan, an index also names the edges that lack an end.
+        if is_large || has_index && self.missing_ends_key(&[kind]).is_some() {
+            return self.indexed_relationships((kind, key), value);
+        }
+        self.observe_keys(Vec::from_iter(self.missing_ends_key(&[kind])));
+        let found = self.unobserved(|| self.scan_by_value((kind, key), value))?;
+        for relationship in &found {
+            let ends = self.ends(*relationship)?;
+            let [from, to] = [ends.start, ends.end].map(|it| self.place_of(it));
+            self.observe_in(from.0, || Observation::Between(from.1, to.1));
+            for (part, end) in [from, to] {
+                self.observe_in(part, || Observation::Exists(end));
+            }
+        }
+        Ok(found)
+    }
+
+    fn is_large(&self, kind: Token) -> Result<bool> {
+        if let Some(known) = self.caches.borrow().is_large.get(&kind) {
+            return Ok(*known);
+        }
+        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM
+            || self.estimate_all(Some(kind))? >= INDEXED_FROM;
+        self.caches.borrow_mut().is_large.insert(kind, is_large);
+        Ok(is_large)
+    }
+
+    /// At least the relationships with the value.
+    fn scan_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
+        // A table pays only from the second lookup on.
+        let is_first = self.caches.borrow_mut().searched_edges.insert(name);
+        if is_first
+            && self.direct.is_some()
+            && let Some(scalar) = plain_scalar(value)
+        {
+            return self.search_edge_column(name, &ValueTest::OneOf(vec![scalar]));
+        }
+        let (table, hash) = (self.edge_table(name)?, FxBuildHasher.hash_one(value));
+        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
+        Ok(rest.take_while(|it| it.0 == hash).map(|it| it.1).collect())
+    }
+
+    fn search_edge_column(
+        &self,
+        (kind, key): (Token, Token),
+        test: &ValueTest,
+    ) -> Result<Vec<RelationshipId>> {
+        let (mut nodes, mut found) = (self.scan(self.lookup_of(&[]), Vec::new()), Vec::new());
+        let way = Way {
+            direction: Direction::Outgoing,
+            types: &[kind],
+        };
+        loop {
+            self.link.check_interrupt()?;
+            let batch = (nodes.by_ref().take(FIRST_PAGE_NODES)).map(|it| Ok(it?.0 as u32));
+            let (batch, mut expansion) =
+                (batch.collect::<Result<Vec<u32>>>()?, Expansion::default());
+            if batch.is_empty() {
+                return Ok(found);
+            }
+            Columns::expand(self, &batch, 0, way, usize::MAX, &mut expansion);
+            let edges = &expansion.relationships;
+            let cells = edges.iter().zip(self.relationship_cells(edges, key));
+            let matches = cells.filter(|it| it.1 == Cell::Omitted || passes(test, it.1));
+            found.extend(matches.map(|it| RelationshipId((*it.0).into())));
+        }
+    }
+
+    fn edge_table(&self, (kind, key): (Token, Token)) -> Result<EdgeTable> {
+        if let Some(table) = self.caches.borrow().by_value.get(&(kind, key)) {
+            return Ok(Arc::clone(table));
+        }
+        let (mut entries, mut found) = (Vec::new(), Vec::new());
+        for node in self.nodes(&Selection::default())? {
+            self.link.check_interrupt()?;
+            self.neighbors(node?, Direction::Outgoing, &[kind], &mut found)?;
+            for it in found.drain(..) {
+                let value = self.relationship_property(it.relationship, key)?;
+                if !value.is_null() {
+                    entries.push((FxBuildHasher.hash_one(&value), it.relationship));
+                }
+            }
+        }
+        entries.sort_by_key(|it| it.0);
+        let table = EdgeTable::from(entries);
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += size_of_val(&*table);
+            caches.by_value.insert((kind, key), Arc::clone(&table));
+        }
+        self.account().map(|()| table)
+    }
+}
