@@ -279,7 +279,11 @@ impl EngineStore {
         for ((at, (part, _)), edges) in owners.into_iter().zip(asked).zip(answers) {
             for (hash, elsewhere, relation) in edges {
                 let holder = elsewhere.map_or(part, |slot| self.snapshot().part_of(slot));
-                if holder != part && self.handles.borrow().known_node(hash).is_none() {
+                // A handle from an earlier batch does not show that its node still exists.
+                if holder != part
+                    && (self.link.has_committed()
+                        || self.handles.borrow().known_node(hash).is_none())
+                {
                     unsure.push((holder, hash));
                 }
                 lists[at].push((hash, relation, holder));
