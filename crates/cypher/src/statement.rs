@@ -131,7 +131,7 @@ impl Prepared {
             parameters: &options.parameters,
             procedures: &self.procedures,
             text: &self.text,
-            writes: self.writes(),
+            writes: self.would_write(),
             mode,
         };
         match &self.statement.body {

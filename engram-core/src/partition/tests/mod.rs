@@ -8,6 +8,7 @@ mod checkpoints;
 mod claims;
 mod codes;
 mod columns;
+mod conflicts;
 mod converge;
 mod declared;
 mod device_sync;

@@ -18,14 +18,14 @@ use crate::types::{ActorId, HashSlot, Hlc, MemoryHash, OverlayDot, RequestId, Sl
 const DONE: OpOutcome = OpOutcome::DONE;
 const CONFLICT: OpOutcome = OpOutcome::CONFLICT;
 
-fn transaction(counter: u64) -> TransactionId {
+pub fn transaction(counter: u64) -> TransactionId {
     TransactionId {
         client: CLIENT,
         counter,
     }
 }
 
-fn prepare(counter: u64, ops: Vec<Op>) -> PartitionCommand {
+pub fn prepare(counter: u64, ops: Vec<Op>) -> PartitionCommand {
     let prepare = Prepare {
         age: counter,
         home: HashSlot(0),
@@ -38,7 +38,7 @@ fn prepare(counter: u64, ops: Vec<Op>) -> PartitionCommand {
 }
 
 /// Stamped long after every `Prepare`.
-fn decide(counter: u64, commit: bool) -> PartitionCommand {
+pub fn decide(counter: u64, commit: bool) -> PartitionCommand {
     let id = transaction(counter);
     PartitionCommand::History {
         stamp: Hlc::from_millis(1_000_000),

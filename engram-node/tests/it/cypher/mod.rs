@@ -7,6 +7,7 @@ mod client;
 mod cluster;
 mod columns;
 mod commands;
+mod conflicts;
 mod constraints;
 mod copies;
 mod cuts;

@@ -28,7 +28,6 @@ use std::cell::{Ref, RefCell};
 use std::sync::Arc;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion, JoinedColumns};
-use engram_core::transaction::Observation;
 use engram_cypher::schema::Schema;
 use engram_cypher::store::{
     Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,

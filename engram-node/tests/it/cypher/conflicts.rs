@@ -1,0 +1,129 @@
+//! Reads that a commit cannot list still conflict only with writes that concern them.
+
+use engram_client::SpaceClient;
+
+use super::support::{Ask as _, Node, associate, create, edge};
+
+const LOG: &str = "CREATE (:Log {summary: 'chess'})";
+const EDIT_LOG: &str = "MATCH (l:Log) SET l.summary = l.summary + '!'";
+const OTHER_EDGE: &str = "CREATE (:Log)-[:OTHER {uuid: 7}]->(:Log)";
+const OTHER_FACT: &str = "MATCH ()-[r:FACT {uuid: 8}]->() SET r.seen = rand()";
+const BY_VALUE: &str = "MATCH ()-[r:FACT {uuid: 7}]->() SET r.seen = rand()";
+/// So many ranges are more than a commit lists.
+const MANY_READS: &str = "UNWIND range(1, 300) AS n MATCH (a:Absent) WHERE a.n > n RETURN count(a)";
+
+/// The statements of a transaction, the writes of others that must make it fail, and those that must not.
+type Case<'a> = (&'a [&'a str], &'a [&'a str], &'a [&'a str]);
+
+const FACTS: Case<'static> = (
+    &[BY_VALUE],
+    &[
+        BY_VALUE,
+        "CREATE (:End)-[:FACT {uuid: 7.0}]->()",
+        "MATCH (e:End) DETACH DELETE e",
+    ],
+    &[
+        LOG,
+        EDIT_LOG,
+        OTHER_EDGE,
+        OTHER_FACT,
+        "CREATE ()-[:FACT {uuid: 9}]->()",
+    ],
+);
+
+const CASES: [Case<'static>; 5] = [
+    (
+        &[
+            MANY_READS,
+            "MATCH (e:Entity) WHERE e.summary CONTAINS 'chess' SET e.game = true",
+        ],
+        &[
+            "CREATE (:Entity {summary: 'chess'})",
+            "MATCH (e {_id: 'e1'}) SET e.summary = 'chess'",
+            // This shows that the reads were not listed.
+            "CREATE (:Absent {n: 0})",
+        ],
+        &[LOG, EDIT_LOG, OTHER_EDGE, OTHER_FACT],
+    ),
+    (
+        &[
+            MANY_READS,
+            "MATCH ({_id: 'e2'})-[r:FACT]->(t) RETURN r.uuid, t.n",
+        ],
+        &[
+            "MATCH ({_id: 'e2'})-[r]->() SET r.uuid = 20",
+            "MATCH ({_id: 'e2'})-->(t) SET t.n = 20",
+            "MATCH (e {_id: 'e2'}) CREATE (e)-[:FACT]->()",
+        ],
+        &[LOG, OTHER_EDGE],
+    ),
+    (
+        &["MATCH (e {_id: 'e3'}) RETURN e.summary", MANY_READS],
+        &["MATCH (e {_id: 'e3'}) SET e.summary = 'tea'"],
+        &[LOG, EDIT_LOG],
+    ),
+    (
+        &["MATCH (:Entity {n: 4})-->(t) RETURN t:Topic"],
+        &["MATCH ({_id: 'e4'})-->(t) REMOVE t:Topic"],
+        &["MATCH ({_id: 'e4'})-->(t) SET t.n = 40"],
+    ),
+    FACTS,
+];
+
+async fn wrong_outcomes(space: &SpaceClient, (texts, related, unrelated): Case<'_>) -> Vec<String> {
+    let mut wrong = Vec::new();
+    let related = related
+        .chunks(1)
+        .map(|it| (it, Some("TRANSACTION_CONFLICT")));
+    for (writes, expected) in related.chain([(unrelated, None)]) {
+        let transaction = space.begin().await.unwrap();
+        for text in texts.iter().chain(&["CREATE (:Found)"]) {
+            transaction.run(text).await;
+        }
+        for write in writes {
+            space.run(write).await;
+        }
+        let code = transaction.commit().await.err().map(|it| it.code);
+        if code.as_deref() != expected {
+            wrong.push(format!("{texts:?}, then {writes:?}: {code:?}"));
+        }
+    }
+    wrong
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transaction_conflicts_only_with_writes_to_what_it_has_read() {
+    let node = Node::open().await;
+    for partitions in [1, 3] {
+        let space = create(&node, &format!("s{partitions}"), partitions, 1).await;
+        let graph = "UNWIND range(1, 20) AS n
+            CREATE (:Entity {_id: 'e' + n, n: n, summary: 'go'})-[:FACT {uuid: n}]->(:Topic {n: n})";
+        space.run(graph).await;
+        let mut wrong = Vec::new();
+        for case in CASES {
+            wrong.extend(wrong_outcomes(&space, case).await);
+        }
+
+        // A new node completes an edge that led nowhere.
+        let count = "MATCH ({_id: 'e5'})-[r:FACT]->() RETURN count(r)";
+        for end in ["x", "y", "z"] {
+            associate(&space, edge("e5", "FACT", end), 1.0).await;
+        }
+        wrong.extend(wrong_outcomes(&space, (&[count], &["CREATE ({_id: 'x'})"], &[LOG])).await);
+        wrong.extend(
+            wrong_outcomes(
+                &space,
+                (&[count, MANY_READS], &["CREATE ({_id: 'y'})"], &[]),
+            )
+            .await,
+        );
+
+        // The last such edge makes even this small graph use its index.
+        space
+            .run("CREATE INDEX facts FOR ()-[r:FACT]-() ON (r.uuid)")
+            .await;
+        wrong.extend(wrong_outcomes(&space, FACTS).await);
+        assert_eq!(wrong, [""; 0], "{partitions} partitions");
+    }
+    node.close().await;
+}
