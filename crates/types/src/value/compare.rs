@@ -18,8 +18,8 @@ impl ValueRef<'_> {
         }
     }
 
-    /// Returns bytes that only equal values share. Lists and objects are equal if their members are. The bytes are
-    /// not a stored format.
+    /// Returns bytes that only equal values share. Lists and objects are equal if their members are. The log has
+    /// digests of these bytes, so they must not change.
     pub fn equality_key(self) -> Vec<u8> {
         let mut key = Vec::new();
         self.write_key(&mut key);

@@ -1,12 +1,13 @@
 //! Plain writes under a unique constraint, in a partition that has a copy of the schema.
 
 use super::support::{Driven, write};
-use super::transactions::{aged, unique_ages};
+use super::transactions::{aged, person, unique_ages};
 use crate::command::{InternalCommand, Op, OpOutcome, Write};
 use crate::keys;
+use crate::partition::records::digest;
 use crate::partition::{Claim, ClaimAnswer, PartitionOptions};
 use crate::transaction::{ClaimVerdict, Claimed, Prepare, SCHEMA_ID, TransactionId};
-use crate::types::{HashSlot, Release, SlotRange};
+use crate::types::{HashSlot, Release, SlotRange, Value};
 
 /// The partition, and ids that belong to it.
 fn with_copy() -> (Driven, Vec<String>) {
@@ -110,4 +111,14 @@ fn a_write_waits_for_a_prepared_value_and_for_a_prepared_schema() {
 
     let change = prepare(&mut driven, 101, &[], vec![unique_ages()]);
     assert_eq!(driven.op(aged(&ids[0], 8)), OpOutcome::locked(change));
+}
+
+#[test]
+fn the_logged_digest_of_a_claim_keeps_its_format() {
+    let (mut driven, ids) = with_copy();
+    let value = Value::List(vec![Value::Text("x".into()), Value::Boolean(true)]);
+    let claims = claims_of(&driven.op(person(&ids[0], "age", value)));
+    let values: &[u8] = b"\x05\x03age\xFF\x04\x03x\xFF\x01\x01\xFF\xFF\xFF";
+    let bytes = keys::encode(&(None::<&str>, "Person", values));
+    assert_eq!(claims[0].digest(), digest::of_record(&[], &bytes, &[]));
 }

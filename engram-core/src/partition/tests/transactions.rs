@@ -19,7 +19,7 @@ use crate::types::{EdgeKey, Hlc, MemoryHash, Relation, Value, Values, set_proper
 const COMMITTED: OpOutcome = OpOutcome::History(HistoryOutcome::Done);
 const CONFLICT: OpOutcome = OpOutcome::History(HistoryOutcome::Conflict);
 
-fn person(name: &str, key: &str, value: Value) -> Op {
+pub(super) fn person(name: &str, key: &str, value: Value) -> Op {
     let mut memory = remember(name, None);
     memory.labels.insert("Person".into());
     set_property(

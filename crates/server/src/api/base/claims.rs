@@ -90,14 +90,14 @@ impl Base {
             let mut command = PartitionCommand::from(InternalCommand::Claimed(claimed));
             let result = Box::pin(self.router().pursue(place, &mut command, deadline)).await;
             write.retried |= command.write().is_some_and(|it| it.retried);
+            if !result.as_ref().is_ok_and(|it| claims_in(it).is_none()) {
+                claimant.release(reservation).await;
+            }
             applied = result.map_err(|error| match claimant.may_be_applied {
                 true => claimant.error(&error),
                 false => error,
             })?;
-            if claims_in(&applied).is_some() {
-                claimant.may_be_applied = write.retried;
-                claimant.release(reservation).await;
-            }
+            claimant.may_be_applied = write.retried;
         }
         Ok(applied)
     }
