@@ -75,6 +75,11 @@ test: bootstrap ## unit, property, model and cluster tests
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-python ARGS="-p xdist.plugin -n $(JOBS) --maxprocesses 4 --dist loadfile")
 	@$(if $(ARGS),:,$(MAKE) --no-print-directory test-clients ARGS=--short)
 
+# What `NEXTEST_PROFILE=foreground make test` leaves out. Without nextest, that runs every test.
+.PHONY: test-background
+test-background:
+	@! $(CARGO) nextest --version >/dev/null 2>&1 || $(CARGO) nextest run $(SELECT) $(TESTS) --profile background
+
 .PHONY: test-cluster
 test-cluster: bootstrap ## of those, only the tests of the whole product, most with real processes
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
