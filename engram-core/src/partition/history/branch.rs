@@ -98,6 +98,26 @@ impl Reader for Branch {
         }
     }
 
+    fn get_sorted(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let names = keys.iter().map(|it| Table::of(self.partition, family, it));
+        let Some(names) = names.collect::<Option<Vec<_>>>() else {
+            return keys.iter().map(|it| self.get(family, it)).collect();
+        };
+        let own = self.store.get_sorted(family, keys)?;
+        let missing = names.into_iter().zip(&own).filter(|it| it.1.is_none());
+        let missing = Vec::from_iter(missing.map(|it| it.0));
+        let mut inherited = self.base.all_named(family, &missing)?.into_iter();
+        let values = own.into_iter().map(|value| match value {
+            Some(value) => (!value.is_empty()).then_some(value),
+            None => inherited.next().flatten(),
+        });
+        Ok(values.collect())
+    }
+
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         let Some((table, start)) = Table::of(self.partition, family, start) else {
             return self.store.scan(family, start, end, order);
@@ -151,6 +171,14 @@ impl Reader for LayeredStorage {
         self.newest.get(family, key)
     }
 
+    fn get_sorted(
+        &self,
+        family: Family,
+        keys: &[Vec<u8>],
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        self.newest.get_sorted(family, keys)
+    }
+
     fn scan<'a>(&'a self, family: Family, start: &[u8], end: &[u8], order: Order) -> Records<'a> {
         self.newest.scan(family, start, end, order)
     }
@@ -199,5 +227,50 @@ impl Storage for LayeredStorage {
         upto: WritePosition,
     ) -> Result<Reclaimed, StorageError> {
         self.store.reclaim(ranges, upto)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::storage::MemoryStorage;
+
+    #[test]
+    fn sorted_reads_of_a_branch_equal_single_reads() {
+        let (parent, partition, table) = (PartitionId(1), PartitionId(2), Table::ReverseEdges);
+        let (mut batch, mut keys) = (Batch::new(), Vec::new());
+        // Every combination of a parent's record, its later removal, and an own record or tombstone.
+        for case in 0..12_u8 {
+            let (name, key) = ([case; 33], table.key(partition, &[case; 33]));
+            if case & 1 != 0 {
+                batch.put(Family::Edges, table.key(parent, &name), vec![case]);
+            }
+            if case & 2 != 0 {
+                batch.put(
+                    Family::Edges,
+                    table.undo(parent, &name, Sequence(10)),
+                    vec![0],
+                );
+            }
+            if case >= 4 {
+                batch.put(Family::Edges, key.clone(), vec![99; usize::from(case / 8)]);
+            }
+            keys.push(key);
+        }
+        let storage = MemoryStorage::new();
+        storage.write(batch, Durability::Buffered).unwrap();
+        let branch = Branch {
+            store: storage.view(),
+            partition,
+            first_vector: 0,
+            base: Past {
+                reader: storage.view(),
+                partition: parent,
+                at: Sequence(9),
+            },
+        };
+        let expected = Vec::from_iter(keys.iter().map(|it| branch.get(Family::Edges, it).unwrap()));
+        assert_eq!(expected.iter().flatten().count(), 7);
+        assert_eq!(branch.get_sorted(Family::Edges, &keys).unwrap(), expected);
     }
 }

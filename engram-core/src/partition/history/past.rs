@@ -82,12 +82,30 @@ impl Past {
     }
 
     pub fn named(&self, table: Table, name: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
-        let current = || {
-            let value = self
-                .reader
-                .get(table.family(), &table.key(self.partition, name))?;
-            value.map_or(Ok(None), |value| self.unchanged(table, value))
-        };
+        let key = table.key(self.partition, name);
+        self.rewound((table, name), || self.reader.get(table.family(), &key))
+    }
+
+    /// As [`Self::named`], for ascending names in one family.
+    pub fn all_named(
+        &self,
+        family: Family,
+        names: &[(Table, &[u8])],
+    ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let keys = Vec::from_iter(names.iter().map(|it| it.0.key(self.partition, it.1)));
+        let stored = self.reader.get_sorted(family, &keys)?;
+        (names.iter().zip(stored))
+            .map(|(name, mut value)| self.rewound(*name, || Ok(value.take())))
+            .collect()
+    }
+
+    /// `stored` gives the current record, and is called at most once.
+    fn rewound(
+        &self,
+        (table, name): (Table, &[u8]),
+        mut stored: impl FnMut() -> Result<Option<Vec<u8>>, StorageError>,
+    ) -> Result<Option<Vec<u8>>, StorageError> {
+        let mut current = || stored()?.map_or(Ok(None), |value| self.unchanged(table, value));
         // Most memories are unchanged, which their version shows without a search.
         if table == Table::Memories
             && let Some(value) = current()?

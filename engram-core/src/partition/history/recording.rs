@@ -13,6 +13,7 @@ use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
 };
 use crate::partition::records::{digest, read};
+use crate::partition::writes::read_ahead::OPS_AHEAD;
 use crate::partition::writes::step::{Step, replace};
 use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash};
@@ -98,9 +99,14 @@ impl Step<'_> {
         let properties = std::mem::take(&mut self.changes.edge_properties);
         {
             let (mut edge_of, mut properties_of) = (in_order(&edges), in_order(&properties));
-            for (key, writer) in changed {
-                if self.record_edge(&key, edge_of(&key), properties_of(&key))? {
-                    entries.push(Entry::Changed(Subject::Edge(key), writer));
+            let mut rest = changed.into_iter();
+            while !rest.as_slice().is_empty() {
+                let next = rest.as_slice().iter().take(OPS_AHEAD.get());
+                self.read_sources_ahead(next.map(|it| it.0.from));
+                for (key, writer) in rest.by_ref().take(OPS_AHEAD.get()) {
+                    if self.record_edge(&key, edge_of(&key), properties_of(&key))? {
+                        entries.push(Entry::Changed(Subject::Edge(key), writer));
+                    }
                 }
             }
         }

@@ -8,7 +8,7 @@ use crate::command::Op;
 use crate::keys;
 use crate::planted::Limit;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::EdgeKey;
+use crate::types::{EdgeKey, MemoryHash};
 
 /// The operations whose records are read together.
 pub const OPS_AHEAD: Limit = scaled(256, 3);
@@ -95,6 +95,18 @@ impl Step<'_> {
         self.properties_ahead.fill(self.reader, properties);
         self.memories_ahead.fill(self.reader, memories);
         self.edges_ahead.fill(self.reader, edges);
+    }
+
+    /// Reads the sources whose ids history needs. A commit names them, except on a branch and under sync.
+    pub fn read_sources_ahead(&mut self, sources: impl Iterator<Item = MemoryHash>) {
+        if self.history.settings.fork.is_none() && !self.history.has_sync_role {
+            return;
+        }
+        let changes = &self.changes;
+        let unread = sources
+            .filter(|it| !changes.sources.contains_key(it) && !changes.memories.contains_key(it));
+        let keys = unread.map(|it| keys::memory(self.partition, it)).collect();
+        self.memories_ahead.fill(self.reader, keys);
     }
 
     /// Reads edges with their properties.

@@ -118,7 +118,7 @@ impl Version {
                     &mut view.properties_of(key)?.iter(),
                     &view.state,
                 ),
-                None => self.remove_edge(key),
+                None => self.remove_edges(&[key]),
             },
         }
         Ok(())
@@ -243,8 +243,12 @@ impl Version {
         }
     }
 
-    pub fn remove_edge(&mut self, key: &EdgeKey) {
-        if let Some(edge) = self.find_edge(key) {
+    pub fn remove_edges(&mut self, keys: &[&EdgeKey]) {
+        let mut edges = Vec::from_iter(keys.iter().filter_map(|it| self.find_edge(it)));
+        // In the order of keys, each removal at a hub would move those of its later types.
+        edges.sort_unstable();
+        edges.dedup();
+        for edge in edges {
             self.link(edge, false);
             self.delta.bytes += CHANGE_BYTES;
         }

@@ -50,14 +50,15 @@ impl ColumnIndex {
 impl Version {
     /// Removed edges come first, so that the removal of a hub need not visit them.
     fn take_in(&mut self, mut records: NewRecords<'_>, state: &StateRecord) {
-        let mut live = Vec::new();
+        let (mut live, mut removed) = (Vec::new(), Vec::new());
         for (key, edge, properties) in records.edges {
             let value = edge.map(|it| (&it.to, it.state.value()));
             match value.filter(|it| it.1.is_live()) {
                 Some(value) => live.push((key, value, properties)),
-                None => self.remove_edge(key),
+                None => removed.push(key),
             }
         }
+        self.remove_edges(&removed);
         for (hash, record) in &mut records.memories {
             // A reader corrects this where its time says otherwise.
             record.take_if(|_| self.progress.has_expired(*hash));
