@@ -21,6 +21,7 @@ mod scan;
 mod shortest;
 mod sort;
 mod table;
+mod value_join;
 mod writes;
 
 use rustc_hash::FxHashMap;
@@ -29,6 +30,7 @@ pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
 use self::lists::MemberSet;
 use self::table::{Collecting, Table};
+use self::value_join::ValueJoin;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::options::Options;
@@ -93,6 +95,8 @@ struct Executor<'a> {
     member_sets: FxHashMap<Slot, MemberSet<'a>>,
     /// The number of relationships that an expansion, known by its slot, found at a hub.
     hubs: FxHashMap<(Slot, NodeId), usize>,
+    /// By the address of their scan, since the branches of an `OR` share a slot.
+    joins: FxHashMap<usize, ValueJoin>,
     regexes: Regexes,
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
     spare_neighbors: Vec<Vec<Neighbor>>,
@@ -151,6 +155,7 @@ impl<'a> Executor<'a> {
             constants: FxHashMap::default(),
             member_sets: FxHashMap::default(),
             hubs: FxHashMap::default(),
+            joins: FxHashMap::default(),
             regexes: Regexes::default(),
             spare_neighbors: Vec::new(),
             running_operators: 0,

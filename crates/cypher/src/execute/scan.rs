@@ -7,17 +7,13 @@ use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Ends, Lookup, LookupKey, Scan, members};
-use crate::store::{Direction, Predicate, Selection, Store, Token};
+use crate::store::{Direction, Nodes, Predicate, Selection, Store, Token};
 use crate::transaction::Entity;
 use crate::value::Value;
 
 impl<'a> Executor<'a> {
     pub(super) fn scan(&mut self, scan: &Scan, sink: Sink<'_, 'a>) -> Result<Flow> {
-        self.budget.work(1)?;
-        let Some(selection) = self.selection(scan)? else {
-            return Ok(Flow::Continue);
-        };
-        for node in self.graph.candidates(&selection)? {
+        for node in self.candidates(scan)? {
             let node = node?;
             self.budget.work(1)?;
             if !self.graph.is_deleted(Entity::Node(node)) {
@@ -26,6 +22,17 @@ impl<'a> Executor<'a> {
             }
         }
         Ok(Flow::Continue)
+    }
+
+    pub(super) fn candidates(&mut self, scan: &Scan) -> Result<Nodes<'a>> {
+        self.budget.work(1)?;
+        if let Some(nodes) = self.joined_nodes(scan)? {
+            return Ok(nodes);
+        }
+        match self.selection(scan)? {
+            Some(selection) => self.graph.candidates(&selection),
+            None => Ok(Box::new(std::iter::empty())),
+        }
     }
 
     /// None if no node can match.

@@ -156,11 +156,16 @@ pub(super) struct Groups<'a> {
 
 #[inline(always)]
 fn key_hash(parts: impl Iterator<Item = u64>) -> u32 {
-    (parts.fold(0_u64, |hash, part| spread(hash.rotate_left(23) ^ part)) >> u32::BITS) as u32
+    (parts.fold(0_u64, key_hash_step) >> u32::BITS) as u32
 }
 
 #[inline(always)]
-fn spread(hash: impl Into<u64>) -> u64 {
+pub(super) fn key_hash_step(hash: u64, part: u64) -> u64 {
+    spread(hash.rotate_left(23) ^ part)
+}
+
+#[inline(always)]
+pub(super) fn spread(hash: impl Into<u64>) -> u64 {
     hash.into().wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 

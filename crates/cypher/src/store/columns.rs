@@ -124,6 +124,10 @@ pub trait Columns {
     fn first_nodes(&self, labels: &[Token], order: (Token, bool), count: usize)
     -> Option<Vec<u32>>;
 
+    /// How many nodes have these labels, if one scan of them may replace lookups by these keys. That scan has the order
+    /// of the lookups, and conflicts with no further write. This is not a read.
+    fn count_for_join(&self, labels: &[Token], keys: &[Token]) -> Option<usize>;
+
     /// How many threads [`Self::share`] would use now. It may be called only if they are several.
     fn threads(&self) -> usize;
 

@@ -7,8 +7,8 @@ use engram_types::value::Cell;
 use super::graph::Graph;
 use super::records::{Record, Records, is_created};
 use crate::error::Result;
-use crate::store::{Columns, Direction, Expansion, NO_HANDLE, Store, Token, Way};
-use crate::value::NodeId;
+use crate::store::{Columns, Direction, Ends, Expansion, NO_HANDLE, Store, Token, Way};
+use crate::value::{NodeId, RelationshipId};
 
 /// Marks a created entity in a batch, as the top bit of its handle does in a row.
 const CREATED: u32 = 1 << 31;
@@ -32,9 +32,9 @@ pub(crate) fn widen(handle: u32) -> u64 {
 impl Records {
     /// The handles with null in place of those that the store does not know.
     fn for_store<'h>(&self, handles: &'h [u32]) -> Cow<'h, [u32]> {
-        match self.all().is_empty() {
-            true => handles.into(),
-            false => handles
+        match self.has_creations() {
+            false => handles.into(),
+            true => handles
                 .iter()
                 .map(|&it| if it < CREATED { it } else { NO_HANDLE })
                 .collect(),
@@ -44,17 +44,7 @@ impl Records {
     /// The records of these handles, each with its position among them.
     fn among(&self, handles: &[u32]) -> impl Iterator<Item = (usize, &Record)> {
         let handles = if self.all().is_empty() { &[] } else { handles };
-        // A bit for each remainder spares most rows their lookup.
-        let bit = |handle: u32| 1_u64 << (handle % u64::BITS);
-        let written = match self.all() {
-            few if few.len() <= FEW_RECORDS_MAX => {
-                few.iter().fold(0, |bits, it| bits | bit(narrow(it.handle)))
-            }
-            _ => u64::MAX,
-        };
-        (handles.iter().enumerate())
-            .filter(move |it| written & bit(*it.1) != 0)
-            .filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
+        (handles.iter().enumerate()).filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
     }
 
     /// The buffer cannot lend a text, so a new one is left to the evaluator, like the error of a deleted entity.
@@ -137,7 +127,7 @@ impl<'a> GraphColumns<'_, 'a> {
         found: &mut Expansion,
     ) -> Result<usize> {
         let (buffer, start, mut end) = (&*self.graph.buffer, found.nodes.len(), nodes.len());
-        if buffer.has_entities() {
+        if buffer.nodes.has_creations() || buffer.relationships.has_creations() {
             let is_written = |at: &usize| match nodes[*at].max(others.map_or(0, |it| it[*at])) {
                 NO_HANDLE => false,
                 highest => {
@@ -183,6 +173,12 @@ impl<'a> GraphColumns<'_, 'a> {
         (labels.iter()).all(|it| nodes.count_with_label(*it) == nodes.all().len())
     }
 
+    /// The record of a relationship that was only deleted lacks its ends.
+    fn ends_of(self, record: &Record) -> Option<Ends> {
+        let stored = || self.graph.store.ends(RelationshipId(record.handle)).ok();
+        record.ends.or_else(stored)
+    }
+
     fn with_created(self, nodes: &[u32], way: Way<'_>, mut degrees: Vec<u32>) -> Vec<u32> {
         let adjacency = &self.graph.buffer.adjacency;
         for (degree, node) in degrees
@@ -218,7 +214,7 @@ impl<'a> GraphColumns<'_, 'a> {
             .take(FEW_RECORDS_MAX)
             .filter(|it| it.deleted)
         {
-            let ends = record.ends?;
+            let ends = self.ends_of(record)?;
             let [start, end] = [ends.start, ends.end].map(|it| narrow(it.0));
             let counted = match way.direction {
                 _ if !way.types.is_empty() && !way.types.contains(&ends.kind) => continue,
@@ -250,7 +246,7 @@ impl<'a> GraphColumns<'_, 'a> {
         let mut count = self.stored.count_relationships(types, labels)?;
         for record in self.graph.buffer.relationships.all() {
             self.graph.budget.note_work(1);
-            if types.is_empty() || types.contains(&record.ends?.kind) {
+            if types.is_empty() || types.contains(&self.ends_of(record)?.kind) {
                 count = count + u64::from(is_created(record.handle)) - u64::from(record.deleted);
             }
         }

@@ -17,6 +17,11 @@ pub(super) fn is_created(handle: u64) -> bool {
     handle & CREATED != 0
 }
 
+#[inline]
+fn remainder_bit(handle: u64) -> u64 {
+    1 << (handle % u64::from(u64::BITS))
+}
+
 /// The whole new state of an entity.
 #[derive(Default)]
 pub(super) struct Record {
@@ -46,6 +51,8 @@ pub(super) struct Records {
     list: Vec<Record>,
     /// The positions of entities that are also in the store.
     stored: FxHashMap<u64, usize>,
+    /// A bit for the remainder of each of their handles. While they are few, it spares most reads a lookup.
+    remainders: u64,
     by_label: FxHashMap<Token, Postings>,
     /// A key is indexed from its first lookup on.
     by_value: RefCell<FxHashMap<Token, FxHashMap<Value, Postings>>>,
@@ -68,16 +75,20 @@ impl Records {
         self.has_deletions
     }
 
+    pub fn has_creations(&self) -> bool {
+        self.list.len() > self.stored.len()
+    }
+
     pub fn next_handle(&self) -> u64 {
         CREATED | self.list.len() as u64
     }
 
     #[inline]
     pub fn position(&self, handle: u64) -> Option<usize> {
-        if self.list.is_empty() {
-            None
-        } else if is_created(handle) {
+        if is_created(handle) {
             Some((handle & !CREATED) as usize).filter(|&at| at < self.list.len())
+        } else if self.remainders & remainder_bit(handle) == 0 {
+            None
         } else {
             self.stored.get(&handle).copied()
         }
@@ -90,7 +101,7 @@ impl Records {
 
     #[inline]
     pub fn is_deleted(&self, handle: u64) -> bool {
-        self.get(handle).is_some_and(|it| it.deleted)
+        self.has_deletions && self.get(handle).is_some_and(|it| it.deleted)
     }
 
     /// The handles of the deleted entities that are in the store.
@@ -105,6 +116,7 @@ impl Records {
         let at = self.list.len();
         if !is_created(record.handle) {
             self.stored.insert(record.handle, at);
+            self.remainders |= remainder_bit(record.handle);
         }
         for &label in &record.labels {
             self.by_label.entry(label).or_default().insert(at);

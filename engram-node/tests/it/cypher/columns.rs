@@ -197,6 +197,8 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a) RETURN a.n ORDER BY coalesce(vector.similarity.cosine(a._embedding, [1, 9]), 0) DESC LIMIT 5",
     "MATCH ()-[r#types]->() RETURN count(r)",
     "MATCH (a)-[#types]-() RETURN a.g, count(*)",
+    "MATCH (a:B), (b:All) WHERE b.n = a.plain RETURN a.n, b.n",
+    "MATCH (a:B) RETURN a.n, COLLECT { MATCH (b:All {mixed: a.mixed, text: a.text}) RETURN b.n }",
 ];
 
 /// Pairs with the same rows. The first takes a shortcut of the planner or the store, which `PROFILE` takes too.
@@ -335,6 +337,27 @@ async fn answer_after(
     answer
 }
 
+/// The deletions are few enough for the counters to be corrected. Some are loops.
+async fn compare_counters_after_deletions(space: &SpaceClient) {
+    let transaction = space.begin().await.unwrap();
+    transaction
+        .run("MATCH (a:All)-[r:S|R]->() WHERE a.n < 9 DELETE r")
+        .await;
+    for start in [
+        "MATCH ()-[:S]->() RETURN",
+        "MATCH (a {n: 0})-[]-() RETURN",
+        "MATCH (a {n: 0})<-[:R]-() RETURN",
+    ] {
+        let [counted, summed] = ["count(*)", "sum(1)"].map(|it| format!("{start} {it}"));
+        assert_eq!(
+            transaction.rows(&counted).await,
+            transaction.rows(&summed).await,
+            "{counted}"
+        );
+    }
+    transaction.rollback().await.unwrap();
+}
+
 /// Returns how many statements had rows. `pack` has the same graph in one partition. Without it, the space must be one
 /// that transactions can write to.
 async fn compare(
@@ -355,6 +378,9 @@ async fn compare(
             );
             transaction.rollback().await.unwrap();
         }
+    }
+    if pack.is_none() {
+        compare_counters_after_deletions(space).await;
     }
     let mut with_rows = 0;
     let rules = (0..count).map(|it| {

@@ -36,16 +36,12 @@ impl<'a: 'v, 'v> Executor<'a> {
         })
     }
 
-    pub(super) fn candidates(&mut self, scan: &Scan) -> Result<Nodes<'a>> {
-        self.budget.work(1)?;
-        match self.selection(scan)? {
-            Some(selection) => self.graph.candidates(&selection),
-            None => Ok(Box::new(std::iter::empty())),
-        }
-    }
-
     /// Fewer than `count` only at the end of the scan.
-    pub(super) fn next_nodes(&self, candidates: &mut Nodes<'_>, count: usize) -> Result<Vec<u32>> {
+    pub(in crate::execute) fn next_nodes(
+        &self,
+        candidates: &mut Nodes<'_>,
+        count: usize,
+    ) -> Result<Vec<u32>> {
         let (mut nodes, has_writes) = (
             Vec::with_capacity(count.min(BATCH_ROWS)),
             self.graph.buffer.has_entities(),

@@ -8,6 +8,7 @@ use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Toke
 use super::batch_reads::Kind;
 use super::caches::{EMBEDDING_TOKEN, WEIGHT_TOKEN, is_node_field};
 use super::columns::{Direct, edge_field, node_field};
+use super::lookups::FIRST_PAGE_NODES;
 use super::observed::Read;
 use super::relationships::headings;
 use super::{EngineStore, Region};
@@ -271,6 +272,16 @@ impl Columns for EngineStore {
         count: usize,
     ) -> Option<Vec<u32>> {
         self.ranked_nodes(labels, order, count)
+    }
+
+    fn count_for_join(&self, labels: &[Token], keys: &[Token]) -> Option<usize> {
+        let is_stored = |key: &Token| !is_node_field(*key) && !self.is_translated(*key);
+        if self.is_observing() || !keys.iter().all(is_stored) {
+            return None;
+        }
+        let nodes = self.count(self.lookup_of(labels)).ok()? as usize;
+        // A short scan is not in the order of hashes.
+        (nodes >= FIRST_PAGE_NODES).then_some(nodes)
     }
 
     fn threads(&self) -> usize {

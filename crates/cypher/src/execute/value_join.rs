@@ -1,0 +1,184 @@
+//! Joins on property values. A scan that looks up nodes by equality for many rows hashes its label once instead.
+//!
+//! What must hold: the table yields every node that passes the scan's filter, in the order of the index.
+
+use std::rc::Rc;
+
+use engram_types::value::Cell;
+
+use super::Executor;
+use super::table::{key_hash_step, spread};
+use crate::error::Result;
+use crate::plan::expression::Name;
+use crate::plan::operator::{Relation, Scan};
+use crate::store::{Columns, NO_HANDLE, Nodes, Selection, Token};
+use crate::value::cell::group_hash;
+use crate::value::{NodeId, Value};
+
+/// A scan considers a table after so many lookups, and whenever they have doubled.
+const LOOKUPS_MIN: usize = 64;
+/// A lookup in the index is taken to cost as much as hashing so many nodes.
+const HASHED_PER_LOOKUP: usize = 32;
+const NODES_PER_READ: usize = 512;
+/// An entry, and up to two buckets.
+const NODE_BYTES: usize = size_of::<Entry>() + 2 * size_of::<u32>();
+/// A table only saves time, so it takes at most this share of the memory that is left.
+const MEMORY_SHARE: usize = 8;
+
+/// How one scan finds its nodes.
+pub(super) enum ValueJoin {
+    /// In the index, so many times so far.
+    Lookups(usize),
+    Hashed(Rc<NodeTable>),
+    /// In the index, because the columns lack a value.
+    Unhashable,
+}
+
+#[derive(Clone, Copy)]
+struct Entry {
+    hash: u64,
+    node: u32,
+    /// The next entry of its bucket, or [`NO_HANDLE`].
+    next: u32,
+}
+
+pub(super) struct NodeTable {
+    /// The first entry of each bucket. Their number is a power of two.
+    buckets: Vec<u32>,
+    entries: Vec<Entry>,
+}
+
+fn bucket_of(hash: u64, buckets: usize) -> usize {
+    (spread(hash ^ (hash >> u32::BITS)) >> u32::BITS) as usize & (buckets - 1)
+}
+
+impl NodeTable {
+    fn new(mut entries: Vec<Entry>) -> Self {
+        let mut buckets = vec![NO_HANDLE; entries.len().next_power_of_two()];
+        for (at, entry) in entries.iter_mut().enumerate().rev() {
+            let bucket = bucket_of(entry.hash, buckets.len());
+            entry.next = std::mem::replace(&mut buckets[bucket], at as u32);
+        }
+        Self { buckets, entries }
+    }
+
+    fn nodes<'a>(self: Rc<Self>, hash: u64) -> Nodes<'a> {
+        let mut next = self.buckets[bucket_of(hash, self.buckets.len())];
+        Box::new(std::iter::from_fn(move || {
+            loop {
+                let entry = *self.entries.get(next as usize)?;
+                next = entry.next;
+                if entry.hash == hash {
+                    return Some(Ok(NodeId(entry.node.into())));
+                }
+            }
+        }))
+    }
+}
+
+fn is_join(scan: &Scan) -> bool {
+    scan.seeks.iter().any(|it| !it.value.is_constant())
+        && scan.seeks.iter().all(|it| it.relation == Relation::Equals)
+        && scan.labels.iter().all(|it| matches!(it, Name::Static(_)))
+}
+
+impl<'a> Executor<'a> {
+    /// The candidates of a scan for the current row. `None` if the store has to look them up.
+    pub(super) fn joined_nodes(&mut self, scan: &Scan) -> Result<Option<Nodes<'a>>> {
+        let Some(table) = self.node_table(scan)? else {
+            return Ok(None);
+        };
+        let mut hash = 0;
+        for seek in &scan.seeks {
+            let value = self.evaluate(&seek.value)?;
+            if !matches!(
+                value,
+                Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::String(_)
+            ) {
+                return Ok(None);
+            }
+            self.weigh(&value)?;
+            hash = key_hash_step(hash, value.group_hash());
+        }
+        Ok(Some(table.nodes(hash)))
+    }
+
+    /// Counts a lookup, and builds the table once the lookups have cost about as much.
+    fn node_table(&mut self, scan: &Scan) -> Result<Option<Rc<NodeTable>>> {
+        let applies = !self.is_piece && !self.graph.buffer.has_entities() && is_join(scan);
+        let Some(columns) = self.columns.filter(|_| applies) else {
+            return Ok(None);
+        };
+        let address = std::ptr::from_ref(scan).addr();
+        let lookups = match self.joins.entry(address).or_insert(ValueJoin::Lookups(0)) {
+            ValueJoin::Hashed(table) => return Ok(Some(Rc::clone(table))),
+            ValueJoin::Unhashable => return Ok(None),
+            ValueJoin::Lookups(count) => {
+                *count += 1;
+                *count
+            }
+        };
+        if lookups < LOOKUPS_MIN || !lookups.is_power_of_two() {
+            return Ok(None);
+        }
+        let labels = self.tokens(&scan.labels)?;
+        let keys = Vec::from_iter(scan.seeks.iter().map(|it| it.key));
+        let room = self.budget.bytes_left() / MEMORY_SHARE / NODE_BYTES;
+        let most = room.min(lookups.saturating_mul(HASHED_PER_LOOKUP));
+        let Some(count) = columns.count_for_join(&labels, &keys) else {
+            return Ok(None);
+        };
+        if count > most || self.budget.charge(count * NODE_BYTES).is_err() {
+            return Ok(None);
+        }
+        let table = self
+            .hash_nodes(columns, (labels, count), &keys)?
+            .map(Rc::new);
+        if table.is_none() {
+            self.budget.release(count * NODE_BYTES);
+        }
+        let join = table
+            .clone()
+            .map_or(ValueJoin::Unhashable, ValueJoin::Hashed);
+        self.joins.insert(address, join);
+        Ok(table)
+    }
+
+    /// `None` at a value that is costly to read.
+    fn hash_nodes(
+        &self,
+        columns: &dyn Columns,
+        (labels, count): (Vec<Token>, usize),
+        keys: &[Token],
+    ) -> Result<Option<NodeTable>> {
+        let mut scanned = self.graph.candidates(&Selection::new(labels, Vec::new()))?;
+        let mut entries = Vec::with_capacity(count);
+        loop {
+            let nodes = self.next_nodes(&mut scanned, NODES_PER_READ)?;
+            if nodes.is_empty() {
+                return Ok(Some(NodeTable::new(entries)));
+            }
+            self.budget.work(nodes.len() * keys.len())?;
+            let mut hashes = vec![Some(0_u64); nodes.len()];
+            for &key in keys {
+                for (at, cell) in columns.node_cells(&nodes, key).iter().enumerate() {
+                    let part = match cell {
+                        // No scalar equals these.
+                        Cell::Null | Cell::Vector { .. } => None,
+                        Cell::Omitted => return Ok(None),
+                        Cell::Encoded(_) => {
+                            let node = NodeId(nodes[at].into());
+                            Some(self.graph.store.property(node, key)?.group_hash())
+                        }
+                        _ => Some(group_hash(cell)),
+                    };
+                    hashes[at] = hashes[at].zip(part).map(|it| key_hash_step(it.0, it.1));
+                }
+            }
+            for (node, hash) in nodes.into_iter().zip(hashes) {
+                let next = NO_HANDLE;
+                entries.extend(hash.map(|hash| Entry { hash, node, next }));
+            }
+        }
+    }
+}
