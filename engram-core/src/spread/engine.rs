@@ -21,7 +21,7 @@ use super::outcome::{HopStats, Top, most_activated};
 use super::parameters::{Normalization, SpreadParameters};
 use super::projection::{Edge, Projected, Projection};
 use super::scratch::Scratch;
-use super::split::{QuickSplit, Split};
+use super::split::{QuickSplit, Split, unnormalized};
 use super::wire::Arrival;
 use super::{Adjacency, OutEdge};
 use crate::edges::decayed;
@@ -63,7 +63,7 @@ struct EdgeRules {
     /// Factor by relation number; `None` is not followed. Empty: all are, with factor 1.
     factors: Vec<Option<Unit>>,
     decays: bool,
-    /// Weights count as they are stored, and every edge gets its `fan` share.
+    /// Weights count as they are stored, and every edge gets its share.
     are_plain: bool,
 }
 
@@ -680,7 +680,7 @@ impl<'a> Sending<'a> {
         followed
     }
 
-    /// `fan`, every edge with the weight that is stored.
+    /// Every edge with the weight that is stored.
     #[inline]
     fn plain(&self, vertex: u32, amount: u64, sink: &mut impl Sink) -> u64 {
         let (source, range) = self.graph.source(vertex);
@@ -691,6 +691,15 @@ impl<'a> Sending<'a> {
         let sum = || edges.iter().map(|edge| u128::from(edge.weight())).sum();
         let decay = self.parameters.decay;
         let mut carried = 0;
+        if self.parameters.normalization == Normalization::None {
+            let share_of = unnormalized(amount, decay);
+            for edge in edges {
+                let share = share_of(edge.weight());
+                carried += u64::from(share > 0);
+                sink.add(edge.to, share);
+            }
+            return carried;
+        }
         if let Some(split) = QuickSplit::new(amount, decay, source.reciprocal) {
             for (place, edge) in edges.iter().enumerate() {
                 if let Some(later) = edges.get(place + EDGES_AHEAD) {

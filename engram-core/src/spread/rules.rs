@@ -99,9 +99,9 @@ impl SpreadParameters {
         self.relations.is_none() && self.relation_factors.is_empty()
     }
 
-    /// Whether [`Self::divide`] gives every edge its `fan` share, so that shares can be sent one by one.
+    /// Whether [`Self::divide`] gives every edge its share, so that shares can be sent one by one.
     pub(super) fn sends_whole_fan(&self) -> bool {
-        self.normalization == Normalization::Fan && self.fan_limit.is_none()
+        self.fan_limit.is_none()
     }
 
     /// The first rule that rules out `async` mode and an error bound.

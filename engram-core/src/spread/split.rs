@@ -26,6 +26,13 @@ fn share(amount: u64, decay: Unit, weight: Unit, sum: u128, normalization: Norma
     u64::try_from(share).unwrap_or(u64::MAX)
 }
 
+/// The share of each weight under `none`, which needs neither their sum nor an estimate.
+#[inline]
+pub(super) fn unnormalized(amount: u64, decay: Unit) -> impl Fn(u64) -> u64 {
+    let scaled = u128::from(amount) * u128::from(decay.bits());
+    move |weight| ((scaled * u128::from(weight)) >> 64) as u64
+}
+
 /// The reciprocal of a sum of weights, in 64 bits: `floor(2^(64 + b) / sum)` rounded down to a
 /// multiple of 64, where b + 1 is the bit length of the sum, which takes the low 6 bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, bytemuck::Pod, bytemuck::Zeroable)]
@@ -207,7 +214,9 @@ mod tests {
             for weight in weights {
                 let truth = share(amount, decay, weight, sum, normalization);
                 prop_assert_eq!(split.share_of(weight.bits()), truth);
-                if fan && sum > 0 {
+                if !fan {
+                    prop_assert_eq!(unnormalized(amount, decay)(weight.bits()), truth);
+                } else if sum > 0 {
                     let sum = u64::try_from(sum).expect("few edges");
                     let quick = quick(amount, decay, weight.bits(), sum);
                     prop_assert!(quick.is_none_or(|quick| quick == truth), "{quick:?}, {truth}");
