@@ -289,6 +289,8 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
         options.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
         options.set_memtable_whole_key_filtering(true);
     }
+    // For the same reason, a vector's lookup skips the filter of the last level.
+    options.set_optimize_filters_for_hits(family == Family::Vectors);
     options.set_level_compaction_dynamic_level_bytes(true);
     options.set_compression_type(match family {
         // Embeddings do not compress; the log is short-lived.
