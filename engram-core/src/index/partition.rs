@@ -333,14 +333,21 @@ impl PartitionIndex {
     }
 
     /// As [`search_stored`](Self::search_stored), when all that is accepted is among `count`
-    /// candidates. Without a count it scans them.
+    /// candidates. Without a count it scans them. A scan asks `confirm` in place of `accept`.
     pub(crate) fn search_among(
         &self,
         ask: Ask<'_>,
         count: Option<usize>,
         candidates: &mut dyn Iterator<Item = VectorId>,
+        confirm: &dyn Fn(VectorId) -> bool,
     ) -> Vec<Hit> {
-        search::search_among(&self.serving(), ask, count.unwrap_or(0), candidates)
+        search::search_among(
+            &self.serving(),
+            ask,
+            count.unwrap_or(0),
+            candidates,
+            confirm,
+        )
     }
 
     /// As [`search`](Self::search), exactly, by comparing with all accepted live vectors. Where the

@@ -52,12 +52,14 @@ pub(super) fn search(graph: &Graph, ask: Ask<'_>) -> Vec<Hit> {
 }
 
 /// Searches when `accept` takes nothing but some of `count` candidates: it compares the query with
-/// each of them, or walks the graph if that is expected to score fewer slots.
+/// each of them, or walks the graph if that is expected to score fewer slots. `confirm` is `accept` for a
+/// vector that is known to be a candidate.
 pub(super) fn search_among(
     graph: &Graph,
     ask: Ask<'_>,
     count: usize,
     candidates: &mut dyn Iterator<Item = VectorId>,
+    confirm: &dyn Fn(VectorId) -> bool,
 ) -> Vec<Hit> {
     with_query(graph, ask, |row, probe, scratch| {
         let effort = effort_for((ask.limit, ask.effort), probe);
@@ -68,11 +70,7 @@ pub(super) fn search_among(
         }
         let slots = candidates.filter_map(|id| graph.slot_of(id));
         let mut nearest = Nearest::for_scan(graph, ask, (row, probe), scratch);
-        nearest.look_at(
-            slots.filter(|slot| graph.is_live(*slot)),
-            ask.accept,
-            scratch,
-        );
+        nearest.look_at(slots.filter(|slot| graph.is_live(*slot)), confirm, scratch);
         nearest.finish(ask, row, scratch)
     })
 }

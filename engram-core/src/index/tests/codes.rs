@@ -94,6 +94,7 @@ fn four_bits_find_the_nearest_with_their_exact_distances() {
                 ask,
                 Some(100),
                 &mut (0..100).map(|it| VectorId(it * 30)),
+                &everything,
             );
             assert_eq!(scanned, exact.index.scan(&query, 10, &is_few));
         }

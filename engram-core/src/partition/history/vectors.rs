@@ -106,7 +106,8 @@ impl VectorLayer {
                     accept: &accept,
                     ..ask
                 };
-                self.index.search_among(ask, count, &mut candidates)
+                self.index
+                    .search_among(ask, count, &mut candidates, &accept)
             }
             None => {
                 (self.index).search_stored(ask.query, ask.limit, ask.effort, &accept, ask.stored)

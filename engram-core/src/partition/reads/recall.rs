@@ -243,7 +243,7 @@ impl Partition {
                 view.reader
                     .get_cached(Family::Vectors, &keys::vector(self.id, id.0))
             });
-            let record = bytes.and_then(|bytes| keys::decode(&bytes).ok());
+            let record = bytes.and_then(|bytes| VectorRecord::decode(&bytes).ok());
             record.map(Some).ok_or(ReadError::CalledOff)
         };
         let finished = without_loading(|| {
@@ -289,9 +289,9 @@ impl Partition {
         let fail = |error: ReadError| {
             failed.borrow_mut().get_or_insert(error);
         };
+        // What lives in the index now and was there at the view lived at the view.
+        let is_there = |id: VectorId| id.0 < view.state.next_vector && Some(id) != excluded;
         let accept = |id: VectorId| {
-            // What lives in the index now and was there at the view lived at the view.
-            let there = id.0 < view.state.next_vector && Some(id) != excluded;
             let passes = |selection: &Selection| {
                 selection
                     .has_vector(id)
@@ -299,7 +299,7 @@ impl Partition {
                     == Ok(true)
             };
             let has = || attributes.is_none_or(|it| it.row_of_vector(id).is_some());
-            there && selection.map_or_else(has, passes)
+            is_there(id) && selection.map_or_else(has, passes)
         };
         let stored = |id| {
             let has_failed = failed.borrow().is_some();
@@ -321,7 +321,10 @@ impl Partition {
             match selection.filter(|it| self.inherited.is_empty() || it.scope().is_some()) {
                 Some(selection) => {
                     let (count, mut candidates) = selection.candidates()?;
-                    self.index.search_among(ask, count, &mut candidates)
+                    let is_decided = selection.is_decided()?;
+                    let confirm = |id| if is_decided { is_there(id) } else { accept(id) };
+                    self.index
+                        .search_among(ask, count, &mut candidates, &confirm)
                 }
                 None => (self.index).search_stored(ask.query, ask.limit, effort, &accept, &stored),
             };

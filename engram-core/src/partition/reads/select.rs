@@ -190,15 +190,18 @@ impl Selection {
         (self.scope()).is_some_and(|scope| !self.attributes.is_member(scope, hash))
     }
 
+    /// Whether all of [`Self::candidates`] pass.
+    pub(super) fn is_decided(&self) -> Result<bool, StorageError> {
+        Ok(self.matches()?.undecided().next().is_none())
+    }
+
     /// An upper bound of the vectors that pass, and all that may. In a scope there is no bound, which
     /// asks for a scan: what a walk finds depends on the vectors of other scopes.
     pub(in crate::partition) fn candidates(
         &self,
     ) -> Result<(Option<usize>, impl Iterator<Item = VectorId> + '_), StorageError> {
         let matches = self.matches()?;
-        let vectors = matches
-            .possible()
-            .filter_map(|row| self.attributes.vector(row));
+        let vectors = self.attributes.vectors(matches.possible());
         Ok((
             self.scope.is_none().then(|| matches.possible_count()),
             vectors,

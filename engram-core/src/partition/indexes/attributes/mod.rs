@@ -286,6 +286,12 @@ impl Attributes {
         self.table.vector(row).checked_sub(1).map(VectorId)
     }
 
+    /// The vectors of those rows that have one.
+    pub fn vectors(&self, rows: impl Iterator<Item = Row>) -> impl Iterator<Item = VectorId> {
+        let stored = self.table.vectors(rows);
+        stored.filter_map(|it| it.checked_sub(1).map(VectorId))
+    }
+
     /// The memory of a vector.
     pub fn owner(&self, vector: VectorId) -> Option<MemoryHash> {
         self.row_of_vector(vector).map(|row| self.hash(row))

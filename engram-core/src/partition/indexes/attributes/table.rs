@@ -108,8 +108,8 @@ impl PackedRows {
     }
 
     #[inline]
-    fn vector(&self, at: usize) -> Option<u64> {
-        Some(Numbers::take(&mut self.rest.get()?, self.len)?.get(at))
+    fn vectors(&self) -> Option<Numbers<'_>> {
+        Numbers::take(&mut self.rest.get()?, self.len)
     }
 
     /// Returns the detail by position, and the ids.
@@ -127,7 +127,7 @@ impl PackedRows {
     }
 
     fn unpack(&self) -> Option<Rows> {
-        let vectors = Numbers::take(&mut self.rest.get()?, self.len)?;
+        let vectors = self.vectors()?;
         let hashes = self.hashes.get()?.as_chunks().0.iter().enumerate();
         let (detail, ids) = self.details()?;
         Some(Rows {
@@ -204,8 +204,25 @@ impl Table {
         let (number, at) = place(row);
         match &self.blocks[number] {
             Form::Plain(rows) => rows.entries[at].vector,
-            Form::Packed(rows) => rows.vector(at).unwrap_or_default(),
+            Form::Packed(rows) => rows.vectors().map_or(0, |it| it.get(at)),
         }
+    }
+
+    /// [`Self::vector`] of each row. A packed block is opened once for a run of its rows.
+    pub fn vectors(&self, rows: impl Iterator<Item = Row>) -> impl Iterator<Item = u64> {
+        let (mut open, mut vectors) = (None, None);
+        rows.map(move |row| {
+            let (number, at) = place(row);
+            match &self.blocks[number] {
+                Form::Plain(rows) => rows.entries[at].vector,
+                Form::Packed(rows) => {
+                    if open.replace(number) != Some(number) {
+                        vectors = rows.vectors();
+                    }
+                    vectors.map_or(0, |it| it.get(at))
+                }
+            }
+        })
     }
 
     /// `None` if it is damaged.
@@ -281,5 +298,26 @@ impl Table {
         });
         let blocks = Arc::new(blocks.collect::<io::Result<_>>()?);
         Ok(Self { blocks, len })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn vectors_are_read_across_packed_and_plain_blocks() {
+        let (mut table, len) = (Table::default(), 4 * BLOCK_ROWS.get() as Row);
+        let vector = |row: Row| u64::from(row * (row % 3));
+        // The last write unpacks a block in the middle.
+        for row in (0..len).chain([len / 2]) {
+            let entry = Entry {
+                hash: [0; 16],
+                vector: vector(row),
+            };
+            table.set(row, entry, ("m", Unit::ONE));
+        }
+        let rows = (0..len).chain((0..len).rev().step_by(5));
+        assert!(table.vectors(rows.clone()).eq(rows.map(vector)));
     }
 }
