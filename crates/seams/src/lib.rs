@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -68,12 +69,30 @@ pub trait Tasks: Send + Sync {
         self.spawn_blocking(work);
         None
     }
-    /// Whether blocking work may wait for a task. It may not where both take turns on one thread.
+    /// Suspends the blocking work that calls it until `ready` is. The future must need no runtime, like the end of a
+    /// channel. The caller must hold no lock that other work takes, since both may run on one thread.
+    #[doc(hidden)]
+    fn wait(&self, mut ready: Pin<&mut dyn Future<Output = ()>>) {
+        let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
+        let mut context = Context::from_waker(&waker);
+        while ready.as_mut().poll(&mut context).is_pending() {
+            std::thread::park();
+        }
+    }
+    /// Whether blocking work may block its thread. It may not where it takes turns with the tasks on one thread.
     fn work_can_wait(&self) -> bool {
         true
     }
     /// How much blocking work can go on at once.
     fn cores(&self) -> usize;
+}
+
+struct Unpark(std::thread::Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
 }
 
 /// Random bytes, for identities and jitter.
@@ -279,6 +298,14 @@ impl Seams {
         let (work, result) = with_result(work);
         self.tasks.spawn_blocking(work);
         result.await
+    }
+
+    /// From blocking work: waits for the output of a future, as [`Tasks::wait`] does.
+    #[doc(hidden)]
+    pub fn wait<T>(&self, future: impl Future<Output = T>) -> T {
+        let mut output = None;
+        (self.tasks).wait(std::pin::pin!(async { output = Some(future.await) }));
+        output.expect("the wait ends when the future is ready")
     }
 
     /// As [`Self::blocking`], in a lane.

@@ -15,6 +15,7 @@
 
 mod ambushes;
 mod client;
+mod coroutines;
 mod corruption;
 mod coverage;
 mod departures;

@@ -1,5 +1,6 @@
 //! Clock, tasks and random bytes of one process, and what all seams of a process share: its life.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
@@ -12,6 +13,7 @@ use rand::{Rng as _, RngExt as _, SeedableRng as _};
 use tokio::runtime::Handle;
 use tokio::time::Instant;
 
+use super::coroutines;
 use super::coverage::Coverage;
 use super::network::Place;
 use super::trace::Trace;
@@ -151,7 +153,7 @@ impl Entropy for SimEntropy {
 }
 
 /// Tasks on the process's own runtime. Blocking work is a task that waits as long as the work may
-/// take and then does it at once: whoever waits for it really waits.
+/// take and then does it in a coroutine: whoever waits for it really waits.
 pub struct SimTasks {
     runtime: Handle,
     life: Arc<Life>,
@@ -205,12 +207,12 @@ impl Tasks for SimTasks {
         let (wait, life) = (self.draw(), Arc::clone(&self.life));
         self.runtime.spawn(async move {
             tokio::time::sleep(wait).await;
-            if life.is_over() {
-                // Nobody may hear that it was given up: the process is dead.
-                std::future::pending::<()>().await;
-            }
-            work();
+            coroutines::run(work, || life.is_over()).await;
         });
+    }
+
+    fn wait(&self, ready: Pin<&mut dyn Future<Output = ()>>) {
+        coroutines::wait(ready);
     }
 
     fn work_can_wait(&self) -> bool {

@@ -1,6 +1,7 @@
 //! The scope of a node's tasks: each carries the node's id into its log lines, and none outlives
 //! the node.
 
+use std::pin::Pin;
 use std::sync::Arc;
 
 use engram_cluster::seams::{BoxFuture, Lane, Seams, Tasks, Turn, Work};
@@ -51,6 +52,10 @@ impl Tasks for ScopedTasks {
         let span = self.span.clone();
         self.inner
             .spawn_in(lane, Box::new(move || span.in_scope(work)))
+    }
+
+    fn wait(&self, ready: Pin<&mut dyn Future<Output = ()>>) {
+        self.inner.wait(ready);
     }
 
     fn work_can_wait(&self) -> bool {

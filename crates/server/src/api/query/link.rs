@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
 use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
+use futures::channel::oneshot;
 use parking_lot::Mutex;
 
 use super::QueryRoom;
@@ -167,13 +168,9 @@ impl Link {
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         self.check_interrupt()?;
-        let busy = |what| self.fail(Failure::Busy { what, limit: 0 });
-        if !self.seams().tasks.work_can_wait() {
-            return Err(busy("statements that wait for other nodes"));
-        }
-        let ((done, result), work) = (std::sync::mpsc::sync_channel(1), work(self.clone()));
+        let ((done, result), work) = (oneshot::channel(), work(self.clone()));
         (self.seams()).spawn("query-step", async move { drop(done.send(work.await)) });
-        match result.recv() {
+        match self.seams().wait(result) {
             Ok(result) => result.map_err(|failure| self.fail(failure)),
             Err(_) => Err(self.fail(QueryFailure::Timeout)),
         }
