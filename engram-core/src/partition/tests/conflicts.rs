@@ -227,15 +227,15 @@ fn unrelated_changes_pass_a_check() {
 #[test]
 fn a_check_meets_a_lock_and_then_its_change_even_if_that_is_undone() {
     let (mut driven, read) = (Driven::new(), lookup(None, &["A"], Some(("p", equals(1)))));
-    let (pin, own) = (pin(&driven), transaction(1));
-    driven.apply(prepare(1, vec![valued("a", "A", 1)]));
+    let (pin, own) = (pin(&driven), transaction(501));
+    driven.apply(prepare(501, vec![valued("a", "A", 1)]));
     assert!(matches!(verdict(&driven, &pin, &read), Verdict::Locked { id, .. } if id == own));
     assert!(is_clear(driven.partition.check(
         &pin,
         &ReadKeys::of(&read),
         Some(own)
     )));
-    driven.apply(decide(1, true));
+    driven.apply(decide(501, true));
     driven.op(forget("a", driven.partition.context()));
     assert_eq!(verdict(&driven, &pin, &read), Verdict::Changed);
 }
