@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use engram_client::{ErrorKind, SpaceClient, types as v1};
+use engram_client::{Client, ErrorKind, SpaceClient, types as v1};
 use serde_json::json;
 use tokio::task::{JoinSet, block_in_place};
 use v1::back_up_event::Event;
@@ -39,7 +39,7 @@ async fn assert_one_moment(space: &SpaceClient, name: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_copy_of_a_busy_space_shows_one_moment() {
     // With one replica, most states are on another node than their reader.
-    let rig = rig::rig(2, 1, &[]).await;
+    let mut rig = rig::rig(2, 1, &[]).await;
     let (db, space) = (Db::of(&rig), create(&rig.client, "s", 4, 1).await);
     for number in 0..RECORDS {
         count(&space, number).await;
@@ -77,6 +77,35 @@ async fn every_copy_of_a_busy_space_shows_one_moment() {
     for name in ["backup", "export", "pack", "s:t", "s@b"] {
         assert_one_moment(&rig.client.space(name), name).await;
     }
+    Box::pin(an_export_outlasts_the_loss_of_its_states(&mut rig)).await;
+}
+
+async fn an_export_outlasts_the_loss_of_its_states(rig: &mut rig::Rig) {
+    const LARGE_MEMORIES: usize = 24;
+    let client = Client::builder().endpoint(rig.cluster.endpoints().remove(0));
+    let client = client.routing(false).deadline(rig::LIMIT).build().unwrap();
+    let space = client.space(rig::SPACE);
+    // More than the connection buffers, so that the node waits for the reader.
+    for number in 0..LARGE_MEMORIES {
+        let mut large = memory(&format!("m{number}"), &[], json!({}));
+        large.content = " ".repeat(1 << 20);
+        space.remember(large).await.expect("remembered");
+    }
+    let request = v1::ExportRequest {
+        memories: true,
+        ..Default::default()
+    };
+    let mut stream = space.export(request).await.expect("begun");
+    for number in 0..RECORDS {
+        count(&space, number).await;
+    }
+    rig.cluster.kill(1).expect("killed");
+    rig.cluster.restart(1).await.expect("back");
+    let mut exported = 0;
+    while let Some(batch) = stream.next().await.expect("a batch") {
+        exported += batch.memories.len();
+    }
+    assert_eq!(exported, LARGE_MEMORIES);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
