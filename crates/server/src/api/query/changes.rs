@@ -103,9 +103,18 @@ impl Builder<'_> {
         let mut changed = Vec::new();
         for it in &changes.stored_relationships {
             let (part, key) = self.store.key_of(it.handle)?;
-            match &it.properties {
-                Some(written) => changed.push(((part, key), it.handle, written)),
-                None => self.edit((part, key), EdgeEdit::Remove)?,
+            let Some(written) = &it.properties else {
+                self.edit((part, key), EdgeEdit::Remove)?;
+                continue;
+            };
+            let differs = self.store.differs_from_scalars(it.handle, written);
+            match differs.filter(|_| written.iter().all(|it| *it.0 != *WEIGHT)) {
+                Some(true) => {
+                    let properties = self.edge_properties(written, &Values::new())?;
+                    self.edit((part, key), EdgeEdit::Properties(properties))?;
+                }
+                Some(false) => {}
+                None => changed.push(((part, key), it.handle, written)),
             }
         }
         for it in &changes.deleted_nodes {
@@ -146,7 +155,7 @@ impl Builder<'_> {
             }
         }
         // Each replica then reads and writes its store from front to back.
-        self.draft.edges.sort_by(|a, b| a.0.cmp(&b.0));
+        self.draft.edges.sort_unstable_by(|a, b| a.0.cmp(&b.0));
         match self.draft.space.text {
             Some(_) => self.follow_documents(changes),
             None => Ok(()),
@@ -181,12 +190,13 @@ impl Builder<'_> {
             .iter()
             .filter(|it| it.properties.is_none())
         {
-            let (_, key) = self.store.key_of(it.handle)?;
-            if deleted.contains(&key.from)
-                && !deleted.contains(&key.to)
-                && is_name_id(&self.store.element_id(self.store.ends(it.handle)?.end)?)
+            let ends = self.store.ends(it.handle)?;
+            let [from, to] = [ends.start, ends.end].map(|it| self.store.place_of(it).1);
+            if deleted.contains(&from)
+                && !deleted.contains(&to)
+                && is_name_id(&self.store.element_id(ends.end)?)
             {
-                self.draft.orphans.names.insert(key.to);
+                self.draft.orphans.names.insert(to);
             }
         }
         Ok(())
@@ -254,7 +264,7 @@ impl Builder<'_> {
 
     fn forget(&mut self, element_id: &str) -> Result<(), Error> {
         let id = self.store.stored_id(element_id)?;
-        if self.draft.space.text.is_some() {
+        if self.draft.space.text.is_some() && self.may_be_chunk(&id)? {
             let stored = self.store.stored_node(&id)?;
             self.deleted.note(&id, &stored.properties);
         }
@@ -263,6 +273,18 @@ impl Builder<'_> {
             None,
             false,
         ))?))
+    }
+
+    /// Asks the columns, which is cheaper than reading the record.
+    fn may_be_chunk(&self, id: &MemoryId) -> Result<bool, Error> {
+        let store = self.store;
+        if store.columns().is_none() {
+            return Ok(true);
+        }
+        match store.nodes_by_stored_id(&[id.as_str()])?[0] {
+            Some(node) => Ok(!store.property(node, store.token(PROPERTY)?)?.is_null()),
+            None => Ok(true),
+        }
     }
 
     fn memory(

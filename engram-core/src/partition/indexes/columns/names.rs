@@ -29,7 +29,7 @@ impl Name {
     /// A memory's version.
     pub(in crate::partition) const VERSION: Self = Self(8);
     /// Marks a record with a null property, which has no cell.
-    pub(in crate::partition) const HAS_NULL: Self = Self(9);
+    pub const HAS_NULL: Self = Self(9);
     const RESERVED: usize = 10;
     /// Stands for any name that the graph does not use.
     pub(super) const UNUSED: Self = Self(u32::MAX);

@@ -222,6 +222,30 @@ impl EngineStore {
         Some(properties)
     }
 
+    /// Whether these properties differ from those of a relationship. `None` unless its cells show that it has only
+    /// scalars, which have one stored form, and none that Cypher hides.
+    pub fn differs_from_scalars(
+        &self,
+        relationship: RelationshipId,
+        written: &[(Arc<str>, Value)],
+    ) -> Option<bool> {
+        let (part, view, edge) = self.direct.as_ref()?.view.locate(relationship.0 as u32);
+        let (cells, mut handles) = (view.edge_properties(edge)?, self.handles.borrow_mut());
+        let mut differs = cells.len() != written.len();
+        for (name, cell) in cells {
+            let key = Some(handles.token_of((part, name))).filter(|it| *it != WEIGHT_TOKEN)?;
+            let value = written.iter().find(|it| it.0 == *handles.name(key));
+            differs |= match (cell, value.map(|it| &it.1)) {
+                (Cell::Boolean(old), Some(Value::Bool(new))) => old != *new,
+                (Cell::Integer(old), Some(Value::Int(new))) => old != *new,
+                (Cell::Float(old), Some(Value::Float(new))) => old.to_bits() != new.to_bits(),
+                (Cell::Text(old), Some(Value::String(new))) => old != new.as_bytes(),
+                _ => return None,
+            };
+        }
+        (view.edge_cell(edge, Name::HAS_NULL) == Cell::Null).then_some(differs)
+    }
+
     /// Appends the relationships of a node, or only those whose other end is `other`.
     pub(super) fn direct_neighbors(
         &self,
