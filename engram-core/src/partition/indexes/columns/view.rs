@@ -33,6 +33,8 @@ const PROBED_KEYS_MAX: usize = 128;
 /// Correcting a count for one change costs as much as scanning so many nodes, and finding it as much as so many changes.
 const SCANNED_PER_CHANGE: Limit = scaled(32, 0);
 const CHANGES_PER_BASE_COUNT: Limit = scaled(128, 0);
+/// Passing over so many new nodes of other scopes or labels costs as much as one correction.
+const SKIPPED_PER_CHANGE: usize = 64;
 const BASE_COUNTS_KEPT: usize = 256;
 
 /// The nodes and edges of a snapshot, by numbers that are valid for this view alone. Cheap to clone.
@@ -231,6 +233,17 @@ impl ColumnView {
         }
     }
 
+    /// At least the new vertices that have all of these labels. So a scope does not pay for what other scopes create.
+    fn new_candidates(&self, labels: &[Name]) -> impl Iterator<Item = u32> + use<'_> {
+        let added = labels.iter().map(|it| self.version.members(*it).added);
+        let (fewest, first_new) = (added.min_by_key(|it| it.len()), self.new_vertices().start);
+        fewest
+            .into_iter()
+            .flatten()
+            .copied()
+            .filter(move |it| *it >= first_new)
+    }
+
     /// The count in the base, corrected by the changes. `None` if scanning so many nodes costs less. The planner counts
     /// for every statement, and in a scope each label is such an intersection.
     fn count_from_base(&self, labels: &[Name], scanned: usize) -> Option<usize> {
@@ -240,7 +253,20 @@ impl ColumnView {
             .iter()
             .map(|it| it.added.len() + it.removed.len())
             .sum();
-        if (CHANGES_PER_BASE_COUNT.get() + changes) * SCANNED_PER_CHANGE.get() > scanned {
+        let is_slower = |changes: usize| {
+            (CHANGES_PER_BASE_COUNT.get() + changes) * SCANNED_PER_CHANGE.get() > scanned
+        };
+        if is_slower(changes / SKIPPED_PER_CHANGE) {
+            return None;
+        }
+        let (first_new, mut changed) = (
+            self.new_vertices().start,
+            Vec::from_iter(self.new_candidates(&labels)),
+        );
+        for list in lists.iter().flat_map(|it| [it.added, it.removed]) {
+            changed.extend(list.iter().filter(|it| **it < first_new));
+        }
+        if is_slower(changed.len()) {
             return None;
         }
         let in_base = |node: &&u32| lists.iter().all(|it| it.stored.binary_search(node).is_ok());
@@ -254,12 +280,6 @@ impl ColumnView {
             kept.insert(0, (labels.clone(), count));
             count
         });
-        let mut changed = Vec::from_iter(
-            lists
-                .iter()
-                .flat_map(|it| it.added.iter().chain(it.removed))
-                .copied(),
-        );
         changed.sort_unstable();
         changed.dedup();
         let members = changed

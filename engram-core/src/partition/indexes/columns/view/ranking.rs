@@ -110,6 +110,14 @@ impl ColumnView {
         Some(best.iter().map(|it| it.1).collect())
     }
 
+    /// At least the changed nodes that have all of these labels.
+    fn changed_candidates(&self, labels: &[Name]) -> impl Iterator<Item = u32> + use<'_> {
+        let (changed, first_new) = (self.version.delta.nodes.keys(), self.new_vertices().start);
+        changed
+            .take_while(move |it| *it < first_new)
+            .chain(self.new_candidates(labels))
+    }
+
     pub(in crate::partition) fn is_changed(&self, node: u32) -> bool {
         self.version.delta.nodes.get(node).is_some()
     }
@@ -138,7 +146,7 @@ impl JoinedColumns {
             let changes_max = RANKED_NODES_MAX
                 .get()
                 .max(view.version.members(label).len() / SCANNED_PER_CHANGED);
-            if view.version.delta.nodes.keys().nth(changes_max).is_some() {
+            if view.changed_candidates(&labels).nth(changes_max).is_some() {
                 return None;
             }
             let ranking = view.ranking((label, key[part], descends), order)?;
@@ -162,7 +170,7 @@ impl JoinedColumns {
                 .iter()
                 .copied()
                 .filter(|it| !view.is_changed(*it));
-            for node in unchanged.chain(view.version.delta.nodes.keys()) {
+            for node in unchanged.chain(view.changed_candidates(&labels)) {
                 if labels.iter().all(|it| view.has_label(node, *it))
                     && passes(view.node_cell(node, key[part]))?
                 {
