@@ -31,6 +31,9 @@ catch watch-page-skips-a-command watch kill 10
 catch merge-forgets-its-marks merge kill 10
 catch commit-ignores-versions transactions none 10
 catch commit-ignores-lookups transactions none 10
+catch check-skipped transactions none 10
+catch reader-unchecked bank none 10
+catch cut-unconfirmed bank none 15
 catch scrub-result-ignored set corrupt 10 replicas
 
 ((missed == 0))

@@ -14,7 +14,7 @@ use crate::events::{Actor, Event, Kind};
 
 /// Components of an embedding.
 pub const DIMENSION: usize = 8;
-const RETRY_PAUSE: Duration = Duration::from_millis(200);
+pub const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub struct Context<'a> {
     pub cluster: &'a Cluster,

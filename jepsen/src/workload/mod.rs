@@ -1,5 +1,6 @@
 //! Workloads. Each file holds one workload's clients, its checker, and histories that it must reject.
 
+mod bank;
 mod client;
 mod edges;
 mod merge;
@@ -32,6 +33,7 @@ pub const ALL: &[&dyn Workload] = &[
     &watch::Watch,
     &merge::Merge,
     &transactions::Transactions,
+    &bank::Bank,
     &replicas::Replicas,
 ];
 
