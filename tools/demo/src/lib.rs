@@ -11,6 +11,7 @@ pub mod harness;
 mod question;
 mod sample;
 mod tour;
+mod transfer;
 
 use std::path::{Path, PathBuf};
 

@@ -20,6 +20,7 @@ use super::{cypher, question, sample};
 use crate::harness::ledger::{Audit, Writers};
 use crate::harness::processes::LocalCluster;
 use crate::harness::wait::until;
+use crate::transfer::Transfer;
 
 const SPACE: &str = "wordnet";
 const PARTITIONS: u32 = 3;
@@ -292,8 +293,15 @@ impl Tour {
         let writers = Writers::start(client, SPACE, dimension, &partitions, &self.seams);
         let start = self.now();
         self.wait_for_writes(&writers, &partitions, start).await?;
+        let mut ends = Vec::from_iter(&partitions);
+        ends.sort_by_key(|it| it.primary != victim);
+        let survivor = self.cluster.client_of((index + 1) % self.cluster.size())?;
+        let space = survivor.with_deadline(LIMIT).space(SPACE);
+        let transfer = Box::pin(Transfer::begin(space, [ends[0], ends[ends.len() - 1]])).await?;
         let killed = self.now();
         self.cluster.kill(index)?;
+        line(&format!("   node {victim} is killed"))?;
+        Box::pin(transfer.commit()).await?;
         self.wait_for_writes(&writers, &partitions, killed).await?;
         let mut slowest = Duration::ZERO;
         for partition in &partitions {
