@@ -93,6 +93,7 @@ ON_INSTALLED := test-split compose-test
 INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
 test-all: bootstrap ## the suites that CI does not run, except `fuzz`, `simulate-mutants`, `jepsen-long`, `soak` and `test-query`
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
+	  $(foreach name,test-tck test-clients,"$(MAKE) --no-print-directory $(name) TEST_LAYOUT=cluster") \
 	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")
 
 test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them

@@ -243,7 +243,8 @@ impl Play {
         let mut space = script.space(layout);
         if part == 0 {
             let partitions = match *layout {
-                "partitions" | "scope" => rig::PARTITIONS,
+                "partitions" => 4,
+                "scope" => rig::PARTITIONS,
                 "node" => 2,
                 _ => 1,
             };

@@ -1,29 +1,39 @@
-//! openCypher's conformance suite on a real node: every statement goes through the client, the log and RocksDB.
+//! openCypher's conformance suite on real nodes: every statement goes through the client, the log and RocksDB.
 
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
-use engram_client::Query;
+use engram_client::{Client, Query, SpaceClient};
+use engram_core::storage::RocksOptions;
 use engram_core::types::Value as Stored;
 use engram_cypher::{ErrorKind, Map, Value};
-use engram_node::local::Local;
+use engram_node::config::StartArgs;
+use engram_node::harness::wait::until;
+use engram_node::seams::os;
+use engram_node::server::{self, Server};
 use engram_proto::v1;
 use engram_server::api::install_procedures;
 use engram_tck::{Database, Datum, Failure, MockProcedures, Node, Procedure, Relationship, Table};
 use serde_json::{Value as Json, json};
+use tokio::runtime::Runtime;
 
+use super::support::create;
 use crate::db::Db;
+use crate::rig::LIMIT;
 
 const SPACE: &str = "tck";
+/// The features that run on a cluster unless `TEST_LAYOUT=cluster` asks for all.
+const CLUSTER_SAMPLE: [&str; 3] = ["Create2[", "Delete2[", "Merge5["];
 
-struct Engine {
-    runtime: tokio::runtime::Runtime,
-    local: Local,
+struct Engine<'a> {
+    runtime: &'a Runtime,
+    /// One client for each node. They take turns, so every statement must see what another node wrote.
+    spaces: Vec<SpaceClient>,
     procedures: MockProcedures,
 }
 
-impl Database for Engine {
+impl Database for Engine<'_> {
     fn reset(&mut self) {
         self.procedures = MockProcedures::default();
         install_procedures(None);
@@ -34,7 +44,8 @@ impl Database for Engine {
     fn run(&mut self, statement: &str, parameters: &Map) -> Result<Table, Failure> {
         let parameters = parameters.iter();
         let parameters = parameters.map(|(name, it)| (name.to_string(), json_of(it)));
-        let (space, query) = (self.local.space(SPACE), Query::new(statement));
+        self.spaces.rotate_left(1);
+        let (space, query) = (&self.spaces[0], Query::new(statement));
         let response = self
             .runtime
             .block_on(space.query(query.parameters(parameters)));
@@ -156,23 +167,88 @@ fn datum_of(value: &Stored) -> Datum {
     }
 }
 
+fn passes(runtime: &Runtime, spaces: Vec<SpaceClient>, filters: &[String]) -> bool {
+    let directory = std::env::var_os("ENGRAM_TCK").expect("scripts/test-tck.sh sets ENGRAM_TCK");
+    let mut engine = Engine {
+        runtime,
+        spaces,
+        procedures: MockProcedures::default(),
+    };
+    let report = engram_tck::run(Path::new(&directory), filters, &mut engine).expect("readable");
+    println!("{report}");
+    report.is_success()
+}
+
+fn on_one_partition(runtime: &Runtime, filters: &[String]) {
+    let db = Db::local();
+    db.create(SPACE);
+    let local = runtime.block_on(engram_node::open(db.at("data")));
+    let local = local.expect("it opens");
+    let has_passed = passes(runtime, vec![local.space(SPACE)], filters);
+    runtime.block_on(local.close());
+    assert!(has_passed);
+}
+
+/// The nodes run in this process, because the suite installs procedures in them.
+async fn start_cluster(directory: &Path) -> (Vec<Server>, Vec<SpaceClient>) {
+    let (mut servers, mut clients) = (Vec::<Server>::new(), Vec::new());
+    let seams = || os::seams(RocksOptions::default());
+    for name in ["n1", "n2", "n3"] {
+        let free = || Some("127.0.0.1:0".to_owned());
+        let args = StartArgs {
+            data_dir: Some(directory.join(name)),
+            listen: free(),
+            peer_listen: free(),
+            http_listen: free(),
+            join: servers.first().map(|it| vec![it.addresses().peer.clone()]),
+            ..StartArgs::default()
+        };
+        let starting = Box::pin(server::start(args.resolve().expect("valid"), seams()));
+        let server = starting.await.expect("it starts");
+        let client = Client::builder().endpoint(&server.addresses().client);
+        clients.push(
+            client
+                .routing(false)
+                .deadline(LIMIT)
+                .build()
+                .expect("a client"),
+        );
+        servers.push(server);
+    }
+    let clock = seams().clock;
+    let alive = async || (clients[0].status().await.ok()?.nodes_alive == 3).then_some(());
+    let formed = until(&*clock, LIMIT, "not all nodes were alive", alive).await;
+    formed.expect("a cluster");
+    create(&clients[0], SPACE, 4, 3).await;
+    (servers, clients.iter().map(|it| it.space(SPACE)).collect())
+}
+
+fn on_four_partitions(runtime: &Runtime, filters: &[String]) {
+    println!("On four partitions of three nodes:");
+    let directory = tempfile::tempdir().expect("a directory");
+    let (servers, spaces) = runtime.block_on(Box::pin(start_cluster(directory.path())));
+    let has_passed = passes(runtime, spaces, filters);
+    let stops = servers.into_iter().map(|mut server| {
+        // No node stays that could take over.
+        server.set_shutdown_grace(std::time::Duration::ZERO);
+        Box::pin(server.stop())
+    });
+    runtime.block_on(futures::future::join_all(stops));
+    assert!(has_passed);
+}
+
 #[test]
 #[ignore = "it downloads the suite: make test-tck"]
 fn the_conformance_suite_passes() {
-    let directory = std::env::var_os("ENGRAM_TCK").expect("scripts/test-tck.sh sets ENGRAM_TCK");
     let filters = std::env::var("ENGRAM_TCK_FILTERS").unwrap_or_default();
     let filters = Vec::from_iter(filters.split_whitespace().map(str::to_owned));
-    let db = Db::local();
-    db.create(SPACE);
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let local = runtime.block_on(engram_node::open(db.at("data")));
-    let mut engine = Engine {
-        local: local.expect("it opens"),
-        runtime,
-        procedures: MockProcedures::default(),
-    };
-    let report = engram_tck::run(Path::new(&directory), &filters, &mut engine).expect("readable");
-    println!("{report}");
-    engine.runtime.block_on(engine.local.close());
-    assert!(report.is_success());
+    let runtime = Runtime::new().expect("a runtime");
+    if let Ok(layout) = std::env::var("TEST_LAYOUT") {
+        assert_eq!(layout, "cluster", "TEST_LAYOUT has no other value");
+        return on_four_partitions(&runtime, &filters);
+    }
+    on_one_partition(&runtime, &filters);
+    if filters.is_empty() {
+        on_four_partitions(&runtime, &CLUSTER_SAMPLE.map(str::to_owned));
+    }
 }

@@ -212,15 +212,12 @@ impl Sequence {
         self.seed >= CYPHER_SEED_MIN || matches!(self.seed % 8, 2 | 3)
     }
 
-    /// Carries out most steps of such a sequence by a statement, where the space allows one. Says whether it did.
+    /// Carries out most steps of such a sequence by a statement. Says whether it did.
     async fn by_cypher(&mut self, nodes: &Nodes, at: Place, query: Query) -> Result<bool, Error> {
         if !self.speaks_cypher() || self.random.random_ratio(1, 4) {
             return Ok(false);
         }
-        match Box::pin(self.space(nodes, at).query(query)).await {
-            Err(error) if error.code == "WRITE_SPANS_PARTITIONS" => return Ok(false),
-            answer => drop(answer?),
-        }
+        Box::pin(self.space(nodes, at).query(query)).await?;
         self.log.push("  by Cypher".into());
         Ok(true)
     }
@@ -279,15 +276,16 @@ impl Sequence {
 
     /// Not drawn either. Each place drops a definition and declares another, and then tries to forget its schema.
     async fn change_schemas(&mut self, nodes: &Nodes) -> Checked {
+        let is_constraint = self.seed % 4 >= 2;
         let places = self.oracle.places().into_iter();
         for place in places.filter(|it| *it != Place::Tag) {
             let space = self.space(nodes, place);
             if let Some(name) = self.states[&place].definitions.first().cloned() {
-                Box::pin(space.query(statements::retract(&name, self.is_scoped()))).await?;
+                Box::pin(space.query(statements::retract(&name, is_constraint))).await?;
                 self.oracle.record(place, &name, Change::Drop);
             }
             let name = format!("d{}{place:?}", self.log.len());
-            Box::pin(space.query(statements::declare(&name, self.is_scoped()))).await?;
+            Box::pin(space.query(statements::declare(&name, is_constraint))).await?;
             self.oracle.record(place, &name, Change::Declare);
             let request = v1::ForgetWhereRequest {
                 filter: format!("label = '{SCHEMA_LABEL}'"),

@@ -39,7 +39,6 @@ fn between(edge: &Edge, clauses: &str) -> Query {
     .parameter("to", edge.to.as_str())
 }
 
-/// Only a scope can have a constraint and still be split.
 pub fn declare(name: &str, is_constraint: bool) -> Query {
     Query::new(match is_constraint {
         true => format!("CREATE CONSTRAINT {name} FOR (n:Note) REQUIRE n.{name} IS UNIQUE"),
