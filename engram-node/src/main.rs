@@ -12,12 +12,13 @@ const MAPPING_FAULT: &str = "error: a mapped file can no longer be read, probabl
     cache/. No data is lost. Check the disk and start again. If this repeats, delete cache/: it is rebuilt.\n";
 
 fn main() -> std::process::ExitCode {
-    #[cfg(feature = "planted")]
+    #[cfg(debug_assertions)]
     if let Ok(name) = std::env::var("ENGRAM_PLANTED_BUG") {
         if let Err(error) = engram_core::planted::activate_in_process(&name) {
             eprintln!("{error}; crates/types/src/planted/registry.rs lists the names");
             return std::process::ExitCode::from(2);
         }
+        engram_core::planted::enable();
         // The fault harness looks for this line (jepsen/README.md).
         eprintln!("planted bug: {name}");
     }

@@ -85,7 +85,7 @@ struct RunArgs {
     /// Keep the nodes' data directories
     #[arg(long)]
     keep_data: bool,
-    /// Activate a bug in a binary that was built with the feature `planted`
+    /// Activate a bug in a development build
     #[arg(long, value_name = "BUG")]
     plant: Option<String>,
 }

@@ -110,7 +110,7 @@ impl Cluster {
         if let Some(bug) = &self.settings.planted {
             ensure!(
                 self.nodes[0].log().contains(&format!("planted bug: {bug}")),
-                "the binary ignores --plant; build it with the feature `planted`"
+                "the binary ignores --plant; use a development build"
             );
         }
         self.wait_healthy().await
