@@ -3,6 +3,7 @@
 # Runs Neo4j's clients against real nodes. Called by `make test-clients`, and with --short by `make test`.
 # Each file crates/bolt/tests/DIRECTORY/requirements[-VERSION].txt is a suite, named DIRECTORY[-VERSION]: the tests of that
 # directory in an environment of their own. --short runs the tests that are marked `short`, of the suites in `short` below.
+# With TEST_LAYOUT=cluster, the shared databases have four partitions on three nodes.
 set -euo pipefail
 
 binary="$(realpath "$1")"

@@ -2,14 +2,14 @@ import itertools
 
 import pytest
 
-from bolt_nodes import BoltNode, connect
+from bolt_nodes import PARTITIONS, connect, node_of_layout
 
 _names = (f"graph{number}" for number in itertools.count())
 
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory):
-    with BoltNode(tmp_path_factory.mktemp("shared") / "data") as node:
+    with node_of_layout(tmp_path_factory.mktemp("shared")) as node:
         yield node
 
 
@@ -25,9 +25,12 @@ def new_name():
 
 
 @pytest.fixture
-def database(driver, new_name):
+def database(node, driver, new_name):
     """The name of a new, empty database."""
-    driver.execute_query("CREATE DATABASE $name", name=new_name, database_="system")
+    if PARTITIONS > 1:
+        node.create(new_name)
+    else:
+        driver.execute_query("CREATE DATABASE $name", name=new_name, database_="system")
     return new_name
 
 

@@ -10,8 +10,8 @@ import neo4j
 import pytest
 from neo4j.exceptions import IncompleteCommit, TransientError
 
-from bolt_nodes import BoltNode, connect
-from nodes import free_addresses, wait_until, wait_until_formed
+from bolt_nodes import connect, three_nodes
+from nodes import wait_until
 
 INCREMENT = "MATCH (c:Counter) SET c.n = c.n + 1 RETURN c.n"
 READ = "MATCH (c:Counter) RETURN c.n"
@@ -20,17 +20,11 @@ READ = "MATCH (c:Counter) RETURN c.n"
 @contextlib.contextmanager
 def cluster(directory, *options):
     """Three nodes with a counter; the one with the primary is first."""
-    with contextlib.ExitStack() as stack:
-        ports, nodes = free_addresses(9), []
-        for n in range(3):
-            joins = [f"--join={ports[1]}"] if n else []
-            node = BoltNode(directory / str(n), *joins, *options, listen=ports[3 * n : 3 * n + 3])
-            nodes.append(stack.enter_context(node))
+    with three_nodes(directory, *options) as nodes:
 
         def listed(what):
             return json.loads(nodes[0].engram("cluster", what, "--output=json"))[what]
 
-        wait_until_formed(nodes)
         with connect(nodes[0].uri) as driver:
             driver.execute_query("CREATE (:Counter {n: 0})")
         primary = wait_until(lambda: listed("partitions")[0]["primary"], "there is a primary")

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 from neo4j.exceptions import ClientError
 
-from bolt_nodes import BoltNode, connect
+from bolt_nodes import PARTITIONS, BoltNode, connect
 
 pytestmark = pytest.mark.short
 
@@ -89,35 +89,37 @@ def test_a_quota_refuses_the_commit(node, driver, database):
     assert values(driver, database, NAMES) == []
 
 
-def test_after_a_split_transactions_read_everywhere_and_write_in_a_scope(
-    node, driver, database, session
-):
+def test_after_a_split_transactions_read_and_write_everywhere(node, driver, database, session):
     driver.execute_query("UNWIND range(1, 20) AS n CREATE (:Person {name: n})", database_=database)
     overtaken = session.begin_transaction()
     overtaken.run("CREATE (:Person {name: 0})").consume()
-    node.engram("space", "alter", database, "--partitions=2")
+    node.engram("space", "alter", database, f"--partitions={PARTITIONS + 1}")
     listed = json.loads(node.engram("space", "describe", database, "--output=json"))
-    assert len(listed["partitions"]) == 2
+    assert len(listed["partitions"]) == PARTITIONS + 1
     with pytest.raises(Exception, match="Outdated") as raised:
         overtaken.commit()
     assert raised.value.is_retryable()
 
     assert values(driver, database, NAMES) == list(range(1, 21))
-    assert "SPACE{SCOPE}" in refusal(driver, database, "CREATE ()").message
+    values(driver, database, "MATCH (n:Person) SET n.name = n.name + 1")
+    assert values(driver, database, NAMES) == list(range(2, 22))
     assert values(driver, f"{database}{{ann}}", "CREATE (n {x: 1}) RETURN n.x") == [1]
 
 
 def test_a_transaction_changes_indexes_on_several_partitions(node, driver, new_name):
     node.engram("space", "create", new_name, "--partitions=4")
     create, listed = "CREATE INDEX named FOR (n:Person) ON (n.name)", "SHOW INDEXES YIELD name"
-    with driver.session(database=new_name) as session, pytest.raises(ClientError, match="no other"):
+    with driver.session(database=new_name) as session:
         session.execute_write(lambda tx: [tx.run(create), tx.run(NAMES)])
-    values(driver, new_name, create)
     assert "named" in values(driver, new_name, listed)
     values(driver, new_name, "DROP INDEX named")
     assert "named" not in values(driver, new_name, listed)
     unique = "CREATE CONSTRAINT FOR (n:Person) REQUIRE n.name IS UNIQUE"
-    assert refusal(driver, new_name, unique).code.endswith("WriteSpansPartitions")
+    values(driver, new_name, unique)
+    values(driver, new_name, "CREATE (:Person {name: 'Ann'})")
+    for number in range(8):
+        again = f"CREATE (:Person {{_id: '{number}', name: 'Ann'}})"
+        assert refusal(driver, new_name, again).code.endswith("ConstraintValidationFailed")
 
 
 def test_a_restored_constraint_holds_on_more_partitions(node, driver, database, tmp_path, capfd):

@@ -7,7 +7,7 @@ import socket
 import pytest
 from pytest_socket import socket_allow_hosts
 
-from bolt_nodes import BoltNode
+from bolt_nodes import node_of_layout
 from nodes import engram
 
 # Before any framework is imported. No test reads a .env file, or reports to anybody.
@@ -27,8 +27,8 @@ def only_loopback():
 
 
 @pytest.fixture(scope="module")
-def settings(tmp_path_factory):
-    """The variables that lead each framework to a node of the module's own, which wants a password.
+def server(tmp_path_factory):
+    """A node of the module's own, which wants a password.
 
     LangChain also connects to the next port and expects a refusal, so that port is held meanwhile.
     """
@@ -37,21 +37,31 @@ def settings(tmp_path_factory):
     created = engram("token", "create", tokens, "--name=neo4j", "--role=admin")
     password = re.search(r"\S{32,}", created)[0]
     for attempt in itertools.count():
-        # All of its ports are on loopback, so it does without TLS.
-        node = BoltNode(directory / str(attempt), tokens, "--insecure")
-        with node, socket.socket() as next_port:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(pytest.MonkeyPatch.context()).setenv("ENGRAM_TOKEN", password)
+            # All of its ports are on loopback, so it does without TLS.
+            data = tmp_path_factory.mktemp("nodes")
+            node = stack.enter_context(node_of_layout(data, tokens, "--insecure"))
+            next_port = stack.enter_context(socket.socket())
             with contextlib.suppress(OSError):
                 next_port.bind(("127.0.0.1", int(node.bolt.rpartition(":")[2]) + 1))
             if next_port.getsockname()[1] == 0:
                 assert attempt < 10, "no node got a port before a free one"
                 continue
-            yield QUIET | {
-                "NEO4J_URI": node.uri,
-                "NEO4J_USER": "neo4j",
-                "NEO4J_USERNAME": "neo4j",
-                "NEO4J_PASSWORD": password,
-            }
+            node.password = password
+            yield node
             return
+
+
+@pytest.fixture(scope="module")
+def settings(server):
+    """The variables that lead each framework to the node."""
+    return QUIET | {
+        "NEO4J_URI": server.uri,
+        "NEO4J_USER": "neo4j",
+        "NEO4J_USERNAME": "neo4j",
+        "NEO4J_PASSWORD": server.password,
+    }
 
 
 @pytest.fixture

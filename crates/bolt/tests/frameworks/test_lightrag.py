@@ -46,7 +46,8 @@ async def open_storage(environment, new_name):
 
 
 @pytest_asyncio.fixture
-async def storage(open_storage):
+async def storage(open_storage, server, new_name):
+    server.create(new_name)
     storage = await open_storage()
     await storage.upsert_nodes_batch([(name, node(name)) for name in NAMES])
     await storage.upsert_edges_batch([(NAMES[a], NAMES[b], edge(a + b / 10)) for a, b in EDGES])
