@@ -1,7 +1,7 @@
 """The table of benchmarks. A new benchmark is one entry here, and a program that prints tables."""
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from .build import ENGRAM, Extra, Peer, Program, Wasm
 from .needs import (
@@ -85,6 +85,12 @@ BENCHMARKS = {
             Packages("grpcio, numpy", folder="baseline"),
         ),
         parts=("recall", "search", "spread", "writes"),
+        variables={"BASELINE": ""},
+    ),
+    "transactions": Benchmark(
+        "transactions on three nodes: across partitions, beside readers, in conflict",
+        "{python} -m transactions {bin}/engram --baseline={BASELINE}",
+        needs=(replace(BASELINE, is_optional=True), Packages("Neo4j's driver", folder="bolt")),
         variables={"BASELINE": ""},
     ),
     "scale": driver("scale", "throughput of five nodes beside one, and a call on nine", WORDNET),

@@ -1,0 +1,1 @@
+"""Transactions on three nodes, through Neo4j's driver."""
