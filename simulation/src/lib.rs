@@ -16,6 +16,7 @@
 //! What must hold: a seed run twice gives the same trace, on any machine.
 
 pub mod bootstrap;
+pub mod commits;
 mod detaches;
 mod documents;
 pub mod edit;

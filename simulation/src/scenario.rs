@@ -12,7 +12,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
-use crate::{detaches, documents, imports, keys, quotas, scopes, swarm, transactions};
+use crate::{commits, detaches, documents, imports, keys, quotas, scopes, swarm, transactions};
 
 const FAULTS: u32 = 3;
 const FAULT_EVERY: Duration = Duration::from_secs(2);
@@ -29,6 +29,12 @@ pub struct Scenario {
 }
 
 pub const ALL: &[Scenario] = &[
+    Scenario {
+        name: "commits",
+        // Its cases name them: `commits::aimed_seed`.
+        bugs: &[],
+        run: commits::run,
+    },
     Scenario {
         name: "costs",
         bugs: &["get-reads-twice"],
@@ -66,7 +72,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "transactions",
-        bugs: &["commit-ignores-"],
+        bugs: &["commit-ignores-lookups", "commit-ignores-versions"],
         run: |seed| transactions::run(seed).violations,
     },
 ];

@@ -1,4 +1,4 @@
-//! Cypher transactions are strictly serializable, on a space of one partition and in scopes of a larger one.
+//! Cypher transactions are strictly serializable, on a space of one partition, on a larger one, and in its scopes.
 //!
 //! The simulation runs the same workload and checker, which are in `engram-serializability`. The value of a call is its
 //! transaction, and that of a success is the answers of its statements.

@@ -8,8 +8,14 @@ use crate::model::{Answer, List, Shape, Step, Transaction};
 pub const SINGLE_SPACE: &str = "transactions-single";
 /// A space of any layout.
 pub const SCOPED_SPACE: &str = "transactions";
-/// Rounds go to these in turn, under the same names: the single space, and scopes of the other.
-const PLACES: [Option<&str>; 3] = [None, Some("first"), Some("second")];
+/// Rounds go to these spaces and scopes in turn.
+const PLACES: [(&str, Option<&str>); 5] = [
+    (SCOPED_SPACE, None),
+    (SINGLE_SPACE, None),
+    (SCOPED_SPACE, Some("first")),
+    (SCOPED_SPACE, None),
+    (SCOPED_SPACE, Some("second")),
+];
 
 const DEPOSIT: &str = "MERGE (a:Account {bank: $bank, number: $account}) \
     SET a.balance = coalesce(a.balance, 0) + $amount";
@@ -39,11 +45,11 @@ pub async fn execute(client: &Client, transaction: &Transaction) -> Result<Vec<A
 /// Where a round is, and its number there.
 fn place(client: &Client, round: u64) -> (SpaceClient, u64) {
     let places = PLACES.len() as u64;
-    let space = match PLACES[(round % places) as usize] {
-        None => client.space(SINGLE_SPACE),
-        Some(scope) => client.space(SCOPED_SPACE).scope(scope),
-    };
-    (space, round / places)
+    match PLACES[(round % places) as usize] {
+        // Scopes use the same numbers as each other. A statement outside them sees them all, so it uses others.
+        (space, Some(scope)) => (client.space(space).scope(scope), round / places * 2),
+        (space, None) => (client.space(space), round * 2 + 1),
+    }
 }
 
 /// Anything but an integer becomes a number that no client writes, so that the checker reports it.

@@ -12,7 +12,7 @@ mod cypher;
 mod model;
 mod workload;
 
-pub use self::check::{Verdict, Violation, check};
+pub use self::check::{Verdict, Violation, WRONG_ERRORS, check};
 pub use self::cypher::{SCOPED_SPACE, SINGLE_SPACE, execute};
 pub use self::model::{Answer, List, Outcome, Record, Shape, Step, Transaction};
 pub use self::workload::{RACERS, Workload, audits};

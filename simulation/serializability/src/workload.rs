@@ -1,6 +1,6 @@
 //! Draws transactions that contend for a few lists or accounts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
@@ -63,14 +63,22 @@ impl Workload {
 /// The final reads: for each round of a history, one of all its lists and accounts.
 #[must_use]
 pub fn audits(history: &[Record]) -> Vec<Transaction> {
-    let lists = |shape| (0..LISTS).map(move |number| Step::Read(List(shape, number)));
-    let reads = Shape::ALL.into_iter().flat_map(lists);
-    let steps = Vec::from_iter(reads.chain([balances(0, ACCOUNTS)]));
-    let audit = |round| Transaction {
+    let mut rounds = BTreeMap::<u64, BTreeSet<List>>::new();
+    for Record { transaction, .. } in history {
+        let lists = rounds.entry(transaction.round).or_default();
+        lists.extend(transaction.steps.iter().filter_map(|step| match step {
+            Step::Read(list) | Step::Append(list, _) => Some(*list),
+            _ => None,
+        }));
+    }
+    let audit = |(round, lists): (u64, BTreeSet<List>)| Transaction {
         round,
-        steps: steps.clone(),
+        steps: lists
+            .into_iter()
+            .map(Step::Read)
+            .chain([balances(0, ACCOUNTS)])
+            .collect(),
     };
-    let rounds = BTreeSet::from_iter(history.iter().map(|it| it.transaction.round));
     rounds.into_iter().map(audit).collect()
 }
 

@@ -2,8 +2,9 @@
 //!
 //! A seed is run in the small worlds of one log, one partition and one spread first, then with a whole cluster. All bugs get
 //! their first seed, then all that are left their second, and so on, so that the easy ones are known
-//! soon and all processors work on the hard ones in the end. Nothing here knows one bug from another:
-//! each seed is the seed of `simulate run`. It is run without any bug first: that tells whether it
+//! soon and all processors work on the hard ones in the end. A bug with a case in the scenario `commits`
+//! gets only the seeds of that case; any other seed is the seed of `simulate run`.
+//! A seed is run without any bug first: that tells whether it
 //! passes, and which bugs' sites it meets. With any other bug it would be the same run again.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -247,6 +248,7 @@ enum Where {
     Bootstrap,
     /// An index into `scenario::ALL`.
     Scenario(usize),
+    Commits,
     Cluster,
 }
 
@@ -260,7 +262,7 @@ struct Ran {
 
 fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
     use engram_simulation::thread::on_own_thread;
-    use engram_simulation::{bootstrap, logs, overlays, pushes, replicas, scenario};
+    use engram_simulation::{bootstrap, commits, logs, overlays, pushes, replicas, scenario};
 
     match world {
         Where::Logs => small(planted, "one log", || {
@@ -281,6 +283,14 @@ fn ran(world: Where, seed: u64, planted: Option<&'static str>) -> Ran {
             engram_simulation::run::warm_up();
             on_own_thread(seed, move || {
                 small(planted, scenario.name, || (scenario.run)(seed))
+            })
+        }
+        Where::Commits => {
+            engram_simulation::run::warm_up();
+            on_own_thread(seed, move || {
+                small(planted, &format!("commits --first {seed}"), || {
+                    commits::run(seed)
+                })
             })
         }
         Where::Cluster => cluster(seed, planted),
@@ -348,11 +358,14 @@ fn attempt(name: &'static str, seed: u64, clean: &Clean) -> Tried {
         Where::Pushes,
         Where::Bootstrap,
     ];
-    for world in small
-        .into_iter()
-        .chain(own.map(Where::Scenario))
-        .chain([Where::Cluster])
-    {
+    let (worlds, seed) = match engram_simulation::commits::aimed_seed(name, seed) {
+        Some(aimed) => (vec![Where::Commits], aimed),
+        None => {
+            let worlds = small.into_iter().chain(own.map(Where::Scenario));
+            (worlds.chain([Where::Cluster]).collect(), seed)
+        }
+    };
+    for world in worlds {
         let without = clean.run(world, seed);
         let Some(without) = without.get().filter(|ran| ran.met.contains(name)) else {
             continue;

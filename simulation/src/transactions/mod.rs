@@ -1,5 +1,5 @@
-//! Cypher transactions (ADR 0050) on a space of one partition, and in scopes of a space that is split, while nodes are
-//! cut off, paused and crashed.
+//! Cypher transactions (ADR 0050) on a space of one partition, and on a space that is split and in its scopes, while
+//! nodes are cut off, paused and crashed.
 //!
 //! The workload and its checker are in `engram-serializability`. What must hold: the history is strictly serializable.
 //! After the faults everything can be read, no split is unfinished, and all replicas are equal.
@@ -45,16 +45,16 @@ pub struct Report {
 }
 
 #[derive(Default)]
-struct State {
-    workload: Workload,
-    history: Vec<Record>,
+pub(crate) struct State {
+    pub workload: Workload,
+    pub history: Vec<Record>,
     /// Calls and replies so far.
     time: usize,
     is_stopped: bool,
     is_settled: bool,
 }
 
-type Shared = Arc<Mutex<State>>;
+pub(crate) type Shared = Arc<Mutex<State>>;
 
 fn plan(seed: u64) -> Plan {
     let rng = &mut StdRng::seed_from_u64(seed);
@@ -96,7 +96,7 @@ fn plan(seed: u64) -> Plan {
 }
 
 /// Records one attempt, and returns whether it committed.
-async fn attempt(client: &Client, transaction: Transaction, state: &Shared) -> bool {
+pub(crate) async fn attempt(client: &Client, transaction: Transaction, state: &Shared) -> bool {
     let at = {
         let mut state = state.lock();
         state.time += 1;

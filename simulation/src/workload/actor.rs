@@ -23,7 +23,7 @@ use crate::history::{
 };
 use crate::invariant::{Births, CONTRIBUTIONS_MAX, SPREAD_LIMIT, confidence};
 use crate::world::{ClientClock, ClientContext};
-use copies::Shelf;
+pub use copies::Shelf;
 use history::Ambush;
 
 use super::trappings;

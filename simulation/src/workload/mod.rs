@@ -26,7 +26,7 @@ mod trappings;
 mod walk;
 
 use actor::ONE;
-pub use actor::{Actor, Remember, Shared};
+pub use actor::{Actor, Remember, Shared, Shelf};
 pub use history::CLIENTS as HISTORY_CLIENTS;
 pub use prepare::{prepare, request_of};
 pub use sync::CLIENTS as SYNC_CLIENTS;

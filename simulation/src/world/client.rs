@@ -13,6 +13,7 @@ use super::network::{End, Place, SimNet};
 use super::node::Surroundings;
 use super::process::Process;
 use super::seams::{Ledger, Life, SimClock, SimEntropy, SimTasks, generator};
+use super::stalls::Stalls;
 
 /// What a workload has of its client.
 pub struct ClientContext {
@@ -125,6 +126,7 @@ impl ClientHost {
                 Arc::clone(&life),
                 around.disk,
                 Arc::new(AtomicU32::new(1)),
+                Stalls::default(),
                 generator(around.seed, "client disk", number as u64),
             )),
             entropy: Arc::new(SimEntropy::new(generator(

@@ -146,6 +146,14 @@ impl World {
         }
     }
 
+    /// Breaks a node's connections to the other nodes. Its clients still hear what it answers.
+    pub(crate) fn reset_peers(&mut self, host: Host) {
+        for other in (0..self.nodes()).map(Host) {
+            self.around.network.reset_between(place(host), place(other));
+        }
+        self.count_fault("peer-reset");
+    }
+
     pub(super) fn count_fault(&mut self, kind: &'static str) {
         self.around.ledger.count(kind, 1);
         self.faults_injected += 1;

@@ -29,6 +29,7 @@ mod process;
 mod reads;
 mod seams;
 mod splits;
+mod stalls;
 mod trace;
 mod upgrades;
 
@@ -44,6 +45,7 @@ use rand::rngs::StdRng;
 
 pub use client::{ClientClock, ClientContext};
 pub use coverage::Coverage;
+pub use stalls::Task;
 
 use self::client::ClientHost;
 use self::departures::Departure;

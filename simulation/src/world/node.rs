@@ -25,6 +25,7 @@ use super::disk::{Platter, SimDisk};
 use super::network::{End, Network, Place, SimNet};
 use super::process::Process;
 use super::seams::{Ledger, Life, SimClock, SimEntropy, SimTasks, generator};
+use super::stalls::Stalls;
 use super::trace::digest;
 use crate::plan::{DiskPlan, Host, NodePlan};
 
@@ -45,6 +46,7 @@ const HTTP_PORT: u16 = 7_402;
 pub struct Node {
     pub host: Host,
     pub platter: Platter,
+    pub stalls: Stalls,
     clock_offset: Arc<AtomicI64>,
     slowness: Arc<AtomicU32>,
     /// Processes so far.
@@ -168,6 +170,7 @@ impl Node {
             platter: Platter::default(),
             clock_offset: Arc::new(AtomicI64::new(clock_offset)),
             slowness: Arc::new(AtomicU32::new(1)),
+            stalls: Stalls::default(),
             lives: 0,
             running: None,
             failure: None,
@@ -236,6 +239,7 @@ impl Node {
             Arc::clone(life),
             around.disk,
             Arc::clone(&self.slowness),
+            self.stalls.clone(),
             generator(around.seed, "disk", number),
         );
         Seams {

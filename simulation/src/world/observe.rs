@@ -1,11 +1,12 @@
 //! Looking at the nodes from outside, between two ticks.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use engram_cluster::control::ClusterMap;
+use engram_cluster::control::{ClusterMap, PartitionRecord};
 use engram_core::partition::Partition;
 use engram_core::split::SplitStage;
-use engram_core::types::{GroupId, Hlc};
+use engram_core::types::{GroupId, HashSlot, Hlc};
 use engram_server::server::Server;
 
 use super::World;
@@ -42,6 +43,22 @@ impl World {
             node.with_server(|server| observe_node(node, server, with_records))
         });
         observed.collect()
+    }
+
+    /// The open replicas of all nodes. They must be dropped before the next step.
+    pub(crate) fn open_replicas(&self) -> Vec<Arc<Partition>> {
+        let nodes = self.nodes.iter();
+        let held = nodes.filter_map(|node| node.with_server(|it| it.replicas().partitions()));
+        held.flatten().map(|(_, replica)| replica).collect()
+    }
+
+    pub(crate) fn partition_of(&self, space: &str, slot: HashSlot) -> Option<PartitionRecord> {
+        Some(self.newest_map()?.space(space)?.partition_of(slot))
+    }
+
+    pub(crate) fn leader_of(&self, group: GroupId) -> Option<Host> {
+        let led = self.led().into_iter().find(|it| it.1 == group);
+        led.map(|it| Host(it.0))
     }
 
     /// Calls that all nodes together are working on.

@@ -16,6 +16,7 @@ use tokio::time::Instant;
 use super::coroutines;
 use super::coverage::Coverage;
 use super::network::Place;
+use super::stalls::Stalls;
 use super::trace::Trace;
 use crate::libc_seam::WALL_START;
 use crate::plan::DiskPlan;
@@ -160,6 +161,7 @@ pub struct SimTasks {
     disk: DiskPlan,
     /// How many times as long blocking work takes now.
     slowness: Arc<AtomicU32>,
+    stalls: Stalls,
     generator: Mutex<StdRng>,
 }
 
@@ -172,6 +174,7 @@ impl SimTasks {
         life: Arc<Life>,
         disk: DiskPlan,
         slowness: Arc<AtomicU32>,
+        stalls: Stalls,
         generator: StdRng,
     ) -> Self {
         Self {
@@ -179,6 +182,7 @@ impl SimTasks {
             life,
             disk,
             slowness,
+            stalls,
             generator: Mutex::new(generator),
         }
     }
@@ -198,8 +202,8 @@ impl SimTasks {
 }
 
 impl Tasks for SimTasks {
-    fn spawn(&self, _name: &'static str, future: BoxFuture<()>) {
-        self.runtime.spawn(future);
+    fn spawn(&self, name: &'static str, future: BoxFuture<()>) {
+        self.runtime.spawn(self.stalls.wrap(name, future));
     }
 
     #[allow(clippy::disallowed_methods, reason = "this is the simulation's clock")]

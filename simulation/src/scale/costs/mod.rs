@@ -106,10 +106,10 @@ fn measure(partitions: u32, size: u64, operations: &[Operation]) -> Result<Vec<R
         },
         Vec::new(),
     );
-    // A simulated statement cannot wait for another node.
+    // What most statements cost on several partitions depends on where their nodes fall.
     for operation in operations
         .iter()
-        .filter(|it| partitions == 1 || !it.is_cypher())
+        .filter(|it| partitions == 1 || !it.needs_one_partition())
     {
         for (after_write, before) in [(false, "itself"), (true, "write")] {
             rows.push(Row {

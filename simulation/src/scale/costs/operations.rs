@@ -42,6 +42,8 @@ pub enum Operation {
     Update,
     Associate,
     Forget,
+    /// Reads and writes one partition, so it takes one log entry on any layout.
+    CypherById,
     /// A memory with an association, which no other operation finds, in each of so many partitions.
     UnrelatedWrite(u32),
 }
@@ -119,7 +121,7 @@ pub async fn create(client: Client, partitions: u32, size: u64) -> Result<SpaceC
 impl Operation {
     /// The reads come first, so that they see the ring whole.
     #[cfg(test)]
-    pub const ALL: [Self; 19] = [
+    pub const ALL: [Self; 20] = [
         Self::Get,
         Self::Neighbors,
         Self::List,
@@ -139,9 +141,10 @@ impl Operation {
         Self::Update,
         Self::Associate,
         Self::Forget,
+        Self::CypherById,
     ];
 
-    pub fn is_cypher(self) -> bool {
+    pub fn needs_one_partition(self) -> bool {
         matches!(
             self,
             Self::CypherLookup
@@ -219,6 +222,12 @@ impl Operation {
             }
             Self::CypherCount => query("MATCH (:Note)-[r:next]->(:Note) RETURN count(r)").await?,
             Self::CypherCreate => query("CREATE (n:Task)-[:needs]->(:Task) RETURN n").await?,
+            Self::CypherById => {
+                query(
+                    "MERGE (n {_id: 'counter'}) SET n.seen = coalesce(n.seen, 0) + 1 RETURN n.seen",
+                )
+                .await?
+            }
             Self::CypherSet => query(INCREMENT).await?,
             Self::CypherMerge => {
                 query(&format!("MERGE (n:Task {{number: {call}}}) RETURN n")).await?

@@ -113,6 +113,10 @@ impl Network {
         self.with(|state| state.reset(place))
     }
 
+    pub fn reset_between(&self, one: Place, other: Place) {
+        self.with(|state| state.reset_between(one, other));
+    }
+
     /// Begins a fault of links; the number ends it.
     pub fn begin_fault(&self, fault: Fault) -> u64 {
         self.with(|state| state.links.begin(fault))

@@ -162,6 +162,17 @@ impl State {
         ends.len()
     }
 
+    pub fn reset_between(&mut self, one: Place, other: Place) {
+        let far = self.ends_at(other);
+        for (connection, side) in self.ends_at(one) {
+            if far.contains(&(connection, 1 - side)) {
+                for side in [0, 1] {
+                    self.break_end(connection, side, std::io::ErrorKind::ConnectionReset);
+                }
+            }
+        }
+    }
+
     /// Open ends at a place.
     fn ends_at(&self, place: Place) -> Vec<(u64, usize)> {
         let ends = self.connections.iter().flat_map(|(number, connection)| {
