@@ -8,7 +8,7 @@ use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema, Sche
 use engram_cypher::{Error, Value};
 
 use super::store::EngineStore;
-use crate::api::base::failure::InputError;
+use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::memories::cypher_values::{from_stored, to_stored};
 
 /// The names are stored.
@@ -85,13 +85,23 @@ fn definition(entry: &Value) -> Option<Definition> {
 
 /// Refuses what nodes of 0.3 would store, but not enforce.
 pub fn check_released(store: &EngineStore, changes: &[SchemaChange]) -> Result<(), Error> {
-    let is_new = |change: &SchemaChange| matches!(change, SchemaChange::Create(it) if it.holds_in_each_scope());
-    match changes.iter().any(is_new) {
-        true => Err(store
-            .link
-            .fail(InputError::UpgradePending("a constraint for each scope"))),
-        false => Ok(()),
+    let (link, partitions) = (&store.link, store.snapshot().space.target_partitions());
+    for change in changes {
+        match change {
+            SchemaChange::Create(it) if it.holds_in_each_scope() => {
+                return Err(link.fail(InputError::UpgradePending("a constraint for each scope")));
+            }
+            // A space that is being split still shows one partition.
+            SchemaChange::Create(it)
+                if it.is_constraint() && partitions > 1 && store.scope().is_none() =>
+            {
+                let space = link.space.clone();
+                return Err(link.fail(QueryFailure::SpansPartitions { space, partitions }));
+            }
+            _ => {}
+        }
     }
+    Ok(())
 }
 
 pub fn encode(schema: &Schema) -> Result<Values, Error> {
