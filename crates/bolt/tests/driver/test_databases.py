@@ -93,9 +93,9 @@ def test_after_a_split_transactions_read_and_write_everywhere(node, driver, data
     driver.execute_query("UNWIND range(1, 20) AS n CREATE (:Person {name: n})", database_=database)
     overtaken = session.begin_transaction()
     overtaken.run("CREATE (:Person {name: 0})").consume()
-    node.engram("space", "alter", database, f"--partitions={PARTITIONS + 1}")
+    node.engram("space", "alter", database, f"--partitions={2 * PARTITIONS}")
     listed = json.loads(node.engram("space", "describe", database, "--output=json"))
-    assert len(listed["partitions"]) == PARTITIONS + 1
+    assert len(listed["partitions"]) == 2 * PARTITIONS
     with pytest.raises(Exception, match="Outdated") as raised:
         overtaken.commit()
     assert raised.value.is_retryable()
