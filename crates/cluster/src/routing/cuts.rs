@@ -30,8 +30,8 @@ use crate::seams::Seams;
 /// States of partitions that one node keeps for backups and exports.
 const KEPT_STATES_MAX: usize = 16_384;
 const SWEEP_EVERY: Duration = Duration::from_secs(3);
-/// Holds begin so many times their length apart.
-const HOLD_SPACING: u32 = 10;
+/// Holds begin so many times their length apart, so that writers keep 95 % of the time.
+const HOLD_SPACING: u32 = 20;
 /// The longest time between the beginnings of two holds, while cuts wait for one.
 pub const HOLD_PERIOD_MAX: Duration = Duration::from_secs(3);
 
@@ -264,15 +264,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn holds_of_all_nodes_overlap_and_take_a_tenth_of_the_time() {
+    fn holds_of_all_nodes_overlap_and_take_a_twentieth_of_the_time() {
         let mut schedule = Schedule::default();
         let mut wait = |first, last_hold, now| {
             let [last_hold, now] = [last_hold, now].map(Duration::from_millis);
             (schedule.next(PartitionId(first), last_hold, now)).as_millis()
         };
         assert_eq!(wait(1, 0, 100), 0);
-        assert_eq!(wait(1, 5, 106), 44);
-        assert_eq!(wait(1, 7, 120), 30, "another node joins that hold");
+        assert_eq!(wait(1, 5, 106), 94);
+        assert_eq!(wait(1, 7, 120), 80, "another node joins that hold");
         assert_eq!(wait(2, 7, 120), 0, "another space");
         assert_eq!(wait(1, 5, 300), 0, "writers have had their time");
         assert_eq!(wait(1, 1_000, 1_300), 2_000, "the period has a limit");

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engram_core::partition::{Locks, Partition};
 use engram_core::transaction::TransactionId;
-use engram_core::types::{GroupId, NodeId, PartitionId, Release};
+use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use futures::future::join_all;
@@ -160,6 +160,8 @@ pub struct Lease {
     node: NodeId,
     partition: PartitionId,
     grant: Grant,
+    /// What the leader had applied when it answered.
+    sequence: Sequence,
 }
 
 impl Lease {
@@ -195,7 +197,7 @@ impl Drop for Lease {
 
 /// The holds of several partitions. Dropping it releases them.
 pub struct Hold {
-    _leases: Vec<Lease>,
+    leases: Vec<Lease>,
     is_quiet: bool,
 }
 
@@ -204,6 +206,12 @@ impl Hold {
     #[must_use]
     pub fn is_quiet(&self) -> bool {
         self.is_quiet
+    }
+
+    /// Whether all partitions, in the order of the request, had these sequences when their leaders answered.
+    #[must_use]
+    pub fn stopped_at(&self, sequences: &[Sequence]) -> bool {
+        self.is_quiet && self.leases.iter().map(|it| &it.sequence).eq(sequences)
     }
 }
 
@@ -224,7 +232,7 @@ impl Router {
         let leases = Vec::from_iter(join_all(asked).await.into_iter().flatten());
         Hold {
             is_quiet: leases.len() == places.len(),
-            _leases: leases,
+            leases,
         }
     }
 
@@ -265,6 +273,7 @@ impl Router {
             grant: LeaseRequest::unwrap_answer(read.answer)??,
             router: self.clone(),
             node: read.node,
+            sequence: read.position.sequence,
             partition: place.id,
         })
     }

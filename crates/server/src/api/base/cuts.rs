@@ -120,6 +120,12 @@ impl<'a> Attempts<'a> {
         Box::pin(self.hold_writers()).await.map(|()| false)
     }
 
+    /// Whether pinned states without locks are a cut with no further round. If the leaders had the same sequences when
+    /// they granted the hold, the barrier of the pins has already confirmed them.
+    pub fn needs_no_round(&self, pinned: &[Sequence]) -> bool {
+        pinned.len() == 1 || (self.hold.as_ref()).is_some_and(|(hold, _)| hold.stopped_at(pinned))
+    }
+
     async fn hold_writers(&mut self) -> Result<(), Failure> {
         let (router, wait) = (self.base.router(), self.time_to_turn().await);
         let seams = router.seams();
@@ -205,7 +211,8 @@ impl Base {
             let arrivals = queue.arrivals.load(Ordering::SeqCst);
             let views = self.pin_views(&reading).await?;
             let pinned = Vec::from_iter(views.iter().map(|it| it.summary.sequence));
-            let is_settled = matches!(&views[..], [only] if only.locked_keys().is_empty());
+            let is_settled = attempts.needs_no_round(&pinned)
+                && views.iter().all(|it| it.locked_keys().is_empty());
             if is_settled || attempts.confirm(&pinned).await? {
                 *last = (arrivals, views);
             }

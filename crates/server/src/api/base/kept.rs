@@ -64,7 +64,9 @@ impl Base {
                 kept.push(Part::<Keep>::of(partition, read?)?.answer);
             }
             let pinned = Vec::from_iter(kept.iter().map(|it| it.sequence));
-            if matches!(kept[..], [only] if only.is_settled) || attempts.confirm(&pinned).await? {
+            let is_settled =
+                attempts.needs_no_round(&pinned) && kept.iter().all(|it| it.is_settled);
+            if is_settled || attempts.confirm(&pinned).await? {
                 return Ok((cut, pinned));
             }
         }
