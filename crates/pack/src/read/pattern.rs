@@ -166,9 +166,11 @@ impl Pack {
         with_embeddings: bool,
     ) -> Result<GraphAnswer> {
         let hashes = &hashes[..hashes.len().min(SCANNED_MEMORIES)];
+        let schemas = self.schemas().await?;
         let rows = self
             .map_hashes(hashes, |_, it| {
-                (it.presence() != Presence::Missing).then_some(it.row)
+                // As in a partition, this also reads schemas.
+                (it.presence() != Presence::Missing || schemas.contains(it.row)).then_some(it.row)
             })
             .await?;
         let present = Vec::from_iter(rows.iter().copied().flatten().flatten());
