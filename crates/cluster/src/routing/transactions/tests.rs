@@ -205,6 +205,7 @@ impl Rig {
         };
         let mut map = map();
         map.release = Release::FOURTH;
+        map.groups.get_mut(&GROUP).unwrap().replicas = vec![HERE];
         map.spaces.get_mut(&SpaceId(1)).unwrap().partitions = vec![HOME, OTHER];
         let (_, map) = watch::channel(Arc::new(map));
         let here = Here::new(
