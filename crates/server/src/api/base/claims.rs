@@ -8,6 +8,7 @@
 //! writers of one value, at least one meets the other's lock or memory.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use engram_cluster::control::PartitionRecord;
 use engram_cluster::routing::{Deadline, Pauses, Refusal, WriteError};
@@ -22,6 +23,9 @@ use super::failure::Failure;
 use super::partition_read::PartitionRead;
 use super::reads::linearizable;
 use super::writes::write_of;
+
+/// How long a write waits before it asks again about a lock on its unique values.
+const CLAIM_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Claims, and their reservation.
 #[derive(Clone, serde::Serialize, serde::Deserialize)]
@@ -43,6 +47,14 @@ impl PartitionRead for ClaimsQuery {
 /// The encoded claims with which a partition has turned a write back.
 pub(super) fn claims_in(applied: &Applied) -> Option<Vec<u8>> {
     applied.outcomes.first()?.1.claims()
+}
+
+/// How asking the partitions under one reservation has ended.
+enum Asked {
+    Settled(Vec<ClaimVerdict>),
+    /// This partition has answered with an older lock.
+    GivesWay(PartitionRecord, ClaimAnswer),
+    Unsettled,
 }
 
 /// The claims of one write, through all its attempts.
@@ -144,13 +156,45 @@ impl Claimant<'_> {
         loop {
             if let Some(id) = self.reserve().await? {
                 let asked = match self.ask(id).await {
-                    Ok(Some(verdicts)) => return Ok((id, verdicts)),
+                    Ok(Asked::Settled(verdicts)) => return Ok((id, verdicts)),
                     asked => asked,
                 };
                 self.release(id).await;
-                asked?;
+                if let Asked::GivesWay(place, lock) = asked? {
+                    self.outwait(id, place, &lock).await;
+                    continue;
+                }
             }
             pauses.pause(seams, self.deadline).await;
+        }
+    }
+
+    fn query(&self, id: TransactionId) -> ClaimsQuery {
+        ClaimsQuery(self.claims.values().cloned().collect(), id)
+    }
+
+    async fn pause(&self, pauses: &mut Pauses) {
+        let seams = self.base.router().seams();
+        seams
+            .clock
+            .sleep(pauses.next(seams).min(CLAIM_PAUSE_MAX))
+            .await;
+    }
+
+    /// Waits while a partition reports an older lock. Reserving again meanwhile would keep its holder waiting.
+    async fn outwait(&self, id: TransactionId, place: PartitionRecord, lock: &ClaimAnswer) {
+        let (router, mut pauses) = (self.base.router(), Pauses::default());
+        let map = router.map();
+        let Some((space, _)) = map.partition(place.id) else {
+            return;
+        };
+        let reading = linearizable(space, self.deadline);
+        while !self.deadline.has_passed(router.seams()) {
+            self.pause(&mut pauses).await;
+            let part = self.base.read_one(&reading, place, self.query(id)).await;
+            if !part.is_ok_and(|it| it.answer == *lock) {
+                return;
+            }
         }
     }
 
@@ -183,40 +227,46 @@ impl Claimant<'_> {
         Ok(None)
     }
 
-    /// Waits for younger locks. `None` if the reservation has to give way.
-    async fn ask(&self, id: TransactionId) -> Result<Option<Vec<ClaimVerdict>>, Failure> {
+    /// Waits for younger locks. A partition that has answered is not asked again: whoever locks a value there later
+    /// meets the reservation.
+    async fn ask(&self, id: TransactionId) -> Result<Asked, Failure> {
         let (router, mut pauses) = (self.base.router(), Pauses::default());
+        let map = router.map();
+        let Some((space, _)) = map.partition(self.place.id) else {
+            return Ok(Asked::Unsettled);
+        };
+        let reading = linearizable(space, self.deadline);
+        let (mut pending, mut holders) = (space.partitions.clone(), BTreeMap::new());
         while !self.deadline.has_passed(router.seams()) {
-            let map = router.map();
-            let Some((space, _)) = map.partition(self.place.id) else {
+            let reads = Vec::from_iter(pending.iter().map(|it| (*it, self.query(id))));
+            let answers = self
+                .base
+                .read_each(&reading, reads, &mut Default::default())
+                .await;
+            if answers.is_err() && self.base.was_split(space) {
                 break;
-            };
-            let reading = linearizable(space, self.deadline);
-            let query = ClaimsQuery(self.claims.values().cloned().collect(), id);
-            let (mut holders, mut waits) = (BTreeMap::new(), false);
-            for (_, part) in self.base.read_all(&reading, query).await {
-                if part.is_err() && self.base.was_split(space) {
-                    return Ok(None);
-                }
-                match part?.answer {
+            }
+            for (place, answer) in std::mem::take(&mut pending).into_iter().zip(answers?) {
+                match answer {
                     ClaimAnswer::Taken(taken) => {
-                        holders.extend(taken.into_iter().map(|it| (it.claim, it.holder)))
+                        holders.extend(taken.into_iter().map(|it| (it.claim, it.holder)));
                     }
                     ClaimAnswer::Locked(age, other) if (self.age, id) < (age, other) => {
-                        waits = true
+                        pending.push(place)
                     }
-                    ClaimAnswer::Locked(..) | ClaimAnswer::Expiring => return Ok(None),
+                    ClaimAnswer::Locked(..) => return Ok(Asked::GivesWay(place, answer)),
+                    ClaimAnswer::Expiring => return Ok(Asked::Unsettled),
                 }
             }
-            if !waits {
+            if pending.is_empty() {
                 let verdicts = self.claims.keys().map(|claim| ClaimVerdict {
                     claim: *claim,
                     holder: holders.remove(claim).flatten(),
                 });
-                return Ok(Some(verdicts.collect()));
+                return Ok(Asked::Settled(verdicts.collect()));
             }
-            pauses.pause(router.seams(), self.deadline).await;
+            self.pause(&mut pauses).await;
         }
-        Ok(None)
+        Ok(Asked::Unsettled)
     }
 }
