@@ -219,6 +219,9 @@ impl<'a> Executor<'a> {
             }
         })?;
         flush(self, &mut batch)?;
+        if !self.program.columns.is_empty() {
+            self.graph.store.end_batches()?;
+        }
         self.replay(&table, &batches.saved, sink)
     }
 

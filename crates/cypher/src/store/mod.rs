@@ -308,6 +308,18 @@ pub trait Store {
         Ok((self.schema()?, self.inherited_schema()?))
     }
 
+    /// Whether a batch that changes nothing is passed to the commit too, which then checks its reads.
+    #[doc(hidden)]
+    fn checks_empty_batches(&self) -> bool {
+        false
+    }
+
+    /// Follows the last batch of a statement that returns rows. No commit may check the further reads.
+    #[doc(hidden)]
+    fn end_batches(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// The scope of a node, if the store shows several.
     #[doc(hidden)]
     fn scope_of(&self, _element_id: &str) -> Option<Arc<str>> {

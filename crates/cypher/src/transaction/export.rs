@@ -104,7 +104,7 @@ impl Graph<'_> {
     ) -> Result<()> {
         self.check_writes()?;
         let changes = self.changes()?;
-        if !changes.is_empty() {
+        if !changes.is_empty() || self.store.checks_empty_batches() {
             let deleted = self.deleted_nodes()?;
             commit(changes)?;
             self.note_commit(deleted)?;

@@ -260,7 +260,10 @@ impl Coordinator {
         seams.spawn("transaction-resolve", async move {
             drop(done.send(join_all(asked).await));
         });
-        let wait = self.link.deadline.left(seams).min(RESOLVE_WAIT_MAX);
+        let mut wait = self.link.deadline.left(seams);
+        if !(commit && self.link.awaits_all_parts()) {
+            wait = wait.min(RESOLVE_WAIT_MAX);
+        }
         let resolved = seams.timeout(wait, resolved).await;
         resolved.ok().and_then(Result::ok).unwrap_or_default()
     }

@@ -30,6 +30,7 @@ pub struct Call {
     is_cancelled: AtomicBool,
     has_committed: AtomicBool,
     is_first_attempt: AtomicBool,
+    awaits_all_parts: AtomicBool,
     age: AtomicU64,
     requester: Mutex<Option<Requester>>,
     /// By the statement that ran last, even if it then met a conflict.
@@ -71,6 +72,7 @@ impl Link {
             is_cancelled: AtomicBool::new(false),
             has_committed: AtomicBool::new(false),
             is_first_attempt: AtomicBool::new(false),
+            awaits_all_parts: AtomicBool::new(false),
             age: AtomicU64::new(services.router().seams().clock.wall_millis()),
             requester: Mutex::default(),
             overwritten: Mutex::default(),
@@ -91,6 +93,25 @@ impl Link {
     pub fn note_committed_batch(&self) {
         self.has_committed.store(true, Ordering::Relaxed);
         (self.age).store(self.seams().clock.wall_millis(), Ordering::Relaxed);
+    }
+
+    /// Makes a commit wait until all its parts are applied, because the statement goes on to read them.
+    pub fn await_all_parts(&self) {
+        self.awaits_all_parts.store(true, Ordering::Relaxed);
+    }
+
+    pub fn awaits_all_parts(&self) -> bool {
+        self.awaits_all_parts.load(Ordering::Relaxed)
+    }
+
+    /// Whether its failure says that changes may have been applied. No other failure may replace that one.
+    pub fn has_failed_in_commit(&self) -> bool {
+        matches!(
+            *self.failure.lock(),
+            Some(Failure::Query(
+                QueryFailure::CommitUnknown(_) | QueryFailure::PartlyCommitted { .. }
+            ))
+        )
     }
 
     /// When the first attempt of the present commit began, in milliseconds. It only decides who yields to whom.

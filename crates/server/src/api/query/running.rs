@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Pauses;
 use engram_core::partition::PendingColumns;
-use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Transaction};
+use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Store as _, Transaction};
 use engram_proto::v1;
 
 use super::changes::{Draft, draft};
@@ -200,11 +200,15 @@ impl Running {
         Ok(response)
     }
 
-    /// Replaces rows or an error by a conflict, if they may come from a state that never existed. A statement that has
-    /// committed a batch has no single state, and cannot run again.
+    /// Replaces rows or an error by a conflict, if they may come from a state that never existed.
     fn if_settled<T>(&self, outcome: Result<T, Error>) -> Result<T, Error> {
-        let is_interrupted = matches!(&outcome, Err(it) if it.kind() == ErrorKind::Interrupted);
-        if !is_interrupted && !self.store.link.has_committed() {
+        let link = &self.store.link;
+        let is_final = match &outcome {
+            // Each batch was checked, and the rows come from a cut.
+            Ok(_) => link.has_committed(),
+            Err(error) => error.kind() == ErrorKind::Interrupted || link.has_failed_in_commit(),
+        };
+        if !is_final {
             self.store.check_settled()?;
         }
         outcome
@@ -232,9 +236,17 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
     if draft.is_none() {
         match store.check_settled().map_err(|it| store.link.cause_of(it)) {
             Err(Failure::Query(QueryFailure::Conflict)) => {}
-            outcome => return outcome.map_err(|it| store.link.fail(it)),
+            Err(failure) => return Err(store.link.fail(failure)),
+            Ok(()) => {
+                // Otherwise each further batch would check these reads again.
+                if store.checks_empty_batches() {
+                    store.forget_reads();
+                }
+                return Ok(());
+            }
         }
     }
+    store.link.await_all_parts();
     let (pause, space) = (
         pauses.next(store.link.seams()),
         store.snapshot().space.clone(),
@@ -259,14 +271,7 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
                 .sleep(pause.min(link.deadline.left(seams)))
                 .await;
         }
-        let next = link.services.across_splits(|| {
-            let is_split = link.services.was_split(&space) && link.services.spans_partitions();
-            let now = is_split
-                .then(|| link.services.after_split(&space))
-                .flatten();
-            let space = now.unwrap_or_else(|| space.clone());
-            Box::pin(Snapshot::open(&link, space, Settle::Later))
-        });
+        let next = Snapshot::reopen(&link, &space, Settle::Later);
         Ok((next.await?, is_committed))
     })?;
     store.move_to(snapshot)?;

@@ -103,6 +103,21 @@ impl Snapshot {
         })
     }
 
+    /// Opens a later state of the same space, which may have split meanwhile.
+    pub async fn reopen(link: &Link, space: &SpaceRecord, settle: Settle) -> Result<Self, Failure> {
+        let services = &link.services;
+        let opened = services.across_splits(|| {
+            let is_split = services.was_split(space) && services.spans_partitions();
+            let now = is_split.then(|| services.after_split(space)).flatten();
+            Box::pin(Self::open(
+                link,
+                now.unwrap_or_else(|| space.clone()),
+                settle,
+            ))
+        });
+        opened.await
+    }
+
     /// Whether any read is known to be valid, so that a reader need not record its reads.
     pub fn is_settled(&self) -> bool {
         (self.unsettled.get()).is_some_and(|it| it.iter().all(WriteKeys::is_empty))

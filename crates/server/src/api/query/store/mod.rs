@@ -45,7 +45,7 @@ use self::observed::{Observed, Read};
 pub use self::regions::Region;
 use super::link::Link;
 use super::memory::Grant;
-use super::snapshot::Snapshot;
+use super::snapshot::{Settle, Snapshot};
 use crate::api::base::reads::unfit;
 
 pub const CONTENT: &str = "_content";
@@ -266,6 +266,23 @@ impl Store for EngineStore {
 
     fn name(&self, token: Token) -> Result<Arc<str>> {
         Ok(Arc::clone(self.handles.borrow().name(token)))
+    }
+
+    /// Before the first commit, a later check can still repeat the whole statement.
+    fn checks_empty_batches(&self) -> bool {
+        self.link.has_committed() && !self.snapshot().is_settled()
+    }
+
+    /// The statement cannot run again after a conflict, so the rest of it reads a cut.
+    fn end_batches(&self) -> Result<()> {
+        if !self.checks_empty_batches() {
+            return Ok(());
+        }
+        let space = self.snapshot().space.clone();
+        let cut = self
+            .link
+            .wait(|link| async move { Snapshot::reopen(&link, &space, Settle::Cut).await })?;
+        self.move_to(cut)
     }
 
     fn nodes(&self, selection: &Selection) -> Result<Nodes<'_>> {
