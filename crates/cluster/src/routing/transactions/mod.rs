@@ -22,7 +22,7 @@ mod waiting;
 pub(super) use self::leases::LeaseRequest;
 pub use self::leases::{HOLD_MAX, Hold, HoldTerms, Lease, TRANSACTION_TURN_MAX};
 pub use self::queues::{QUEUED_KEYS_MAX, Queues};
-pub use self::recovery::{Drained, LocksQuery, Unsettled};
+pub use self::recovery::{Drained, LocksQuery, Unsettled, lock_patience};
 pub(super) use self::waiting::{is_futile_to_repeat, lock_holder, turned_away};
 
 /// What one node keeps for the transactions in its partitions.

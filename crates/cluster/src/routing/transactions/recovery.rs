@@ -73,10 +73,16 @@ impl Named for LocksQuery {
 #[derive(Default)]
 pub(super) struct Sightings(Mutex<BTreeMap<(PartitionId, TransactionId), Duration>>);
 
-/// A retry keeps its age, so a transaction that was aborted for being slow gets longer the next time.
-fn patience(lock: &Lock) -> Duration {
-    let taken = Duration::from_millis(lock.stamp.millis().saturating_sub(lock.age));
+/// How long a lock may stay that was taken at this time. A retry keeps its age, so a transaction that was aborted for being
+/// slow gets longer the next time.
+#[must_use]
+pub fn lock_patience(age: u64, locked_millis: u64) -> Duration {
+    let taken = Duration::from_millis(locked_millis.saturating_sub(age));
     (LOCK_PATIENCE + taken).min(LOCK_PATIENCE_MAX)
+}
+
+fn patience(lock: &Lock) -> Duration {
+    lock_patience(lock.age, lock.stamp.millis())
 }
 
 impl Here {

@@ -6,22 +6,26 @@
 use std::time::Duration;
 
 use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::transactions::lock_patience;
 use engram_cluster::routing::{Deadline, WriteError};
 use engram_core::backoff::Backoff;
 use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
+use engram_core::limits::LOCK_BYTES_MAX;
 use engram_core::planted;
 use engram_core::transaction::{EdgeEdit, Prepare, ReadKeys, TransactionId, Verdict, WriteKeys};
 use engram_core::types::{EdgeKey, HashSlot, Sequence};
 use futures::future::join_all;
+use futures::stream::{FuturesUnordered, StreamExt as _};
 use tokio::sync::oneshot;
 
 use super::commit::{check_size, committed_at};
 use super::link::Link;
 use crate::api::WAIT_DEFAULT;
-use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::failure::{Failure, InputError, QueryFailure};
 use crate::api::base::token::Positions;
 use crate::api::base::views::Pin;
 use crate::api::base::writes::write_of;
+use crate::api::memories::update::over_limit;
 
 /// How long the check of a transaction waits for the locks of younger ones.
 const YOUNGER_LOCK_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -127,26 +131,49 @@ impl Coordinator {
         self.decide(id, &prepared).await
     }
 
-    /// Returns the sequence of each lock, or `None` if the attempt was deferred. Unless it gets all locks, it releases all.
+    /// Returns the sequence of each lock, or `None` if the attempt is to be repeated. It releases its locks as soon as a
+    /// partition refuses or is late, because recovery cannot end them while the home is down.
     async fn prepare(&mut self, id: TransactionId) -> Result<Option<Vec<Sequence>>, Failure> {
-        let mut asked = Vec::new();
-        for (place, command) in self.places.iter().zip(&mut self.prepares) {
-            asked.push(Box::pin(vote(&self.link, *place, command)));
+        let mut prepares = std::mem::take(&mut self.prepares);
+        let (link, seams, mut votes) = (&self.link, self.link.seams(), FuturesUnordered::new());
+        for (at, command) in prepares.iter_mut().enumerate() {
+            let voted = Box::pin(vote(link, self.places[at], command));
+            votes.push(async move { (at, voted.await) });
         }
-        let votes = join_all(asked).await;
-        let (mut prepared, mut locked, mut failure) = (Vec::new(), Vec::new(), None);
-        for (place, (vote, may_be_locked)) in self.places.iter().zip(votes) {
-            locked.extend(may_be_locked.then_some(*place));
-            match vote {
-                Vote::Prepared(sequence) => prepared.push(sequence),
-                Vote::Deferred => {}
-                Vote::Failed(cause) => failure = failure.or(Some(cause)),
+        let mut prepared = vec![Sequence(0); self.places.len()];
+        let (mut locked, mut releases) = (Vec::new(), Vec::new());
+        let (mut until, mut is_aborted, mut failure) = (None, false, None);
+        while !votes.is_empty() {
+            let next = if locked.is_empty() {
+                votes.next().await
+            } else {
+                let patience = lock_patience(self.age, seams.clock.wall_millis());
+                let wait = until
+                    .get_or_insert(Deadline::after(seams, patience))
+                    .left(seams);
+                seams.timeout(wait, votes.next()).await.ok().flatten()
+            };
+            is_aborted |= !matches!(next, Some((_, (Vote::Prepared(_), _))));
+            if let Some((at, (vote, may_be_locked))) = next {
+                locked.extend(may_be_locked.then_some(self.places[at]));
+                match vote {
+                    Vote::Prepared(sequence) => prepared[at] = sequence,
+                    Vote::Deferred => {}
+                    Vote::Failed(cause) => failure = failure.or(Some(cause)),
+                }
+            }
+            if is_aborted && !locked.is_empty() {
+                releases.push(self.spawn_resolve(id, false, &locked));
+                locked.clear();
             }
         }
-        if prepared.len() == self.places.len() {
+        drop(votes);
+        self.prepares = prepares;
+        if !is_aborted {
             return Ok(Some(prepared));
         }
-        self.resolve(id, false, &locked).await;
+        let wait = link.deadline.left(seams).min(RESOLVE_WAIT_MAX);
+        drop(seams.timeout(wait, join_all(releases)).await);
         // An operation may be invalid only because it was computed from a state that never existed.
         if matches!(failure, Some(Failure::Rejected(_) | Failure::Input(_))) {
             self.check(id).await?;
@@ -244,6 +271,21 @@ impl Coordinator {
         if places.is_empty() {
             return Vec::new();
         }
+        let (seams, resolved) = (self.link.seams(), self.spawn_resolve(id, commit, places));
+        let mut wait = self.link.deadline.left(seams);
+        if !(commit && self.link.awaits_all_parts()) {
+            wait = wait.min(RESOLVE_WAIT_MAX);
+        }
+        let resolved = seams.timeout(wait, resolved).await;
+        resolved.ok().and_then(Result::ok).unwrap_or_default()
+    }
+
+    fn spawn_resolve(
+        &self,
+        id: TransactionId,
+        commit: bool,
+        places: &[PartitionRecord],
+    ) -> oneshot::Receiver<Vec<Option<Sequence>>> {
         let mut asked = Vec::new();
         for &place in places {
             let command = match place == self.places[0] {
@@ -256,16 +298,11 @@ impl Coordinator {
                 Box::pin(answer).await.ok().map(|it| it.sequence)
             });
         }
-        let (seams, (done, resolved)) = (self.link.seams(), oneshot::channel());
-        seams.spawn("transaction-resolve", async move {
+        let (done, resolved) = oneshot::channel();
+        self.link.seams().spawn("transaction-resolve", async move {
             drop(done.send(join_all(asked).await));
         });
-        let mut wait = self.link.deadline.left(seams);
-        if !(commit && self.link.awaits_all_parts()) {
-            wait = wait.min(RESOLVE_WAIT_MAX);
-        }
-        let resolved = seams.timeout(wait, resolved).await;
-        resolved.ok().and_then(Result::ok).unwrap_or_default()
+        resolved
     }
 }
 
@@ -296,11 +333,30 @@ async fn vote(link: &Link, place: PartitionRecord, command: &mut PartitionComman
         Some(OpOutcome::Rejected(Rejection::RequestTooOld)) => {
             Vote::Failed(QueryFailure::Conflict.into())
         }
+        Some(OpOutcome::OverLimit) => {
+            let ops = command.write().map_or(&[][..], |it| &it.ops[..]);
+            Vote::Failed(exceeded_limit(ops).into())
+        }
         _ => committed_at(router, place, answer).map_or_else(Vote::Failed, Vote::Prepared),
     };
     let may_be_locked =
         matches!(vote, Vote::Prepared(_)) || command.write().is_some_and(|it| it.retried);
     (vote, may_be_locked)
+}
+
+/// Explains a `Prepare` that is over a limit. Only a deletion can make its lock too large, since it locks all edges of its
+/// memory, also those that lack an end.
+fn exceeded_limit(ops: &[(u32, Op)]) -> InputError {
+    if !ops.iter().any(|it| matches!(it.1, Op::Forget(_))) {
+        return over_limit();
+    }
+    let lock = format!(
+        "the deleted nodes have so many associations that their lock exceeds {LOCK_BYTES_MAX} bytes in one partition; delete fewer nodes at once, or use `forget`"
+    );
+    InputError::OverLimit(match ops.iter().any(|it| matches!(it.1, Op::Update(_))) {
+        true => format!("either {}, or {lock}", over_limit()),
+        false => lock,
+    })
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -321,7 +377,28 @@ fn step_after(verdict: &Verdict, own: (u64, TransactionId)) -> Step {
 
 #[cfg(test)]
 mod tests {
+    use engram_core::command::{Expected, Forget, Update};
+    use engram_core::types::{EdgeContext, MemoryId};
+
     use super::*;
+
+    #[test]
+    fn only_a_deletion_is_told_that_its_lock_is_too_large() {
+        let id = MemoryId::new("a").unwrap();
+        let update = Op::Update(Update::new(id.clone()));
+        let forget = Op::Forget(Forget {
+            id,
+            expected: Expected::Anything,
+            context: EdgeContext::default(),
+            purge: false,
+        });
+        let ops = [(0, update), (1, forget)];
+        let named = [&ops[..1], &ops[1..], &ops[..]].map(|ops| {
+            let message = exceeded_limit(ops).to_string();
+            ["labels", "lock"].map(|it| message.contains(it))
+        });
+        assert_eq!(named, [[true, false], [false, true], [true, true]]);
+    }
 
     #[test]
     fn of_two_transactions_that_meet_only_the_older_waits() {
