@@ -357,7 +357,11 @@ impl DataMachine {
     }
 
     fn decode(&self, entry: &[u8]) -> Result<Decoded, MachineError> {
-        if release_of(entry) >= Release::THIRD {
+        let release = release_of(entry);
+        if release >= Release::FOURTH {
+            self.shared.may_have_locks.store(true, Ordering::Relaxed);
+        }
+        if release >= Release::THIRD {
             self.shared.is_upgraded.store(true, Ordering::Relaxed);
         }
         let decoded = match decode_group_command(self.shared.reads, entry) {

@@ -96,6 +96,8 @@ struct Shared {
     is_reopening: AtomicBool,
     /// An entry of release 0.3 or later was applied.
     is_upgraded: AtomicBool,
+    /// An entry of release 0.4 or later was read.
+    may_have_locks: AtomicBool,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     registry: Registry,
     /// Commands applied since the start.
@@ -145,6 +147,7 @@ impl Replicas {
             residency: Default::default(),
             is_reopening: AtomicBool::new(false),
             is_upgraded: AtomicBool::new(false),
+            may_have_locks: AtomicBool::new(false),
             group_locks: Mutex::default(),
             seams,
             storage,
@@ -248,6 +251,11 @@ impl Replicas {
     /// From now on, a partition of the group is retired as it opens. The caller retires those that are open.
     pub(crate) fn retire_closed(&self, group: GroupId) {
         self.shared.registry.set_retired(group, true);
+    }
+
+    /// Whether a log has shown that transactions can span partitions. The cluster map may show that later.
+    pub(crate) fn may_have_locks(&self) -> bool {
+        self.shared.may_have_locks.load(Ordering::Relaxed)
     }
 
     pub(crate) fn abandoned(&self) -> &Abandoned {

@@ -550,7 +550,14 @@ impl Here {
         if let Some(query) = &query.query
             && SnapshotRequest::accepts(query)
         {
-            let answer = Box::pin(self.inner.snapshots.serve(&replica, query)).await;
+            let is_upgraded = || {
+                self.inner.map.borrow().release >= Release::FOURTH
+                    || self
+                        .locals()
+                        .replicas()
+                        .is_some_and(|it| it.may_have_locks())
+            };
+            let answer = Box::pin(self.inner.snapshots.serve(&replica, query, is_upgraded)).await;
             self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
         }

@@ -118,17 +118,20 @@ impl Snapshots {
         &self,
         replica: &Arc<Partition>,
         query: &Query,
+        is_upgraded: impl FnOnce() -> bool + Send,
     ) -> Result<Answer, Refusal> {
-        let reply = match SnapshotRequest::parse(query)?.into_owned() {
-            SnapshotRequest::Open(scope) => {
-                let (id, summary) = self.open(replica.graph_view(scope))?;
-                SnapshotReply::Opened(id, summary)
-            }
-            SnapshotRequest::Pin(scope) => {
+        let request = SnapshotRequest::parse(query)?.into_owned();
+        let is_pin = matches!(request, SnapshotRequest::Pin(_));
+        let reply = match request {
+            SnapshotRequest::Open(scope) | SnapshotRequest::Pin(scope) => {
                 let view = replica.graph_view(scope);
                 let locked = view.locked_keys();
                 let (id, summary) = self.open(view)?;
-                SnapshotReply::Pinned(id, summary, locked)
+                // This tells a caller whose map lags the upgrade that the view may have a part of a transaction.
+                match is_pin || !locked.is_empty() || is_upgraded() {
+                    true => SnapshotReply::Pinned(id, summary, locked),
+                    false => SnapshotReply::Opened(id, summary),
+                }
             }
             SnapshotRequest::Since(id, since) => match self.renewed(id) {
                 Some(view) => {

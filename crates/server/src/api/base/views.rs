@@ -34,6 +34,8 @@ pub struct View {
     pub place: PartitionRecord,
     pub summary: GraphSummary,
     pub position: EdgeContext,
+    /// Its node knows that transactions can span partitions, even if the map of this node does not show that yet.
+    pub is_upgraded: bool,
     router: Router,
     site: Site<Arc<GraphView>>,
 }
@@ -230,6 +232,7 @@ impl Base {
                     place: *place,
                     summary: view.summary(),
                     position,
+                    is_upgraded: self.spans_partitions(),
                     router: router.clone(),
                     site: Site::Here(view),
                 }]);
@@ -248,7 +251,9 @@ impl Base {
     }
 
     fn take_view(&self, place: PartitionRecord, read: Read) -> Result<View, Failure> {
-        let (id, summary, locked) = match SnapshotRequest::unwrap_answer(read.answer) {
+        let reply = SnapshotRequest::unwrap_answer(read.answer);
+        let is_upgraded = matches!(reply, Some(SnapshotReply::Pinned(..)));
+        let (id, summary, locked) = match reply {
             Some(SnapshotReply::Opened(id, summary)) => (id, summary, WriteKeys::default()),
             Some(SnapshotReply::Pinned(id, summary, locked)) => (id, summary, locked),
             _ => return Err(unfit("opening a snapshot")),
@@ -270,6 +275,7 @@ impl Base {
             place,
             summary,
             position: read.position,
+            is_upgraded,
             router,
             site,
         })

@@ -63,17 +63,23 @@ impl Snapshot {
         }
         let is_strict = matches!(link.freshness, Freshness::Linearizable);
         let is_exempt = space.as_of.is_some() || matches!(link.freshness, Freshness::Stale);
-        let is_joint =
-            is_strict && !is_exempt && space.partitions.len() > 1 && services.spans_partitions();
+        let is_joint = is_strict && !is_exempt && space.partitions.len() > 1;
         let reading = Reading::new(&space, &link.freshness, deadline);
         let cut = || Box::pin(services.cut_views(&space, deadline));
-        let (views, unsettled) = match (is_joint, settle) {
+        let (views, unsettled) = match (is_joint && services.spans_partitions(), settle) {
             (true, Settle::Later) => (services.pin_views(&reading).await?, None),
             (true, Settle::Now) => {
                 let (views, keys) = Box::pin(services.pin_and_settle(&space, deadline)).await?;
                 (views, Some(keys))
             }
             (true, Settle::Cut) => (cut().await?, Some(Vec::new())),
+            (false, _) if is_joint => {
+                let (views, mut keys) = (services.pin_views(&reading).await?, Vec::new());
+                if views.iter().any(|it| it.is_upgraded) {
+                    keys = services.unsettled(&views, deadline).await;
+                }
+                (views, Some(keys))
+            }
             (false, _) => {
                 let (views, mut locked) = (services.pin_views(&reading).await?, Vec::new());
                 if !is_exempt && !planted!("reader-ignores-locks") {
