@@ -466,6 +466,26 @@ async fn a_whole_backup_outlasts_the_drop_of_a_space() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_that_loses_its_snapshot_begins_again_at_a_later_moment() {
+    for splits in [false, true] {
+        let mut rig = rig::rig(1, 1, &[]).await;
+        let db = Db::of(&rig);
+        let backup = StoppedBackup::start(&db, 2).await;
+        for number in 0..4 {
+            db.run(&format!("remember large later --id n{number}"));
+        }
+        if splits {
+            db.run("space alter large --partitions 4");
+        } else {
+            rig.cluster.kill(0).expect("killed");
+            rig.cluster.restart(0).await.expect("back");
+        }
+        let report: Value = serde_json::from_str(&backup.report()).expect("JSON");
+        assert_eq!(report["spaces"][0]["memories"], 154, "{report}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stalled_backup_does_not_keep_a_dropped_space_on_disk() {
     let rig = rig::rig(1, 1, &[]).await;
     let db = Db::of(&rig);
