@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::support::{Ask as _, create, memory};
-use super::{layouts, transactions};
+use super::{conflicts, layouts, transactions};
 use crate::rig::LIMIT;
 
 const ROOT_TOKEN: &str = "dummy-root-token";
@@ -317,6 +317,8 @@ async fn on_three_nodes() {
         Box::pin(a_key_stays_in_its_scope_and_its_role(cluster)),
         Box::pin(a_transaction_over_http_lives_on_one_node(cluster)),
     );
+    let facts = create(&cluster.root, "facts", 3, 1).await;
+    Box::pin(conflicts::relationships_are_found_by_value(&facts)).await;
     Box::pin(a_key_leaves_transactions_to_others(cluster)).await;
     Box::pin(a_scan_needs_no_memory_for_what_it_has_read(cluster)).await;
 }

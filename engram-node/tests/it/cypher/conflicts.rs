@@ -91,6 +91,21 @@ async fn wrong_outcomes(space: &SpaceClient, (texts, related, unrelated): Case<'
     wrong
 }
 
+/// The space must have a partition on another node, so that statements read no columns.
+pub async fn relationships_are_found_by_value(space: &SpaceClient) {
+    // One partition has more of them than a page.
+    let graph = "CREATE (hub) WITH hub UNWIND range(1, 1100) AS n
+        CREATE (hub)-[:FACT {uuid: n, kind: 'old'}]->({_id: 't' + n})";
+    space.run(graph).await;
+    space.forget("t7").await.unwrap();
+    let all = "MATCH ()-[r:FACT {kind: 'old'}]->() WITH count(r) AS n CREATE () RETURN n";
+    assert_eq!(space.one(all).await, 1099);
+    let completed: Case<'_> = (&[BY_VALUE], &["CREATE ({_id: 't7'})"], &[]);
+    let mut wrong = wrong_outcomes(space, completed).await;
+    wrong.extend(wrong_outcomes(space, FACTS).await);
+    assert_eq!(wrong, [""; 0]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transaction_conflicts_only_with_writes_to_what_it_has_read() {
     let node = Node::open().await;

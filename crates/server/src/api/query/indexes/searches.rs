@@ -439,11 +439,6 @@ impl EngineStore {
         };
         let request = self.index_request(shape, Vec::new(), Probe::Equal(value));
         let candidates = self.candidates(&request, &|_| Ok(()))?.into_iter();
-        let found = self.entities(&Vec::from_iter(candidates.map(|it| it.1)))?;
-        let relationships = found.into_iter().filter_map(|it| match it? {
-            Value::Relationship(relationship) => Some(relationship),
-            _ => None,
-        });
-        Ok(relationships.collect())
+        self.relationships_among(&Vec::from_iter(candidates.map(|it| it.1)))
     }
 }

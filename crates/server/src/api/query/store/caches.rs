@@ -11,7 +11,7 @@ use engram_cypher::{NodeId, RelationshipId, Value};
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::by_value::Table;
-use super::edge_lookups::EdgeTable;
+use super::edge_lookups::{EdgeTable, StoredEdgeTable};
 use super::estimates::Sample;
 use super::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, WEIGHT};
 use crate::api::memories::cypher_values::from_stored;
@@ -391,6 +391,7 @@ pub struct Caches {
     pub type_lists: Vec<(Vec<Token>, Arc<[String]>)>,
     /// By type and key.
     pub by_value: FxHashMap<(Token, Token), EdgeTable>,
+    pub stored_by_value: FxHashMap<(Token, Token), StoredEdgeTable>,
     /// The types and keys that were searched for a value.
     pub searched_edges: FxHashSet<(Token, Token)>,
     /// By type: whether its relationships are looked up in an index.
@@ -422,7 +423,7 @@ impl Caches {
         if self.bytes > room {
             self.floods += u32::from(self.bytes - self.trimmed_bytes > room / 2);
             (self.records, self.embeddings, self.edges, self.neighbors) = Default::default();
-            (self.tables, self.by_value, self.bytes) = Default::default();
+            (self.tables, self.by_value, self.stored_by_value, self.bytes) = Default::default();
         }
         self.trimmed_bytes = self.bytes;
     }

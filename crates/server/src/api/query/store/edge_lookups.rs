@@ -4,7 +4,10 @@
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
+use engram_core::history::Subject;
+use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{KeyGroup, Observation, ValueTest};
+use engram_core::types::EdgeKey;
 use engram_core::value::Cell;
 use engram_cypher::store::{Columns, Direction, Expansion, Selection, Token, Way};
 use engram_cypher::{RelationshipId, Result, Store as _, Value};
@@ -13,13 +16,17 @@ use rustc_hash::FxBuildHasher;
 use super::EngineStore;
 use super::caches::WEIGHT_TOKEN;
 use super::lookups::{FIRST_PAGE_NODES, passes};
-use crate::api::memories::cypher_values::plain_scalar;
+use crate::api::memories::cypher_values::{from_stored, plain_scalar};
 
 /// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
 const INDEXED_FROM: u64 = 1_024;
+/// The stored edges that a scan lists at a time.
+const PAGE_EDGES: usize = 1_024;
 
 /// The relationships of a type that have a value under one key, by its hash.
 pub type EdgeTable = Arc<[(u64, RelationshipId)]>;
+/// The same for stored edges, whose ends need not exist, with their parts.
+pub type StoredEdgeTable = Arc<[(u64, usize, EdgeKey)]>;
 
 impl EngineStore {
     /// Whether a lookup can be observed by the conflict key of its value.
@@ -50,6 +57,10 @@ impl EngineStore {
         // Unlike a scan, an index also names the edges that lack an end.
         if is_large || has_index && self.missing_ends_key(&[kind]).is_some() {
             return self.indexed_relationships((kind, key), value);
+        }
+        // Without columns nothing tells whether such edges exist, so a scan from the nodes would conflict with any new node.
+        if self.direct.is_none() {
+            return self.stored_by_value((kind, key), value);
         }
         self.observe_keys(Vec::from_iter(self.missing_ends_key(&[kind])));
         let found = self.unobserved(|| self.scan_by_value((kind, key), value))?;
@@ -87,6 +98,61 @@ impl EngineStore {
         let (table, hash) = (self.edge_table(name)?, FxBuildHasher.hash_one(value));
         let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
         Ok(rest.take_while(|it| it.0 == hash).map(|it| it.1).collect())
+    }
+
+    /// At least the relationships with the value. Observes the ends of each edge with it, also those that are missing.
+    fn stored_by_value(&self, name: (Token, Token), value: &Value) -> Result<Vec<RelationshipId>> {
+        let (table, hash) = (self.stored_edge_table(name)?, FxBuildHasher.hash_one(value));
+        let rest = table[table.partition_point(|it| it.0 < hash)..].iter();
+        let edges = rest.take_while(|it| it.0 == hash);
+        let subjects = Vec::from_iter(edges.map(|it| (it.1, Subject::Edge(it.2.clone()))));
+        self.relationships_among(&subjects)
+    }
+
+    /// The stored edges that the snapshot shows as relationships.
+    pub fn relationships_among(&self, edges: &[(usize, Subject)]) -> Result<Vec<RelationshipId>> {
+        let found = self.entities(edges)?.into_iter();
+        let relationships = found.filter_map(|it| match it? {
+            Value::Relationship(relationship) => Some(relationship),
+            _ => None,
+        });
+        Ok(relationships.collect())
+    }
+
+    fn stored_edge_table(&self, name: (Token, Token)) -> Result<StoredEdgeTable> {
+        if let Some(table) = self.caches.borrow().stored_by_value.get(&name) {
+            return Ok(Arc::clone(table));
+        }
+        let (kind, key) = (self.name(name.0)?, self.name(name.1)?);
+        let mut entries: Vec<(u64, usize, EdgeKey)> = Vec::new();
+        let (parts, limit) = (self.snapshot().parts.len(), PAGE_EDGES);
+        let mut pages: Vec<(usize, Option<EdgeKey>)> = (0..parts).map(|it| (it, None)).collect();
+        while let Some((part, after)) = pages.pop() {
+            self.link.check_interrupt()?;
+            let question = GraphQuestion::EdgesWithProperties { after, limit };
+            let GraphAnswer::EdgeKeys(page) = self.ask(part, question)? else {
+                return Err(self.unfit());
+            };
+            pages.extend(page.get(limit - 1).map(|last| (part, Some(last.clone()))));
+            let of_kind = page
+                .into_iter()
+                .filter(|it| it.relation.type_name() == &*kind);
+            let edges = Vec::from_iter(of_kind.map(|it| (part, it)));
+            let records = self.fetch_edges(&edges)?;
+            for ((_, edge), mut record) in edges.into_iter().zip(records) {
+                if let Some(value) = record.properties.remove(&*key) {
+                    entries.push((FxBuildHasher.hash_one(from_stored(value)), part, edge));
+                }
+            }
+        }
+        entries.sort_unstable_by(|a, b| (a.0, &a.2).cmp(&(b.0, &b.2)));
+        let table = StoredEdgeTable::from(entries);
+        {
+            let mut caches = self.caches.borrow_mut();
+            caches.bytes += size_of_val(&*table) + table.len() * kind.len();
+            caches.stored_by_value.insert(name, Arc::clone(&table));
+        }
+        self.account().map(|()| table)
     }
 
     fn search_edge_column(
