@@ -45,7 +45,7 @@ pub struct BackupArgs {
 
 #[derive(Clone, Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Back up spaces incrementally, each partition as a consistent snapshot
+    /// Back up spaces incrementally, each as it was at one moment
     Create(create::CreateArgs),
     /// List the backups of a repository
     #[command(arg = identity_arg())]
