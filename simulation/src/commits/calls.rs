@@ -20,6 +20,8 @@ use super::model::{AMOUNT, Answer, CONTESTED, Call, Cell, Op, Outcome};
 use crate::workload::Shelf;
 
 const VALUE: &str = "value";
+/// How a statement and a plain write say that a unique value is taken.
+const TAKEN: [&str; 2] = ["CONSTRAINT_VIOLATED", "VERSION_MISMATCH"];
 const NOISE_PROPERTIES: usize = 40;
 
 #[derive(Default)]
@@ -87,7 +89,7 @@ impl Caller {
                         matches!(op, Op::Claim(_) | Op::PlainClaim(_)),
                     );
                     let answer = match Box::pin(self.send(at, op)).await {
-                        Err(it) if is_claim && it.code == "CONSTRAINT_VIOLATED" => {
+                        Err(it) if is_claim && TAKEN.contains(&it.code.as_str()) => {
                             Ok(Answer::new())
                         }
                         answer => answer,

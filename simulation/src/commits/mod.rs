@@ -28,8 +28,8 @@ use crate::world::{ClientContext, World};
 const DRAWN_EPISODES: usize = 2;
 const TICK: Duration = Duration::from_millis(5);
 const CALL_LIMIT: Duration = Duration::from_secs(5);
-const RETRY_PAUSE: Duration = Duration::from_millis(250);
-const FINISH_LIMIT: Duration = Duration::from_secs(60);
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+const FINISH_LIMIT: Duration = Duration::from_secs(30);
 
 /// Whether a client's work has succeeded, once it has ended.
 type Pending = Arc<OnceLock<bool>>;

@@ -94,6 +94,10 @@ impl Shared {
     fn close(&self, id: PartitionId, closing: Closing<'_>, busy_upto: Option<u64>) -> Option<u64> {
         let group = self.registry.group_of(id)?;
         let partition = self.registry.find(id, Purpose::Visit).ok()?;
+        // Once opened again it could not check the view, so a transaction that writes here would always conflict.
+        if busy_upto.is_some() && partition.has_pinned_views() {
+            return None;
+        }
         let summary = self.summarise(&partition, closing)?;
         if (summary.wake.at_millis.zip(busy_upto)).is_some_and(|(at, now)| at <= now) {
             return None;

@@ -152,6 +152,10 @@ impl ChangeRing {
         })))
     }
 
+    pub fn has_pins(&self) -> bool {
+        !self.0.lock().pins.is_empty()
+    }
+
     /// To be followed by [`Self::compact`], once readers no longer wait.
     pub fn push(&self, run: &Arc<Run>) {
         let mut state = self.0.lock();

@@ -87,6 +87,13 @@ impl Partition {
         }
     }
 
+    /// Whether a view may still be checked.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_pinned_views(&self) -> bool {
+        self.change_tracker.conflicts.has_pins()
+    }
+
     /// Makes the checks of all views so far fail. A purge in a parent changes what its branch shows.
     #[doc(hidden)]
     pub fn discard_change_ring(&self) {
