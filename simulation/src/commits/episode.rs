@@ -1,5 +1,8 @@
 //! Plays one case, and judges its history.
 
+#[cfg(test)]
+mod tests;
+
 use std::time::Duration;
 
 use engram_serializability::WRONG_ERRORS;

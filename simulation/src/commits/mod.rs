@@ -79,6 +79,20 @@ fn plan(seed: u64, cases: &[Case], rng: &mut StdRng) -> Plan {
 }
 
 impl Run {
+    fn new(plan: &Plan) -> Result<Self, String> {
+        let mut world = World::new(plan);
+        world.start().map_err(|error| error.to_string())?;
+        Ok(Self {
+            context: world.client_with(0, 0, |it| it.deadline(CALL_LIMIT)),
+            pinned: (0..world.nodes())
+                .map(|it| world.pinned_client(0, Host(it), CALL_LIMIT))
+                .collect(),
+            world,
+            locks: LockWatcher::default(),
+            episodes: 0,
+        })
+    }
+
     /// Steps the world, and returns whether the condition came true in time.
     fn until(&mut self, limit: Duration, is_met: impl Fn(&Self) -> bool) -> Result<bool, String> {
         let ends = self.world.now() + limit;
@@ -213,17 +227,7 @@ fn play(seed: u64) -> Result<(), String> {
     let rng = &mut StdRng::seed_from_u64(seed);
     let mut cases = vec![AIMED[seed as usize % AIMED.len()]];
     cases.extend((0..DRAWN_EPISODES).map(|_| cases::draw(rng)));
-    let mut world = World::new(&plan(seed, &cases, rng));
-    world.start().map_err(|error| error.to_string())?;
-    let mut run = Run {
-        context: world.client_with(0, 0, |it| it.deadline(CALL_LIMIT)),
-        pinned: (0..world.nodes())
-            .map(|it| world.pinned_client(0, Host(it), CALL_LIMIT))
-            .collect(),
-        world,
-        locks: LockWatcher::default(),
-        episodes: 0,
-    };
+    let mut run = Run::new(&plan(seed, &cases, rng))?;
     run.play(&cases[0], None)?;
     let check_lists = run.race_for_lists();
     for case in &cases[1..] {

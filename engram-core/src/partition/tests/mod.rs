@@ -18,6 +18,7 @@ mod loads;
 mod model;
 mod overlay;
 mod prepared;
+mod prepared_format;
 mod purges;
 mod recall;
 mod reembed;

@@ -13,7 +13,9 @@ use crate::partition::{ChangeQuery, Direction, Partition, PartitionOptions, Requ
 use crate::split::{SplitCommand, SplitStage};
 use crate::storage::{Batch, MemoryStorage};
 use crate::transaction::{Observation, Prepare, TransactionId, WriteKeys};
-use crate::types::{ActorId, HashSlot, Hlc, MemoryHash, OverlayDot, RequestId, SlotRange, Unit};
+use crate::types::{
+    ActorId, EdgeKey, HashSlot, Hlc, MemoryHash, OverlayDot, RequestId, SlotRange, Unit,
+};
 
 const DONE: OpOutcome = OpOutcome::DONE;
 const CONFLICT: OpOutcome = OpOutcome::CONFLICT;
@@ -329,4 +331,25 @@ fn the_feed_shows_a_part_when_it_is_applied_with_the_number_of_parts() {
     let parts = Vec::from_iter(writers.map(|it| TransactionId::parts_of_writer(&it)));
     assert_eq!(parts, [Some(2), Some(2), None]);
     assert_eq!(changes[0].0.millis, 1_000_000);
+}
+
+#[test]
+fn folding_leaves_a_locked_edge_for_its_next_pass() {
+    let mut driven = Driven::new();
+    driven.apply(write(
+        1,
+        vec![associate("a", "b", 0.5), associate("a", "c", 0.5)],
+    ));
+    let fold = PartitionCommand::Fold {
+        frontier: driven.partition.context(),
+        edges: ["b", "c"]
+            .map(|to| EdgeKey::of(&id("a"), &id(to), &relation("r")))
+            .into(),
+    };
+    answer(&mut driven, prepare(100, vec![associate("a", "b", 0.5)]));
+    assert_eq!(answer(&mut driven, fold.clone()), DONE);
+    assert_eq!(driven.partition.status().folded_edges, 1);
+    assert_eq!(answer(&mut driven, decide(100, true)), DONE);
+    answer(&mut driven, fold);
+    assert_eq!(driven.partition.status().folded_edges, 2);
 }

@@ -154,3 +154,39 @@ async fn every_kind_of_space_is_restored_and_imported() {
     repeat_for_all_releases(Session::Backup, Upgrade::Pending).await;
     repeat_for_all_releases(Session::Exports, Upgrade::Pending).await;
 }
+
+#[tokio::test]
+async fn statements_write_several_partitions_only_after_the_upgrade() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    let clock = os::seams(RocksOptions::default()).clock;
+    let mut cluster = LocalCluster::new(
+        CURRENT_BINARY.as_ref(),
+        scratch.path(),
+        1,
+        Fate::Bound,
+        clock,
+    );
+    copy(&frozen::release("0.3.0").join("node"), cluster.data_dir(0));
+    cluster.start().await.expect("the node starts");
+    let engram = CommandLine::at(CURRENT_BINARY, &cluster, scratch.path());
+    engram.run("cluster health --wait");
+    engram.run("space create spanned --keywords --partitions 2");
+    let query = |exit, text: &str| {
+        engram.expect_words(exit, &["query", "spanned", text].map(str::to_owned))
+    };
+    let writes = [
+        "UNWIND range(1, 8) AS n CREATE (:A {_id: 'a' + n, n: n})",
+        "CREATE CONSTRAINT FOR (a:A) REQUIRE a.n IS UNIQUE",
+    ];
+    for text in writes {
+        assert_eq!(query(4, text)["error"]["code"], "WRITE_SPANS_PARTITIONS");
+    }
+    let count = || query(0, "MATCH (a:A) RETURN count(a) AS n")["rows"].take();
+    query(0, "CREATE INDEX FOR (a:A) ON (a.name)");
+    assert_eq!(count(), serde_json::json!([[0]]));
+    finish_upgrade(&engram, "cluster upgrade");
+    for text in writes {
+        query(0, text);
+    }
+    assert_eq!(count(), serde_json::json!([[8]]));
+}

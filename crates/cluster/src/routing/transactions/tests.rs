@@ -24,6 +24,7 @@ use crate::config::BackupCuts;
 use crate::consensus::{BarrierError, Leadership, ProposeError};
 use crate::control::PartitionRecord;
 use crate::routing::fakes::{NoClocks, NoLinks, partition, system_seams};
+use crate::routing::snapshots::{SnapshotReply, SnapshotRequest};
 use crate::routing::tests::{GET, GROUP, HERE, map};
 use crate::routing::wire::Ask as _;
 use crate::routing::{Deadline, Dialer, Groups, Here, Locals, ReadAt, Router, WAIT_MAX};
@@ -375,4 +376,17 @@ async fn a_hold_drains_the_locks_and_then_delays_writes_until_it_ends() {
         admitted.await;
         assert_eq!(delayed.await, OpOutcome::EdgeChanged);
     }
+}
+
+#[tokio::test]
+async fn a_caller_that_opens_a_view_in_the_old_way_learns_of_the_upgrade() {
+    let (rig, query) = (Rig::new(), SnapshotRequest::Open(None).into_read_query());
+    let read = rig
+        .router
+        .read(HOME, &query, &ReadAt::Linearizable, rig.deadline());
+    let reply = SnapshotRequest::unwrap_answer(Box::pin(read).await.unwrap().answer);
+    assert!(
+        matches!(reply, Some(SnapshotReply::Pinned(..))),
+        "{reply:?}"
+    );
 }

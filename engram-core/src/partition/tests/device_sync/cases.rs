@@ -1,9 +1,10 @@
 //! What a user sees in each kind of encounter.
 
+use super::super::prepared::{decide, prepare, transaction};
 use super::super::support::{associate, config, dissociate, forget, id, remember};
 use super::side::{Clock, Side, always};
-use crate::command::{Op, Update};
-use crate::device_sync::{SyncCommand, SyncOutcome, Verdict};
+use crate::command::{Op, OpOutcome, PartitionCommand, Update};
+use crate::device_sync::{Model, SyncCommand, SyncOutcome, Verdict};
 use crate::filter::Filter;
 use crate::history::Choice;
 use crate::keys;
@@ -237,4 +238,22 @@ fn a_page_of_chinese_notes_fits_the_log_with_its_terms() {
         memory.state.prepare(&config(), true).expect("is valid");
     }
     assert!(page.has_more && keys::encode(&page).len() < COMMAND_BYTES_MAX / 2);
+}
+
+#[test]
+fn a_push_waits_for_a_lock_and_the_device_then_gets_the_transaction() {
+    let (hub, mut one, _) = three();
+    one.write(text("m", "by one"));
+    hub.apply(|_| prepare(100, label("m", "locked")));
+    let command = SyncCommand::Push(Model::of(&config()), one.page_to_push(1, usize::MAX));
+    let outcomes = hub.apply(|stamp| PartitionCommand::Sync { stamp, command });
+    assert_eq!(outcomes, [OpOutcome::locked(transaction(100))]);
+    assert_eq!(hub.content("m").as_deref(), Some("first"));
+    assert_eq!(hub.apply(|_| decide(100, true)), [OpOutcome::DONE]);
+    one.sync(&hub);
+    assert_eq!(one.memory("m"), hub.memory("m"));
+    let merged = hub.memory("m").unwrap().memory;
+    assert_eq!(merged.content, "by one");
+    assert!(merged.labels.contains("locked"));
+    hub.assert_scrubs();
 }

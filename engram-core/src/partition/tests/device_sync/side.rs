@@ -115,7 +115,7 @@ impl Side {
         }
     }
 
-    fn apply(&self, command: impl FnOnce(Hlc) -> PartitionCommand) -> Vec<OpOutcome> {
+    pub fn apply(&self, command: impl FnOnce(Hlc) -> PartitionCommand) -> Vec<OpOutcome> {
         let command = command(Hlc::from_millis(next(&self.clock)));
         let applied = self
             .partition

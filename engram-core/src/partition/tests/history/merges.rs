@@ -1,8 +1,9 @@
 //! The rows of the merge table, rules, and jobs that are repeated or overtaken.
 
+use super::super::prepared::{decide, prepare, transaction};
 use super::super::support::{CLIENT, P, associate, forget, id, neighbors, remember};
 use super::family::{Family, MERGER};
-use crate::command::{Op, Update};
+use crate::command::{Op, OpOutcome, Update};
 use crate::history::{Choice, Event, HistoryCommand, HistoryOutcome, Policy, Position};
 use crate::partition::{Direction, FoundMemory};
 use crate::types::{PartitionId, Sequence, Value};
@@ -236,4 +237,25 @@ fn what_only_a_merge_has_stored_survives_a_restart() {
     family.reopen();
     let stored = family.get(P).view().export_memories(None, 9, usize::MAX);
     assert_eq!(stored.expect("reads").memories.len(), 1);
+}
+
+#[test]
+fn a_merge_waits_for_a_lock_and_then_keeps_both_changes() {
+    let (mut family, branch) = forked();
+    family.write(branch, content("theirs", 2.0));
+    let ours = update(|it| it.add_labels = ["ours".into()].into());
+    family.apply(P, &prepare(100, ours));
+    let spec = family.spec(branch, Policy::default());
+    let outcome = family.command(P, HistoryCommand::Merge(spec.clone()));
+    assert_eq!(
+        OpOutcome::History(outcome),
+        OpOutcome::locked(transaction(100))
+    );
+    assert_eq!(stored(&family, P).unwrap().memory.content, "about a");
+    assert_eq!(family.apply(P, &decide(100, true)), [OpOutcome::DONE]);
+    family.run(P, &spec);
+    let merged = stored(&family, P).unwrap().memory;
+    assert_eq!(merged.content, "theirs");
+    assert!(merged.labels.contains("ours"));
+    family.assert_scrubs();
 }
