@@ -9,6 +9,7 @@ use engram_node::harness::wait::until;
 use engram_node::seams::os;
 
 use super::wire::{BEGIN, COMMIT, Node, PULL_ALL, run};
+use crate::hosts::http_get;
 use crate::rig::LIMIT;
 
 const NODES: usize = 3;
@@ -52,6 +53,30 @@ fn contenders_on_all_nodes_lose_no_write(node: &mut Node) {
         .client()
         .query("MATCH (h:Hub)-[r]->() RETURN h.n, count(r)");
     assert_eq!(counts, "[24, 24]");
+}
+
+/// The nodes must not have had a hold yet.
+async fn a_repeated_transaction_pauses_the_writers_of_other_nodes(node: &Node) {
+    let audit = run("MATCH (a:Account) WITH count(a) AS n
+        UNWIND range(1, 30) AS i CREATE (:Audit {_id: 'audit' + i, n: n})");
+    let mut wire = node.client();
+    wire.ask(&[BEGIN, &audit, PULL_ALL]);
+    node.client().query("CREATE (:Account)");
+    let answers = wire.ask(&[COMMIT]);
+    assert!(answers[0].contains("Outdated"), "{answers:?}");
+    let answers = node.client().ask(&[BEGIN, &audit, PULL_ALL, COMMIT]);
+    assert!(answers[3].starts_with("SUCCESS"), "{answers:?}");
+
+    let text = http_get(&node.cluster.addresses(1).unwrap().http, "/metrics").await;
+    let has_counted = |name: &str| {
+        text.lines()
+            .any(|it| it.starts_with(name) && !it.ends_with(" 0"))
+    };
+    assert!(has_counted("engram_holds_total"));
+    assert!(
+        !has_counted("engram_held_writes_total"),
+        "its own commit was held"
+    );
 }
 
 async fn health_names_a_lock_until_its_home_returns(node: &mut Node, partitions: &[v1::Partition]) {
@@ -118,6 +143,7 @@ async fn three_nodes_serve_one_graph() {
         ..Default::default()
     };
     client.create_space(request).await.unwrap();
+    a_repeated_transaction_pauses_the_writers_of_other_nodes(&node).await;
     contenders_on_all_nodes_lose_no_write(&mut node);
     every_node_with_a_replica_is_routed_to(&node);
     let partitions = client.partitions(Some("neo4j")).await.unwrap();

@@ -171,7 +171,8 @@ impl SessionTransaction {
             space: self.target.database.clone(),
             transaction: open.id.clone(),
         };
-        let committed = Box::pin(services.commit_transaction(request, deadline, caller)).await;
+        let committed = services.commit_in_turn(request, open.turn.as_ref(), deadline, caller);
+        let committed = Box::pin(committed).await;
         Ok(committed
             .inspect_err(|it| open.note_failure(services, it))?
             .token)

@@ -242,9 +242,20 @@ impl QueryRoom {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<v1::CommitResponse, Failure> {
+        self.commit_in_turn(request, None, deadline, caller).await
+    }
+
+    pub(super) async fn commit_in_turn(
+        &self,
+        request: v1::TransactionRequest,
+        turn: Option<&Turn>,
+        deadline: Deadline,
+        caller: &Principal,
+    ) -> Result<v1::CommitResponse, Failure> {
         let (running, _ends) = self.borrow_transaction(&request.transaction, &request.space)?;
         let named = (request.space.as_str(), &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
+        link.set_requester(turn.and_then(|it| it.requester));
         let read = running.token();
         let token = match running.finish(&link).await? {
             Some(draft) => Box::pin(link.commit(draft)).await?.token(),

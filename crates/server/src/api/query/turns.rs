@@ -4,7 +4,7 @@
 //! records   A first statement shows what it overwrites. If others contend for that, it queues on this node and at the
 //!           records' leaders, and then runs again. Its client sees only the second run.
 //! alone     Where that has not prevented a conflict, such transactions run one at a time.
-//! hold      A statement that still conflicts pauses all other writers.
+//! hold      A statement that still conflicts pauses all other writers. On several partitions, so may a transaction.
 //! ```
 //!
 //! What must hold: turns only make conflicts rarer. Nobody waits for one beyond a fixed time, and an uncontended
@@ -30,6 +30,7 @@ use tokio::sync::{RwLock, oneshot};
 use super::QueryRoom;
 use super::link::Link;
 use super::store::EngineStore;
+use crate::api::base::input::Requester;
 
 /// Spaces share so many turns to run alone, by the ids of their first partitions.
 const TURNS: usize = 64;
@@ -44,6 +45,8 @@ const TURN_WAIT: Duration = Duration::from_millis(250);
 const TRANSACTION_TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 /// A statement runs under a hold after each so many conflicts.
 const CONFLICTS_PER_HOLD: u32 = 3;
+/// The transactions of one opening get a hold at most so often, because their clients decide how long it lasts.
+const OPENING_HOLD_SPACING: Duration = Duration::from_secs(10);
 
 fn key_of(subject: impl Hash) -> u64 {
     rustc_hash::FxBuildHasher.hash_one(subject)
@@ -118,6 +121,8 @@ pub struct Turns {
     alone: [Arc<RwLock<()>>; TURNS],
     queues: Queues,
     openings: Contended,
+    /// The openings that have lately had a hold.
+    held: Contended,
     records: Contended,
 }
 
@@ -127,6 +132,7 @@ impl Default for Turns {
             alone: std::array::from_fn(|_| Arc::default()),
             queues: Queues::default(),
             openings: Contended::default(),
+            held: Contended::default(),
             records: Contended::default(),
         }
     }
@@ -141,6 +147,8 @@ pub struct Turn {
     records: Overwritten,
     /// It has queued at the leaders, or has a hold.
     has_queued: bool,
+    /// The request id that its hold lets through.
+    pub requester: Option<Requester>,
 }
 
 impl Turn {
@@ -151,6 +159,7 @@ impl Turn {
             guards: Vec::new(),
             records: Overwritten::default(),
             has_queued: false,
+            requester: None,
         }
     }
 
@@ -186,6 +195,23 @@ impl Turn {
             .await;
         let everywhere = Box::pin(router.turn(first, key, until)).await;
         self.keep((here, everywhere));
+    }
+
+    async fn hold(&mut self, places: &[PartitionRecord], deadline: Deadline) {
+        self.requester = self.room.requester(None).ok();
+        let Some(Requester {
+            client, counter, ..
+        }) = self.requester
+        else {
+            return;
+        };
+        let terms = HoldTerms {
+            lasts: HOLD_MAX,
+            passes: Some(TransactionId { client, counter }),
+        };
+        let hold = Box::pin(self.room.router().hold(places, terms, deadline)).await;
+        self.has_queued = hold.is_quiet();
+        self.keep(hold);
     }
 
     /// Takes the turn of the records that the call's statement has overwritten, if nobody contends for them. Otherwise
@@ -263,19 +289,9 @@ impl Attempts {
             false => turn.share(first, wait).await,
         }
         // A hold lets only one commit through.
-        if self.deserves_hold()
-            && !statement.commits_batches()
-            && let Ok(requester) = room.requester(None)
-        {
-            let (client, counter) = (requester.client, requester.counter);
-            let terms = HoldTerms {
-                lasts: HOLD_MAX,
-                passes: Some(TransactionId { client, counter }),
-            };
-            link.set_requester(Some(requester));
-            let hold = Box::pin(room.router().hold(&space.partitions, terms, link.deadline)).await;
-            turn.has_queued = hold.is_quiet();
-            turn.keep(hold);
+        if self.deserves_hold() && !statement.commits_batches() {
+            turn.hold(&space.partitions, link.deadline).await;
+            link.set_requester(turn.requester);
         }
         self.began = room.now();
         turn
@@ -332,6 +348,13 @@ impl QueryRoom {
         if statement.changes_schema() || self.is_contended(opening) {
             turn.be_alone(first, self.wait_within(deadline, TRANSACTION_TURN_WAIT_MAX))
                 .await;
+            // Running alone stops only this node's writers, and drivers spread those of several partitions over all nodes.
+            let (held, now) = (&self.queries.turns.held, self.now());
+            if space.partitions.len() > 1 && self.is_contended(opening) && !held.has(opening.0, now)
+            {
+                held.note(opening.0, now, OPENING_HOLD_SPACING);
+                Box::pin(turn.hold(&space.partitions, deadline)).await;
+            }
         } else if statement.writes() {
             turn.share(first, self.wait_within(deadline, TURN_WAIT))
                 .await;
