@@ -38,10 +38,6 @@ impl Ends {
     fn meets(&self, other: &Self) -> bool {
         !self.of_all.is_disjoint(&other.of_pairs) || !self.of_pairs.is_disjoint(&other.of_all)
     }
-
-    fn contains(&self, memory: MemoryHash) -> bool {
-        self.of_pairs.contains(&memory) || self.of_all.contains(&memory)
-    }
 }
 
 impl Footprint {
@@ -79,20 +75,9 @@ impl Lock {
         self.footprint.memories.contains(&memory)
     }
 
-    /// Whether it holds an edge from or to the memory.
-    #[must_use]
-    pub fn holds_edges_of(&self, memory: MemoryHash) -> bool {
-        self.footprint.sources.contains(memory) || self.footprint.targets.contains(memory)
-    }
-
     #[must_use]
     pub fn holds_memories(&self) -> bool {
         !self.footprint.memories.is_empty()
-    }
-
-    #[must_use]
-    pub fn holds_edges(&self) -> bool {
-        !self.footprint.pairs.is_empty() || !self.footprint.sources.of_all.is_empty()
     }
 }
 

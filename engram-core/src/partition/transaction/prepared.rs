@@ -4,18 +4,18 @@
 //! stands. Ending a transaction cannot fail, even if the request table has forgotten it.
 
 use crate::command::{InternalCommand, OpOutcome, PartitionCommand, Rejection};
-use crate::keys::{self, Section};
+use crate::keys;
 use crate::limits::{DECISIONS_PER_PARTITION_MAX, LOCK_BYTES_MAX, LOCKS_PER_PARTITION_MAX};
 use crate::partition::maintenance::reembed::may_need_staging;
+use crate::partition::records::digest;
 use crate::partition::records::locks::{Decision, Lock, Locks};
 use crate::partition::records::requests::{Admission, KnownRequest, TableChange};
-use crate::partition::records::{digest, read};
 use crate::partition::writes::step::{Step, replace};
 use crate::partition::{Applier, Partition};
 use crate::planted;
-use crate::storage::{Family, Reader, StorageError};
+use crate::storage::{Family, StorageError};
 use crate::transaction::{Prepare, TransactionId};
-use crate::types::{Hlc, PartitionId, Release};
+use crate::types::{Hlc, Release};
 
 /// The indexes under which the request table has the outcome of a transaction's `Prepare`, and how it ended.
 const PREPARED: u32 = 0;
@@ -58,28 +58,6 @@ impl Partition {
     pub fn has_transactions(&self) -> bool {
         let published = self.published.read();
         !published.locks.is_empty() || !published.decisions.is_empty()
-    }
-
-    /// As [`Self::has_transactions`], for a partition that need not be open.
-    ///
-    /// # Errors
-    /// When storage cannot be read.
-    #[doc(hidden)]
-    pub fn has_stored_transactions(
-        store: &dyn Reader,
-        id: PartitionId,
-    ) -> Result<bool, StorageError> {
-        for section in [Section::Locks, Section::Decisions] {
-            let (family, range) = section.range(id);
-            if read::range(store, family, &range)
-                .next()
-                .transpose()?
-                .is_some()
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
     }
 
     /// A transaction for which a split has to wait, because children inherit neither locks nor decisions.
