@@ -213,7 +213,7 @@ impl Caller {
                 b,
             ),
             Op::SetExpiry => (
-                "MATCH (a:Cell) SET a._expires_at = timestamp() + 600000",
+                "MATCH (a:Cell) SET a._expires_at = timestamp() + 3000",
                 0,
                 0,
             ),

@@ -49,8 +49,6 @@ pub enum Harm {
     Split,
     Move,
     ClockJump(Role),
-    /// All clocks jump past the expiry that the first transaction has removed.
-    Expire,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -72,6 +70,8 @@ pub struct Case {
     pub is_remote: bool,
     /// The rivals change what the first has read, and change it back.
     pub must_conflict: bool,
+    /// The coordinator stalls at its first lock after the fault, so that recovery overtakes it.
+    pub stalls_later: bool,
 }
 
 const ROLES: &[Role] = &[Coordinator, Home, Participant];
@@ -89,6 +89,7 @@ const TRANSFER: Case = Case {
     recovers: &[],
     is_remote: true,
     must_conflict: false,
+    stalls_later: false,
 };
 const OVERTAKEN: Case = Case {
     stage: Stage::Executed,
@@ -218,6 +219,7 @@ pub const AIMED: &[Case] = &[
     },
     Case {
         bugs: &["abort-not-recorded"],
+        stalls_later: true,
         harm: Harm::Clog(Coordinator, Home),
         millis: 2_300,
         recovers: ROLES,
@@ -240,7 +242,7 @@ pub const AIMED: &[Case] = &[
     Case {
         bugs: &["resolve-with-own-stamp"],
         setup: &[Put(0, 100), Put(1, 200), SetExpiry],
-        harm: Harm::Expire,
+        millis: 3_000,
         rivals: &[Calls(&[Get(1)])],
         ..TRANSFER
     },
@@ -288,6 +290,12 @@ pub fn choose<T: Copy>(rng: &mut StdRng, all: &[T]) -> T {
 pub fn draw(rng: &mut StdRng) -> Case {
     use Stage::{Acknowledged, Decided, Executed, Prepared, Sent};
     let (role, other) = (choose(rng, ROLES), choose(rng, ROLES));
+    let races = Vec::from_iter(
+        AIMED
+            .iter()
+            .copied()
+            .filter(|it| !it.setup.contains(&SetExpiry)),
+    );
     let harms = [
         Harm::None,
         Harm::Crash(Coordinator),
@@ -313,6 +321,7 @@ pub fn draw(rng: &mut StdRng) -> Case {
         recovers: ROLES,
         is_remote: rng.random(),
         must_conflict: false,
-        ..choose(rng, AIMED)
+        stalls_later: false,
+        ..choose(rng, &races)
     }
 }

@@ -17,9 +17,7 @@ use crate::plan::{Fault, Host};
 use crate::split::Split;
 use crate::world::Task;
 
-/// All jumps of a run stay far below the time that a cell has to live.
 const JUMP_MILLIS_MAX: i64 = 30_000;
-const PAST_EXPIRY_MILLIS: i64 = 1_200_000;
 
 /// The host of each [`Role`].
 type Cast = [Host; 3];
@@ -93,8 +91,11 @@ impl Run {
             self.world.stall(host, Task::Recovery);
         }
         let (first, gate) = self.advance(case, caller, cast[0])?;
+        if self.episodes == 1 && case.stage == Stage::Acknowledged && first.get() != Some(&true) {
+            return Err("a transaction failed without a rival or a fault".into());
+        }
         let ends = self.world.now() + Duration::from_millis(case.millis);
-        for fault in self.faults(case, cast, first.get() == Some(&true)) {
+        for fault in self.faults(case, cast) {
             self.world.apply_fault(&fault);
         }
         for role in case.recovers {
@@ -112,6 +113,13 @@ impl Run {
         }
         let is_overtaken = rivals.iter().all(|it| it.get() == Some(&true));
         drop(gate);
+        if case.stalls_later {
+            let prepared = self.locks.prepared.len();
+            self.until(CALL_LIMIT, |it| {
+                first.get().is_some() || it.locks.prepared.len() > prepared
+            })?;
+            self.world.stall(cast[0], Task::Commit);
+        }
         self.pause(ends.saturating_sub(self.world.now()))?;
         for host in self.hosts() {
             for task in [Task::Commit, Task::Resolve, Task::Recovery] {
@@ -169,7 +177,7 @@ impl Run {
         Ok((first, gate))
     }
 
-    fn faults(&mut self, case: &Case, cast: Cast, is_committed: bool) -> Vec<Fault> {
+    fn faults(&mut self, case: &Case, cast: Cast) -> Vec<Fault> {
         let (length, all) = (Duration::from_millis(case.millis), self.hosts().into_iter());
         let (of, rng) = (|role: Role| cast[role as usize], &mut self.context.rng);
         // The node is back while the locks are still there.
@@ -178,15 +186,7 @@ impl Run {
             down: length / 2,
         };
         vec![match case.harm {
-            Harm::Expire if is_committed => {
-                return all
-                    .map(|host| Fault::ClockJump {
-                        host,
-                        millis: PAST_EXPIRY_MILLIS,
-                    })
-                    .collect();
-            }
-            Harm::None | Harm::Expire => return Vec::new(),
+            Harm::None => return Vec::new(),
             Harm::PowerCut => return all.map(crash).collect(),
             Harm::Crash(role) => crash(of(role)),
             Harm::Pause(role) => Fault::Pause {

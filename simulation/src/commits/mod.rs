@@ -178,6 +178,15 @@ impl Run {
         }
     }
 
+    fn disable_history(&mut self) -> Result<(), String> {
+        let space = self.context.client.space(SPACE);
+        self.insist("history stays on", || {
+            let space = space.clone();
+            async move { Box::pin(space.set_retention(0)).await.is_ok() }
+        })?;
+        self.pause(2 * RETRY_PAUSE)
+    }
+
     fn settle(&mut self) -> Result<(), String> {
         self.world.heal();
         self.require("a split does not end", |it| {
@@ -228,6 +237,10 @@ fn play(seed: u64) -> Result<(), String> {
     let mut cases = vec![AIMED[seed as usize % AIMED.len()]];
     cases.extend((0..DRAWN_EPISODES).map(|_| cases::draw(rng)));
     let mut run = Run::new(&plan(seed, &cases, rng))?;
+    if cases[0].must_conflict {
+        // Only then does a record come and go without a trace in the digests.
+        run.disable_history()?;
+    }
     run.play(&cases[0], None)?;
     let check_lists = run.race_for_lists();
     for case in &cases[1..] {

@@ -30,7 +30,7 @@ pub enum Op {
     Detach(Cell),
     /// Sets the second cell to the number of the first one's relationships.
     Degree(Cell, Cell),
-    /// Gives all cells ten minutes to live.
+    /// Gives all cells three seconds to live. The model has no time, so a transfer must follow.
     SetExpiry,
     // The rest are plain calls.
     Get(Cell),

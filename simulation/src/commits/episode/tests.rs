@@ -46,7 +46,7 @@ impl Run {
             millis,
             ..TRANSFER
         };
-        for fault in self.faults(&case, cast, false) {
+        for fault in self.faults(&case, cast) {
             self.world.apply_fault(&fault);
         }
     }
