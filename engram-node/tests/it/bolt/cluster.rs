@@ -27,6 +27,8 @@ fn id_in(partition: &v1::Partition) -> String {
 }
 
 fn every_node_with_a_replica_is_routed_to(node: &Node) {
+    // All partitions serve once this is answered.
+    assert_eq!(node.client().query("MATCH (n) RETURN count(n)"), "[0]");
     // Each node is a router. One with a replica is a reader and a writer too.
     for (database, expected) in [("neo4j", 3 * NODES), ("neo4j{ann}", NODES + 2)] {
         let extra = Map::from_iter([("db", Value::from(database))]);
@@ -79,51 +81,74 @@ async fn a_repeated_transaction_pauses_the_writers_of_other_nodes(node: &Node) {
     );
 }
 
-async fn health_names_a_lock_until_its_home_returns(node: &mut Node, partitions: &[v1::Partition]) {
-    let [home, _, coordinator] = [0, 1, 2].map(|at| {
-        node.cluster
-            .index_of(partitions[at].replicas[0].node)
-            .unwrap()
-    });
+/// The sequence of the partition that has this id.
+async fn sequence_at(client: &Client, id: &str) -> u64 {
+    let request = v1::GetRequest {
+        ids: vec![id.to_owned()],
+        consistency: v1::Consistency::Stale.into(),
+        ..Default::default()
+    };
+    let answer = Box::pin(client.space("neo4j").get_with(request))
+        .await
+        .unwrap();
+    answer.token.unwrap().positions[0].sequence
+}
+
+/// Pauses the home of a transaction, and then its coordinator. Returns the overdue locks, of which there are none if the
+/// coordinator has released its lock first.
+async fn strand_a_lock(node: &mut Node, partitions: &[v1::Partition]) -> Vec<v1::OverdueLock> {
+    let index_of = |at: usize| node.cluster.index_of(partitions[at].replicas[0].node);
+    let [home, other, coordinator] = [0, 1, 2].map(index_of).map(Option::unwrap);
     turn_to(node, coordinator);
-    let (mut wire, client) = (node.client(), node.cluster.client_of(coordinator).unwrap());
+    let (mut wire, client) = (node.client(), node.cluster.client_of(other).unwrap());
     let (first, second) = (id_in(&partitions[0]), id_in(&partitions[1]));
     let create = format!("CREATE (:Part {{_id: '{first}'}}), (:Part {{_id: '{second}'}})");
     wire.ask(&[BEGIN, &run(&create), PULL_ALL]);
+    let prepared = sequence_at(&client, &second).await + 1;
     node.cluster.pause(home).unwrap();
     wire.send(&[COMMIT]);
-    let lock = until_overdue(&client, 1).await.remove(0);
-    assert_eq!(
-        (lock.partition, lock.deciding_partition),
-        (partitions[1].id, partitions[0].id)
-    );
+    let clock = os::seams(RocksOptions::default()).clock;
+    let locked = async || (sequence_at(&client, &second).await >= prepared).then_some(());
+    until(&*clock, LIMIT, "no part was prepared", locked)
+        .await
+        .unwrap();
+    node.cluster.pause(coordinator).unwrap();
+    let overdue = async || {
+        let locks = client.overdue_locks().await.ok()?;
+        (!locks.is_empty() || sequence_at(&client, &second).await > prepared).then_some(locks)
+    };
+    let locks = until(&*clock, LIMIT, "no lock was overdue", overdue)
+        .await
+        .unwrap();
+
     node.cluster.resume(home).unwrap();
+    let recovered = async || client.overdue_locks().await.ok().filter(Vec::is_empty);
+    until(&*clock, LIMIT, "the lock stayed", recovered)
+        .await
+        .unwrap();
+    node.cluster.resume(coordinator).unwrap();
     let answer = wire.answer();
-    until_overdue(&client, 0).await;
     let expected = if answer.starts_with("SUCCESS") {
         "[2]"
     } else {
         "[0]"
     };
-    assert_eq!(
-        node.client().query("MATCH (n:Part) RETURN count(n)"),
-        expected,
-        "{answer}"
-    );
+    let parts = node
+        .client()
+        .query("MATCH (n:Part) DELETE n RETURN count(*)");
+    assert_eq!(parts, expected, "{answer}");
+    locks
 }
 
-async fn until_overdue(client: &Client, count: usize) -> Vec<v1::OverdueLock> {
-    let clock = os::seams(RocksOptions::default()).clock;
-    let listed = async || {
-        client
-            .overdue_locks()
-            .await
-            .ok()
-            .filter(|it| it.len() == count)
-    };
-    until(&*clock, LIMIT, "other locks were overdue", listed)
-        .await
-        .unwrap()
+async fn a_lock_is_listed_until_its_home_returns(node: &mut Node, partitions: &[v1::Partition]) {
+    for _ in 0..5 {
+        if let Some(lock) = Box::pin(strand_a_lock(node, partitions)).await.pop() {
+            assert_eq!(lock.partition, partitions[1].id);
+            assert_eq!(lock.deciding_partition, partitions[0].id);
+            return;
+        }
+    }
+    panic!("each lock ended without its home");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -144,12 +169,8 @@ async fn three_nodes_serve_one_graph() {
     };
     client.create_space(request).await.unwrap();
     a_repeated_transaction_pauses_the_writers_of_other_nodes(&node).await;
-    contenders_on_all_nodes_lose_no_write(&mut node);
     every_node_with_a_replica_is_routed_to(&node);
     let partitions = client.partitions(Some("neo4j")).await.unwrap();
-    Box::pin(health_names_a_lock_until_its_home_returns(
-        &mut node,
-        &partitions,
-    ))
-    .await;
+    a_lock_is_listed_until_its_home_returns(&mut node, &partitions).await;
+    contenders_on_all_nodes_lose_no_write(&mut node);
 }
