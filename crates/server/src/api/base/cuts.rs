@@ -18,7 +18,7 @@ use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt, Refusal};
 use engram_core::partition::{Partition, Standing};
 use engram_core::planted;
-use engram_core::types::{PartitionId, Sequence};
+use engram_core::types::{PartitionId, Release, Sequence};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,7 @@ use super::views::{View, unavailable};
 const FIRST_HOLD: Duration = Duration::from_millis(250);
 /// How long a leader may take to name the time of the next hold. Then this node chooses it.
 const SCHEDULE_WAIT: Duration = Duration::from_millis(250);
+const MAP_WAIT: Duration = Duration::from_secs(1);
 
 /// The partitions of a cut, and its scope.
 type Subject = (Vec<PartitionId>, Option<String>);
@@ -190,6 +191,17 @@ impl Base {
     /// A pack and a past state never change, and nodes before 0.4 cannot confirm a cut.
     pub(in crate::api) fn takes_cuts(&self, space: &SpaceRecord) -> bool {
         space.as_of.is_none() && self.pack().is_none() && self.spans_partitions()
+    }
+
+    /// Brings this node's map up to date if it may have missed the upgrade, after which a copy must be a cut. Without
+    /// a leader of the control group the map stays as it is, so that a backup remains possible.
+    pub(in crate::api) async fn learn_of_upgrade(&self) {
+        if self.pack().is_none()
+            && !self.spans_partitions()
+            && self.require_nodes_of(Release::FOURTH, "a cut").is_ok()
+        {
+            Box::pin(self.router().confirm_map(MAP_WAIT)).await;
+        }
     }
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.

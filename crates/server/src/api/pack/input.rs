@@ -37,6 +37,7 @@ impl PackRoom {
         self.require_nodes_of(Release::THIRD, "a pack")?;
         let freshness = Freshness::Linearizable;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
+        self.learn_of_upgrade().await;
         let snapshots = Box::pin(self.cut_views(&space, deadline)).await?;
         let left = snapshots
             .into_iter()
