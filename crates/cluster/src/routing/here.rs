@@ -145,6 +145,16 @@ impl Here {
         &self.inner.snapshots
     }
 
+    /// The cluster's release by this node's map, or 0.4 if a log has shown that first. Under older rules, a write would
+    /// ignore the unique constraints that span partitions.
+    fn known_release(&self) -> Release {
+        let (release, replicas) = (self.inner.map.borrow().release, self.locals().replicas());
+        match replicas.is_some_and(|it| it.may_have_locks()) {
+            true => release.max(Release::FOURTH),
+            false => release,
+        }
+    }
+
     pub(super) fn seams(&self) -> &Seams {
         &self.inner.seams
     }
@@ -363,7 +373,7 @@ impl Here {
         let release = match planted!("entries-by-own-release") {
             true => self.inner.seams.release(),
             // It may be behind: then older rules hold for a while longer.
-            false => self.inner.map.borrow().release,
+            false => self.known_release(),
         };
         let is_newer = |write: &Write| write.ops.iter().any(|(_, op)| op.release() > release);
         if command.write().is_some_and(is_newer)
@@ -550,13 +560,7 @@ impl Here {
         if let Some(query) = &query.query
             && SnapshotRequest::accepts(query)
         {
-            let is_upgraded = || {
-                self.inner.map.borrow().release >= Release::FOURTH
-                    || self
-                        .locals()
-                        .replicas()
-                        .is_some_and(|it| it.may_have_locks())
-            };
+            let is_upgraded = || self.known_release() >= Release::FOURTH;
             let answer = Box::pin(self.inner.snapshots.serve(&replica, query, is_upgraded)).await;
             self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
