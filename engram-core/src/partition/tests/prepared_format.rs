@@ -124,7 +124,10 @@ fn commands_keep_their_bytes() {
         assert_eq!(keys::decode::<InternalCommand>(&bytes).unwrap(), command);
         checksum(&bytes)
     });
-    assert_eq!(checksums.join(" "), "COMMANDS");
+    assert_eq!(
+        checksums.join(" "),
+        "4cfb528e 006ac398 0411cc09 0e1e2c4e 8368e0e9"
+    );
 }
 
 /// A lock has its conflict keys, so this also pins how they are computed.
@@ -149,5 +152,8 @@ fn records_keep_their_bytes() {
         [keys::lock(P, id), keys::prepared(P, id)].map(|key| stored(&driven, &key));
     driven.apply(decide(100, true));
     let decision = stored(&driven, &keys::decision(P, id));
-    assert_eq!([lock, writes, decision].join(" "), "RECORDS");
+    assert_eq!(
+        [lock, writes, decision].join(" "),
+        "ebd1ef74 c05aee15 1d8b1ae6"
+    );
 }
