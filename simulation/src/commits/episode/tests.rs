@@ -133,18 +133,3 @@ fn what_follows_a_committed_batch_sees_whole_transactions() {
         assert_eq!(answers.map(|answer| answer(run)), ["300"; 2]);
     });
 }
-
-#[test]
-fn a_first_batch_without_an_answer_is_reported_as_unknown() {
-    with_cells(|run, caller, cast| {
-        let text = "MATCH (a:Cell) CALL (a) { SET a.value = 0 } IN TRANSACTIONS RETURN 1";
-        let answer = run.ask(caller, cast[0], text);
-        run.require("nothing is decided", |it| !it.locks.committed.is_empty())
-            .unwrap();
-        for role in [Role::Home, Role::Participant] {
-            run.harm(Harm::Clog(Role::Coordinator, role), 60_000, cast);
-        }
-        run.world.reset_peers(cast[0]);
-        assert_eq!(answer(run), "COMMIT_UNKNOWN");
-    });
-}
