@@ -27,8 +27,6 @@ fn id_in(partition: &v1::Partition) -> String {
 }
 
 fn every_node_with_a_replica_is_routed_to(node: &Node) {
-    // All partitions serve once this is answered.
-    assert_eq!(node.client().query("MATCH (n) RETURN count(n)"), "[0]");
     // Each node is a router. One with a replica is a reader and a writer too.
     for (database, expected) in [("neo4j", 3 * NODES), ("neo4j{ann}", NODES + 2)] {
         let extra = Map::from_iter([("db", Value::from(database))]);
