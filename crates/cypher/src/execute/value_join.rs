@@ -1,4 +1,5 @@
 //! Joins on property values. A scan that looks up nodes by equality for many rows hashes its label once instead.
+//! Its other conditions, such as ranges, are left to the filter that follows every scan.
 //!
 //! What must hold: the table yields every node that passes the scan's filter, in the order of the index.
 
@@ -10,7 +11,7 @@ use super::Executor;
 use super::table::{key_hash_step, spread};
 use crate::error::Result;
 use crate::plan::expression::Name;
-use crate::plan::operator::{Relation, Scan};
+use crate::plan::operator::{Relation, Scan, Seek};
 use crate::store::{Columns, NO_HANDLE, Nodes, Selection, Token};
 use crate::value::cell::group_hash;
 use crate::value::{NodeId, Value};
@@ -19,6 +20,8 @@ use crate::value::{NodeId, Value};
 const LOOKUPS_MIN: usize = 64;
 /// A lookup in the index is taken to cost as much as hashing so many nodes.
 const HASHED_PER_LOOKUP: usize = 32;
+/// If more nodes are equal, the index may find fewer by another condition of the scan, which is worth a lookup.
+const FILTERED_NODES_MAX: usize = 64;
 const NODES_PER_READ: usize = 512;
 /// An entry, and up to two buckets.
 const NODE_BYTES: usize = size_of::<Entry>() + 2 * size_of::<u32>();
@@ -62,23 +65,38 @@ impl NodeTable {
         Self { buckets, entries }
     }
 
-    fn nodes<'a>(self: Rc<Self>, hash: u64) -> Nodes<'a> {
+    fn nodes(self: Rc<Self>, hash: u64) -> impl Iterator<Item = NodeId> + Clone {
         let mut next = self.buckets[bucket_of(hash, self.buckets.len())];
-        Box::new(std::iter::from_fn(move || {
+        std::iter::from_fn(move || {
             loop {
                 let entry = *self.entries.get(next as usize)?;
                 next = entry.next;
                 if entry.hash == hash {
-                    return Some(Ok(NodeId(entry.node.into())));
+                    return Some(NodeId(entry.node.into()));
                 }
             }
-        }))
+        })
+    }
+
+    /// `None` if the index may find far fewer.
+    fn candidates<'a>(self: Rc<Self>, scan: &Scan, hash: u64) -> Option<Nodes<'a>> {
+        let nodes = self.nodes(hash);
+        let has_others = equalities(scan).count() < scan.seeks.len();
+        if has_others && nodes.clone().nth(FILTERED_NODES_MAX).is_some() {
+            return None;
+        }
+        Some(Box::new(nodes.map(Ok)))
     }
 }
 
+fn equalities(scan: &Scan) -> impl Iterator<Item = &Seek> {
+    scan.seeks
+        .iter()
+        .filter(|it| it.relation == Relation::Equals)
+}
+
 fn is_join(scan: &Scan) -> bool {
-    scan.seeks.iter().any(|it| !it.value.is_constant())
-        && scan.seeks.iter().all(|it| it.relation == Relation::Equals)
+    equalities(scan).any(|it| !it.value.is_constant())
         && scan.labels.iter().all(|it| matches!(it, Name::Static(_)))
 }
 
@@ -90,17 +108,28 @@ impl<'a> Executor<'a> {
         };
         let mut hash = 0;
         for seek in &scan.seeks {
+            // Every operand is evaluated, so that it fails as it would in a lookup.
             let value = self.evaluate(&seek.value)?;
-            if !matches!(
+            let is_scalar = matches!(
                 value,
                 Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::String(_)
-            ) {
-                return Ok(None);
+            );
+            match seek.relation {
+                Relation::Equals if is_scalar => {
+                    self.weigh(&value)?;
+                    hash = key_hash_step(hash, value.group_hash());
+                }
+                Relation::Equals => return Ok(None),
+                // The test of a list would copy it.
+                Relation::In if value.as_list().is_some() => {}
+                other => {
+                    if other.test(value)?.is_none() {
+                        return Ok(None);
+                    }
+                }
             }
-            self.weigh(&value)?;
-            hash = key_hash_step(hash, value.group_hash());
         }
-        Ok(Some(table.nodes(hash)))
+        Ok(table.candidates(scan, hash))
     }
 
     /// Counts a lookup, and builds the table once the lookups have cost about as much.
@@ -122,7 +151,7 @@ impl<'a> Executor<'a> {
             return Ok(None);
         }
         let labels = self.tokens(&scan.labels)?;
-        let keys = Vec::from_iter(scan.seeks.iter().map(|it| it.key));
+        let keys = Vec::from_iter(equalities(scan).map(|it| it.key));
         let room = self.budget.bytes_left() / MEMORY_SHARE / NODE_BYTES;
         let most = room.min(lookups.saturating_mul(HASHED_PER_LOOKUP));
         let Some(count) = columns.count_for_join(&labels, &keys) else {
@@ -179,6 +208,47 @@ impl<'a> Executor<'a> {
                 let next = NO_HANDLE;
                 entries.extend(hash.map(|hash| Entry { hash, node, next }));
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::expression::Expr;
+
+    fn scan(relations: &[Relation]) -> Scan {
+        let seeks = relations.iter().map(|&relation| Seek {
+            key: Token(0),
+            relation,
+            value: Expr::Slot(0),
+        });
+        Scan {
+            slot: 1,
+            labels: Vec::new(),
+            seeks: seeks.collect(),
+        }
+    }
+
+    #[test]
+    fn a_join_with_other_conditions_is_hashed_unless_many_nodes_are_equal() {
+        let found = |scan: &Scan, equal: usize| {
+            let entries = (0..equal as u32).map(|node| Entry {
+                hash: 7,
+                node,
+                next: NO_HANDLE,
+            });
+            let table = Rc::new(NodeTable::new(entries.collect()));
+            table.candidates(scan, 7).map(Iterator::count)
+        };
+        let (few, many) = (FILTERED_NODES_MAX, FILTERED_NODES_MAX + 1);
+        assert_eq!(found(&scan(&[Relation::Equals]), many), Some(many));
+        for other in [Relation::Less, Relation::In, Relation::IsNotNull] {
+            let join = scan(&[other, Relation::Equals]);
+            assert!(is_join(&join));
+            assert!(!is_join(&scan(&[other])));
+            assert_eq!(found(&join, few), Some(few));
+            assert_eq!(found(&join, many), None);
         }
     }
 }

@@ -199,6 +199,8 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a)-[#types]-() RETURN a.g, count(*)",
     "MATCH (a:B), (b:All) WHERE b.n = a.plain RETURN a.n, b.n",
     "MATCH (a:B) RETURN a.n, COLLECT { MATCH (b:All {mixed: a.mixed, text: a.text}) RETURN b.n }",
+    "MATCH (a:B) RETURN COLLECT { MATCH (b:All {text: a.text}) WHERE b.g > a.plain RETURN b.n }",
+    "MATCH (a:B) RETURN COLLECT { MATCH (b:All {plain: a.plain}) WHERE b.n IN [a.n, 13] AND b.g IS NOT NULL RETURN b.n }",
 ];
 
 /// Pairs with the same rows. The first takes a shortcut of the planner or the store, which `PROFILE` takes too.
@@ -218,6 +220,10 @@ const EQUIVALENTS: &[[&str; 2]] = &[
     [
         "MATCH (a) WHERE a.n >= 5 AND a.g >= 4 RETURN sum(a.n)",
         "MATCH (a) WHERE a.n + 0 >= 5 AND a.g + 0 >= 4 RETURN sum(a.n)",
+    ],
+    [
+        "MATCH (a) WHERE a.g IN [0, 1, 2, 3, 4] AND a.n < 50 RETURN collect(a.n)",
+        "MATCH (a) WHERE a.g IN [0, 1, 2, 3, 4] AND a.n + 0 < 50 RETURN collect(a.n)",
     ],
     [
         "MATCH ()-[:S]->()-[:S]->() RETURN count(*)",

@@ -226,11 +226,23 @@ impl EngineStore {
     fn select_by_properties(&self, selection: &Selection) -> Result<Nodes<'_>> {
         let lookup = self.lookup(selection)?;
         let is_scan = matches!(lookup.property, None | Some((_, ValueTest::Exists)));
+        let is_narrowed = matches!(lookup.property, Some((_, ValueTest::Between(..))))
+            && selection.predicates.iter().any(|it| {
+                !is_node_field(it.key) && matches!(value_test(&it.test), ValueTest::OneOf(_))
+            });
         let mut predicates = selection.predicates.iter();
         match predicates.find_map(|it| Some((it.key, it.test.values()?))) {
             Some((key, values)) if is_scan => {
                 let found = self.nodes_by_value(&selection.labels, key, values)?;
                 Ok(Box::new(found.into_iter().map(Ok)))
+            }
+            // A short range that replaces an equality keeps the order of hashes, which a hash join has too.
+            _ if is_narrowed => {
+                let mut rest = self.scan(lookup, selection.labels.clone());
+                let first = rest.by_ref().take(FIRST_PAGE_NODES);
+                let mut first = first.collect::<Result<Vec<_>>>()?;
+                first.sort_by_cached_key(|node| self.place_of(*node).1);
+                Ok(Box::new(first.into_iter().map(Ok).chain(rest)))
             }
             _ => Ok(self.scan(lookup, selection.labels.clone())),
         }
