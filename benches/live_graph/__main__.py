@@ -16,6 +16,7 @@ from runner.report import Report
 
 from . import (
     clients,
+    code_graph,
     compare,
     contexts,
     large,
@@ -33,10 +34,15 @@ from .graph import Graph
 from .measure import Trial
 from .writes import WRITES
 
-GRAPHS = ("snb", "power-law")
+# The statements of each graph.
+GRAPHS = {
+    "snb": [*snb.READS, *WRITES],
+    "power-law": [*power_law.READS, *WRITES],
+    "code": [*code_graph.READS, *code_graph.WRITES],
+}
 DEFAULT_PARTS = (*GRAPHS, "clients", "contexts", "similarity", "restart")
 PARTS = (*DEFAULT_PARTS, "large")
-STATEMENTS = [*(snb.READS | power_law.READS), *WRITES]
+STATEMENTS = list(dict.fromkeys(name for names in GRAPHS.values() for name in names))
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -85,7 +91,12 @@ def built(name: str, size: int, seed: int) -> Iterator[Graph]:
     with tempfile.TemporaryDirectory() as scratch:
         with without_collections():
             files = Path(scratch)
-            graph = snb.build(size, files) if name == "snb" else power_law.build(size, seed, files)
+            if name == "snb":
+                graph = snb.build(size, files)
+            elif name == "code":
+                graph = code_graph.build(size, files)
+            else:
+                graph = power_law.build(size, seed, files)
         yield graph
 
 
@@ -138,7 +149,8 @@ def run_contexts(size: int, options: argparse.Namespace, report: Report) -> None
 
 def main() -> int:
     options, report, outcomes = parse_arguments(), Report(), []
-    parts = options.parts or (GRAPHS if options.statements else DEFAULT_PARTS)
+    named = set(options.statements or ())
+    parts = options.parts or [it for it in GRAPHS if named & set(GRAPHS[it])] or DEFAULT_PARTS
     report.line("# A graph that is being written to")
     try:
         for size in options.nodes:

@@ -6,7 +6,6 @@ from .engine import Cost
 from .graph import Statement
 from .measure import UNWRITTEN, Costs, Diverged, Trial
 from .summary import Outcome
-from .writes import WRITES
 
 COUNTS = {
     "nodes": Statement("MATCH (n) RETURN count(n)"),
@@ -50,7 +49,7 @@ def run(trial: Trial, selected: Collection[str]) -> Outcome:
     outcome = Outcome(
         graph.workload.name,
         reads={name: {} for name in reads},
-        writes={name: {} for name in WRITES if name in selected},
+        writes={name: {} for name in graph.writes if name in selected},
         load={it.name: it.load for it in trial.engines},
         disk_bytes={it.name: it.disk_bytes for it in trial.engines},
     )

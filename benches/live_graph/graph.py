@@ -15,6 +15,16 @@ class Statement:
     parameters: dict[str, Any] = field(default_factory=dict)
 
 
+@dataclass(frozen=True)
+class Write:
+    text: str
+    # A read that shows the effect.
+    check: str
+    # These run untimed around each round, so that edges do not pile up.
+    before: str = ""
+    after: str = ""
+
+
 class Network:
     """The nodes of one label and the edges of one type between them, which the writes change."""
 
@@ -48,6 +58,7 @@ class Graph:
     # The labels and properties by which statements find nodes.
     indexes: list[tuple[str, str]]
     reads: dict[str, Statement]
+    writes: dict[str, Write]
 
 
 def bound(text: str, **values: object) -> Statement:

@@ -145,7 +145,8 @@ class Trial:
         return {side: it.timeout or warm_cost(it.timer) for side, it in finished.items()}
 
     def time_write(self, name: str) -> Costs:
-        write, timers = writes.WRITES[name], {it: Timer(paused(it.clock)) for it in self.engines}
+        write = self.graph.writes[name]
+        timers = {it: Timer(paused(it.clock)) for it in self.engines}
         order, is_right = turns(self.engines, self.rounds + 1), True
         for number, sides in itertools.groupby(order, key=lambda turn: turn[0]):
             spelled = partial(writes.in_round, network=self.graph.network, number=number)

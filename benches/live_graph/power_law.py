@@ -9,6 +9,7 @@ from query.tables import Table
 from query.workloads import Workload
 
 from .graph import Graph, Network, all_bound
+from .writes import WRITES
 
 EDGES_PER_NODE = {"LINKS": 4, "CITES": 1}
 # A node is drawn in proportion to its rank to the power of these.
@@ -85,4 +86,5 @@ def build(size: int, seed: int, directory: Path) -> Graph:
     network = Network(nodes, links, "score", "strength")
     ordinary = network.ordinary
     reads = all_bound(READS, hub=network.hub, ordinary=ordinary, name=f"item-{ordinary}")
-    return Graph(Workload(f"power-law-{size}", directory, None, []), network, INDEXES, reads)
+    workload = Workload(f"power-law-{size}", directory, None, [])
+    return Graph(workload, network, INDEXES, reads, WRITES)

@@ -7,6 +7,7 @@ from query.enlarge import enlarged
 from runner.needs import data_directory
 
 from .graph import Graph, Network, all_bound
+from .writes import WRITES
 
 INDEXES = [("Person", "id"), ("Tag", "name"), ("Country", "name"), ("Post", "creationDate")]
 # FalkorDB is much slower with a cycle in one pattern, and with a pattern after NOT.
@@ -57,4 +58,4 @@ def build(size: int, directory: Path) -> Graph:
     # All copies share India, so its degree grows with the graph.
     names = {"country": "India", "tag": "Hamid_Karzai"}
     reads = all_bound(READS, hub=network.hub, ordinary=network.ordinary, **names)
-    return Graph(workload, network, INDEXES, reads)
+    return Graph(workload, network, INDEXES, reads, WRITES)

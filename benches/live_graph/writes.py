@@ -1,8 +1,6 @@
 """The writes on a graph's network: those that are timed, and those that precede each read."""
 
-from dataclasses import dataclass
-
-from .graph import Network, Statement, bound
+from .graph import Network, Statement, Write, bound
 
 BATCH = 1000
 
@@ -23,17 +21,6 @@ EDGE_SUMS = """MATCH (a:Node)-[r:EDGE]->(b:Node)
 HUB_SUMS = """MATCH (:Node {id: $hub})-[r:EDGE]-(n:Node)
     RETURN count(r), sum(r.edge_key % 9973), sum(n.id % 9973)"""
 PAIR_SUMS = PAIRS + "MATCH (a)-[r:EDGE]->(b) RETURN count(r), min(r.edge_key)"
-
-
-@dataclass(frozen=True)
-class Write:
-    text: str
-    # A read that shows the effect.
-    check: str
-    # These run untimed around each round, so that edges do not pile up.
-    before: str = ""
-    after: str = ""
-
 
 WRITES = {
     "create-node": Write("CREATE (:Node {id: $fresh, node_key: $value})", NODE_SUMS),

@@ -135,7 +135,7 @@ BENCHMARKS = {
             Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"),
             FALKORDB,
         ),
-        parts=("snb", "power-law", "similarity", "restart", "clients", "contexts", "large"),
+        parts=("snb", "power-law", "code", "similarity", "restart", "clients", "contexts", "large"),
     ),
     "bolt": Benchmark(
         "a short read over Bolt beside the same over gRPC",
