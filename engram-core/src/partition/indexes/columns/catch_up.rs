@@ -171,6 +171,7 @@ impl Version {
             .nodes
             .entry(vertex)
             .replace(Arc::new(row.clone()));
+        self.delta.rewrites += usize::from(replaced.is_some());
         self.delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
     }
 
@@ -280,6 +281,7 @@ impl Version {
         let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
         delta.bytes += CHANGE_BYTES + row.bytes();
         let replaced = delta.edges.entry(edge).replace(Arc::new(row));
+        delta.rewrites += usize::from(replaced.is_some());
         delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
         if known.is_none() {
             *delta.new_edges.entry(delta.new_edge_count) = Some(NewEdge { ends, kind });

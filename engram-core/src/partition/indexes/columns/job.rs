@@ -166,7 +166,12 @@ impl Partition {
             return None;
         }
         let records = (published.state.memories + published.state.edges) as usize;
-        let allowed = records / if is_quiet { QUIET_SHARE } else { BUSY_SHARE };
+        let rewrites = state.latest.as_ref().map_or(0, |it| it.delta.rewrites);
+        let allowed = match is_quiet {
+            true => records / QUIET_SHARE,
+            // Changing a row again lengthens the log, but neither grows the delta nor slows readers.
+            false => (records / BUSY_SHARE + rewrites).min(records),
+        };
         let built_at = (state.latest.as_ref().map(|it| it.base.built_at))
             .or(state.stored.as_ref().map(|it| it.built_at));
         if log.len() > allowed.clamp(DELTA_CHANGES_MIN.get(), DELTA_CHANGES_MAX)

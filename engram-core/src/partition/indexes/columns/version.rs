@@ -50,6 +50,8 @@ pub struct Delta {
     /// By scope. They add to the counts of the base.
     pub scopes: Sparse<Arc<ScopeEdges>>,
     pub bytes: usize,
+    /// How many times a row of `nodes` or `edges` has been replaced.
+    pub rewrites: usize,
 }
 
 #[derive(Clone, Copy)]

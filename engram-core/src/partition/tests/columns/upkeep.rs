@@ -142,3 +142,15 @@ fn after_a_purge_a_branch_lets_go_of_the_base_that_it_shares() {
     purge(&mut family, "secret");
     assert_eq!(state(&family), (Some(100), false, false));
 }
+
+#[test]
+fn changes_of_the_same_rows_need_no_new_base_until_they_outnumber_the_records() {
+    // Each write changes 39 of 399 records.
+    let mut family = saved(star(200));
+    for write in 1..=11 {
+        family.write(P, star(20));
+        assert!(family.get(P).graph_view(None).columns().unwrap().is_some());
+        assert_eq!(maintain(&family, 0), write == 11, "write {write}");
+    }
+    assert_eq!(with_columns(family.get(P)).check(), Some(200));
+}
