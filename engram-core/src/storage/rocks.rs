@@ -21,6 +21,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 use parking_lot::{Mutex, RwLock};
+use rocksdb::perf::{PerfStatsLevel, set_perf_stats};
 use rocksdb::{
     BlockBasedIndexType, BlockBasedOptions, BlockBasedTablePinningTier, Cache, ColumnFamily,
     ColumnFamilyDescriptor, DB, DBCompressionType, DBRecoveryMode, IteratorMode, Options,
@@ -328,6 +329,8 @@ fn read_error(family: Family) -> impl Fn(rocksdb::Error) -> StorageError {
 
 impl Shared {
     fn family(&self, family: Family) -> &ColumnFamily {
+        // RocksDB would count every comparison of keys. The setting is per thread, and every access passes here.
+        set_perf_stats(PerfStatsLevel::Disable);
         let handle = self.db.cf_handle(family.name());
         assert!(handle.is_some(), "family {} was not opened", family.name());
         handle.unwrap_or_else(|| unreachable!("asserted above"))
