@@ -31,7 +31,9 @@ fn in_order<'a, T>(records: &'a BTreeMap<EdgeKey, T>) -> impl FnMut(&EdgeKey) ->
 }
 
 impl Step<'_> {
-    pub(super) fn put_history(&mut self, key: Vec<u8>, value: Vec<u8>) {
+    pub(super) fn put_history(&mut self, key: Vec<u8>, mut value: Vec<u8>) {
+        // Most records fill a fraction of their buffer, and a large batch would take fresh pages for the rest.
+        value.shrink_to_fit();
         replace(
             &mut self.state.memory_digest,
             0,
@@ -97,6 +99,7 @@ impl Step<'_> {
         entries.reserve(changed.len());
         let edges = std::mem::take(&mut self.changes.edges);
         let properties = std::mem::take(&mut self.changes.edge_properties);
+        let mut removals = Vec::new();
         {
             let (mut edge_of, mut properties_of) = (in_order(&edges), in_order(&properties));
             let mut rest = changed.into_iter();
@@ -104,11 +107,16 @@ impl Step<'_> {
                 let next = rest.as_slice().iter().take(OPS_AHEAD.get());
                 self.read_sources_ahead(next.map(|it| it.0.from));
                 for (key, writer) in rest.by_ref().take(OPS_AHEAD.get()) {
-                    if self.record_edge(&key, edge_of(&key), properties_of(&key))? {
+                    if self.record_edge(&key, edge_of(&key), properties_of(&key), &mut removals)? {
                         entries.push(Entry::Changed(Subject::Edge(key), writer));
                     }
                 }
             }
+        }
+        // The store inserts ascending keys faster.
+        removals.sort_by_key(|it| it.0);
+        for (_, key) in removals {
+            self.put_history(key, keys::encode(&()));
         }
         (self.changes.edges, self.changes.edge_properties) = (edges, properties);
         entries.append(&mut self.changes.merge_conflicts);
@@ -153,12 +161,13 @@ impl Step<'_> {
         Ok(true)
     }
 
-    /// Says whether readers see a change.
+    /// Says whether readers see a change. A removed edge adds its target and the key of its reverse record to `removals`.
     fn record_edge(
         &mut self,
         key: &EdgeKey,
         edge: Option<&Touched<EdgeRecord>>,
         properties: Option<&Touched<Properties>>,
+        removals: &mut Vec<(MemoryHash, Vec<u8>)>,
     ) -> Result<bool, StorageError> {
         let mut unread = Touched::absent();
         let mut undo = EdgeUndo {
@@ -192,10 +201,7 @@ impl Step<'_> {
         self.put_history(Table::Edges.undo(partition, &name, sequence), undo);
         if is_removed {
             let name = keys::history::reverse_edge_name(key);
-            self.put_history(
-                Table::ReverseEdges.undo(partition, &name, sequence),
-                keys::encode(&()),
-            );
+            removals.push((key.to, Table::ReverseEdges.undo(partition, &name, sequence)));
         }
         Ok(true)
     }

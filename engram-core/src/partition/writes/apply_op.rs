@@ -92,13 +92,14 @@ fn check_expected(expected: Expected, found: Option<&MemoryRecord>) -> Result<()
     Err(Rejection::VersionMismatch { expected, found })
 }
 
-/// The memory stored under an operation's id, when the operation may go on.
-fn admit_memory(
+/// Returns the needed part of the memory stored under an operation's id, when the operation may go on.
+fn admit_memory<T>(
     step: &mut Step<'_>,
     evidence: Evidence<'_>,
     (id, hash): (&MemoryId, MemoryHash),
     expected: Expected,
-) -> Result<Result<Option<MemoryRecord>, Rejection>, StorageError> {
+    part: impl FnOnce(&MemoryRecord) -> T,
+) -> Result<Result<Option<T>, Rejection>, StorageError> {
     let mut found = step.memory(hash)?;
     if found.is_some_and(|record| record.memory.expires_at_millis.is_some()) {
         expire(step, evidence, id)?;
@@ -107,7 +108,7 @@ fn admit_memory(
     if found.is_some_and(|record| record.memory.id != *id) {
         return Ok(Err(Rejection::HashCollision));
     }
-    Ok(check_expected(expected, found).map(|()| found.cloned()))
+    Ok(check_expected(expected, found).map(|()| found.map(part)))
 }
 
 /// The components as they were given, when they are as many as the space has.
@@ -204,7 +205,9 @@ fn apply_remember(
     text: Option<&MemoryText>,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let hash = remember.id.hash();
-    let before = match admit_memory(step, evidence, (&remember.id, hash), remember.expected)? {
+    let part = |it: &MemoryRecord| (it.vector, keeps_vector(it, text), it.memory.created);
+    let id = (&remember.id, hash);
+    let before = match admit_memory(step, evidence, id, remember.expected, part)? {
         Ok(before) => before,
         Err(rejection) => return Ok(Err(rejection)),
     };
@@ -217,17 +220,18 @@ fn apply_remember(
             return Ok(Err(Rejection::HashCollision));
         }
     }
-    let vector_before = before.as_ref().and_then(|record| record.vector);
-    let vector = match before.as_ref().is_some_and(|it| keeps_vector(it, text)) {
+    let stamp = evidence.write.stamp;
+    let (vector_before, is_kept, first_stamp) = before.unwrap_or((None, false, stamp));
+    let vector = match is_kept {
         true => vector_before,
         false => replace_vector(step, hash, vector_before, components)?,
     };
     let version = step.sequence();
     let created = before.is_none();
-    let stamp = evidence.write.stamp;
-    let first_stamp = before
-        .filter(|_| !planted!("created-anew"))
-        .map_or(stamp, |record| record.memory.created);
+    let first_stamp = match !created && planted!("created-anew") {
+        false => first_stamp,
+        true => stamp,
+    };
     let record = record_of(remember, version, (first_stamp, stamp), vector, text);
     step.set_memory(hash, Some(record));
     for edge in &remember.edges {
@@ -247,9 +251,15 @@ fn restore_memory(
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let given = &restore.memory;
     let hash = given.id.hash();
-    match admit_memory(step, evidence, (&given.id, hash), Expected::Anything)? {
+    match admit_memory(
+        step,
+        evidence,
+        (&given.id, hash),
+        Expected::Anything,
+        |_| (),
+    )? {
         Ok(None) => {}
-        Ok(Some(_)) => return Ok(Ok(OpOutcome::Restored { fresh: false })),
+        Ok(Some(())) => return Ok(Ok(OpOutcome::Restored { fresh: false })),
         Err(rejection) => return Ok(Err(rejection)),
     }
     let components = match given_components(step, given.embedding.as_ref()) {
@@ -273,7 +283,7 @@ fn apply_forget(
         false => forget.expected,
     };
     let hash = forget.id.hash();
-    let before = match admit_memory(step, evidence, (&forget.id, hash), expected)? {
+    let before = match admit_memory(step, evidence, (&forget.id, hash), expected, |_| ())? {
         Ok(before) => before,
         Err(rejection) => return Ok(Err(rejection)),
     };
@@ -321,7 +331,8 @@ fn apply_update(
     update: &Update,
 ) -> Result<Result<OpOutcome, Rejection>, StorageError> {
     let hash = update.id.hash();
-    let before = match admit_memory(step, evidence, (&update.id, hash), update.expected)? {
+    let id = (&update.id, hash);
+    let before = match admit_memory(step, evidence, id, update.expected, MemoryRecord::clone)? {
         Ok(Some(before)) => before,
         Ok(None) => return Ok(Ok(OpOutcome::NoSuchMemory)),
         Err(rejection) => return Ok(Err(rejection)),

@@ -75,7 +75,8 @@ impl Step<'_> {
             let mut after = 0;
             match touched.now() {
                 Some(record) => {
-                    let encoded = keys::encode(record);
+                    let mut encoded = keys::encode(record);
+                    encoded.shrink_to_fit();
                     after = digest_of_encoded(&key, record, &encoded);
                     self.batch.put(Family::Edges, key, encoded);
                 }

@@ -18,6 +18,7 @@ use crate::partition::Partition;
 use crate::partition::overlay::delta_bytes;
 use crate::partition::records::read;
 use crate::storage::StorageError;
+use crate::transaction::EdgeEdit;
 use crate::types::{EdgeKey, MemoryHash, Value, Values};
 
 /// Estimated size at which the deltas for one write are cut into another log entry.
@@ -170,26 +171,30 @@ impl Partition {
     /// them in the log. Each list fits one log entry.
     #[must_use]
     pub fn adoptions_before(&self, write: &Write) -> Vec<Vec<OverlayDelta>> {
-        self.adoptions_for(write, BTreeSet::new())
+        self.adoptions_for(write, &[])
     }
 
     /// As [`Self::adoptions_before`], for any command.
     #[doc(hidden)]
     #[must_use]
     pub fn adoptions_before_command(&self, command: &PartitionCommand) -> Vec<Vec<OverlayDelta>> {
-        let edited = command.edge_edits().iter();
-        let edited = edited.map(|(key, _)| key.clone()).collect();
+        let edited = command.edge_edits();
         (command.write()).map_or_else(Vec::new, |write| self.adoptions_for(write, edited))
     }
 
-    fn adoptions_for(&self, write: &Write, mut edges: BTreeSet<EdgeKey>) -> Vec<Vec<OverlayDelta>> {
-        if edges.is_empty() && !write.ops.iter().any(|(_, op)| op.follows_adoption()) {
+    fn adoptions_for(
+        &self,
+        write: &Write,
+        edited: &[(EdgeKey, EdgeEdit)],
+    ) -> Vec<Vec<OverlayDelta>> {
+        if edited.is_empty() && !write.ops.iter().any(|(_, op)| op.follows_adoption()) {
             return Vec::new();
         }
         let overlay = self.published.read().overlay.view();
         if overlay.is_empty() {
             return Vec::new();
         }
+        let mut edges = BTreeSet::from_iter(edited.iter().map(|(key, _)| key.clone()));
         for (_, op) in write.ops.iter().filter(|(_, op)| op.follows_adoption()) {
             match op {
                 Op::PutEdge(PutEdge { from, edge, .. }) => {
