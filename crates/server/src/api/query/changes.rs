@@ -66,14 +66,19 @@ type Entries = [(Arc<str>, Value)];
 
 /// `None` if nothing changes.
 pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Error> {
+    // Operations are large, and a growing list would copy them repeatedly.
+    let op_count = changes.deleted_nodes.len()
+        + changes.created_nodes.len()
+        + changes.changed_nodes.len()
+        + changes.created_relationships.len();
     let mut builder = Builder {
         store,
         draft: Draft {
             space: store.snapshot().space.clone(),
             validation: Validation::Across(Vec::new()),
-            edges: Vec::new(),
+            edges: Vec::with_capacity(changes.stored_relationships.len()),
             sources: BTreeMap::new(),
-            ops: Vec::new(),
+            ops: Vec::with_capacity(op_count),
             revised: Vec::new(),
             orphans: Orphans::default(),
             bytes: 0,
