@@ -41,7 +41,7 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 /// Messages in one frame.
 pub(super) const FRAME_MESSAGES_MAX: usize = 1_024;
 /// Frames that wait for the connection.
-pub(super) const FRAMES_WAITING_MAX: usize = 4;
+const FRAMES_WAITING_MAX: usize = 4;
 /// How long a stream may take to open.
 const OPEN_WAIT: Duration = Duration::from_millis(1_000);
 /// Pauses after failed or broken connections.

@@ -16,14 +16,13 @@ use engram_proto::peer::{
     NodeVitals, RaftFrame, RaftHello, RaftMessage, RaftSnapshotAnswer, RaftSnapshotChunk,
     RaftSnapshotEnd, RaftSnapshotHead, RaftSnapshotOffset, RaftSnapshotPart,
 };
-use futures::StreamExt as _;
-use futures::stream::BoxStream;
+use futures::stream::{self, BoxStream};
+use futures::{Stream, StreamExt as _};
 use tokio::sync::{Semaphore, mpsc, oneshot};
-use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::LocalNode;
-use super::link::{DISK_FULL_FLAG, FRAME_MESSAGES_MAX, FRAMES_WAITING_MAX};
+use super::link::{DISK_FULL_FLAG, FRAME_MESSAGES_MAX};
 use super::peers::MESSAGE_BYTES_MAX;
 use crate::seams::Seams;
 
@@ -221,20 +220,16 @@ impl RaftService {
 }
 
 /// Puts answers that are ready together into one frame.
-async fn write_answers(
-    mut answers: mpsc::Receiver<RaftMessage>,
-    frames: mpsc::Sender<Result<RaftFrame, Status>>,
-) {
-    let mut messages = Vec::new();
-    while answers.recv_many(&mut messages, FRAME_MESSAGES_MAX).await > 0 {
+fn frames_of(mut answers: mpsc::Receiver<RaftMessage>) -> impl Stream<Item = RaftFrame> + Send {
+    stream::poll_fn(move |context| {
+        let mut messages = Vec::new();
+        let received = answers.poll_recv_many(context, &mut messages, FRAME_MESSAGES_MAX);
         let frame = RaftFrame {
             hello: None,
-            messages: std::mem::take(&mut messages),
+            messages,
         };
-        if frames.send(Ok(frame)).await.is_err() {
-            return;
-        }
-    }
+        received.map(|count| (count > 0).then_some(frame))
+    })
 }
 
 #[async_trait]
@@ -249,14 +244,11 @@ impl Raft for RaftService {
         let first = requests.message().await?.unwrap_or_default();
         let from = self.check(first.hello)?;
         let (answers, ready) = mpsc::channel(REQUESTS_MAX);
-        let (frames, outgoing) = mpsc::channel(FRAMES_WAITING_MAX);
         self.seams.spawn(
             "raft-requests",
             self.clone().read_requests(from, requests, answers),
         );
-        self.seams
-            .spawn("raft-answers", write_answers(ready, frames));
-        Ok(Response::new(ReceiverStream::new(outgoing).boxed()))
+        Ok(Response::new(frames_of(ready).map(Ok).boxed()))
     }
 
     async fn install_snapshot(
