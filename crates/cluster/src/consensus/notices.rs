@@ -23,18 +23,63 @@ use crate::seams::Clock;
 const BUSY_ENTRIES: planted::Limit = planted::limit(3, 2);
 /// How long a notice waits for them: so much later a follower may show a write.
 const WAIT: Duration = Duration::from_millis(3);
+/// A group is also busy once entries have followed so many notices in a row within [`WAIT`].
+const STEADY_NOTICES: usize = 4;
+/// A wait in vain may have delayed a writer that reads from this follower. It is worth so many spared notices.
+const WORTHWHILE_NOTICES: usize = 8;
+/// After fewer, so many notices pass before the next streak begins.
+const PAUSE_NOTICES: usize = 64;
 
 type Request = AppendEntriesRequest<Types>;
+
+/// Predicts from the messages to one follower whether entries will soon follow a notice.
+#[derive(Default)]
+struct Forecast {
+    /// Entries in the last message.
+    entries: usize,
+    /// When the first notice after the last entries was ready.
+    noticed_at: Option<Duration>,
+    /// Consecutive notices that entries followed within [`WAIT`].
+    streak: usize,
+    /// Notices that still have to pass before a streak can begin.
+    pause: usize,
+}
+
+impl Forecast {
+    /// Records a notice, and returns whether it should wait.
+    fn on_notice(&mut self, now: Duration) -> bool {
+        self.noticed_at.get_or_insert(now);
+        self.pause = self.pause.saturating_sub(1);
+        let entries = std::mem::take(&mut self.entries);
+        entries >= BUSY_ENTRIES.get() || (entries > 0 && self.streak >= STEADY_NOTICES)
+    }
+
+    fn on_entries(&mut self, entries: usize, now: Duration) {
+        self.entries = entries;
+        if let Some(noticed_at) = self.noticed_at.take() {
+            let counts = self.pause == 0 && now <= noticed_at + WAIT;
+            self.streak = if counts { self.streak + 1 } else { 0 };
+        }
+    }
+
+    fn on_timeout(&mut self) {
+        if (STEADY_NOTICES..STEADY_NOTICES + WORTHWHILE_NOTICES).contains(&self.streak) {
+            self.pause = PAUSE_NOTICES;
+        }
+        (self.streak, self.noticed_at) = (0, None);
+    }
+}
 
 /// The same requests without the notices that the next one makes needless.
 pub fn spare(
     requests: impl Stream<Item = Request> + Send + Unpin + 'static,
     clock: Arc<dyn Clock>,
 ) -> BoxStream<'static, Request> {
-    let first = (requests.fuse(), clock, false);
-    let spared = stream::unfold(first, |(mut requests, clock, is_busy)| async move {
+    let first = (requests.fuse(), clock, Forecast::default());
+    let spared = stream::unfold(first, |(mut requests, clock, mut forecast)| async move {
         let mut request = requests.next().await?;
-        if is_busy && request.entries.is_empty() {
+        let now = clock.monotonic();
+        if request.entries.is_empty() && forecast.on_notice(now) {
             tokio::select! {
                 biased;
                 Some(next) = requests.next() => {
@@ -42,11 +87,13 @@ pub fn spare(
                     metrics::counter!("engram_commit_notices_spared_total").increment(1);
                     request = next;
                 }
-                () = clock.sleep(WAIT) => {}
+                () = clock.sleep(WAIT) => forecast.on_timeout(),
             }
         }
-        let is_busy = request.entries.len() >= BUSY_ENTRIES.get();
-        Some((request, (requests, clock, is_busy)))
+        if !request.entries.is_empty() {
+            forecast.on_entries(request.entries.len(), now);
+        }
+        Some((request, (requests, clock, forecast)))
     });
     spared.boxed()
 }
@@ -106,5 +153,30 @@ mod tests {
         assert_eq!(sent(&[many, 1, many]), [many, 1, many]);
         assert_eq!(sent(&[many, 0]), [many, 0], "nothing follows");
         assert_eq!(sent(&[0, many - 1, 0, 1]), [0, many - 1, 0, 1]);
+    }
+
+    #[test]
+    fn a_steady_writer_costs_only_its_first_notices_and_its_last() {
+        let expected = [[1, 0].repeat(STEADY_NOTICES), vec![1; 20], vec![0]].concat();
+        assert_eq!(sent(&[1, 0].repeat(STEADY_NOTICES + 20)), expected);
+    }
+
+    /// How many notices wait when a client makes 100 writes, and awaits each at the follower.
+    fn delayed(gap: Duration) -> usize {
+        let (mut forecast, mut delayed) = (Forecast::default(), 0);
+        for write in 0..100_u32 {
+            forecast.on_entries(1, gap * write);
+            if forecast.on_notice(gap * write) {
+                forecast.on_timeout();
+                delayed += 1;
+            }
+        }
+        delayed
+    }
+
+    #[test]
+    fn a_writer_that_reads_from_the_follower_is_seldom_delayed() {
+        assert_eq!(delayed(WAIT / 2), 2);
+        assert_eq!(delayed(WAIT * 2), 0);
     }
 }
