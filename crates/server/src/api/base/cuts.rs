@@ -30,6 +30,8 @@ use super::views::{View, unavailable};
 
 /// When the first hold of a cut expires. Each further one may last twice as long.
 const FIRST_HOLD: Duration = Duration::from_millis(250);
+/// Failed holds that a cut repeats without waiting for a turn. The turns after two long holds outlast a usual deadline.
+const IMMEDIATE_REPEATS: u32 = 2;
 /// How long a leader may take to name the time of the next hold. Then this node chooses it.
 const SCHEDULE_WAIT: Duration = Duration::from_millis(250);
 const MAP_WAIT: Duration = Duration::from_secs(1);
@@ -95,6 +97,7 @@ pub(in crate::api) struct Attempts<'a> {
     /// With the time when it began.
     hold: Option<(Hold, Duration)>,
     next_hold: Duration,
+    holds_taken: u32,
 }
 
 impl<'a> Attempts<'a> {
@@ -105,6 +108,7 @@ impl<'a> Attempts<'a> {
             deadline,
             hold: None,
             next_hold: FIRST_HOLD,
+            holds_taken: 0,
         }
     }
 
@@ -128,7 +132,12 @@ impl<'a> Attempts<'a> {
     }
 
     async fn hold_writers(&mut self) -> Result<(), Failure> {
-        let (router, wait) = (self.base.router(), self.time_to_turn().await);
+        let wait = match self.holds_taken {
+            1..=IMMEDIATE_REPEATS => Duration::ZERO,
+            _ => self.time_to_turn().await,
+        };
+        self.holds_taken += 1;
+        let router = self.base.router();
         let seams = router.seams();
         if wait >= self.deadline.left(seams) {
             return Err(too_busy(self.space));
