@@ -103,29 +103,14 @@ pub const REGISTRY: &[Bug] = &[
         "backups: a node's answer makes no sense, or a backup holds old records",
     ),
     bug(
-        "commit-ignores-locks",
-        "a commit within one partition does not test its reads against locks",
-        "transactions: write skew, or a stale read",
-    ),
-    bug(
         "claims-ignore-locks",
         "a plain write that gains a unique value ignores the locks and reservations of others",
         "transactions: two nodes with one unique value",
     ),
     bug(
-        "reader-ignores-locks",
-        "a statement that reads one partition ignores the locks in its view",
-        "serializability: a scope lacks a transaction that another read has shown",
-    ),
-    bug(
-        "reader-unchecked",
-        "a statement returns rows although it has read an unsettled key",
-        "serializability: a read of half a transaction",
-    ),
-    bug(
-        "stale-schema-copy",
-        "a change of the schema does not reach its copies in other partitions",
-        "transactions: two nodes with one unique value",
+        "commit-ignores-locks",
+        "a commit within one partition does not test its reads against locks",
+        "transactions: write skew, or a stale read",
     ),
     bug(
         "commit-ignores-lookups",
@@ -558,6 +543,16 @@ pub const REGISTRY: &[Bug] = &[
         "linearizability: reads at a leader that was cut off",
     ),
     bug(
+        "reader-ignores-locks",
+        "a statement that reads one partition ignores the locks in its view",
+        "serializability: a scope lacks a transaction that another read has shown",
+    ),
+    bug(
+        "reader-unchecked",
+        "a statement returns rows although it has read an unsettled key",
+        "serializability: a read of half a transaction",
+    ),
+    bug(
         "recall-without-filter",
         "a search finds what its filter excludes",
         "recall against brute force",
@@ -781,6 +776,11 @@ pub const REGISTRY: &[Bug] = &[
         "staged-vector-outlives-content",
         "a change of model keeps the vector that it staged for a content that was replaced since",
         "text is indexed and embedded",
+    ),
+    bug(
+        "stale-schema-copy",
+        "a change of the schema does not reach its copies in other partitions",
+        "transactions: two nodes with one unique value",
     ),
     bug(
         "stamps-begin-anew",
