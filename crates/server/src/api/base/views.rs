@@ -367,15 +367,16 @@ impl Base {
         let router = self.router();
         let deadline = deadline.min(router.deadline(VIEW_BARRIER_WAIT_MAX));
         let (mut here, mut there, mut places) = (Vec::new(), Vec::new(), Vec::new());
+        let skips_barrier = planted!("check-without-barrier");
         let ask = |at: usize, pin: Pin, since: Since, is_ready: bool| async move {
-            let reply = match is_ready || planted!("check-without-barrier") {
+            let reply = match is_ready || skips_barrier {
                 true => self.since(&pin, since, Sequence(0), deadline).await,
                 false => Box::pin(self.since_barrier(&pin, since, deadline)).await,
             };
             (at, reply)
         };
         for (at, (pin, since)) in asked.into_iter().enumerate() {
-            if matches!(pin.site, Site::Here(_)) && !planted!("check-without-barrier") {
+            if matches!(pin.site, Site::Here(_)) && !skips_barrier {
                 places.push(pin.place);
                 here.push((at, pin, since));
             } else {
