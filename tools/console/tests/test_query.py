@@ -121,10 +121,18 @@ def test_a_statement_that_writes_needs_consent_and_an_address_gives_none(page, n
     page.shows("nodes created: 1")
     assert stored(node, space, "n")["labels"] == ["Note"]
 
-    page.open(node, "query", space="notes")
-    run(page, "CREATE ()")
+    run(page, "CREATE (n:Note {_id: 'm', parts: 0}) SET n.share = 1 / n.parts")
     page.answer("Run and write")
-    page.shows('Nothing was changedSpace "notes" has 2 partitions', "[role=alert]")
+    page.shows("Nothing was changed", "[role=alert]")
+    assert stored(node, space, "m") is None
+
+
+def test_a_statement_writes_several_partitions(page, node):
+    call(node, "Spaces/CreateSpace", name="wide", partitions=2, replicas=1)
+    page.open(node, "query", space="wide")
+    run(page, "UNWIND range(1, 20) AS it CREATE ({_id: toString(it)})")
+    page.answer("Run and write")
+    page.shows("nodes created: 20")
 
 
 def test_a_cancelled_read_changed_nothing_and_a_cancelled_write_is_unknown(page, node, space):

@@ -60,5 +60,6 @@ fn followers_get_every_change_or_no_answer() {
 
     changes.shrink();
     assert!(changes.edge_properties.keys().eq([&edge("changed")]));
-    assert!(changes.edge_properties[&edge("changed")].before().is_none());
+    // Conflict keys name the old values.
+    assert!(changes.edge_properties[&edge("changed")].before().is_some());
 }
