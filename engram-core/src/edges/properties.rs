@@ -34,6 +34,12 @@ impl Properties {
         properties
     }
 
+    /// As [`Self::inherited`], of its own values.
+    pub fn into_inherited(mut self) -> Self {
+        self.0.values_mut().for_each(|it| it.0 = Sequence(0));
+        self
+    }
+
     /// The properties of a new edge.
     pub fn written(sequence: Sequence, values: Values) -> Self {
         let entries = values.into_iter();
