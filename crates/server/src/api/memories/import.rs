@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
-use engram_core::transaction::is_schema_id;
-use engram_core::types::{Hlc, Release};
+use engram_core::transaction::{has_definitions, is_schema_id, remove_inherited};
+use engram_core::types::{Hlc, Release, Values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 use futures::StreamExt as _;
@@ -21,6 +21,7 @@ use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
 use crate::api::base::reads::linearizable;
 use crate::api::base::releases::op_for;
+use crate::api::base::schema_copies::SchemaQuery;
 use crate::api::base::scopes::records;
 use crate::api::base::token::Positions;
 use crate::api::base::{schemas, status};
@@ -43,6 +44,8 @@ struct Sorted {
     memories: u32,
     /// The schemas among the memories, which wait for [`Self::take_schemas`].
     schemas: Vec<(u32, Remember)>,
+    /// The space's schema, if a schema is imported into one of its scopes.
+    space_schema: Values,
 }
 
 /// A batch that is ready for the log.
@@ -166,8 +169,13 @@ impl MemoriesRoom {
                 present.insert(*index);
             }
         }
+        for (index, _) in imported.iter().filter(|it| !has_definitions(&it.1.values)) {
+            outcomes.insert(*index, OpOutcome::Restored { fresh: true });
+        }
         imported.retain(|(index, _)| present.contains(index));
-        let differing = self.differing_schemas(space, &imported, deadline).await?;
+        let differing = self
+            .differing_schemas(space, &imported, &sorted.space_schema, deadline)
+            .await?;
         for index in differing {
             outcomes.remove(&index);
             sorted.reject(index, &schemas::has_another().into());
@@ -208,6 +216,14 @@ impl MemoriesRoom {
                 .collect();
             sort_chunk(ops?)
         };
+        if space.scope().is_some()
+            && !sorted.schemas.is_empty()
+            && self.require_nodes_of(Release::FOURTH, "").is_ok()
+        {
+            let reading = linearizable(&space, deadline);
+            let read = Box::pin(self.read_one(&reading, space.partitions[0], SchemaQuery));
+            sorted.space_schema = read.await?.answer.0.properties;
+        }
         let mut staged = self
             .stage(&space, sorted.ops, Door::Import, deadline)
             .await?;
@@ -259,6 +275,7 @@ impl MemoriesRoom {
         &self,
         space: &SpaceRecord,
         imported: &[(u32, Remember)],
+        space_schema: &Values,
         deadline: Deadline,
     ) -> Result<Vec<u32>, Failure> {
         if imported.is_empty() {
@@ -269,7 +286,12 @@ impl MemoriesRoom {
         let stored = self.stored_schemas(&reading, &ids).await?;
         let is_stored = |schema: &Remember| {
             let values = stored.get(schema.id.as_str()).map(|it| it.values.clone());
-            values.is_some_and(|it| values_from_api(it).is_ok_and(|it| it == schema.values))
+            values
+                .and_then(|it| values_from_api(it).ok())
+                .is_some_and(|mut stored| {
+                    remove_inherited(&mut stored, space_schema);
+                    stored == schema.values
+                })
         };
         let differing = imported.iter().filter(|(_, schema)| !is_stored(schema));
         Ok(differing.map(|(index, _)| *index).collect())
@@ -319,7 +341,13 @@ impl Sorted {
         if self.schemas.is_empty() {
             return;
         }
-        for (index, schema) in self.schemas.clone() {
+        // A scope's own copy of an inherited definition would outlast a `DROP` in the space.
+        for (_, schema) in &mut self.schemas {
+            remove_inherited(&mut schema.values, &self.space_schema);
+        }
+        let mut schemas = self.schemas.clone();
+        schemas.retain(|it| has_definitions(&it.1.values));
+        for (index, schema) in schemas {
             let op = schemas::creation(space, schema, now);
             self.take(index, op_for(release, op));
         }
