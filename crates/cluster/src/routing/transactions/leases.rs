@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engram_core::partition::{Locks, Partition};
 use engram_core::transaction::TransactionId;
-use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
+use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use futures::future::join_all;
@@ -263,7 +263,7 @@ impl Router {
         request: LeaseRequest,
         deadline: Deadline,
     ) -> Option<Lease> {
-        if self.map().release < Release::FOURTH {
+        if !self.here().spans_partitions() {
             return None;
         }
         let query = request.into_read_query();

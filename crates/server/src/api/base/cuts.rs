@@ -260,15 +260,23 @@ impl Base {
         space.as_of.is_none() && self.pack().is_none() && self.spans_partitions()
     }
 
-    /// Brings this node's map up to date if it may have missed the upgrade, after which a copy must be a cut. Without
-    /// a leader of the control group the map stays as it is, so that a backup remains possible.
-    pub(in crate::api) async fn learn_of_upgrade(&self) {
+    /// Finds out whether this node has missed the upgrade to 0.4. If the control group does not answer, it asks the
+    /// replicas of the space: one that has a part of a transaction knows.
+    pub(in crate::api) async fn learn_of_upgrade(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let wait = MAP_WAIT.min(deadline.left(self.router().seams()) / 4);
         if self.pack().is_none()
+            && space.as_of.is_none()
             && !self.spans_partitions()
-            && self.require_nodes_of(Release::FOURTH, "a cut").is_ok()
+            && self.require_nodes_of(Release::THIRD, "a view").is_ok()
+            && !Box::pin(self.router().confirm_map(wait)).await
         {
-            Box::pin(self.router().confirm_map(MAP_WAIT)).await;
+            Box::pin(self.pin_views(&linearizable(space, deadline))).await?;
         }
+        Ok(())
     }
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.

@@ -74,7 +74,7 @@ impl MemoriesRoom {
     ) -> Result<Export, Failure> {
         let space = self.space_for(name, &Freshness::Linearizable, deadline);
         let (space, mut cut) = (space.await?, None);
-        self.learn_of_upgrade().await;
+        self.learn_of_upgrade(&space, deadline).await?;
         if self.takes_cuts(&space) {
             let (kept, sequences) = self.keep_cut(&space, deadline).await?;
             cut = Some((kept, self.cursor_of(&space, None, sequences.into_iter())));

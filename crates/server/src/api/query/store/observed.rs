@@ -10,7 +10,6 @@ use engram_core::partition::{GraphAnswer, GraphQuestion};
 use engram_core::transaction::{
     CONFLICT_KEYS_MAX, ConflictKey, Heading, Lookup, Observation, Premises, ValueTest,
 };
-use engram_core::types::Release;
 use engram_cypher::store::Token;
 use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashSet;
@@ -184,7 +183,7 @@ impl EngineStore {
 
     /// Whether commits may be validated by conflict keys.
     pub(super) fn has_conflict_keys(&self) -> bool {
-        self.link.services.router().map().release >= Release::FOURTH
+        self.link.services.spans_partitions()
     }
 
     /// A read in all parts.
