@@ -502,7 +502,12 @@ impl Here {
         if let Some(query) = &query.query
             && CutRequest::accepts(query)
         {
-            return Box::pin(self.inner.cuts.serve(partition, query)).await;
+            return Box::pin(
+                self.inner
+                    .cuts
+                    .serve(partition, query, self.locals().replicas()),
+            )
+            .await;
         }
         if *at == ReadAt::Stale
             && let Some(mut served) = self.read_closed(partition, &query)
@@ -583,7 +588,10 @@ impl Here {
         if let Some(query) = &query.query
             && Keep::accepts(query)
         {
-            let kept = self.inner.cuts.keep(&replica, query)?;
+            let kept = self
+                .inner
+                .cuts
+                .keep(&replica, query, self.locals().replicas())?;
             return Ok(answer::served(&replica, kept));
         }
         let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());
