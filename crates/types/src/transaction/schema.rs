@@ -142,6 +142,10 @@ pub fn remove_inherited(own: &mut Values, of_space: &Values) {
     for list in [DEFINITIONS_PROPERTY, UNIQUE_PROPERTY] {
         if let Some(Value::List(entries)) = own.get_mut(list) {
             entries.retain(|it| !names.contains(&name_in(it)));
+            // A record has an empty list among its simple properties, not among these.
+            if entries.is_empty() {
+                own.remove(list);
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::scope::Scope;
 use crate::storage::StorageError;
 use crate::transaction::{SCHEMA_ID, add_inherited, has_definitions, is_schema, schema_hash};
 use crate::types::{Memory, MemoryId, Sequence, Values};
-use crate::value::join_properties;
+use crate::value::{join_properties, split_properties};
 
 /// Field order is its format.
 #[doc(hidden)]
@@ -83,7 +83,9 @@ impl PartitionView {
         let of_space = std::mem::take(&mut blank.memory.values);
         blank.memory.id = id;
         let mut record = own.unwrap_or(blank);
-        add_inherited(&mut record.memory.values, &of_space);
+        let mut all = join_properties(record.memory.properties, record.memory.values);
+        add_inherited(&mut all, &of_space);
+        (record.memory.properties, record.memory.values) = split_properties(all);
         Ok(has_definitions(&record.memory.values).then_some(record))
     }
 }
