@@ -124,7 +124,7 @@ async fn copy(
         }
     }
     bar.finish();
-    Ok(stream.check_one_moment().err().map(|it| it.message.clone()))
+    Ok(stream.check_one_moment().err().map(|it| it.message))
 }
 
 fn import_command(directory: &str) -> String {
