@@ -228,6 +228,9 @@ impl Partition {
         {
             effect = Effect::turned_back(OpOutcome::locked(holder));
         }
+        if matches!(effect.writes, Writes::Own) && step.lacks_announcement()? {
+            effect = Effect::turned_back(OpOutcome::UNANNOUNCED);
+        }
         let Effect {
             outcomes,
             table,
@@ -322,6 +325,7 @@ impl Partition {
                 None => published.decisions.remove(id),
             };
         }
+        published.has_id_properties |= last.changes.announces_id_properties;
         published.purges = applier.purges;
         published.reembed = Arc::clone(&applier.reembed);
         published.history = last.history.clone();

@@ -49,6 +49,8 @@ pub enum Observation {
     Edge(EdgeKey),
     /// Whether a memory has a label. Since release 0.4.
     Label(MemoryHash, String),
+    /// Whether properties named `_id` were announced. Since release 0.4.
+    IdProperties,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]

@@ -49,6 +49,7 @@ pub struct ChangeSet {
     pub is_commit: bool,
     /// The writer that the change feed shows for a transaction across partitions.
     pub transaction: Option<ClientId>,
+    pub announces_id_properties: bool,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,

@@ -254,7 +254,13 @@ impl Router {
         keys: BTreeSet<u64>,
         deadline: Deadline,
     ) -> Option<Lease> {
-        self.lease(place, LeaseRequest::Turn(keys), deadline).await
+        // Another node grants the turn even if the caller has gone. The task then releases it at once.
+        let (router, (granted, lease)) = (self.clone(), oneshot::channel());
+        self.seams().spawn("lease-request", async move {
+            let lease = router.lease(place, LeaseRequest::Turn(keys), deadline);
+            drop(granted.send(lease.await));
+        });
+        lease.await.ok()?
     }
 
     async fn lease(

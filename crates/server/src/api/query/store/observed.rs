@@ -81,6 +81,7 @@ pub struct Observed {
     needs_digests: bool,
     /// Some read has only keys.
     lacks_digests: bool,
+    watches_id_properties: bool,
 
     pub keys: Vec<(Holder, ConflictKey)>,
     /// Without their values.
@@ -213,6 +214,15 @@ impl EngineStore {
             self.observe_at(holder, || Observation::Lookup(lookup.clone()));
         } else if let Some(mut observed) = self.notes() {
             observed.add_coarse_lookup(holder, lookup);
+        }
+    }
+
+    /// Notes that no property `_id` was announced. All parts get the announcement, so watching one is enough.
+    pub(super) fn observe_id_properties(&self, part: usize) {
+        let is_first = (self.notes())
+            .is_some_and(|mut it| !std::mem::replace(&mut it.watches_id_properties, true));
+        if is_first {
+            self.observe_in(part, || Observation::IdProperties);
         }
     }
 
