@@ -83,12 +83,10 @@ impl<'a> Executor<'a> {
                     value: Box::new(move |at: usize| self.graph.name(types[at]).map(Value::from)),
                 })
             }
-            (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)])
-                if !self.graph.buffer.has_entities() =>
-            {
+            (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)]) => {
                 let nodes = batch.nodes(*slot)?;
                 Some(Named {
-                    classes: self.columns?.label_sets(nodes)?,
+                    classes: self.columns()?.label_sets(nodes)?,
                     value: Box::new(move |at: usize| {
                         let mut names = self
                             .graph

@@ -221,7 +221,7 @@ pub trait Store {
         })
     }
 
-    /// Whether it takes the writes of stored relationships by their handles, in `Changes::stored_relationships`.
+    /// Whether it takes the writes of stored entities by their handles, as in `Changes::stored_relationships`.
     #[doc(hidden)]
     fn commits_handles(&self) -> bool {
         false

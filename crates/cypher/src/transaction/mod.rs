@@ -10,9 +10,9 @@ mod records;
 mod view;
 mod writes;
 
-#[doc(hidden)]
-pub use changes::StoredRelationship;
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+#[doc(hidden)]
+pub use changes::{StoredNode, StoredRelationship};
 pub(crate) use columns::{GraphColumns, narrow, widen};
 pub(crate) use graph::{Buffer, Entity, Graph};
 

@@ -614,6 +614,23 @@ async fn a_read_through_batches_or_counters_conflicts_only_with_a_change_of_it()
     node.close().await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_that_hashes_its_label_sees_the_rows_before_it() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    space
+        .run("UNWIND range(0, 299) AS n CREATE (:A {n: n, first: n})")
+        .await;
+    // Each row moves its node to the key that the row 300 later looks for.
+    let merge = "UNWIND range(0, 599) + [0, 0, 300.0] AS n MERGE (a:A {n: n})
+                 ON MATCH SET a.n = n + 300 RETURN collect(coalesce(a.first, -1))";
+    let firsts = Vec::from_iter((0..600).map(|it| it % 300).chain([-1; 3]));
+    assert_eq!(space.rows(merge).await, json!([[firsts]]));
+    let moved = "MATCH (a:A) WHERE a.n = coalesce(a.first, 0) + 600 RETURN count(a)";
+    assert_eq!(space.rows(moved).await, json!([[301]]));
+    node.close().await;
+}
+
 #[test]
 fn a_short_command_saves_the_columns_that_it_has_asked_for() {
     let shell = crate::shell::Shell::offline();

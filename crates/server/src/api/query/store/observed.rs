@@ -66,6 +66,8 @@ pub struct Observed {
     known_by_handle: FxHashSet<Read>,
     /// The labels that an observed lookup has shown on a node. Testing one is no further read.
     found_labels: FxHashSet<(NodeId, Token)>,
+    /// They join `found_labels` at the next test of a single node, which a statement on batches never makes.
+    newly_found: Vec<(u32, Token)>,
     /// The labels of which all nodes were looked up.
     scanned_labels: Vec<Token>,
 
@@ -118,6 +120,12 @@ impl Observed {
             self.reads.push((holder, observation));
             self.grow(bytes);
         }
+    }
+
+    fn has_found(&mut self, node: NodeId, label: Token) -> bool {
+        let new = self.newly_found.drain(..);
+        (self.found_labels).extend(new.map(|(node, label)| (NodeId(node.into()), label)));
+        self.found_labels.contains(&(node, label))
     }
 
     fn add_read(&mut self, read: Read, edges: usize) {
@@ -277,7 +285,7 @@ impl EngineStore {
         if let Some(mut observed) = self.notes()
             && observed.is_listing()
             && !observed.scanned_labels.contains(&label)
-            && !observed.found_labels.contains(&(node, label))
+            && !observed.has_found(node, label)
             && !observed.known_by_handle.contains(&Read::Node(node))
         {
             observed.add_read(Read::Label(node, label), 0);
@@ -289,15 +297,16 @@ impl EngineStore {
         let Some(mut observed) = self.notes().filter(|it| it.is_listing()) else {
             return;
         };
+        let known = observed.found_labels.len() + observed.newly_found.len();
         match (labels, &lookup.property) {
             ([label], None) if observed.scanned_labels.contains(label) => {}
             ([label], None) => observed.scanned_labels.push(*label),
-            _ if observed.found_labels.len() + nodes.len() * labels.len() > FOUND_LABELS_MAX => {}
+            _ if known + nodes.len() * labels.len() > FOUND_LABELS_MAX => {}
             _ => {
                 for label in labels {
                     observed
-                        .found_labels
-                        .extend(nodes.iter().map(|it| (NodeId((*it).into()), *label)));
+                        .newly_found
+                        .extend(nodes.iter().map(|it| (*it, *label)));
                 }
             }
         }
