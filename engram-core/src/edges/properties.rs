@@ -61,7 +61,12 @@ impl Properties {
     }
 
     /// The properties once these are the only ones. One that keeps its value keeps its sequence.
-    pub fn replaced(&self, sequence: Sequence, values: &Values, release: Release) -> Self {
+    pub fn replaced(
+        &self,
+        sequence: Sequence,
+        values: &[(String, Value)],
+        release: Release,
+    ) -> Self {
         let entries = values.iter().map(|(key, value)| {
             let kept = self
                 .0

@@ -12,7 +12,7 @@ use crate::partition::{Applier, Partition};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Commit, EdgeEdit, TransactionId};
-use crate::types::{Dot, EdgeKey, Hlc, Sequence, Values};
+use crate::types::{Dot, EdgeKey, Hlc, Sequence, Value};
 
 impl Partition {
     /// The command must be alone in its run, so that the published indexes show the state before it.
@@ -160,7 +160,7 @@ impl Step<'_> {
     pub(in crate::partition) fn replace_properties(
         &mut self,
         key: &EdgeKey,
-        values: &Values,
+        values: &[(String, Value)],
     ) -> Result<bool, StorageError> {
         let record = self.load_edge(key)?.now();
         let Some(state) = record.map(|it| &it.state).filter(|it| it.value().is_live()) else {

@@ -14,7 +14,7 @@ use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
     EdgeKey, Embedding, MemoryHash, MemoryId, Relation, Unit, Value as Stored, Values,
-    check_parts_with_values, values_bytes,
+    check_parts_with_values,
 };
 use engram_core::value::split_properties;
 use engram_cypher::schema::SchemaChange;
@@ -113,9 +113,7 @@ impl Builder<'_> {
                 continue;
             };
             match self.patched_scalars(it.handle, written) {
-                Some((properties, true)) => {
-                    self.edit((part, key), EdgeEdit::Properties(properties))?
-                }
+                Some((edit, true)) => self.edit((part, key), edit)?,
                 Some((_, false)) => {}
                 None => changed.push(((part, key), it.handle, written)),
             }
@@ -222,11 +220,7 @@ impl Builder<'_> {
     }
 
     fn edit(&mut self, (part, key): (usize, EdgeKey), edit: EdgeEdit) -> Result<(), Error> {
-        let properties = match &edit {
-            EdgeEdit::Properties(values) => values_bytes(values),
-            EdgeEdit::Remove => 0,
-        };
-        self.count(EDIT_BYTES + key.relation.as_str().len() + properties)?;
+        self.count(EDIT_BYTES + key.relation.as_str().len() + edit.bytes())?;
         if self.draft.space.partitions.len() > 1 {
             self.draft.sources.insert(key.from, part);
         }
@@ -494,13 +488,13 @@ impl Builder<'_> {
         self.checked(checked.transpose())
     }
 
-    /// The ascending properties of a relationship after a write, and whether they differ from the stored ones. `None`
+    /// The properties of a relationship after a write, and whether they differ from the stored ones. `None`
     /// leaves it, and any error, to [`Self::change_edge`].
     fn patched_scalars(
         &self,
         relationship: RelationshipId,
         written: &Entries,
-    ) -> Option<(Vec<(String, Stored)>, bool)> {
+    ) -> Option<(EdgeEdit, bool)> {
         let (mut properties, mut differs) = (self.store.stored_scalars(relationship)?, false);
         for (key, value) in written {
             let name = self.store.name(*key).ok().filter(|it| **it != *WEIGHT)?;
@@ -516,11 +510,8 @@ impl Builder<'_> {
             differs = true;
         }
         properties.sort_unstable_by(|a, b| a.0.cmp(&b.0));
-        let bytes: usize = properties
-            .iter()
-            .map(|(key, it)| key.len() + it.bytes())
-            .sum();
-        (bytes <= EDGE_PROPERTIES_BYTES_MAX).then_some((properties, differs))
+        let edit = EdgeEdit::Properties(properties);
+        (edit.bytes() <= EDGE_PROPERTIES_BYTES_MAX).then_some((edit, differs))
     }
 
     fn edge_properties(&self, written: &Properties, before: &Values) -> Result<Values, Error> {
@@ -565,7 +556,10 @@ impl Builder<'_> {
                 self.put_edge([&*start, &*end], key.relation.clone(), weight, properties)
             }
             None if Stored::are_identical(&properties, before) => Ok(()),
-            None => self.edit((part, key.clone()), EdgeEdit::Properties(properties)),
+            None => self.edit(
+                (part, key.clone()),
+                EdgeEdit::Properties(Vec::from_iter(properties)),
+            ),
         }
     }
 
