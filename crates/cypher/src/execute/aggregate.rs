@@ -3,7 +3,7 @@
 use engram_types::value::Cell;
 use rustc_hash::FxHashMap;
 
-use super::batch::{Batch, Consumer, Partial, Task};
+use super::batch::{Batch, Consumer, Partial, Task, Texts};
 use super::entities::IdOrder;
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
@@ -60,7 +60,10 @@ impl<'a> Executor<'a> {
         {
             return group_named(&named, batch.len, groups).map(Some);
         }
-        let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
+        let mut texts = Vec::from_iter(keys.iter().map(|_| Texts::default()));
+        let columns: Option<Vec<_>> = (keys.iter().zip(&mut texts))
+            .map(|(key, texts)| self.cells_with(&key.1, batch, texts))
+            .collect();
         columns.map(|it| groups.numbers(&it)).transpose()
     }
 

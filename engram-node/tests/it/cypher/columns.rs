@@ -191,6 +191,8 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
     "MATCH (a) RETURN labels(a) AS x, count(*) AS n UNION ALL MATCH (a) RETURN labels(a)[0] AS x, sum(a.n) AS n",
     "MATCH (a:B) RETURN COUNT { (a)-[:S]->()-[:S]-(c) WHERE c.g >= a.g }, EXISTS { (a)-[:S]->()-[:S]->(a) }",
+    "MATCH (a:B) WHERE toUpper(a.text) CONTAINS 'É1' OR toLower(toString(a.plain)) IN ['a', ''] RETURN left(toUpper(a._content), 5), count(*)",
+    "MATCH (a:B) OPTIONAL MATCH (a)-[r:R|S]->(b) RETURN type(r) = 'S', 'A' IN labels(b), (b:B|!A&All), count(*)",
     "MATCH (a:A)-[r]->(b) RETURN labels(a), type(r), labels(b), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
