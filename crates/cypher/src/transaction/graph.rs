@@ -35,6 +35,7 @@ pub(crate) struct Buffer {
     /// The store's schema with `schema_changes`, if there are any.
     pub(super) schema: Option<Arc<Schema>>,
     pub(super) schema_changes: Vec<SchemaChange>,
+    pub(super) new_constraints: Vec<super::NewConstraint>,
     pub(super) deletes_stored_nodes: bool,
     pub(super) bytes: Cell<usize>,
 }

@@ -304,7 +304,8 @@ impl Graph<'_> {
         }
         new.check_settings()?;
         if new.is_constraint() {
-            self.check_new_constraint(&new)?;
+            let checked = self.check_new_constraint(&new)?;
+            self.buffer.new_constraints.push(checked);
             self.counters.constraints_added += 1;
         } else {
             self.counters.indexes_added += 1;

@@ -22,6 +22,7 @@ use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS, Token};
 use engram_cypher::transaction::{NodeChange, StoredNode};
 use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value};
 
+use super::catch_up::CatchUp;
 use super::documents::Chunks;
 use super::schema;
 use super::shares::{Validation, validation};
@@ -40,6 +41,8 @@ const EDGES_PER_READ: usize = 256;
 pub struct Draft {
     pub space: SpaceRecord,
     pub validation: Validation,
+    /// How it goes on after a conflict, if it creates constraints.
+    pub catch_up: Option<Box<CatchUp>>,
     pub edges: Vec<(EdgeKey, EdgeEdit)>,
     /// The part that has the source of each of these edges, if there are several.
     pub sources: BTreeMap<MemoryHash, usize>,
@@ -76,6 +79,7 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
         draft: Draft {
             space: store.snapshot().space.clone(),
             validation: Validation::Across(Vec::new()),
+            catch_up: None,
             edges: Vec::with_capacity(changes.stored_relationships.len()),
             sources: BTreeMap::new(),
             ops: Vec::with_capacity(op_count),

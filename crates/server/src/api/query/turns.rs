@@ -163,6 +163,14 @@ impl Turn {
         }
     }
 
+    /// Pauses the writers of these partitions, except for the call's next commit.
+    pub async fn holding(link: &Link, places: &[PartitionRecord]) -> Self {
+        let mut turn = Self::new(&link.services, false);
+        turn.hold(places, link.deadline).await;
+        link.set_requester(turn.requester);
+        turn
+    }
+
     fn keep(&mut self, guard: impl Send + Sync + 'static) {
         if !self.is_explicit {
             self.guards.push(Box::new(guard));
