@@ -258,6 +258,7 @@ mod tests {
             slot: 1,
             labels: Vec::new(),
             seeks: seeks.collect(),
+            relevant: None,
         }
     }
 

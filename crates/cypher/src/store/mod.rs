@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 #[doc(hidden)]
 pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
+#[doc(hidden)]
+pub use selection::Relevant;
 pub use selection::{Predicate, Selection, Test};
 pub use topology::{Projection, Topology, gather_topology, scan_names};
 

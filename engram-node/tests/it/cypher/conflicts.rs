@@ -31,7 +31,7 @@ const FACTS: Case<'static> = (
     ],
 );
 
-const CASES: [Case<'static>; 5] = [
+const CASES: [Case<'static>; 7] = [
     (
         &[
             MANY_READS,
@@ -66,6 +66,20 @@ const CASES: [Case<'static>; 5] = [
         &["MATCH (:Entity {n: 4})-->(t) RETURN t:Topic"],
         &["MATCH ({_id: 'e4'})-->(t) REMOVE t:Topic"],
         &["MATCH ({_id: 'e4'})-->(t) SET t.n = 40"],
+    ),
+    // Both scan all nodes.
+    (
+        &["MATCH (a)<-[r:FACT]-() WHERE r.uuid % 2 = 0 RETURN count(a)"],
+        &[
+            "CREATE ()-[:FACT {uuid: 30}]->()",
+            "MATCH (t:Topic {n: 10}) DETACH DELETE t",
+        ],
+        &[LOG, EDIT_LOG, OTHER_EDGE],
+    ),
+    (
+        &["MATCH (n) WHERE n:Topic OR n:Theme|Motif RETURN count(n)"],
+        &["CREATE (:Motif)", "MATCH (e {_id: 'e6'}) SET e:Theme"],
+        &[LOG, EDIT_LOG],
     ),
     FACTS,
 ];

@@ -188,6 +188,9 @@ impl EngineStore {
     }
 
     pub(super) fn select(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        if (selection.relevant.as_ref()).is_some_and(|it| self.observe_relevant(it)) {
+            return Ok(self.unobserved(|| self.scan(self.lookup_of(&[]), Vec::new())));
+        }
         let Some(ids) = self.element_ids_of(selection) else {
             return self.select_by_properties(selection);
         };
