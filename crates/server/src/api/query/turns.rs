@@ -141,11 +141,28 @@ impl Default for Turns {
     }
 }
 
+/// The guards of an explicit transaction. They expire together, some time after the last was taken.
+#[derive(Default)]
+struct Expiring {
+    guards: Vec<Box<dyn Send + Sync>>,
+    until: Duration,
+}
+
+impl Expiring {
+    /// The time that is left. Frees the guards if there is none.
+    fn left(&mut self, now: Duration) -> Option<Duration> {
+        if now >= self.until {
+            self.guards.clear();
+        }
+        (!self.guards.is_empty()).then(|| self.until.saturating_sub(now))
+    }
+}
+
 /// The turn of one attempt of a transaction. It ends when it is dropped, at the latest.
 pub struct Turn {
     room: QueryRoom,
     /// A client decides when the transaction ends, so its turn expires.
-    is_explicit: bool,
+    expiring: Option<Arc<Mutex<Expiring>>>,
     guards: Vec<Box<dyn Send + Sync>>,
     records: Overwritten,
     /// It has queued at the leaders, or has a hold.
@@ -160,7 +177,7 @@ impl Turn {
     fn new(room: &QueryRoom, is_explicit: bool) -> Self {
         Self {
             room: room.clone(),
-            is_explicit,
+            expiring: is_explicit.then(Arc::default),
             guards: Vec::new(),
             records: Overwritten::default(),
             has_queued: false,
@@ -178,18 +195,28 @@ impl Turn {
     }
 
     fn keep(&mut self, guard: impl Send + Sync + 'static) {
-        if !self.is_explicit {
+        let Some(expiring) = &self.expiring else {
             self.guards.push(Box::new(guard));
             return;
+        };
+        let mut kept = expiring.lock();
+        kept.until = self.room.now() + TRANSACTION_TURN_MAX;
+        kept.guards.push(Box::new(guard));
+        if kept.guards.len() > 1 {
+            return;
         }
-        // Dropping the turn frees the guard at once, so that the client's next transaction does not meet it.
-        let (guard, (ends, ended)) = (Arc::new(Mutex::new(Some(guard))), oneshot::channel::<()>());
-        let (expiring, seams) = (Arc::downgrade(&guard), self.room.router().seams().clone());
-        self.guards.push(Box::new((guard, ends)));
+        // Dropping the turn frees the guards at once, so that the client's next transaction does not meet them.
+        let (expiring, (ends, mut ended)) = (Arc::downgrade(expiring), oneshot::channel::<()>());
+        kept.guards.push(Box::new(ends));
+        drop(kept);
+        let seams = self.room.router().seams().clone();
         seams.clone().spawn("transaction-turn", async move {
-            let _ = seams.timeout(TRANSACTION_TURN_MAX, ended).await;
-            if let Some(guard) = expiring.upgrade() {
-                *guard.lock() = None;
+            let left =
+                || (expiring.upgrade()).and_then(|it| it.lock().left(seams.clock.monotonic()));
+            while let Some(left) = left() {
+                if seams.timeout(left, &mut ended).await.is_ok() {
+                    return;
+                }
             }
         });
     }
