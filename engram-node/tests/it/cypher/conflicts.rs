@@ -169,7 +169,7 @@ async fn a_lookup_by_id_conflicts_with_a_new_property_id_in_any_partition() {
     for number in 0..12 {
         match number {
             4 => node = node.restart().await,
-            8 => drop(node.command("space split s --partitions 4")),
+            8 => drop(node.command("space alter s --partitions 4")),
             _ => {}
         }
         let (space, id) = (node.space("s"), format!("a{number}"));
