@@ -353,7 +353,7 @@ async fn a_sync_keeps_the_definitions_of_both_sides_whatever_the_filter() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_copy_of_a_scope_has_what_the_scope_inherits() {
     let node = Node::open().await;
-    let space = super::support::create(&node, "s", 2, 1).await;
+    let space = create(&node, "s", 2, 1).await;
     for definition in [
         "CREATE CONSTRAINT inside FOR (n:P) REQUIRE n.k IS UNIQUE OPTIONS {scopes: 'each'}",
         "CREATE CONSTRAINT outside FOR (n:P) REQUIRE n.t IS UNIQUE",

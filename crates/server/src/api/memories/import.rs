@@ -46,6 +46,8 @@ struct Sorted {
     schemas: Vec<(u32, Remember)>,
     /// The space's schema, if a schema is imported into one of its scopes.
     space_schema: Values,
+    /// The schemas that need no write, because the scope inherits all their definitions.
+    inherited: Vec<u32>,
 }
 
 /// A batch that is ready for the log.
@@ -156,6 +158,9 @@ impl MemoriesRoom {
         outcomes: &mut BTreeMap<u32, OpOutcome>,
         deadline: Deadline,
     ) -> Result<(), Failure> {
+        for index in &sorted.inherited {
+            outcomes.insert(*index, OpOutcome::Restored { fresh: true });
+        }
         let mut imported = std::mem::take(&mut sorted.schemas);
         if imported.is_empty() {
             return Ok(());
@@ -168,9 +173,6 @@ impl MemoriesRoom {
             {
                 present.insert(*index);
             }
-        }
-        for (index, _) in imported.iter().filter(|it| !has_definitions(&it.1.values)) {
-            outcomes.insert(*index, OpOutcome::Restored { fresh: true });
         }
         imported.retain(|(index, _)| present.contains(index));
         let differing = self
@@ -217,12 +219,13 @@ impl MemoriesRoom {
             sort_chunk(ops?)
         };
         if space.scope().is_some()
-            && !sorted.schemas.is_empty()
+            && sorted.has_schema()
             && self.require_nodes_of(Release::FOURTH, "").is_ok()
         {
             let reading = linearizable(&space, deadline);
             let read = Box::pin(self.read_one(&reading, space.partitions[0], SchemaQuery));
-            sorted.space_schema = read.await?.answer.0.properties;
+            let (of_space, _) = read.await?.answer;
+            sorted.skip_inherited(of_space.properties);
         }
         let mut staged = self
             .stage(&space, sorted.ops, Door::Import, deadline)
@@ -336,18 +339,35 @@ impl Sorted {
         });
     }
 
+    fn has_schema(&self) -> bool {
+        let mut restored = self.ops.iter().filter_map(|(_, op)| op.memory());
+        !self.schemas.is_empty() || restored.any(|it| is_schema_id(it.id.as_str()))
+    }
+
+    /// A scope's own copy of an inherited definition would outlast a `DROP` in the space.
+    fn skip_inherited(&mut self, space_schema: Values) {
+        let mut is_needed = |index: u32, schema: &mut Remember| {
+            remove_inherited(&mut schema.values, &space_schema);
+            let has_own = has_definitions(&schema.values);
+            self.inherited.extend((!has_own).then_some(index));
+            has_own
+        };
+        self.schemas.retain_mut(|(index, it)| is_needed(*index, it));
+        self.ops.retain_mut(|(index, op)| match op {
+            Op::RestoreMemory(it) | Op::RestoreText(it, _) => {
+                !is_schema_id(it.memory.id.as_str()) || is_needed(*index, &mut it.memory)
+            }
+            _ => true,
+        });
+        self.space_schema = space_schema;
+    }
+
     /// Adds the operations that store each schema where there is none.
     fn take_schemas(&mut self, space: &SpaceRecord, (release, now): (Release, Hlc)) {
         if self.schemas.is_empty() {
             return;
         }
-        // A scope's own copy of an inherited definition would outlast a `DROP` in the space.
-        for (_, schema) in &mut self.schemas {
-            remove_inherited(&mut schema.values, &self.space_schema);
-        }
-        let mut schemas = self.schemas.clone();
-        schemas.retain(|it| has_definitions(&it.1.values));
-        for (index, schema) in schemas {
+        for (index, schema) in self.schemas.clone() {
             let op = schemas::creation(space, schema, now);
             self.take(index, op_for(release, op));
         }
