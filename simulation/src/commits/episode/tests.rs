@@ -1,6 +1,7 @@
 //! Single situations whose expected result says more than that it is serializable.
 
 use engram_client::plain_json;
+use engram_cluster::routing::WAIT_MAX;
 use engram_core::scope::split_id;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -145,11 +146,17 @@ fn what_follows_a_committed_batch_sees_whole_transactions() {
 #[test]
 fn a_batch_whose_decision_gets_no_answer_has_an_unknown_outcome() {
     with_cells(|run, caller, cast| {
+        // The client must outwait the node, or it reports its own deadline.
+        run.pinned[cast[0].0] = run.world.pinned_client(0, cast[0], 2 * WAIT_MAX);
         let text = "CALL { MATCH (a:Cell) SET a.value = a.value + 1 } IN TRANSACTIONS RETURN 1";
         let answer = run.ask(caller, cast[0], text);
         run.require("nothing commits", |it| !it.locks.committed.is_empty())
             .unwrap();
-        run.harm(Harm::Clog(Role::Coordinator, Role::Home), 6_000, cast);
+        for other in run.hosts().into_iter().filter(|it| *it != cast[0]) {
+            let (between, length) = ((cast[0], other), 2 * WAIT_MAX);
+            run.world.apply_fault(&Fault::Clog { between, length });
+        }
+        run.pause(WAIT_MAX).unwrap();
         assert_eq!(answer(run), "COMMIT_UNKNOWN");
     });
 }
