@@ -501,7 +501,7 @@ impl Storage for RocksStorage {
         }
         shared.tidiness.note_write(bytes as u64);
         let mut writes = self.shared.stamped_batch(bytes);
-        let (mut deletes, mut deletes_range) = (false, false);
+        let (mut deletes, mut deletes_range) = ([false; Family::ALL.len()], false);
         let handles = Family::ALL.map(|family| self.shared.family(family));
         for op in batch.into_ops() {
             match op {
@@ -509,13 +509,13 @@ impl Storage for RocksStorage {
                     writes.put_cf(handles[family as usize], key, value);
                 }
                 BatchOp::Delete { family, key } => {
-                    deletes = true;
+                    deletes[family as usize] = true;
                     writes.delete_cf(handles[family as usize], key);
                 }
                 // It would use a sequence number that no table ever holds, which looks like a lost write.
                 BatchOp::DeleteRange { start, end, .. } if start >= end => {}
                 BatchOp::DeleteRange { family, start, end } => {
-                    deletes_range = true;
+                    (deletes[family as usize], deletes_range) = (true, true);
                     writes.delete_range_cf(handles[family as usize], start, end);
                 }
             }
@@ -526,8 +526,8 @@ impl Storage for RocksStorage {
         let written = self.shared.db.write(writes);
         drop(no_ingestion);
         written.map_err(|error| self.shared.poison(&error))?;
-        if deletes || deletes_range {
-            self.shared.tidiness.note_deletion(deletes_range);
+        for family in Family::ALL.into_iter().filter(|it| deletes[*it as usize]) {
+            self.shared.tidiness.note_deletion(family, deletes_range);
         }
         match durability {
             Durability::Sync => self.shared.sync(),
