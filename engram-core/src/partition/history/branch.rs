@@ -196,6 +196,7 @@ impl Storage for LayeredStorage {
             return Err(StorageError::Write { reason });
         }
         let (mut own, partition) = (Batch::new(), self.lineage.partition);
+        own.reserve(batch.ops().len());
         for op in batch.into_ops() {
             match op {
                 BatchOp::Put { family, key, value } => own.put(family, key, value),
