@@ -102,7 +102,6 @@ impl<'a> Kind<'a> {
             | Section::Purges
             | Section::Loaded
             | Section::Reembed
-            | Section::IdProperties
             | Section::HistorySettings
             | Section::HistoryTotals
             | Section::SyncSettings

@@ -424,7 +424,6 @@ impl Disk for SimDisk {
             return Err(StorageError::Corrupt { what, reason });
         }
         Ok(Arc::new(SimStore {
-            writes: Mutex::default(),
             store: self.platter.store(),
             disk: self.clone(),
         }))
@@ -523,8 +522,6 @@ impl FileWriter for Writer {
 
 /// The store as one process sees it.
 struct SimStore {
-    /// By this count, long readers tell whether a purge waits for their views.
-    writes: Mutex<u64>,
     store: MemoryStorage,
     disk: SimDisk,
 }
@@ -607,7 +604,6 @@ impl Storage for SimStore {
         if durability == Durability::Sync {
             ledger.count("disk syncs", 1);
         }
-        *self.writes.lock() += 1;
         self.store.write(batch, durability)
     }
 
@@ -620,7 +616,7 @@ impl Storage for SimStore {
     }
 
     fn write_position(&self) -> WritePosition {
-        WritePosition(*self.writes.lock())
+        self.store.write_position()
     }
 
     fn reclaim(&self, ranges: &[StoredRange], upto: WritePosition) -> Stored<Reclaimed> {

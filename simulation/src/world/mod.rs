@@ -30,8 +30,6 @@ mod reads;
 mod seams;
 mod splits;
 mod stalls;
-#[cfg(test)]
-mod tests;
 mod trace;
 mod upgrades;
 

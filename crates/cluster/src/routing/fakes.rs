@@ -162,34 +162,13 @@ pub fn still_seams() -> Seams {
     }
 }
 
-/// The groups of a node that follows nobody.
-#[async_trait]
-pub trait Solitary: Send + Sync {
-    /// This node, if it leads all groups. Otherwise it has no replica.
-    const LEADER: Option<NodeId>;
-
-    async fn append(&self, group: GroupId, entry: Bytes) -> Result<Bytes, ProposeError>;
-}
-
 /// This node has no replica of anything.
 pub struct NoGroups;
 
 #[async_trait]
-impl Solitary for NoGroups {
-    const LEADER: Option<NodeId> = None;
-
-    async fn append(&self, group: GroupId, _entry: Bytes) -> Result<Bytes, ProposeError> {
-        Err(ProposeError::NoReplica { group })
-    }
-}
-
-#[async_trait]
-impl<T: Solitary> Groups for T {
+impl Groups for NoGroups {
     fn leadership(&self, _group: GroupId) -> Leadership {
-        Leadership {
-            leader: T::LEADER,
-            epoch: T::LEADER.is_some().into(),
-        }
+        Leadership::default()
     }
 
     fn why_stopped(&self, _group: GroupId) -> Option<String> {
@@ -199,14 +178,14 @@ impl<T: Solitary> Groups for T {
     async fn propose(
         &self,
         group: GroupId,
-        entry: Bytes,
+        _entry: Bytes,
         _wait: Duration,
     ) -> Result<Bytes, ProposeError> {
-        self.append(group, entry).await
+        Err(ProposeError::NoReplica { group })
     }
 
     async fn read_barrier(&self, group: GroupId, _wait: Duration) -> Result<(), BarrierError> {
-        T::LEADER.map(drop).ok_or(BarrierError::NoReplica { group })
+        Err(BarrierError::NoReplica { group })
     }
 
     fn followed(&self, group: GroupId) -> Result<RaftVote, BarrierError> {
@@ -229,11 +208,11 @@ impl<T: Solitary> Groups for T {
         _position: u64,
         _wait: Duration,
     ) -> Result<(), BarrierError> {
-        T::LEADER.map(drop).ok_or(BarrierError::NoReplica { group })
+        Err(BarrierError::NoReplica { group })
     }
 
     async fn wait_for_leader(&self, _group: GroupId, _wait: Duration) -> Option<NodeId> {
-        T::LEADER
+        None
     }
 }
 

@@ -29,11 +29,9 @@ impl Graph<'_> {
             }
         }
         let records = &self.buffer.relationships;
-        if records.has_deletions() {
-            found
-                .extract_if(start.., |it| records.is_deleted(it.relationship.0))
-                .for_each(drop);
-        }
+        found
+            .extract_if(start.., |it| records.is_deleted(it.relationship.0))
+            .for_each(drop);
     }
 
     #[inline]
@@ -232,9 +230,7 @@ impl Store for Graph<'_> {
             Some((key, &test)).filter(|_| !self.buffer.relationship_fields.contains(&key));
         let mut found = self.store.relationships_with(kind, key, value)?;
         found.retain(|it| records.get(it.0).is_none());
-        let unwritten =
-            |it, key| self.value_to_index(Entity::Relationship(RelationshipId(it)), key);
-        let written = records.candidates(&[kind], indexed.into_iter(), &unwritten)?;
+        let written = records.candidates(&[kind], indexed.into_iter());
         found.extend(written.into_iter().map(RelationshipId));
         self.budget.work(1 + found.len())?;
         Ok(found)

@@ -112,7 +112,6 @@ impl Pack {
             GraphQuestion::ChangedEdges(_) => GraphAnswer::ChangedEdges(Some(Vec::new())),
             GraphQuestion::Observe(_)
             | GraphQuestion::FarEnds(_)
-            | GraphQuestion::IdProperties(_)
             | GraphQuestion::Duplicates
             | GraphQuestion::DuplicatesAcross(_)
             | GraphQuestion::Records(_)

@@ -11,7 +11,6 @@
 //! | `ring.rs` | When a transaction is checked | Conflict keys |
 
 mod conflicts;
-mod edge_map;
 mod ring;
 #[cfg(test)]
 mod tests;
@@ -21,10 +20,9 @@ mod tracker;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub(super) use edge_map::EdgeMap;
 pub use ring::ChangePin;
 pub(super) use ring::{Run, Runs};
-pub(super) use touched::Touched;
+pub(super) use touched::{Touched, entry_of};
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
 use super::indexes::attributes::MemoryChange;
@@ -33,7 +31,6 @@ use super::indexes::text_index::TextChange;
 use super::overlay::edge_of;
 use super::records::history::Entry;
 use super::records::{LoadRecord, MemoryRecord, VectorRecord};
-use crate::by_hash::ByHash;
 use crate::command::PartitionCommand;
 use crate::edges::{EdgeRecord, Properties};
 use crate::history::{EdgeImage, Origin, Subject};
@@ -49,7 +46,6 @@ pub struct ChangeSet {
     pub is_commit: bool,
     /// The writer that the change feed shows for a transaction across partitions.
     pub transaction: Option<ClientId>,
-    pub announces_id_properties: bool,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
@@ -62,10 +58,10 @@ pub struct ChangeSet {
     pub purged: BTreeSet<Subject>,
     pub merge_conflicts: Vec<Entry>,
 
-    pub edges: EdgeMap<Touched<EdgeRecord>>,
-    pub edge_properties: EdgeMap<Touched<Properties>>,
+    pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
+    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
     /// The ids of the sources of edges.
-    pub sources: ByHash<MemoryId>,
+    pub sources: BTreeMap<MemoryHash, MemoryId>,
     /// Edges whose evidence a merge or a sync has replaced.
     pub resets: BTreeSet<EdgeKey>,
     /// Overlay dots that the command brings into the log.
@@ -122,7 +118,7 @@ impl ChangeSet {
         if !self.is_commit {
             self.edge_properties.retain(|_, it| it.is_changed());
             self.edges
-                .retain(|key, it| it.is_changed() || self.edge_properties.get(key).is_some());
+                .retain(|key, it| it.is_changed() || self.edge_properties.contains_key(key));
         }
     }
 
@@ -245,6 +241,6 @@ impl ChangeSet {
     }
 }
 
-fn changed_keys<T>(records: &EdgeMap<Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
+fn changed_keys<T>(records: &BTreeMap<EdgeKey, Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
     (records.iter()).filter_map(|(key, it)| it.is_changed().then_some(key))
 }

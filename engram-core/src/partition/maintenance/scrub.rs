@@ -223,7 +223,6 @@ impl Share {
             | Section::Locks
             | Section::PreparedWrites
             | Section::Decisions
-            | Section::IdProperties
             | Section::ChangeLog
             | Section::MemoryUndos
             | Section::EdgeUndos

@@ -42,14 +42,14 @@ impl<'a: 'v, 'v> Executor<'a> {
         candidates: &mut Nodes<'_>,
         count: usize,
     ) -> Result<Vec<u32>> {
-        let (mut nodes, has_deletions) = (
+        let (mut nodes, has_writes) = (
             Vec::with_capacity(count.min(BATCH_ROWS)),
-            self.graph.buffer.deletes_nodes(),
+            self.graph.buffer.has_entities(),
         );
         while nodes.len() < count
             && let Some(node) = candidates.next().transpose()?
         {
-            if has_deletions && self.graph.is_deleted(Entity::Node(node)) {
+            if has_writes && self.graph.is_deleted(Entity::Node(node)) {
                 self.budget.work(1)?;
             } else {
                 nodes.push(narrow(node.0));

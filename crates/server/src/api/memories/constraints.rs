@@ -68,8 +68,7 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<Vec<Duplicate>, Failure> {
         let (reading, places) = (&linearizable(space, deadline), &space.partitions);
-        self.learn_of_upgrade(space, deadline).await?;
-        if places.len() > 1 && self.spans_partitions() {
+        if places.len() > 1 && self.router().map().release >= Release::FOURTH {
             let ask_all = |question: DuplicateQuestion| {
                 let query = |at: usize| DuplicatesQuery(question.clone(), specs.get(at).cloned());
                 let reads = Vec::from_iter((0..places.len()).map(|at| (places[at], query(at))));

@@ -2,12 +2,14 @@
 
 use engram_core::transaction::Heading;
 use engram_core::value::Cell;
+use engram_cypher::NodeId;
 use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
 
 use super::batch_reads::Kind;
 use super::caches::{EMBEDDING_TOKEN, WEIGHT_TOKEN, is_node_field};
 use super::columns::{Direct, edge_field, node_field};
 use super::lookups::FIRST_PAGE_NODES;
+use super::observed::Read;
 use super::relationships::headings;
 use super::{EngineStore, Region};
 
@@ -201,7 +203,7 @@ impl Columns for EngineStore {
                 } else {
                     [other, node]
                 };
-                self.observe_pair(ends);
+                self.observe_read(Read::Between(ends.map(|it| NodeId(it.into()))));
                 view.edges_between(ends, &types, &mut found.relationships);
             }
             for _ in found.nodes.len()..found.relationships.len() {
