@@ -38,6 +38,7 @@ pub struct SpreadStream {
 #[derive(Debug)]
 pub struct ExportStream {
     batches: Streaming<v1::ExportBatch>,
+    was_last_empty: bool,
     space: SpaceClient,
 }
 
@@ -88,12 +89,27 @@ fn upgrade_pending(message: &str) -> Error {
 }
 
 impl ExportStream {
-    /// The next batch; none at the end.
+    /// The next batch; none at the end. An empty last batch means that the export does not show one moment.
     ///
     /// # Errors
     /// See [`Error`].
     pub async fn next(&mut self) -> Result<Option<v1::ExportBatch>, Error> {
-        next(&mut self.batches, &self.space, "export").await
+        let batch = next(&mut self.batches, &self.space, "export").await?;
+        if let Some(batch) = &batch {
+            self.was_last_empty = batch.memories.is_empty() && batch.edges.is_empty();
+        }
+        Ok(batch)
+    }
+
+    /// After the last batch: fails if the node has reported that the export does not show one moment.
+    #[doc(hidden)]
+    pub fn check_one_moment(&self) -> Result<(), Error> {
+        let message =
+            "the export lost its snapshot, so it may hold a part of a concurrent transaction";
+        match self.was_last_empty {
+            true => Err(Error::new(ErrorKind::Unavailable, "UNAVAILABLE", message)),
+            false => Ok(()),
+        }
     }
 }
 
@@ -230,6 +246,7 @@ impl SpaceClient {
             .await?;
         Ok(ExportStream {
             batches,
+            was_last_empty: false,
             space: self.clone(),
         })
     }

@@ -41,14 +41,30 @@ def space(shared_node, space_name, over_grpc):
         yield db.space(space_name)
 
 
-def test_only_large_requests_and_transactions_need_grpc(space, over_grpc):
+def test_only_large_requests_need_grpc(space, over_grpc):
     assert space.query("CREATE ()").changes == {"nodes_created": 1}
     text = "x" * (framed.REQUEST_BYTES_MAX - 1000)
     assert space.query("RETURN $it", it=text).rows == [[text]]
     assert space.query("RETURN size($it)", it=text * 2).rows == [[2 * len(text)]]
     with space.transaction():
         assert space.query(COUNT).rows == [[1]]
-    assert over_grpc == ["RETURN size($it)", COUNT]
+    assert over_grpc == ["RETURN size($it)"]
+
+
+def test_a_transaction_whose_frames_reach_another_node_uses_grpc(space, over_grpc, monkeypatch):
+    misled, send = [], framed.FramedConnections.query
+
+    def mislead(connections, message, deadline):
+        request = pb.QueryRequest.FromString(message)
+        request.transaction = "987654-0"
+        misled.append(request.text)
+        return send(connections, request.SerializeToString(), deadline)
+
+    monkeypatch.setattr(framed.FramedConnections, "query", mislead)
+    with space.transaction():
+        space.query("CREATE ()")
+        assert space.query(COUNT).rows == [[1]]
+    assert (misled, over_grpc) == (["CREATE ()"], ["CREATE ()", COUNT])
 
 
 def test_errors_are_those_of_grpc(space, over_grpc, monkeypatch):

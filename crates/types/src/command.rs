@@ -85,6 +85,9 @@ pub enum InternalCommand {
     DeleteDecisions(Vec<TransactionId>),
     /// Answers as a [`Write`] does.
     Claimed(Box<Claimed>),
+    /// Notes that memories of the space may get a property `_id`. `is_complete`: all other partitions have noted that, so
+    /// this one may store such memories. Answers `DONE`.
+    AnnounceIdProperties { is_complete: bool },
     /// Gives the vector index the codes that the cluster map of this index names.
     #[serde(skip)]
     SetCodes { codes: IndexCodes, map_index: u64 },
@@ -100,6 +103,7 @@ pub enum InternalCommand {
 pub enum InternalOutcome {
     Locked(TransactionId),
     CommitUnknown,
+    Unannounced,
 }
 
 /// Operations of one client request. Each applies or is rejected by itself.

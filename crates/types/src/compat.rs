@@ -19,6 +19,7 @@ impl InternalCommand {
             | Self::Decide { .. }
             | Self::Resolve { .. }
             | Self::DeleteDecisions(_)
+            | Self::AnnounceIdProperties { .. }
             | Self::Claimed(_) => Release::FOURTH,
         }
     }
@@ -140,6 +141,10 @@ impl OpOutcome {
     #[doc(hidden)]
     pub const COMMIT_UNKNOWN: Self =
         Self::History(HistoryOutcome::Internal(InternalOutcome::CommitUnknown));
+    /// The command has to follow [`InternalCommand::AnnounceIdProperties`]. Nothing was applied or recorded.
+    #[doc(hidden)]
+    pub const UNANNOUNCED: Self =
+        Self::History(HistoryOutcome::Internal(InternalOutcome::Unannounced));
 
     /// A plain write gains these encoded unique values, which other partitions may hold. Nothing was applied or recorded.
     #[doc(hidden)]

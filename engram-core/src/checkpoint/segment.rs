@@ -148,11 +148,15 @@ impl Segment {
                 || planted!("checkpoint-not-verified"))
     }
 
+    /// As [`Self::has_checksums`], a few pieces at a time.
+    fn rereads_intact(&self, pieces: Range<usize>) -> bool {
+        let mut firsts = pieces.clone().step_by(WORD_PIECES);
+        firsts.all(|first| self.has_checksums(first..pieces.end.min(first + WORD_PIECES)))
+    }
+
     /// Reads the whole file again, and marks the health if it is damaged.
     pub fn scrub(&self) {
-        let pieces = self.len().div_ceil(PIECE_BYTES.get());
-        let mut firsts = (0..pieces).step_by(WORD_PIECES);
-        if !firsts.all(|first| self.has_checksums(first..pieces.min(first + WORD_PIECES))) {
+        if !self.rereads_intact(0..self.len().div_ceil(PIECE_BYTES.get())) {
             self.note_damage();
         }
     }
@@ -250,6 +254,12 @@ impl Block {
         let is_intact = self.segment.is_intact(bytes.clone());
         let bytes = is_intact.then(|| &self.segment.mapping.bytes()[bytes])?;
         bytemuck::try_cast_slice(bytes).ok()
+    }
+
+    /// Reads it again, even if it was verified before. The health stays as it is.
+    pub fn is_still_intact(&self) -> bool {
+        let end = (self.offset + self.len).div_ceil(PIECE_BYTES.get());
+        self.len == 0 || (self.segment).rereads_intact(self.offset / PIECE_BYTES.get()..end)
     }
 
     /// Where a byte is. For prefetching only: it may be unverified.

@@ -34,6 +34,12 @@ impl Properties {
         properties
     }
 
+    /// As [`Self::inherited`], of its own values.
+    pub fn into_inherited(mut self) -> Self {
+        self.0.values_mut().for_each(|it| it.0 = Sequence(0));
+        self
+    }
+
     /// The properties of a new edge.
     pub fn written(sequence: Sequence, values: Values) -> Self {
         let entries = values.into_iter();
@@ -55,7 +61,12 @@ impl Properties {
     }
 
     /// The properties once these are the only ones. One that keeps its value keeps its sequence.
-    pub fn replaced(&self, sequence: Sequence, values: &Values, release: Release) -> Self {
+    pub fn replaced(
+        &self,
+        sequence: Sequence,
+        values: &[(String, Value)],
+        release: Release,
+    ) -> Self {
         let entries = values.iter().map(|(key, value)| {
             let kept = self
                 .0

@@ -35,6 +35,10 @@ impl<K: Ord, V> SortedMap<K, V> {
         self.0.iter().map(|it| &it.1)
     }
 
+    pub fn values_mut(&mut self) -> impl Iterator<Item = &mut V> {
+        self.0.iter_mut().map(|it| &mut it.1)
+    }
+
     pub fn last_mut(&mut self) -> Option<&mut V> {
         self.0.last_mut().map(|it| &mut it.1)
     }

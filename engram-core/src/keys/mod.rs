@@ -28,6 +28,7 @@
 //! metadata  02 p 14 client(16) counter(8)         lock of a prepared transaction (since 0.4)
 //! metadata  02 p 15 client(16) counter(8)         its writes (since 0.4)
 //! metadata  02 p 16 client(16) counter(8)         decision to commit a transaction (since 0.4)
+//! metadata  02 p 17                               announcement of properties named `_id` (since 0.4)
 //! memories  p h                                   memory record
 //! vectors   p v                                   embedding
 //! edges     p 00 h(from) h(to) relation           edge state
@@ -83,6 +84,7 @@ const JOURNAL: u8 = 0x13;
 const LOCK: u8 = 0x14;
 const PREPARED: u8 = 0x15;
 const DECISION: u8 = 0x16;
+const ID_PROPERTIES: u8 = 0x17;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -159,6 +161,10 @@ pub fn programs(prefix: &str) -> KeyRange {
 #[must_use]
 pub fn state(partition: PartitionId) -> Vec<u8> {
     metadata(partition, STATE, &[])
+}
+
+pub(crate) fn id_properties(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, ID_PROPERTIES, &[])
 }
 
 /// All metadata of all partitions of a store.

@@ -103,6 +103,7 @@ sections! {
         HistorySettings: metadata(history::SETTINGS),
         HistoryTotals: metadata(history::TOTALS),
         SplitState: metadata(split::STATE),
+        IdProperties: metadata(super::ID_PROPERTIES),
     }
     LogEntry {
         Installing: metadata(super::INSTALLING),

@@ -102,6 +102,7 @@ impl<'a> Kind<'a> {
             | Section::Purges
             | Section::Loaded
             | Section::Reembed
+            | Section::IdProperties
             | Section::HistorySettings
             | Section::HistoryTotals
             | Section::SyncSettings

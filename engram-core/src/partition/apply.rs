@@ -33,6 +33,11 @@ use crate::storage::{Batch, Draft, Durability, Family, Reader, StorageError};
 use crate::transaction::TransactionId;
 use crate::types::{EdgeContext, MarkId, PartitionId, Release, Sequence};
 
+/// The room that a batch takes at once, so that it is not copied while it grows.
+const OPS_PER_COMMAND: usize = 8;
+const OPS_PER_MEMORY: usize = 3;
+const OPS_PER_EDGE: usize = 6;
+
 /// Why a command was not applied. All of these stop the replica: the log holds what this program
 /// or this disk cannot follow.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -174,6 +179,7 @@ impl Partition {
         let mut done: Vec<Done> = Vec::with_capacity(run.len());
         let mut unique = Uniqueness::new(self);
         for logged in run {
+            let is_first = done.is_empty();
             let (state, covered) = match done.last_mut() {
                 None => (&*state, &*covered),
                 Some(before) => {
@@ -184,7 +190,7 @@ impl Partition {
                     (&*before.state, &*before.log)
                 }
             };
-            let reader: &dyn Reader = match planted!("run-reads-the-store") {
+            let reader: &dyn Reader = match is_first || planted!("run-reads-the-store") {
                 true => &*self.storage,
                 false => &draft,
             };
@@ -221,6 +227,9 @@ impl Partition {
             && !planted!("write-ignores-locks")
         {
             effect = Effect::turned_back(OpOutcome::locked(holder));
+        }
+        if matches!(effect.writes, Writes::Own) && step.lacks_announcement()? {
+            effect = Effect::turned_back(OpOutcome::UNANNOUNCED);
         }
         let Effect {
             outcomes,
@@ -316,6 +325,7 @@ impl Partition {
                 None => published.decisions.remove(id),
             };
         }
+        published.has_id_properties |= last.changes.announces_id_properties;
         published.purges = applier.purges;
         published.reembed = Arc::clone(&applier.reembed);
         published.history = last.history.clone();
@@ -575,6 +585,9 @@ impl Applier {
 impl Step<'_> {
     /// Adds what branches, sync and history derive from the writes of this command.
     fn follow_writes(&mut self, command: &PartitionCommand) -> Result<(), StorageError> {
+        let (memories, edges) = (self.changes.memories.len(), self.changes.edges.len());
+        self.batch
+            .reserve(OPS_PER_COMMAND + OPS_PER_MEMORY * memories + OPS_PER_EDGE * edges);
         self.copy_inherited_vectors()?;
         self.changes.note_author(command);
         self.track_changes(command)?;

@@ -142,6 +142,10 @@ impl Partition {
                 step.delete_decisions(ids)?;
                 Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
             }
+            InternalCommand::AnnounceIdProperties { is_complete } => {
+                step.announce_id_properties(*is_complete)?;
+                Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
+            }
             InternalCommand::Claimed(claimed) => {
                 if step.unlock(claimed.reservation)?.is_some() {
                     unique.clear(&claimed.verdicts);

@@ -217,6 +217,8 @@ struct Published {
     clients: usize,
     locks: Locks,
     decisions: Decisions,
+    /// Properties named `_id` were announced.
+    has_id_properties: bool,
     loaded: Option<LoadRecord>,
     /// The storage as it was, while a load comes into it and once this object is retired.
     frozen: Option<Arc<dyn Reader>>,

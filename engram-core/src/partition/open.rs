@@ -481,6 +481,7 @@ impl Partition {
             clients: applier.requests.clients(),
             locks: applier.locks.clone(),
             decisions: Decisions::new(),
+            has_id_properties: false,
             loaded: None,
             frozen: None,
             reembed: Arc::clone(&applier.reembed),
@@ -655,6 +656,7 @@ impl Partition {
         let published = partition.published.get_mut();
         published.split = split;
         published.decisions = read_decisions(reader, id)?;
+        published.has_id_properties = super::transaction::announcement(reader, id)?.is_some();
         published.loaded = read::record(reader, metadata, &keys::loaded(id), "the load")?;
         Ok((partition, (cache, restored)))
     }

@@ -44,8 +44,8 @@ use super::{
 
 /// Share of a memory table that goes into a filter of its keys.
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
-/// The prefix is a partition id and a tag. The crate has no setter for this option.
-const INSERT_HINT_BY_TABLE: &str = "memtable_insert_with_hint_prefix_extractor=capped:9";
+/// The crate has no setter for this option.
+const INSERT_HINT_BY_PREFIX: &str = "memtable_insert_with_hint_prefix_extractor=capped:";
 /// Without a delay (in seconds), RocksDB rewrites each ingested table at once, only to zero its sequence numbers.
 /// That doubles the disk of a load. Purges and [`reclaim`] force their own compactions.
 const DELAYED_REWRITES: &str = "bottommost_file_compaction_delay=86400";
@@ -277,11 +277,15 @@ fn family_options(family: Family, sizes: RocksOptions, cache: &Cache) -> Options
         let parsed = options.get_options_from_string(DELAYED_REWRITES);
         options = parsed.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
     }
-    if family == Family::Edges {
-        // A command writes each table of a partition in key order, so an insert can start at the last one.
-        let hinted = options.get_options_from_string(INSERT_HINT_BY_TABLE);
-        options = hinted.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
-    }
+    // Each table of a partition or a group is mostly written in key order, so an insert can start at the last one.
+    let table_prefix_bytes = match family {
+        Family::Memories | Family::Vectors => 8,
+        Family::Edges | Family::Log => 9,
+        Family::Metadata => 10,
+    };
+    let hinted =
+        options.get_options_from_string(format!("{INSERT_HINT_BY_PREFIX}{table_prefix_bytes}"));
+    options = hinted.unwrap_or_else(|error| unreachable!("a fixed option is refused: {error}"));
     options.set_block_based_table_factory(&table);
     options.set_write_buffer_size(sizes.write_buffer_bytes);
     // Most keys that are looked for while commands are applied are new, and nowhere. Log entries and vectors
@@ -463,6 +467,17 @@ impl Reader for RocksStorage {
         let records = self.shared.db.iterator_cf_opt(handle, options, mode(order));
         Box::new(records.map(move |record| record.map_err(read_error(family))))
     }
+
+    fn visit(
+        &self,
+        family: Family,
+        ranges: &[Range<&[u8]>],
+        visitor: Visitor<'_>,
+    ) -> Result<(), StorageError> {
+        let (snapshot, fills_cache) = (self.shared.db.snapshot(), family != Family::Vectors);
+        self.shared
+            .visit((family, &snapshot), ranges, fills_cache, visitor)
+    }
 }
 
 impl Storage for RocksStorage {
@@ -486,7 +501,7 @@ impl Storage for RocksStorage {
         }
         shared.tidiness.note_write(bytes as u64);
         let mut writes = self.shared.stamped_batch(bytes);
-        let (mut deletes, mut deletes_range) = (false, false);
+        let (mut deletes, mut deletes_range) = ([false; Family::ALL.len()], false);
         let handles = Family::ALL.map(|family| self.shared.family(family));
         for op in batch.into_ops() {
             match op {
@@ -494,13 +509,13 @@ impl Storage for RocksStorage {
                     writes.put_cf(handles[family as usize], key, value);
                 }
                 BatchOp::Delete { family, key } => {
-                    deletes = true;
+                    deletes[family as usize] = true;
                     writes.delete_cf(handles[family as usize], key);
                 }
                 // It would use a sequence number that no table ever holds, which looks like a lost write.
                 BatchOp::DeleteRange { start, end, .. } if start >= end => {}
                 BatchOp::DeleteRange { family, start, end } => {
-                    deletes_range = true;
+                    (deletes[family as usize], deletes_range) = (true, true);
                     writes.delete_range_cf(handles[family as usize], start, end);
                 }
             }
@@ -511,8 +526,8 @@ impl Storage for RocksStorage {
         let written = self.shared.db.write(writes);
         drop(no_ingestion);
         written.map_err(|error| self.shared.poison(&error))?;
-        if deletes || deletes_range {
-            self.shared.tidiness.note_deletion(deletes_range);
+        for family in Family::ALL.into_iter().filter(|it| deletes[*it as usize]) {
+            self.shared.tidiness.note_deletion(family, deletes_range);
         }
         match durability {
             Durability::Sync => self.shared.sync(),
@@ -641,30 +656,8 @@ impl Reader for View {
         ranges: &[Range<&[u8]>],
         visitor: Visitor<'_>,
     ) -> Result<(), StorageError> {
-        let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else {
-            return Ok(());
-        };
         self.0.with_dependent(|shared, snapshot| {
-            let mut options = bounded(first.start, last.end);
-            options.set_snapshot(snapshot);
-            let handle = shared.family(family);
-            let mut cursor = shared.db.raw_iterator_cf_opt(handle, options);
-            cursor.seek(first.start);
-            for (number, range) in ranges.iter().enumerate() {
-                // A cursor that has failed stays so: a seek would clear its error.
-                if cursor.key().is_some_and(|key| key < range.start) {
-                    cursor.seek(range.start);
-                }
-                while let Some((key, value)) = cursor.item()
-                    && key < range.end
-                {
-                    if visitor(number, key, value).is_break() {
-                        return Ok(());
-                    }
-                    cursor.next();
-                }
-            }
-            cursor.status().map_err(read_error(family))
+            shared.visit((family, snapshot), ranges, true, visitor)
         })
     }
 }

@@ -18,6 +18,7 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
     let (mut config, allowed_keys, bolt) = args.resolve_with_bolt().map_err(usage)?;
     logging::install(&config);
+    server::declare_only_node();
     // These variables are often set for every process of a host, so they must not keep a node from starting.
     if let Err(error) = config
         .telemetry

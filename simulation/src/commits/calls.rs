@@ -140,7 +140,7 @@ impl Caller {
         self.client.space(SPACE)
     }
 
-    fn id(&self, cell: Cell) -> String {
+    pub fn id(&self, cell: Cell) -> String {
         let ids = (0..u32::MAX).map(|salt| format!("{}-{cell}-{salt}", self.label));
         let mut ids = ids.map(|it| {
             if self.is_scoped {
@@ -162,7 +162,13 @@ impl Caller {
     ) -> Result<(), Error> {
         let open = self.space().begin().await?;
         for op in ops {
-            self.note(at, rows(&open.query(self.statement(*op)).await?));
+            match open.query(self.statement(*op)).await {
+                Err(it) if *op == Op::Constrain && it.code == TAKEN[0] => {
+                    self.note(at, vec![CONTESTED]);
+                    return Ok(());
+                }
+                response => self.note(at, rows(&response?)),
+            }
         }
         let _opened = gate.await;
         open.commit().await.map(drop)
@@ -212,6 +218,12 @@ impl Caller {
                 a,
                 b,
             ),
+            Op::CountById(a, b) => (
+                "MATCH (a {_id: $a}) WITH count(a) AS found MERGE (b {_id: $b}) \
+                 SET b:Cell, b.value = toFloat(found) RETURN b.value",
+                a,
+                b,
+            ),
             Op::SetExpiry => (
                 "MATCH (a:Cell) SET a._expires_at = timestamp() + 3000",
                 0,
@@ -252,6 +264,15 @@ impl Caller {
                     id: self.id(cell + 4),
                     labels: vec!["Noise".into()],
                     properties: properties.collect(),
+                    ..Default::default()
+                };
+                return space.remember(memory).await.map(|_| Answer::new());
+            }
+            Op::Alias(cell) => {
+                let id = v1::PropertyValue::from(&PropertyValue::Text(self.id(cell)));
+                let memory = v1::Memory {
+                    id: self.id(cell + 5),
+                    properties: [("_id".to_owned(), id)].into(),
                     ..Default::default()
                 };
                 return space.remember(memory).await.map(|_| Answer::new());
@@ -299,6 +320,7 @@ impl Caller {
                 .filter(|it| it.labels.contains(&self.label));
             values.extend(cells.map(|it| value_of(it.properties.get(VALUE))));
         }
+        stream.check_one_moment()?;
         values.sort_unstable();
         Ok(values)
     }

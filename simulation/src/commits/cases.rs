@@ -5,6 +5,7 @@ use rand::rngs::StdRng;
 
 use self::Lane::{Calls, Transaction};
 use self::Role::{Coordinator, Home, Participant};
+use super::model::CONTESTED;
 use super::model::Op::{self, *};
 
 /// What one client does.
@@ -269,6 +270,24 @@ pub const AIMED: &[Case] = &[
         first: Calls(&[Transfer(0, 1); 2]),
         rivals: &[Calls(&[Transfer(1, 0)]), Calls(&[Tag]), Calls(&[Backup])],
         ..TOGETHER
+    },
+    Case {
+        bugs: &["id-property-unannounced"],
+        first: Transaction(&[CountById(2, 0)]),
+        rivals: &[Calls(&[Alias(2), Get(0)])],
+        ..OVERTAKEN
+    },
+    Case {
+        bugs: &["constraint-skips-changes"],
+        setup: &[Put(0, CONTESTED)],
+        first: Transaction(&[Constrain]),
+        rivals: &[Calls(&[PlainClaim(1)])],
+        ..OVERTAKEN
+    },
+    Case {
+        first: Transaction(&[Constrain]),
+        rivals: &[Calls(&[Put(0, 300), Claim(2)]), Calls(&[Put(1, 400)])],
+        ..OVERTAKEN
     },
 ];
 

@@ -22,7 +22,7 @@ pub enum Op {
     Scan,
     /// Creates the cell unless one has the contested value.
     Merge(Cell),
-    /// Makes values unique.
+    /// Makes values unique, unless two are equal.
     Constrain,
     /// Creates the cell with the contested value, unless the constraint forbids it.
     Claim(Cell),
@@ -30,12 +30,16 @@ pub enum Op {
     Detach(Cell),
     /// Sets the second cell to the number of the first one's relationships.
     Degree(Cell, Cell),
+    /// Sets the second cell to the number of nodes with the first one's `_id`.
+    CountById(Cell, Cell),
     /// Gives all cells three seconds to live. The model has no time, so a transfer must follow.
     SetExpiry,
     // The rest are plain calls.
     Get(Cell),
     Put(Cell, i64),
     PlainClaim(Cell),
+    /// Gives a memory in the other partition the cell's id as its property `_id`.
+    Alias(Cell),
     Forget(Cell),
     Purge(Cell),
     /// An unrelated write with many conflict keys, in the partition of the cell.
@@ -50,6 +54,7 @@ pub enum Op {
 struct State {
     values: BTreeMap<Cell, i64>,
     edges: BTreeSet<(Cell, Cell)>,
+    aliased: BTreeSet<Cell>,
     is_unique: bool,
 }
 
@@ -85,6 +90,11 @@ impl State {
             Op::Merge(cell) | Op::Claim(cell) | Op::PlainClaim(cell) => {
                 return self.set(cell, CONTESTED);
             }
+            Op::Constrain
+                if BTreeSet::from_iter(self.values.values()).len() < self.values.len() =>
+            {
+                return vec![CONTESTED];
+            }
             Op::Constrain => self.is_unique = true,
             Op::Link(from, to) if self.has(from) && self.has(to) => {
                 self.edges.insert((from, to));
@@ -98,6 +108,11 @@ impl State {
                 let shown = self.edges.iter().filter(|it| it.0 == of && self.has(it.1));
                 return self.set(to, shown.count() as i64);
             }
+            Op::CountById(of, to) => {
+                let found = i64::from(self.has(of)) + i64::from(self.aliased.contains(&of));
+                return self.set(to, found);
+            }
+            Op::Alias(cell) => self.aliased.extend([cell]),
             Op::Put(cell, value) => return self.set(cell, value),
             Op::Forget(cell) | Op::Purge(cell) => {
                 self.values.remove(&cell);

@@ -424,6 +424,7 @@ impl Disk for SimDisk {
             return Err(StorageError::Corrupt { what, reason });
         }
         Ok(Arc::new(SimStore {
+            writes: Mutex::default(),
             store: self.platter.store(),
             disk: self.clone(),
         }))
@@ -522,6 +523,8 @@ impl FileWriter for Writer {
 
 /// The store as one process sees it.
 struct SimStore {
+    /// By this count, long readers tell whether a purge waits for their views.
+    writes: Mutex<u64>,
     store: MemoryStorage,
     disk: SimDisk,
 }
@@ -604,6 +607,7 @@ impl Storage for SimStore {
         if durability == Durability::Sync {
             ledger.count("disk syncs", 1);
         }
+        *self.writes.lock() += 1;
         self.store.write(batch, durability)
     }
 
@@ -616,7 +620,7 @@ impl Storage for SimStore {
     }
 
     fn write_position(&self) -> WritePosition {
-        self.store.write_position()
+        WritePosition(*self.writes.lock())
     }
 
     fn reclaim(&self, ranges: &[StoredRange], upto: WritePosition) -> Stored<Reclaimed> {

@@ -30,6 +30,8 @@ mod reads;
 mod seams;
 mod splits;
 mod stalls;
+#[cfg(test)]
+mod tests;
 mod trace;
 mod upgrades;
 

@@ -17,11 +17,12 @@ use v1::back_up_event::Event;
 use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
 use engram_seams::Seams;
 use engram_types::limits::KNOWN_CHUNKS_MAX;
+use engram_types::model::Release;
 
 /// How often the stream of one partition may break without having brought a chunk.
 const BARREN_STREAMS_MAX: u32 = 5;
-/// How many snapshots of one space a backup may lose, as when their nodes restart.
-const SNAPSHOTS_LOST_MAX: u32 = 4;
+/// How many snapshots of one space a backup may lose, besides one for each node, as in a rolling restart.
+const SNAPSHOTS_LOST_MAX: usize = 4;
 /// Pause before a stream is begun again.
 const PAUSE: Duration = Duration::from_secs(1);
 
@@ -110,11 +111,14 @@ impl Pull {
         Box::pin(async move {
             let mut lost = 0;
             loop {
-                let pulled = self.snapshot((space, model), &mut partitions, parallel);
+                let pulled = self.one_moment((space, model), &mut partitions, parallel);
                 match pulled.await {
-                    Err(PullError::Client(error))
-                        if may_pass(&error) && lost < SNAPSHOTS_LOST_MAX =>
-                    {
+                    Err(PullError::Client(error)) if may_pass(&error) => {
+                        if lost >= SNAPSHOTS_LOST_MAX
+                            && lost >= SNAPSHOTS_LOST_MAX + self.nodes().await.len()
+                        {
+                            return Err(error.into());
+                        }
                         tracing::info!(space, %error, "the backup's snapshot was lost");
                     }
                     result => return result,
@@ -125,15 +129,51 @@ impl Pull {
         })
     }
 
-    /// Takes a snapshot and pulls it. The chunks of each finished partition are known from then on.
-    async fn snapshot(
+    /// Empty if the cluster does not tell.
+    async fn nodes(&self) -> Vec<v1::Node> {
+        self.client.nodes().await.unwrap_or_default()
+    }
+
+    /// Takes a snapshot and pulls it. A cluster has none before its upgrade to 0.4, which may happen meanwhile.
+    async fn one_moment(
         &self,
         (space, model): (&str, Option<&str>),
         partitions: &mut [(u64, Known)],
         parallel: usize,
     ) -> Result<Vec<PartitionEntry>, PullError> {
-        let any = partitions.first().map_or(0, |it| it.0);
-        let snapshot = self.client.space(space).backup_snapshot(any).await?;
+        let (client, any) = (
+            self.client.space(space),
+            partitions.first().map_or(0, |it| it.0),
+        );
+        let mut snapshot = client.backup_snapshot(any).await?;
+        if snapshot.is_none() {
+            let entries = self
+                .all_at((space, model, None), partitions, parallel)
+                .await?;
+            // An older node would open a view in vain.
+            let nodes = self.nodes().await;
+            if nodes
+                .iter()
+                .all(|it| Release::of(&it.version) >= Some(Release::FOURTH))
+            {
+                snapshot = client.backup_snapshot(any).await?;
+            }
+            if snapshot.is_none() {
+                return Ok(entries);
+            }
+            self.void(entries.iter());
+        }
+        self.all_at((space, model, snapshot.as_ref()), partitions, parallel)
+            .await
+    }
+
+    /// The chunks of each finished partition are known from then on.
+    async fn all_at(
+        &self,
+        (space, model, snapshot): Origin<'_>,
+        partitions: &mut [(u64, Known)],
+        parallel: usize,
+    ) -> Result<Vec<PartitionEntry>, PullError> {
         let (mut waiting, mut running) = (0..partitions.len(), FuturesUnordered::new());
         let (mut entries, mut failure) = (BTreeMap::new(), None);
         loop {
@@ -143,7 +183,7 @@ impl Pull {
                 && let Some(index) = waiting.next()
             {
                 let (partition, known) = partitions[index].clone();
-                let pulled = self.partition_at((space, model, snapshot.as_ref()), partition, known);
+                let pulled = self.partition_at((space, model, snapshot), partition, known);
                 running.push(async move { (index, pulled.await) });
             }
             match running.next().await {
@@ -160,9 +200,14 @@ impl Pull {
         let Some(error) = failure else {
             return Ok(entries.into_values().collect());
         };
-        let records = entries.values().map(|it| it.memories + it.edges).sum();
-        (self.progress)(Records::Void(records));
+        self.void(entries.values());
         Err(error)
+    }
+
+    fn void<'a>(&self, entries: impl Iterator<Item = &'a PartitionEntry>) {
+        (self.progress)(Records::Void(
+            entries.map(|it| it.memories + it.edges).sum(),
+        ));
     }
 
     fn partition_at<'a>(

@@ -52,6 +52,7 @@ pub struct Networks {
     pub links: Links,
     pub seams: Seams,
     pub snapshots: SnapshotStore,
+    pub follower_reads: Arc<notices::FollowerReads>,
     /// How long a follower may take to store entries.
     pub append_timeout: Duration,
     pub snapshot_timeout: Duration,
@@ -309,7 +310,8 @@ impl RaftNetworkV2<Types> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
-        let requests = notices::spare(requests, Arc::clone(&self.networks.seams.clock));
+        let reads = Arc::clone(&self.networks.follower_reads);
+        let requests = notices::spare(requests, Arc::clone(&self.networks.seams.clock), reads);
         stream_append_sequential(self, requests, option)
     }
 

@@ -39,6 +39,7 @@ pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
             InternalCommand::SetCodes { .. }
             | InternalCommand::Decide { .. }
             | InternalCommand::Resolve { .. }
+            | InternalCommand::AnnounceIdProperties { .. }
             | InternalCommand::DeleteDecisions(_) => None,
             InternalCommand::Commit(_)
             | InternalCommand::Prepare(_)

@@ -19,7 +19,8 @@ const BLOCKING_THREADS_MAX: usize = 512;
 /// So many threads wait long for work, so that a call on a quiet node starts none.
 const LASTING_THREADS: usize = 3;
 const LASTING_IDLE: Duration = Duration::from_secs(10);
-const SURPLUS_IDLE: Duration = Duration::from_millis(100);
+/// Outlasts the gap between recurring bursts, such as the statements that share a cut, so that they start no threads.
+const SURPLUS_IDLE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Default)]
 pub struct Pool(Arc<Mutex<State>>);

@@ -29,6 +29,8 @@ use super::{Purpose, Shared, Summary};
 use crate::consensus::{Machine, MachineError, SnapshotSource, snapshot_error};
 
 const SNAPSHOT_VERSION: u8 = 1;
+/// The same format, from a node that knows of the upgrade to 0.4.
+const UPGRADED_SNAPSHOT_VERSION: u8 = 2;
 /// Greatest list of partitions in a snapshot, in bytes.
 const LIST_BYTES_MAX: usize = 16 << 20;
 /// Entries that are applied in one write, in bytes; one entry may be greater.
@@ -54,6 +56,7 @@ impl DataMachine {
     pub(super) fn open(group: GroupId, shared: Arc<Shared>) -> Result<Self, MachineError> {
         let applying = shared.group_lock(group);
         let opening = applying.lock();
+        shared.upgrade.load(&*shared.storage);
         let partitions = GroupPartitions::load(group, shared.storage.as_ref())?;
         // Those of an attempt that failed further on.
         let registered = partitions
@@ -359,7 +362,7 @@ impl DataMachine {
     fn decode(&self, entry: &[u8]) -> Result<Decoded, MachineError> {
         let release = release_of(entry);
         if release >= Release::FOURTH {
-            self.shared.may_have_locks.store(true, Ordering::Relaxed);
+            self.shared.upgrade.store(&*self.shared.storage)?;
         }
         if release >= Release::THIRD {
             self.shared.is_upgraded.store(true, Ordering::Relaxed);
@@ -601,12 +604,23 @@ impl Machine for DataMachine {
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
         let partitions = self.partitions.lock().clone();
         let copies = self.shared.snapshots(&partitions.alive)?;
-        Ok(Box::new(GroupSnapshot { partitions, copies }))
+        let version = match self.shared.upgrade.is_known() {
+            true => UPGRADED_SNAPSHOT_VERSION,
+            false => SNAPSHOT_VERSION,
+        };
+        Ok(Box::new(GroupSnapshot {
+            version,
+            partitions,
+            copies,
+        }))
     }
 
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
         let _applying = self.applying.lock();
-        let installed = read_list(self.group, source)?;
+        let (version, installed) = read_head(self.group, source)?;
+        if version == UPGRADED_SNAPSHOT_VERSION {
+            self.shared.upgrade.store(&*self.shared.storage)?;
+        }
         let mut partitions = self.partitions.lock();
         let departing = partitions.alive.difference(&installed.alive);
         let departures = Vec::from_iter(departing.map(|id| self.shared.departure(self.group, *id)));
@@ -658,23 +672,24 @@ impl Machine for DataMachine {
     }
 }
 
-fn read_list(group: GroupId, source: &mut dyn Read) -> Result<GroupPartitions, MachineError> {
+fn read_head(group: GroupId, source: &mut dyn Read) -> Result<(u8, GroupPartitions), MachineError> {
     let mut head = [0; 5];
     source.read_exact(&mut head).map_err(snapshot_error)?;
     let [version, length @ ..] = head;
     let length = u32::from_be_bytes(length) as usize;
-    if version != SNAPSHOT_VERSION || length > LIST_BYTES_MAX {
+    if !matches!(version, SNAPSHOT_VERSION | UPGRADED_SNAPSHOT_VERSION) || length > LIST_BYTES_MAX {
         return Err(snapshot_error(
             "not a data group's snapshot of a known version",
         ));
     }
     let mut list = vec![0; length];
     source.read_exact(&mut list).map_err(snapshot_error)?;
-    Ok(GroupPartitions::decode(group, &list)?)
+    Ok((version, GroupPartitions::decode(group, &list)?))
 }
 
 /// All partitions of a group at one position of its log.
 struct GroupSnapshot {
+    version: u8,
     partitions: GroupPartitions,
     copies: Vec<PartitionSnapshot>,
 }
@@ -682,8 +697,7 @@ struct GroupSnapshot {
 impl SnapshotSource for GroupSnapshot {
     fn write_to(&mut self, sink: &mut dyn Write) -> Result<(), MachineError> {
         let list = self.partitions.encode();
-        sink.write_all(&[SNAPSHOT_VERSION])
-            .map_err(snapshot_error)?;
+        sink.write_all(&[self.version]).map_err(snapshot_error)?;
         sink.write_all(&(list.len() as u32).to_be_bytes())
             .map_err(snapshot_error)?;
         sink.write_all(&list).map_err(snapshot_error)?;

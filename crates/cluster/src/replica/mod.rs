@@ -27,6 +27,7 @@ mod registry;
 mod summary;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -61,6 +62,7 @@ pub(crate) use self::registry::Purpose;
 use self::registry::Registry;
 #[doc(hidden)]
 pub use self::summary::{Summary, Wake};
+use self::upgrade::Upgrade;
 pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::consensus::{Machine, MachineError, MachineFactory};
 pub use crate::routing::Purging; // The path of 0.1.
@@ -96,8 +98,7 @@ struct Shared {
     is_reopening: AtomicBool,
     /// An entry of release 0.3 or later was applied.
     is_upgraded: AtomicBool,
-    /// An entry of release 0.4 or later was read.
-    may_have_locks: AtomicBool,
+    upgrade: Upgrade,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     registry: Registry,
     /// Commands applied since the start.
@@ -147,7 +148,7 @@ impl Replicas {
             residency: Default::default(),
             is_reopening: AtomicBool::new(false),
             is_upgraded: AtomicBool::new(false),
-            may_have_locks: AtomicBool::new(false),
+            upgrade: Upgrade::default(),
             group_locks: Mutex::default(),
             seams,
             storage,
@@ -253,9 +254,8 @@ impl Replicas {
         self.shared.registry.set_retired(group, true);
     }
 
-    /// Whether a log has shown that transactions can span partitions. The cluster map may show that later.
-    pub(crate) fn may_have_locks(&self) -> bool {
-        self.shared.may_have_locks.load(Ordering::Relaxed)
+    pub(crate) fn upgrade(&self) -> &Upgrade {
+        &self.shared.upgrade
     }
 
     pub(crate) fn abandoned(&self) -> &Abandoned {

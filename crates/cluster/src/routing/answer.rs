@@ -5,7 +5,8 @@ use engram_core::edges::Conflict;
 use engram_core::filter::Filter;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::{
-    FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView, Selection,
+    FoundEdge, FoundMemory, LoadState, NumberedConflict, Partition, PartitionView, ReadError,
+    Selection,
 };
 use engram_core::planted;
 use engram_core::scope::Scope;
@@ -280,7 +281,11 @@ pub(super) fn export_view(
             };
             // An export carries the schema, which the listing of a scope leaves out.
             if let Some(scope) = scope.filter(|_| after.is_none()) {
-                let schema = view.schema(schema_hash(Some(scope.name())))?;
+                // Only a caller that wants a complete copy gets more records than 0.3 sent.
+                let schema = match query.dangling_edges {
+                    true => view.standalone_schema(scope).map_err(ReadError::from)?,
+                    false => view.schema(schema_hash(Some(scope.name())))?,
+                };
                 (answer.memories).extend(schema.map(|it| memory_to_api(&it, None)));
             }
             answer.memories.extend(memories.into_iter().map(api_memory));

@@ -3,12 +3,13 @@
 //! A kept state is a snapshot of the store. It needs no replica, so it outlasts a split or a move.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::filter::Filter;
 use engram_core::partition::{Partition, PartitionView, Selection};
 use engram_core::scope::Scope;
+use engram_core::storage::WritePosition;
 use engram_core::types::{EdgeContext, MemoryId, PartitionId, Sequence, SpaceId};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
@@ -21,15 +22,15 @@ use tokio::sync::watch;
 
 use super::answer;
 use super::backups::{Backups, begun_of};
+use super::expiring::Expiring;
 use super::refusal::Refusal;
-use super::snapshots::SNAPSHOT_IDLE_MAX;
 use super::wire::{Named, Record, Serve as _};
 use crate::control::ClusterMap;
+use crate::replica::Replicas;
 use crate::seams::Seams;
 
 /// States of partitions that one node keeps for backups and exports.
 const KEPT_STATES_MAX: usize = 16_384;
-const SWEEP_EVERY: Duration = Duration::from_secs(3);
 /// Holds begin so many times their length apart, so that writers keep 95 % of the time.
 const HOLD_SPACING: u32 = 20;
 /// The longest time between the beginnings of two holds, while cuts wait for one.
@@ -74,6 +75,8 @@ pub enum CutRequest {
     Renew(CutId),
     ReleaseAll(CutId),
     ReleaseOne(CutId),
+    /// As `Renew`, for a reader that pauses. It skips the states for which a purge, or the freeing of disk space, waits.
+    Linger(CutId),
 }
 
 impl Named for CutRequest {
@@ -87,19 +90,14 @@ pub(super) struct Cuts {
     seams: Seams,
     map: watch::Receiver<Arc<ClusterMap>>,
     backups: Backups,
-    states: Arc<Mutex<States>>,
+    states: Arc<Expiring<(CutId, PartitionId), State>>,
     schedule: Mutex<Schedule>,
-}
-
-#[derive(Default)]
-struct States {
-    /// With the time of the last renewal.
-    kept: BTreeMap<(CutId, PartitionId), (Arc<State>, Duration)>,
-    is_swept: bool,
 }
 
 struct State {
     space: SpaceId,
+    /// The position of the store just before the view was taken.
+    position: WritePosition,
     view: PartitionView,
     scope: Option<(Scope, Selection)>,
     begun: v1::BackUpBegun,
@@ -130,17 +128,27 @@ fn invalid(error: impl std::fmt::Display) -> Refusal {
 
 impl Cuts {
     pub fn new(seams: Seams, map: watch::Receiver<Arc<ClusterMap>>, backups: Backups) -> Self {
+        // The state of a dropped space would keep its records on disk.
+        let newest = map.clone();
+        let is_dropped = move |it: &State| !newest.borrow().spaces.contains_key(&it.space);
+        let states = Expiring::new(seams.clone(), KEPT_STATES_MAX, is_dropped);
         Self {
             seams,
             map,
             backups,
-            states: Arc::default(),
+            states,
             schedule: Mutex::default(),
         }
     }
 
-    pub fn keep(&self, replica: &Partition, query: &Query) -> Result<Answer, Refusal> {
+    pub fn keep(
+        &self,
+        replica: &Partition,
+        query: &Query,
+        replicas: Option<&Replicas>,
+    ) -> Result<Answer, Refusal> {
         let Keep { cut, scope } = Keep::parse(query)?.into_owned();
+        let position = replicas.map(Replicas::write_position).unwrap_or_default();
         let map = Arc::clone(&self.map.borrow());
         let (space, _) = map.partition(replica.id()).ok_or(Refusal::NoReplica)?;
         let scope = scope.as_deref().map(Scope::new).transpose();
@@ -155,36 +163,36 @@ impl Cuts {
         }
         let state = Arc::new(State {
             space: space.config.space,
+            position,
             begun: begun_of(replica, &view),
             view,
             scope,
         });
-        let mut states = self.states.lock();
-        if states.kept.len() >= KEPT_STATES_MAX {
+        // A request that arrives twice must not replace a state that the cut has confirmed.
+        let Some(state) = self.states.insert((cut, replica.id()), state) else {
             let why = format!("it keeps {KEPT_STATES_MAX} snapshots for backups and exports");
             return Err(Refusal::Overloaded(why));
-        }
-        // A request that arrives twice must not replace a state that the cut has confirmed.
-        let entry = states.kept.entry((cut, replica.id()));
-        let (state, _) = entry.or_insert((state, self.seams.clock.monotonic()));
+        };
         let sequence = state.view.sequence();
-        if !std::mem::replace(&mut states.is_swept, true) {
-            let (map, states) = (self.map.clone(), Arc::downgrade(&self.states));
-            (self.seams).spawn("cut-sweep", sweep(self.seams.clone(), map, states));
-        }
         Ok(Keep::wrap_answer(Kept {
             sequence,
             is_settled: standing.confirms(sequence),
         }))
     }
 
-    pub async fn serve(&self, partition: PartitionId, query: &Query) -> Result<Served, Refusal> {
+    pub async fn serve(
+        &self,
+        partition: PartitionId,
+        query: &Query,
+        replicas: Option<&Replicas>,
+    ) -> Result<Served, Refusal> {
         let (now, mut wait) = (self.seams.clock.monotonic(), Duration::ZERO);
         let served = |answer| Served {
             position: Some((&EdgeContext::default()).into()),
             answer: Some(answer),
         };
         let request = CutRequest::parse(query)?.into_owned();
+        let all = |cut: CutId| (cut, PartitionId(0))..=(cut, PartitionId(u64::MAX));
         match request {
             CutRequest::Read(cut, query) => {
                 return self.read((cut, partition), &query).await.map(served);
@@ -192,19 +200,18 @@ impl Cuts {
             CutRequest::Turn { last_hold } => {
                 wait = self.schedule.lock().next(partition, last_hold, now);
             }
-            CutRequest::Renew(cut) => {
-                let all = (cut, PartitionId(0))..=(cut, PartitionId(u64::MAX));
-                (self.states.lock().kept.range_mut(all)).for_each(|(_, entry)| entry.1 = now);
-            }
-            CutRequest::ReleaseAll(cut) => self.states.lock().kept.retain(|key, _| key.0 != cut),
-            CutRequest::ReleaseOne(cut) => drop(self.states.lock().kept.remove(&(cut, partition))),
+            CutRequest::Renew(cut) => self.states.renew_if(all(cut), |_| true),
+            CutRequest::Linger(cut) => self.states.renew_if(all(cut), |state| {
+                replicas.is_some_and(|it| !it.cleared().awaits_view(state.position))
+            }),
+            CutRequest::ReleaseAll(cut) => self.states.remove_all(&all(cut)),
+            CutRequest::ReleaseOne(cut) => drop(self.states.remove(&(cut, partition))),
         }
         Ok(served(CutRequest::wrap_answer(wait)))
     }
 
     async fn read(&self, key: (CutId, PartitionId), query: &[u8]) -> Result<Answer, Refusal> {
-        let state = (self.states.lock().kept.get(&key)).map(|it| Arc::clone(&it.0));
-        let state = state.ok_or_else(|| invalid(STATE_LOST))?;
+        let state = self.states.get(&key).ok_or_else(|| invalid(STATE_LOST))?;
         let query = ReadQuery::decode(query).map_err(invalid)?;
         if let Some(Query::BackUpOpen(query)) = &query.query {
             let (view, begun) = (state.view.clone(), state.begun.clone());
@@ -234,27 +241,6 @@ impl State {
                 Ok(Answer::Exists(ExistsAnswer { exists }))
             }
             _ => Err(invalid("unknown query type")),
-        }
-    }
-}
-
-/// Ends when no state is left, so that an idle node has no timer.
-async fn sweep(seams: Seams, map: watch::Receiver<Arc<ClusterMap>>, states: Weak<Mutex<States>>) {
-    loop {
-        seams.clock.sleep(SWEEP_EVERY).await;
-        let Some(states) = states.upgrade() else {
-            return;
-        };
-        let (map, now) = (Arc::clone(&map.borrow()), seams.clock.monotonic());
-        let mut states = states.lock();
-        // The state of a dropped space would keep its records on disk.
-        states.kept.retain(|_, (state, renewed)| {
-            now.saturating_sub(*renewed) < SNAPSHOT_IDLE_MAX
-                && map.spaces.contains_key(&state.space)
-        });
-        if states.kept.is_empty() {
-            states.is_swept = false;
-            return;
         }
     }
 }

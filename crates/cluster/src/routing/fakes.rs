@@ -162,13 +162,34 @@ pub fn still_seams() -> Seams {
     }
 }
 
+/// The groups of a node that follows nobody.
+#[async_trait]
+pub trait Solitary: Send + Sync {
+    /// This node, if it leads all groups. Otherwise it has no replica.
+    const LEADER: Option<NodeId>;
+
+    async fn append(&self, group: GroupId, entry: Bytes) -> Result<Bytes, ProposeError>;
+}
+
 /// This node has no replica of anything.
 pub struct NoGroups;
 
 #[async_trait]
-impl Groups for NoGroups {
+impl Solitary for NoGroups {
+    const LEADER: Option<NodeId> = None;
+
+    async fn append(&self, group: GroupId, _entry: Bytes) -> Result<Bytes, ProposeError> {
+        Err(ProposeError::NoReplica { group })
+    }
+}
+
+#[async_trait]
+impl<T: Solitary> Groups for T {
     fn leadership(&self, _group: GroupId) -> Leadership {
-        Leadership::default()
+        Leadership {
+            leader: T::LEADER,
+            epoch: T::LEADER.is_some().into(),
+        }
     }
 
     fn why_stopped(&self, _group: GroupId) -> Option<String> {
@@ -178,14 +199,14 @@ impl Groups for NoGroups {
     async fn propose(
         &self,
         group: GroupId,
-        _entry: Bytes,
+        entry: Bytes,
         _wait: Duration,
     ) -> Result<Bytes, ProposeError> {
-        Err(ProposeError::NoReplica { group })
+        self.append(group, entry).await
     }
 
     async fn read_barrier(&self, group: GroupId, _wait: Duration) -> Result<(), BarrierError> {
-        Err(BarrierError::NoReplica { group })
+        T::LEADER.map(drop).ok_or(BarrierError::NoReplica { group })
     }
 
     fn followed(&self, group: GroupId) -> Result<RaftVote, BarrierError> {
@@ -208,11 +229,11 @@ impl Groups for NoGroups {
         _position: u64,
         _wait: Duration,
     ) -> Result<(), BarrierError> {
-        Err(BarrierError::NoReplica { group })
+        T::LEADER.map(drop).ok_or(BarrierError::NoReplica { group })
     }
 
     async fn wait_for_leader(&self, _group: GroupId, _wait: Duration) -> Option<NodeId> {
-        None
+        T::LEADER
     }
 }
 

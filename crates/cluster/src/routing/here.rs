@@ -145,13 +145,28 @@ impl Here {
         &self.inner.snapshots
     }
 
-    /// The cluster's release by this node's map, or 0.4 if a log has shown that first. Under older rules, a write would
+    /// The cluster's release by this node's map, or 0.4 if a replica has shown that first. Under older rules, a write would
     /// ignore the unique constraints that span partitions.
     fn known_release(&self) -> Release {
         let (release, replicas) = (self.inner.map.borrow().release, self.locals().replicas());
-        match replicas.is_some_and(|it| it.may_have_locks()) {
+        match replicas.is_some_and(|it| it.upgrade().is_known()) {
             true => release.max(Release::FOURTH),
             false => release,
+        }
+    }
+
+    /// Whether this node knows that the cluster's release has transactions across partitions.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn spans_partitions(&self) -> bool {
+        self.known_release() >= Release::FOURTH
+    }
+
+    /// Records that another node knows of the upgrade to 0.4.
+    #[doc(hidden)]
+    pub fn note_upgrade(&self) {
+        if let Some(replicas) = self.locals().replicas() {
+            replicas.upgrade().note();
         }
     }
 
@@ -487,7 +502,12 @@ impl Here {
         if let Some(query) = &query.query
             && CutRequest::accepts(query)
         {
-            return Box::pin(self.inner.cuts.serve(partition, query)).await;
+            return Box::pin(
+                self.inner
+                    .cuts
+                    .serve(partition, query, self.locals().replicas()),
+            )
+            .await;
         }
         if *at == ReadAt::Stale
             && let Some(mut served) = self.read_closed(partition, &query)
@@ -560,7 +580,7 @@ impl Here {
         if let Some(query) = &query.query
             && SnapshotRequest::accepts(query)
         {
-            let is_upgraded = || self.known_release() >= Release::FOURTH;
+            let is_upgraded = || self.spans_partitions();
             let answer = Box::pin(self.inner.snapshots.serve(&replica, query, is_upgraded)).await;
             self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
@@ -568,7 +588,10 @@ impl Here {
         if let Some(query) = &query.query
             && Keep::accepts(query)
         {
-            let kept = self.inner.cuts.keep(&replica, query)?;
+            let kept = self
+                .inner
+                .cuts
+                .keep(&replica, query, self.locals().replicas())?;
             return Ok(answer::served(&replica, kept));
         }
         let (state, backups) = (Arc::clone(&replica), self.inner.backups.clone());

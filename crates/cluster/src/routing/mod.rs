@@ -18,6 +18,7 @@ pub mod cuts;
 mod deadline;
 mod dialer;
 mod digests;
+mod expiring;
 #[cfg(any(test, feature = "fakes"))]
 #[doc(hidden)]
 pub mod fakes;

@@ -1,7 +1,6 @@
 //! The snapshots that queries read (ADR 0050). A query on this node takes its snapshot out. One on another node leaves
 //! it here and sends questions, until it releases the snapshot or stops asking.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,9 +11,9 @@ use engram_core::transaction::{ReadKeys, TransactionId, Verdict, WriteKeys};
 use engram_core::types::Sequence;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::expiring::Expiring;
 use super::refusal::Refusal;
 use super::wire::{Named, Record, Serve as _};
 use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
@@ -24,7 +23,6 @@ use crate::seams::Seams;
 const SNAPSHOTS_MAX: usize = 16_384;
 /// How long a snapshot is kept after the last question. A purge waits for it.
 pub const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(75);
-const SWEEP_EVERY: Duration = Duration::from_secs(5);
 
 /// Names a snapshot on one node.
 pub type SnapshotId = [u8; 16];
@@ -92,26 +90,19 @@ impl Named for SnapshotRequest {
 #[derive(Clone)]
 pub struct Snapshots {
     seams: Seams,
-    state: Arc<Mutex<State>>,
-}
-
-#[derive(Default)]
-struct State {
-    /// With the time of the last question.
-    open: BTreeMap<SnapshotId, (Arc<GraphView>, Duration)>,
-    is_swept: bool,
+    views: Arc<Expiring<SnapshotId, GraphView>>,
 }
 
 impl Snapshots {
     pub(super) fn new(seams: Seams) -> Self {
-        let state = Arc::default();
-        Self { seams, state }
+        let views = Expiring::new(seams.clone(), SNAPSHOTS_MAX, |_: &GraphView| false);
+        Self { seams, views }
     }
 
     /// Hands a snapshot to a query of this node.
     #[must_use]
     pub fn take(&self, id: SnapshotId) -> Option<Arc<GraphView>> {
-        self.state.lock().open.remove(&id).map(|(view, _)| view)
+        self.views.remove(&id)
     }
 
     pub(super) async fn serve(
@@ -133,7 +124,7 @@ impl Snapshots {
                     false => SnapshotReply::Opened(id, summary),
                 }
             }
-            SnapshotRequest::Since(id, since) => match self.renewed(id) {
+            SnapshotRequest::Since(id, since) => match self.views.get(&id) {
                 Some(view) => {
                     let pinned = (view.pin(), view.summary().sequence);
                     since.answer(&self.seams, Arc::clone(replica), pinned).await
@@ -141,7 +132,7 @@ impl Snapshots {
                 None => SnapshotReply::Gone,
             },
             SnapshotRequest::Position => SnapshotReply::Gone,
-            SnapshotRequest::Ask(id, question) => match self.renewed(id) {
+            SnapshotRequest::Ask(id, question) => match self.views.get(&id) {
                 Some(view) => {
                     let answer = self.seams.blocking(move || view.answer(&question)).await;
                     SnapshotReply::Answer(answer.map_err(|it| Refusal::Storage(it.to_string()))?)
@@ -170,38 +161,8 @@ impl Snapshots {
     /// When the node keeps too many snapshots.
     pub fn insert(&self, view: Arc<GraphView>) -> Result<SnapshotId, Refusal> {
         let id = self.seams.random_id();
-        let mut state = self.state.lock();
-        if state.open.len() >= SNAPSHOTS_MAX {
-            let why = format!("it keeps {SNAPSHOTS_MAX} snapshots for queries");
-            return Err(Refusal::Overloaded(why));
-        }
-        let now = self.seams.clock.monotonic();
-        state.open.insert(id, (view, now));
-        if !std::mem::replace(&mut state.is_swept, true) {
-            let state = Arc::downgrade(&self.state);
-            (self.seams).spawn("snapshot-sweep", sweep(self.seams.clone(), state));
-        }
-        Ok(id)
-    }
-
-    fn renewed(&self, id: SnapshotId) -> Option<Arc<GraphView>> {
-        let mut state = self.state.lock();
-        let (view, used) = state.open.get_mut(&id)?;
-        *used = self.seams.clock.monotonic();
-        Some(Arc::clone(view))
-    }
-}
-
-/// Ends when no snapshot is left, so that an idle node has no timer.
-async fn sweep(seams: Seams, state: std::sync::Weak<Mutex<State>>) {
-    loop {
-        seams.clock.sleep(SWEEP_EVERY).await;
-        let Some(state) = state.upgrade() else { return };
-        let (mut state, now) = (state.lock(), seams.clock.monotonic());
-        (state.open).retain(|_, (_, used)| now.saturating_sub(*used) < SNAPSHOT_IDLE_MAX);
-        if state.open.is_empty() {
-            state.is_swept = false;
-            return;
-        }
+        self.views.insert(id, view).map(|_| id).ok_or_else(|| {
+            Refusal::Overloaded(format!("it keeps {SNAPSHOTS_MAX} snapshots for queries"))
+        })
     }
 }

@@ -75,15 +75,13 @@ mod tests {
     use engram_core::types::{
         ClientId, EdgeContext, GroupId, Hlc, MemoryId, NodeId, Relation, Release, SlotRange,
     };
-    use engram_proto::peer::RaftVote;
     use tokio::sync::{Semaphore, watch};
 
-    use super::super::fakes::{Held, config, partition, system_seams};
-    use super::super::ports::Groups;
+    use super::super::fakes::{Held, Solitary, config, partition, system_seams};
     use super::super::tests::{GROUP, HERE, PLACE, map};
     use super::*;
     use crate::config::BackupCuts;
-    use crate::consensus::{BarrierError, Leadership, ProposeError};
+    use crate::consensus::ProposeError;
     use crate::control::ClusterMap;
     use crate::routing::Here;
 
@@ -91,47 +89,12 @@ mod tests {
     struct Stalled(Semaphore);
 
     #[async_trait]
-    impl Groups for Stalled {
-        fn leadership(&self, _: GroupId) -> Leadership {
-            Leadership {
-                leader: Some(HERE),
-                epoch: 1,
-            }
-        }
+    impl Solitary for Stalled {
+        const LEADER: Option<NodeId> = Some(HERE);
 
-        fn why_stopped(&self, _: GroupId) -> Option<String> {
-            None
-        }
-
-        async fn propose(&self, _: GroupId, _: Bytes, _: Duration) -> Result<Bytes, ProposeError> {
+        async fn append(&self, _: GroupId, _: Bytes) -> Result<Bytes, ProposeError> {
             self.0.add_permits(1);
             std::future::pending().await
-        }
-
-        async fn read_barrier(&self, _: GroupId, _: Duration) -> Result<(), BarrierError> {
-            Ok(())
-        }
-
-        fn followed(&self, group: GroupId) -> Result<RaftVote, BarrierError> {
-            Err(BarrierError::NoReplica { group })
-        }
-
-        async fn read_position(
-            &self,
-            group: GroupId,
-            _: NodeId,
-            _: RaftVote,
-            _: Duration,
-        ) -> Result<u64, BarrierError> {
-            Err(BarrierError::NoReplica { group })
-        }
-
-        async fn applied(&self, _: GroupId, _: u64, _: Duration) -> Result<(), BarrierError> {
-            Ok(())
-        }
-
-        async fn wait_for_leader(&self, _: GroupId, _: Duration) -> Option<NodeId> {
-            Some(HERE)
         }
     }
 

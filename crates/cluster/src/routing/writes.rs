@@ -13,7 +13,7 @@ use super::ports::LinkError;
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
 use super::splits::SPLIT;
-use super::transactions::is_futile_to_repeat;
+use super::transactions::{is_futile_to_repeat, is_unannounced};
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
 
@@ -123,6 +123,13 @@ impl Router {
                 .attempt(target, place.id, command, self.attempt_wait(deadline))
                 .await
             {
+                Ok(Ok(applied)) if is_unannounced(&applied) => {
+                    cause = "the first write of a property `_id` needs all partitions".to_owned();
+                    match self.announce_id_properties(place, deadline).await {
+                        Ok(()) => pause = false,
+                        Err(refusal) => cause = format!("{cause}: {refusal}"),
+                    }
+                }
                 Ok(Ok(applied)) => {
                     self.note_leader(place.group, Some(target));
                     return Ok(applied);

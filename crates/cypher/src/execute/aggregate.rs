@@ -3,7 +3,7 @@
 use engram_types::value::Cell;
 use rustc_hash::FxHashMap;
 
-use super::batch::{Batch, Consumer, Partial, Task};
+use super::batch::{Batch, Consumer, Partial, Task, Texts};
 use super::entities::IdOrder;
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
@@ -60,7 +60,10 @@ impl<'a> Executor<'a> {
         {
             return group_named(&named, batch.len, groups).map(Some);
         }
-        let columns: Option<Vec<_>> = keys.iter().map(|it| self.cells(&it.1, batch)).collect();
+        let mut texts = Vec::from_iter(keys.iter().map(|_| Texts::default()));
+        let columns: Option<Vec<_>> = (keys.iter().zip(&mut texts))
+            .map(|(key, texts)| self.cells_with(&key.1, batch, texts))
+            .collect();
         columns.map(|it| groups.numbers(&it)).transpose()
     }
 
@@ -83,12 +86,10 @@ impl<'a> Executor<'a> {
                     value: Box::new(move |at: usize| self.graph.name(types[at]).map(Value::from)),
                 })
             }
-            (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)])
-                if !self.graph.buffer.has_entities() =>
-            {
+            (Kind::Graph(GraphFunction::Labels), [Expr::Slot(slot)]) => {
                 let nodes = batch.nodes(*slot)?;
                 Some(Named {
-                    classes: self.columns?.label_sets(nodes)?,
+                    classes: self.columns()?.label_sets(nodes)?,
                     value: Box::new(move |at: usize| {
                         let mut names = self
                             .graph

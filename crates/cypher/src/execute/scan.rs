@@ -52,7 +52,10 @@ impl<'a> Executor<'a> {
                 });
             }
         }
-        Ok(Some(Selection::new(self.tokens(&scan.labels)?, predicates)))
+        Ok(Some(Selection {
+            relevant: scan.relevant.clone(),
+            ..Selection::new(self.tokens(&scan.labels)?, predicates)
+        }))
     }
 
     pub(super) fn lookup(&mut self, lookup: &Lookup, sink: Sink<'_, 'a>) -> Result<Flow> {

@@ -1,7 +1,7 @@
 //! Joins on property values. A scan that looks up nodes by equality for many rows hashes its label once instead.
 //! Its other conditions, such as ranges, are left to the filter that follows every scan.
 //!
-//! What must hold: the table yields every node that passes the scan's filter, in the order of the index.
+//! What must hold: the table yields every stored node that passes the scan's filter, in the order of the index.
 
 use std::rc::Rc;
 
@@ -12,7 +12,7 @@ use super::table::{key_hash_step, spread};
 use crate::error::Result;
 use crate::plan::expression::Name;
 use crate::plan::operator::{Relation, Scan, Seek};
-use crate::store::{Columns, NO_HANDLE, Nodes, Selection, Token};
+use crate::store::{Columns, NO_HANDLE, Nodes, Selection, Test, Token};
 use crate::value::cell::group_hash;
 use crate::value::{NodeId, Value};
 
@@ -95,6 +95,13 @@ fn equalities(scan: &Scan) -> impl Iterator<Item = &Seek> {
         .filter(|it| it.relation == Relation::Equals)
 }
 
+fn is_scalar(value: &Value) -> bool {
+    matches!(
+        value,
+        Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::String(_)
+    )
+}
+
 fn is_join(scan: &Scan) -> bool {
     equalities(scan).any(|it| !it.value.is_constant())
         && scan.labels.iter().all(|it| matches!(it, Name::Static(_)))
@@ -106,16 +113,15 @@ impl<'a> Executor<'a> {
         let Some(table) = self.node_table(scan)? else {
             return Ok(None);
         };
+        if self.graph.buffer.has_nodes() {
+            return self.joined_with_written(scan, table);
+        }
         let mut hash = 0;
         for seek in &scan.seeks {
             // Every operand is evaluated, so that it fails as it would in a lookup.
             let value = self.evaluate(&seek.value)?;
-            let is_scalar = matches!(
-                value,
-                Value::Bool(_) | Value::Int(_) | Value::Float(_) | Value::String(_)
-            );
             match seek.relation {
-                Relation::Equals if is_scalar => {
+                Relation::Equals if is_scalar(&value) => {
                     self.weigh(&value)?;
                     hash = key_hash_step(hash, value.group_hash());
                 }
@@ -132,9 +138,31 @@ impl<'a> Executor<'a> {
         Ok(table.candidates(scan, hash))
     }
 
+    /// The table has the stored values, so the buffer corrects its answer as it does the store's.
+    fn joined_with_written(
+        &mut self,
+        scan: &Scan,
+        table: Rc<NodeTable>,
+    ) -> Result<Option<Nodes<'a>>> {
+        let Some(selection) = self.selection(scan)? else {
+            return Ok(Some(Box::new(std::iter::empty())));
+        };
+        let hash = (selection.predicates.iter()).try_fold(0, |hash, it| match &it.test {
+            Test::Equals(value) => {
+                is_scalar(value).then(|| key_hash_step(hash, value.group_hash()))
+            }
+            _ => Some(hash),
+        });
+        let stored = match hash.and_then(|it| table.candidates(scan, it)) {
+            Some(stored) => stored,
+            None => self.graph.store.nodes(&selection)?,
+        };
+        self.graph.with_written(stored, &selection).map(Some)
+    }
+
     /// Counts a lookup, and builds the table once the lookups have cost about as much.
     fn node_table(&mut self, scan: &Scan) -> Result<Option<Rc<NodeTable>>> {
-        let applies = !self.is_piece && !self.graph.buffer.has_entities() && is_join(scan);
+        let applies = !self.is_piece && is_join(scan);
         let Some(columns) = self.columns.filter(|_| applies) else {
             return Ok(None);
         };
@@ -180,7 +208,10 @@ impl<'a> Executor<'a> {
         (labels, count): (Vec<Token>, usize),
         keys: &[Token],
     ) -> Result<Option<NodeTable>> {
-        let mut scanned = self.graph.candidates(&Selection::new(labels, Vec::new()))?;
+        let mut scanned = self
+            .graph
+            .store
+            .nodes(&Selection::new(labels, Vec::new()))?;
         let mut entries = Vec::with_capacity(count);
         loop {
             let nodes = self.next_nodes(&mut scanned, NODES_PER_READ)?;
@@ -227,6 +258,7 @@ mod tests {
             slot: 1,
             labels: Vec::new(),
             seeks: seeks.collect(),
+            relevant: None,
         }
     }
 

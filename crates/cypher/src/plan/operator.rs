@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::expression::{Expr, Name, Slot, Subquery};
 use crate::error::Result;
 use crate::functions::Aggregation;
-use crate::store::{Direction, Test, Token};
+use crate::store::{Direction, Relevant, Test, Token};
 use crate::syntax::ast::{Bounds, Listing};
 use crate::value::{Value, operators};
 
@@ -76,6 +76,8 @@ pub(crate) struct Scan {
     pub slot: Slot,
     pub labels: Vec<Name>,
     pub seeks: Vec<Seek>,
+    /// Only without labels and seeks.
+    pub relevant: Option<Relevant>,
 }
 
 pub(crate) struct Seek {

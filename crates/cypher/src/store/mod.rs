@@ -12,6 +12,8 @@ use std::sync::Arc;
 
 #[doc(hidden)]
 pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
+#[doc(hidden)]
+pub use selection::Relevant;
 pub use selection::{Predicate, Selection, Test};
 pub use topology::{Projection, Topology, gather_topology, scan_names};
 
@@ -221,7 +223,7 @@ pub trait Store {
         })
     }
 
-    /// Whether it takes the writes of stored relationships by their handles, in `Changes::stored_relationships`.
+    /// Whether it takes the writes of stored entities by their handles, as in `Changes::stored_relationships`.
     #[doc(hidden)]
     fn commits_handles(&self) -> bool {
         false

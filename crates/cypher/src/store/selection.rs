@@ -12,11 +12,26 @@ use crate::value::Value;
 pub struct Selection {
     pub labels: Vec<Token>,
     pub predicates: Vec<Predicate>,
+    #[doc(hidden)]
+    pub relevant: Option<Relevant>,
+}
+
+/// The nodes that can match a pattern which scans all. Whether other nodes exist does not change its result.
+#[derive(Clone, Debug)]
+pub enum Relevant {
+    /// Those with any of these labels.
+    Labelled(Vec<Token>),
+    /// Those with a relationship of these types, or of any if there are none.
+    Related(Vec<Token>),
 }
 
 impl Selection {
     pub fn new(labels: Vec<Token>, predicates: Vec<Predicate>) -> Self {
-        Self { labels, predicates }
+        Self {
+            labels,
+            predicates,
+            relevant: None,
+        }
     }
 }
 

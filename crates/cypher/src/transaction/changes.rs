@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::schema::SchemaChange;
-use crate::store::Identity;
-use crate::value::{RelationshipId, Value};
+use crate::store::{Identity, Token};
+use crate::value::{NodeId, RelationshipId, Value};
 
 /// The net effect of a transaction: an entity appears at most once, and not at all if it was created and then deleted.
 /// A created node may have the identity of a deleted one.
@@ -26,14 +26,27 @@ pub struct Changes {
     /// writing them.
     #[doc(hidden)]
     pub stored_relationships: Vec<StoredRelationship>,
+    /// Likewise for the changed nodes.
+    #[doc(hidden)]
+    pub stored_nodes: Vec<StoredNode>,
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct StoredNode {
+    pub handle: NodeId,
+    /// All labels, if any was added or removed.
+    pub labels: Option<Vec<Token>>,
+    /// Only the properties and fields that were written, in any order. Null removes one.
+    pub properties: Vec<(Token, Value)>,
 }
 
 #[doc(hidden)]
 #[derive(Clone, Debug)]
 pub struct StoredRelationship {
     pub handle: RelationshipId,
-    /// As in [`NodeChange::properties`], in any order. `None` if it is deleted.
-    pub properties: Option<Vec<(Arc<str>, Value)>>,
+    /// As in [`StoredNode::properties`]. `None` if it is deleted.
+    pub properties: Option<Vec<(Token, Value)>>,
 }
 
 impl Changes {
@@ -46,6 +59,7 @@ impl Changes {
             && self.created_relationships.is_empty()
             && self.changed_relationships.is_empty()
             && self.stored_relationships.is_empty()
+            && self.stored_nodes.is_empty()
     }
 }
 
@@ -57,10 +71,6 @@ pub struct NodeChange {
     pub labels: Vec<Arc<str>>,
     /// All properties, and the fields that were written, except `_id`. Only a field that was removed is null.
     pub properties: BTreeMap<Arc<str>, Value>,
-    /// For each property that was written, the stored value, or null. `None` if the node is new, or if a label or a
-    /// field was written.
-    #[doc(hidden)]
-    pub replaced: Option<Vec<(Arc<str>, Value)>>,
 }
 
 #[derive(Clone, Debug)]

@@ -13,7 +13,9 @@ use crate::value::{NodeId, RelationshipId};
 /// Marks a created entity in a batch, as the top bit of its handle does in a row.
 const CREATED: u32 = 1 << 31;
 /// How far one call looks ahead for a node with created relationships.
-const LOOKAHEAD_ROWS: usize = 64;
+const LOOKAHEAD_ROWS: usize = 256;
+/// Searching a batch for so many handles takes a few vector instructions, which is less than a lookup for each row.
+const SEARCHED_HANDLES_MAX: usize = 8;
 /// So many records are cheap to go through for each batch.
 const FEW_RECORDS_MAX: usize = 32;
 
@@ -29,10 +31,26 @@ pub(crate) fn widen(handle: u32) -> u64 {
     u64::from(handle & !CREATED) | (u64::from(handle & CREATED) << u32::BITS)
 }
 
+/// Has no branch, so that it becomes vector instructions.
+#[inline(always)]
+fn any_handle(handles: &[u32], test: impl Fn(u32) -> bool) -> bool {
+    handles.iter().fold(false, |any, it| any | test(*it))
+}
+
+fn has_created(handles: &[u32]) -> bool {
+    any_handle(handles, |it| (CREATED..NO_HANDLE).contains(&it))
+}
+
+/// False only if a batch has none of the wanted handles.
+fn may_have(handles: &[u32], mut wanted: impl ExactSizeIterator<Item = u64>) -> bool {
+    wanted.len() > SEARCHED_HANDLES_MAX
+        || wanted.any(|wanted| any_handle(handles, |it| it == narrow(wanted)))
+}
+
 impl Records {
     /// The handles with null in place of those that the store does not know.
     fn for_store<'h>(&self, handles: &'h [u32]) -> Cow<'h, [u32]> {
-        match self.has_creations() {
+        match self.has_creations() && has_created(handles) {
             false => handles.into(),
             true => handles
                 .iter()
@@ -41,9 +59,17 @@ impl Records {
         }
     }
 
+    fn may_be_among(&self, handles: &[u32]) -> bool {
+        may_have(handles, self.all().iter().map(|it| it.handle))
+    }
+
     /// The records of these handles, each with its position among them.
     fn among(&self, handles: &[u32]) -> impl Iterator<Item = (usize, &Record)> {
-        let handles = if self.all().is_empty() { &[] } else { handles };
+        let handles = if self.may_be_among(handles) {
+            handles
+        } else {
+            &[]
+        };
         (handles.iter().enumerate()).filter_map(|(at, it)| Some((at, self.get(widen(*it))?)))
     }
 
@@ -59,8 +85,8 @@ impl Records {
                 _ if record.deleted => Cell::Omitted,
                 Some(value) if let Some(cell) = value.owned_cell() => cell,
                 Some(value) if value.cell() == Some(cells[at]) => continue,
-                None if !fields.contains(&key) => Cell::Null,
                 None if record.identity.is_none() => continue,
+                None if !fields.contains(&key) => Cell::Null,
                 _ => Cell::Omitted,
             };
         }
@@ -108,6 +134,11 @@ impl<'a> GraphColumns<'_, 'a> {
         are_stored.then(|| self.stored.embeddings(nodes, key, visit))?
     }
 
+    pub fn label_sets(self, nodes: &[u32]) -> Option<Vec<usize>> {
+        let are_stored = self.graph.buffer.nodes.among(nodes).next().is_none();
+        are_stored.then(|| self.stored.label_sets(nodes))?
+    }
+
     pub fn have_label(self, nodes: &[u32], label: Token) -> Vec<bool> {
         let records = &self.graph.buffer.nodes;
         let mut answers = self.stored.have_label(&records.for_store(nodes), label);
@@ -135,7 +166,12 @@ impl<'a> GraphColumns<'_, 'a> {
                 }
             };
             end = end.min(first + LOOKAHEAD_ROWS);
-            end = (first..end).find(is_written).unwrap_or(end);
+            if has_created(&nodes[first..end])
+                || others.is_some_and(|it| has_created(&it[first..end]))
+                || may_have(&nodes[first..end], buffer.adjacency.keys().map(|it| it.0))
+            {
+                end = (first..end).find(is_written).unwrap_or(end);
+            }
         }
         if end == first {
             let (node, mut neighbors) = (NodeId(widen(nodes[first])), Vec::new());
@@ -161,7 +197,11 @@ impl<'a> GraphColumns<'_, 'a> {
             }
             None => self.stored.expand(&nodes[..end], first, way, enough, found),
         };
-        if buffer.relationships.has_deletions() {
+        if buffer.relationships.has_deletions()
+            && buffer
+                .relationships
+                .may_be_among(&found.relationships[start..])
+        {
             found.remove(start, |it| buffer.relationships.is_deleted(it.into()));
         }
         Ok(next)
@@ -181,11 +221,10 @@ impl<'a> GraphColumns<'_, 'a> {
 
     fn with_created(self, nodes: &[u32], way: Way<'_>, mut degrees: Vec<u32>) -> Vec<u32> {
         let adjacency = &self.graph.buffer.adjacency;
-        for (degree, node) in degrees
-            .iter_mut()
-            .zip(nodes)
-            .take_while(|_| !adjacency.is_empty())
-        {
+        if !may_have(nodes, adjacency.keys().map(|it| it.0)) {
+            return degrees;
+        }
+        for (degree, node) in degrees.iter_mut().zip(nodes) {
             for (side, neighbor) in adjacency.get(&NodeId(widen(*node))).into_iter().flatten() {
                 let has_direction = *side != way.direction.reversed() || *side == Direction::Both;
                 *degree += u32::from(
@@ -222,6 +261,9 @@ impl<'a> GraphColumns<'_, 'a> {
                 Direction::Incoming => [end; 2],
                 Direction::Both => [start, end],
             };
+            if !may_have(nodes, counted.into_iter().map(widen)) {
+                continue;
+            }
             for (degree, node) in degrees.iter_mut().zip(nodes) {
                 *degree = degree.checked_sub(counted.contains(node).into())?;
             }
@@ -263,7 +305,7 @@ impl<'a> GraphColumns<'_, 'a> {
         let records = &self.graph.buffer.nodes;
         let mut first = self.stored.first_nodes(labels, order, count)?;
         first.retain(|it| records.get((*it).into()).is_none());
-        let written = records.candidates(labels, std::iter::empty());
+        let written = records.labelled(labels);
         Some([first, written.into_iter().map(narrow).collect()])
     }
 }

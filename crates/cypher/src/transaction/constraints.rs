@@ -1,13 +1,16 @@
 //! What must hold at the end of a statement: no deleted node has relationships, and unique values are unique.
 
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
-use rustc_hash::{FxHashMap, FxHashSet};
+use rustc_hash::{FxBuildHasher, FxHashMap, FxHashSet};
 
-use super::graph::{Entity, Graph};
+use super::graph::{Buffer, Entity, Graph};
+use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
+use crate::options::Options;
 use crate::schema::{Definition, EntityKind, Schema};
-use crate::store::{Direction, Predicate, Selection, Store, Test, Token};
+use crate::store::{Direction, Predicate, RELATIONSHIP_FIELDS, Selection, Store, Test, Token};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// A unique constraint in tokens.
@@ -36,6 +39,48 @@ struct Covering {
 type Groups = FxHashSet<Option<Arc<str>>>;
 /// For values that several scopes have, the scopes that have them twice. So a statement looks each value up once.
 type Holders = FxHashMap<(EntityKind, Token, Vec<Token>, Vec<Value>), Groups>;
+
+/// A constraint that a transaction creates, with what its check has seen. That spares a later state the scan.
+pub struct NewConstraint {
+    definition: Definition,
+    /// By the hash of a group and its values: the id of the entity that has had them, or `None` if several have.
+    holders: FxHashMap<u64, Option<i64>>,
+}
+
+impl NewConstraint {
+    /// Checks a later state of the graph. `changed` has at least the nodes, and the relationships with properties, that
+    /// were written since the last check. Without it, all are read again.
+    pub fn check_again(
+        &mut self,
+        store: &dyn Store,
+        changed: Option<&[Value]>,
+        options: &Options<'_>,
+    ) -> Result<()> {
+        let (mut buffer, budget) = (Buffer::default(), Budget::new(options));
+        let graph = Graph::new(store, &mut buffer, &budget, options.limits)?;
+        let has_field =
+            (self.definition.properties.iter()).any(|it| RELATIONSHIP_FIELDS.contains(&&**it));
+        match changed.filter(|_| !has_field) {
+            Some(changed) => graph.check_changed(self, changed)?,
+            None => *self = graph.check_new_constraint(&self.definition)?,
+        }
+        Ok(())
+    }
+
+    pub fn is_on_relationships(&self) -> bool {
+        self.definition.entity == EntityKind::Relationship
+    }
+
+    /// Returns whether another entity may have these values.
+    fn note(&mut self, key: &(Option<Arc<str>>, Vec<Value>), id: i64) -> bool {
+        let holder = self
+            .holders
+            .entry(FxBuildHasher.hash_one(key))
+            .or_insert(Some(id));
+        *holder = holder.filter(|it| *it == id);
+        holder.is_none()
+    }
+}
 
 impl Graph<'_> {
     /// Checks the entities that were written since the last check.
@@ -103,8 +148,12 @@ impl Graph<'_> {
     }
 
     /// Checks that the whole graph satisfies a new unique constraint.
-    pub fn check_new_constraint(&self, definition: &Definition) -> Result<()> {
-        let unique = self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0, false)?;
+    pub fn check_new_constraint(&self, definition: &Definition) -> Result<NewConstraint> {
+        let unique = self.resolve_new(definition)?;
+        let mut checked = NewConstraint {
+            definition: definition.clone(),
+            holders: FxHashMap::default(),
+        };
         let mut held = self.budget.reserve();
         let mut seen = FxHashSet::default();
         let mut visit = |entity| {
@@ -113,21 +162,63 @@ impl Graph<'_> {
                 return Ok(());
             };
             held.grow(values.iter().map(|it| 2 * it.size_bytes()).sum())?;
-            match seen.replace((self.group_of(&unique, entity)?, values)) {
+            let key = (self.group_of(&unique, entity)?, values);
+            checked.note(&key, self.number_of(entity)?);
+            match seen.replace(key) {
                 Some((_, values)) => Err(violation(definition, &values)),
                 None => Ok(()),
             }
         };
         if definition.entity == EntityKind::Node {
             let mut nodes = self.nodes(&Selection::new(vec![unique.label], Vec::new()))?;
-            return nodes.try_for_each(|node| visit(Entity::Node(node?)));
+            nodes.try_for_each(|node| visit(Entity::Node(node?)))?;
+            return Ok(checked);
         }
         let mut found = Vec::new();
         for node in self.nodes(&Selection::default())? {
             self.relationships(node?, Direction::Outgoing, &[unique.label], &mut found)?;
             (found.drain(..)).try_for_each(|it| visit(Entity::Relationship(it.relationship)))?;
         }
+        Ok(checked)
+    }
+
+    fn check_changed(&self, checked: &mut NewConstraint, changed: &[Value]) -> Result<()> {
+        let (unique, mut found) = (self.resolve_new(&checked.definition)?, Vec::new());
+        let is_on_relationships = checked.is_on_relationships();
+        if is_on_relationships && let Some(key) = unique.keys.first() {
+            // The constraint has no index yet.
+            self.store.accept_unindexed_lookup(unique.label, *key);
+        }
+        for written in changed.iter().filter_map(Entity::of) {
+            // A new node may complete a relationship that lacked an end.
+            if is_on_relationships && let Entity::Node(node) = written {
+                self.relationships(node, Direction::Both, &[unique.label], &mut found)?;
+            }
+            let attached = (found.drain(..)).map(|it| Entity::Relationship(it.relationship));
+            for entity in attached.chain([written]) {
+                self.budget.work(1)?;
+                if let Some(values) = self.constrained_values(&unique, entity)?
+                    && checked.note(
+                        &(self.group_of(&unique, entity)?, values),
+                        self.number_of(entity)?,
+                    )
+                {
+                    self.check_unique(&unique, entity, &mut Holders::default())?;
+                }
+            }
+        }
         Ok(())
+    }
+
+    fn number_of(&self, entity: Entity) -> Result<i64> {
+        match entity {
+            Entity::Node(node) => self.id(node),
+            Entity::Relationship(it) => self.relationship_id(it),
+        }
+    }
+
+    fn resolve_new(&self, definition: &Definition) -> Result<Unique> {
+        self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0, false)
     }
 
     fn resolve(&self, schema: &Arc<Schema>, index: usize, is_of_scope: bool) -> Result<Unique> {

@@ -1,15 +1,21 @@
 //! Turns the buffer into [`Changes`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::changes::{
-    Changes, NodeChange, RelationshipChange, RelationshipKey, StoredRelationship,
+    Changes, NodeChange, RelationshipChange, RelationshipKey, StoredNode, StoredRelationship,
 };
 use super::graph::{Buffer, Entity, Graph};
 use super::records::Record;
 use crate::error::Result;
 use crate::store::{Store, Token};
 use crate::value::{NodeId, Path, RelationshipId, Value};
+
+fn written(record: &Record) -> Vec<(Token, Value)> {
+    let entries = record.properties.iter();
+    entries.map(|(key, it)| (*key, it.clone())).collect()
+}
 
 impl Graph<'_> {
     pub fn changes(&self) -> Result<Changes> {
@@ -18,7 +24,16 @@ impl Graph<'_> {
             ..Changes::default()
         };
         for record in self.buffer.nodes.all() {
-            let identity = self.identity(Entity::Node(NodeId(record.handle)))?;
+            let handle = NodeId(record.handle);
+            if record.identity.is_none() && !record.deleted && self.store.commits_handles() {
+                changes.stored_nodes.push(StoredNode {
+                    handle,
+                    labels: record.is_relabelled.then(|| record.labels.clone()),
+                    properties: written(record),
+                });
+                continue;
+            }
+            let identity = self.identity(Entity::Node(handle))?;
             let list = match (record.identity.is_some(), record.deleted) {
                 (true, true) => continue,
                 (false, true) => {
@@ -28,25 +43,18 @@ impl Graph<'_> {
                 (true, false) => &mut changes.created_nodes,
                 (false, false) => &mut changes.changed_nodes,
             };
-            let replaced = record.replaced.as_ref().map(|entries| {
-                let entries = entries
-                    .iter()
-                    .map(|(key, it)| Ok((self.name(*key)?, it.clone())));
-                entries.collect::<Result<_>>()
-            });
             list.push(NodeChange {
-                replaced: replaced.transpose()?,
                 identity,
                 labels: self.names(&record.labels)?,
-                properties: self.exported_properties(record, self.id_field())?,
+                properties: self.exported_properties(Entity::Node(handle), record)?,
             });
         }
         for record in self.buffer.relationships.all() {
+            let handle = RelationshipId(record.handle);
             if record.identity.is_none() && self.store.commits_handles() {
-                let properties = (!record.deleted).then(|| self.exported_properties(record, None));
                 changes.stored_relationships.push(StoredRelationship {
-                    handle: RelationshipId(record.handle),
-                    properties: properties.transpose()?,
+                    handle,
+                    properties: (!record.deleted).then(|| written(record)),
                 });
                 continue;
             }
@@ -60,7 +68,7 @@ impl Graph<'_> {
                 (true, false) => &mut changes.created_relationships,
                 (false, false) => &mut changes.changed_relationships,
             };
-            let properties = self.exported_properties(record, None)?;
+            let properties = self.exported_properties(Entity::Relationship(handle), record)?;
             list.push(RelationshipChange { key, properties });
         }
         Ok(changes)
@@ -81,16 +89,22 @@ impl Graph<'_> {
         })
     }
 
-    fn exported_properties<T: Default + Extend<(Arc<str>, Value)>>(
+    fn exported_properties(
         &self,
+        entity: Entity,
         record: &Record,
-        except: Option<Token>,
-    ) -> Result<T> {
-        let entries = record.properties.iter().filter(|it| Some(*it.0) != except);
-        // Collecting a tree would go through a sorted list.
-        let mut exported = T::default();
-        for (&key, value) in entries {
-            exported.extend([(self.name(key)?, value.clone())]);
+    ) -> Result<BTreeMap<Arc<str>, Value>> {
+        let id_field = self
+            .id_field()
+            .filter(|_| matches!(entity, Entity::Node(_)));
+        let mut exported = match entity.is_created() {
+            true => BTreeMap::new(),
+            false => self.named_entries(entity)?,
+        };
+        for (&key, value) in &record.properties {
+            if Some(key) != id_field && (entity.is_created() || self.is_field(entity, key)) {
+                exported.insert(self.name(key)?, value.clone());
+            }
         }
         Ok(exported)
     }
@@ -117,7 +131,7 @@ impl Graph<'_> {
     }
 
     pub fn discard_writes(&mut self) {
-        self.budget.release(self.buffer.bytes);
+        self.budget.release(self.buffer.bytes.get());
         *self.buffer = Buffer::default();
     }
 

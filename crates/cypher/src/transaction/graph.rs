@@ -1,11 +1,12 @@
 //! The graph as a transaction sees it: its buffer over the store.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::batches::Committed;
-use super::records::{Record, Records, is_created};
+use super::records::{Record, Records, is_created, remainder_bit};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::limits::Limits;
@@ -34,8 +35,9 @@ pub(crate) struct Buffer {
     /// The store's schema with `schema_changes`, if there are any.
     pub(super) schema: Option<Arc<Schema>>,
     pub(super) schema_changes: Vec<SchemaChange>,
+    pub(super) new_constraints: Vec<super::NewConstraint>,
     pub(super) deletes_stored_nodes: bool,
-    pub(super) bytes: usize,
+    pub(super) bytes: Cell<usize>,
 }
 
 impl Buffer {
@@ -43,8 +45,16 @@ impl Buffer {
         !self.has_entities() && self.schema_changes.is_empty()
     }
 
+    pub fn has_nodes(&self) -> bool {
+        !self.nodes.all().is_empty()
+    }
+
+    pub fn deletes_nodes(&self) -> bool {
+        self.nodes.has_deletions()
+    }
+
     pub fn has_entities(&self) -> bool {
-        !self.nodes.all().is_empty() || !self.relationships.all().is_empty()
+        self.has_nodes() || !self.relationships.all().is_empty()
     }
 }
 
@@ -101,7 +111,7 @@ impl<'a> Graph<'a> {
         budget: &'a Budget<'a>,
         limits: Limits,
     ) -> Result<Self> {
-        budget.charge(buffer.bytes)?;
+        budget.charge(buffer.bytes.get())?;
         Ok(Self {
             store,
             buffer,
@@ -184,10 +194,11 @@ impl<'a> Graph<'a> {
                         .stored_embedding(record.identity.is_none().then_some(node), value),
                     _ => Ok(value.clone()),
                 };
-            } else if !self.is_field(entity, key) {
-                return Ok(Value::Null);
             } else if record.identity.is_some() {
-                return Ok(self.store.initial_field(&self.store.name(key)?));
+                return Ok(match self.is_field(entity, key) {
+                    true => self.store.initial_field(&self.store.name(key)?),
+                    false => Value::Null,
+                });
             }
         }
         match entity {
@@ -198,15 +209,19 @@ impl<'a> Graph<'a> {
 
     /// The properties, without fields, in no particular order.
     pub fn entries(&self, entity: Entity) -> Result<Vec<(Token, Value)>> {
-        match (self.live_record(entity)?, entity) {
-            (Some(record), _) => {
-                let entries = record.properties.iter();
-                let properties = entries.filter(|(key, _)| !self.is_field(entity, **key));
-                Ok(properties.map(|(key, it)| (*key, it.clone())).collect())
-            }
-            (None, Entity::Node(node)) => self.store.properties(node),
-            (None, Entity::Relationship(it)) => self.store.relationship_properties(it),
+        let record = self.live_record(entity)?;
+        let mut entries = match entity {
+            _ if record.is_some_and(|it| it.identity.is_some()) => Vec::new(),
+            Entity::Node(node) => self.store.properties(node)?,
+            Entity::Relationship(it) => self.store.relationship_properties(it)?,
+        };
+        if let Some(Record { properties, .. }) = record {
+            entries.retain(|it| !properties.contains_key(&it.0));
+            let shown = (properties.iter())
+                .filter(|(key, it)| !it.is_null() && !self.is_field(entity, **key));
+            entries.extend(shown.map(|(key, it)| (*key, it.clone())));
         }
+        Ok(entries)
     }
 
     /// The properties by name.
@@ -245,8 +260,12 @@ impl<'a> Graph<'a> {
 
     /// Like [`Store::nodes`], but it may include deleted nodes, and does not borrow the buffer.
     pub fn candidates(&self, selection: &Selection) -> Result<Nodes<'a>> {
-        let stored = self.store.nodes(selection)?;
-        if self.buffer.nodes.all().is_empty() {
+        self.with_written(self.store.nodes(selection)?, selection)
+    }
+
+    /// Corrects the store's candidates of a selection. The written ones come last.
+    pub fn with_written(&self, stored: Nodes<'a>, selection: &Selection) -> Result<Nodes<'a>> {
+        if !self.buffer.has_nodes() {
             return Ok(stored);
         }
         let mut tests = Vec::new();
@@ -257,11 +276,19 @@ impl<'a> Graph<'a> {
                 tests.push((predicate.key, &predicate.test));
             }
         }
-        let written = (self.buffer.nodes).candidates(&selection.labels, tests.into_iter());
+        let unwritten = |node, key| self.value_to_index(Entity::Node(NodeId(node)), key);
+        let written =
+            (self.buffer.nodes).candidates(&selection.labels, tests.into_iter(), &unwritten)?;
+        if written.is_empty() {
+            return Ok(stored);
+        }
         self.budget.work(written.len())?;
         let changed = written.iter().copied().filter(|&it| !is_created(it));
         let changed: FxHashSet<u64> = changed.collect();
-        let others = stored.filter(move |it| !matches!(it, Ok(node) if changed.contains(&node.0)));
+        let remainders = changed.iter().fold(0, |bits, it| bits | remainder_bit(*it));
+        let is_changed =
+            move |it: u64| remainders & remainder_bit(it) != 0 && changed.contains(&it);
+        let others = stored.filter(move |it| !matches!(it, Ok(node) if is_changed(node.0)));
         let written = written.into_iter().map(|it| Ok(NodeId(it)));
         Ok(Box::new(others.chain(written)))
     }

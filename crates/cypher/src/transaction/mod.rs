@@ -10,10 +10,12 @@ mod records;
 mod view;
 mod writes;
 
-#[doc(hidden)]
-pub use changes::StoredRelationship;
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
+#[doc(hidden)]
+pub use changes::{StoredNode, StoredRelationship};
 pub(crate) use columns::{GraphColumns, narrow, widen};
+#[doc(hidden)]
+pub use constraints::NewConstraint;
 pub(crate) use graph::{Buffer, Entity, Graph};
 
 use crate::budget::Budget;
@@ -76,6 +78,11 @@ impl Transaction {
             nodes.map(NodeId).collect(),
             edges.map(RelationshipId).collect(),
         ))
+    }
+
+    #[doc(hidden)]
+    pub fn take_new_constraints(&mut self) -> Vec<NewConstraint> {
+        std::mem::take(&mut self.buffer.new_constraints)
     }
 
     /// Ends the transaction. The caller commits what it returns.

@@ -2,11 +2,12 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::collections::hash_map::Entry;
+use std::hash::BuildHasher as _;
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
+use rustc_hash::{FxBuildHasher, FxHashMap};
 
+use crate::error::Result;
 use crate::store::{Ends, Identity, Test, Token};
 use crate::value::Value;
 
@@ -18,11 +19,11 @@ pub(super) fn is_created(handle: u64) -> bool {
 }
 
 #[inline]
-fn remainder_bit(handle: u64) -> u64 {
+pub(super) fn remainder_bit(handle: u64) -> u64 {
     1 << (handle % u64::from(u64::BITS))
 }
 
-/// The whole new state of an entity.
+/// What was written to an entity. The other properties of a stored one stay in the store.
 #[derive(Default)]
 pub(super) struct Record {
     pub handle: u64,
@@ -34,10 +35,9 @@ pub(super) struct Record {
     pub ends: Option<Ends>,
     /// The element ids of the ends of a created relationship.
     pub end_ids: Option<Box<[Arc<str>; 2]>>,
-    /// Properties, and fields that were written. A removed field stays as null.
+    /// The properties and fields that were written. Null hides a stored value, or the initial value of a field.
     pub properties: FxHashMap<Token, Value>,
-    /// See [`NodeChange::replaced`](super::NodeChange::replaced).
-    pub replaced: Option<FxHashMap<Token, Value>>,
+    pub is_relabelled: bool,
     pub deleted: bool,
     /// Whether the record is in [`Records::unchecked`].
     pub unchecked: bool,
@@ -45,6 +45,33 @@ pub(super) struct Record {
 
 /// Positions of records. They are ordered, so that lookups answer in the order of the first write.
 type Postings = BTreeSet<usize>;
+
+/// At least the records that have a value under one key, by its hash.
+#[derive(Default)]
+struct ValueIndex {
+    postings: FxHashMap<u64, Postings>,
+    /// The records from this position on are added by the next lookup.
+    covered: usize,
+}
+
+impl ValueIndex {
+    fn insert(&mut self, value: &Value, at: usize) {
+        if !value.is_null() {
+            let hash = FxBuildHasher.hash_one(value);
+            self.postings.entry(hash).or_default().insert(at);
+        }
+    }
+
+    fn remove(&mut self, value: &Value, at: usize) {
+        let hash = FxBuildHasher.hash_one(value);
+        if let Some(postings) = self.postings.get_mut(&hash)
+            && postings.remove(&at)
+            && postings.is_empty()
+        {
+            self.postings.remove(&hash);
+        }
+    }
+}
 
 #[derive(Default)]
 pub(super) struct Records {
@@ -55,7 +82,7 @@ pub(super) struct Records {
     remainders: u64,
     by_label: FxHashMap<Token, Postings>,
     /// A key is indexed from its first lookup on.
-    by_value: RefCell<FxHashMap<Token, FxHashMap<Value, Postings>>>,
+    by_value: RefCell<FxHashMap<Token, ValueIndex>>,
     /// Records written since the constraints were last checked.
     unchecked: Vec<usize>,
     has_deletions: bool,
@@ -145,16 +172,14 @@ impl Records {
     pub fn put(&mut self, at: usize, key: Token, value: Option<Value>) -> Option<Value> {
         self.mark(at);
         let properties = &mut self.list[at].properties;
-        if let Some(index) = self.by_value.get_mut().get_mut(&key) {
-            if let Some(old) = properties.get(&key)
-                && let Some(postings) = index.get_mut(old)
-                && postings.remove(&at)
-                && postings.is_empty()
-            {
-                index.remove(old);
+        if let Some(index) = self.by_value.get_mut().get_mut(&key)
+            && at < index.covered
+        {
+            if let Some(old) = properties.get(&key) {
+                index.remove(old, at);
             }
             if let Some(value) = &value {
-                index.entry(value.clone()).or_default().insert(at);
+                index.insert(value, at);
             }
         }
         match value {
@@ -163,22 +188,10 @@ impl Records {
         }
     }
 
-    /// To be called before a statement writes an entry. Returns the bytes that the record keeps for that.
-    pub fn note_replaced(&mut self, at: usize, key: Token, is_field: bool) -> usize {
-        let record = &mut self.list[at];
-        record.replaced.take_if(|_| is_field);
-        match record.replaced.as_mut().map(|it| it.entry(key)) {
-            Some(Entry::Vacant(vacant)) => vacant
-                .insert(record.properties.get(&key).cloned().unwrap_or_default())
-                .size_bytes(),
-            _ => 0,
-        }
-    }
-
     /// Adds or removes a label that the record lacks or has.
     pub fn set_label(&mut self, at: usize, label: Token, present: bool) {
         self.mark(at);
-        self.list[at].replaced = None;
+        self.list[at].is_relabelled = true;
         let postings = self.by_label.entry(label).or_default();
         if present {
             postings.insert(at);
@@ -203,24 +216,40 @@ impl Records {
         self.by_label.get(&label).map_or(0, BTreeSet::len)
     }
 
-    /// The handles of records that may have the labels and pass the tests, by the most selective index.
+    /// The handles of records that may have the labels and pass the tests, by the most selective index. `stored` reads
+    /// a value that was not written.
     pub fn candidates<'t>(
         &self,
         labels: &[Token],
         tests: impl Iterator<Item = (Token, &'t Test)>,
-    ) -> Vec<u64> {
+        stored: &dyn Fn(u64, Token) -> Result<Value>,
+    ) -> Result<Vec<u64>> {
+        if labels.iter().any(|it| self.count_with_label(*it) == 0) {
+            return Ok(Vec::new());
+        }
         let lookups: Vec<(Token, &[Value])> = tests
             .filter_map(|(key, test)| Some((key, test.values()?)))
             .collect();
         for &(key, _) in &lookups {
-            self.index(key);
+            self.index(key, stored)?;
         }
+        Ok(self.indexed(labels, &lookups))
+    }
+
+    /// The handles of records that may have the labels.
+    pub fn labelled(&self, labels: &[Token]) -> Vec<u64> {
+        self.indexed(labels, &[])
+    }
+
+    fn indexed(&self, labels: &[Token], lookups: &[(Token, &[Value])]) -> Vec<u64> {
         let by_value = self.by_value.borrow();
         let of_labels = labels
             .iter()
             .map(|label| self.by_label.get(label).into_iter().collect());
         let of_values = lookups.iter().map(|(key, values)| {
-            let postings = values.iter().filter_map(|it| by_value.get(key)?.get(it));
+            let postings = values
+                .iter()
+                .filter_map(|it| by_value.get(key)?.postings.get(&FxBuildHasher.hash_one(it)));
             postings.collect::<Vec<_>>()
         });
         let best = of_labels
@@ -239,15 +268,17 @@ impl Records {
             .collect()
     }
 
-    fn index(&self, key: Token) {
-        self.by_value.borrow_mut().entry(key).or_insert_with(|| {
-            let mut index = FxHashMap::<Value, Postings>::default();
-            for (at, record) in self.list.iter().enumerate() {
-                if let Some(value) = record.properties.get(&key) {
-                    index.entry(value.clone()).or_default().insert(at);
-                }
+    fn index(&self, key: Token, stored: &dyn Fn(u64, Token) -> Result<Value>) -> Result<()> {
+        let mut by_value = self.by_value.borrow_mut();
+        let index = by_value.entry(key).or_default();
+        for (at, record) in self.list.iter().enumerate().skip(index.covered) {
+            match record.properties.get(&key) {
+                Some(value) => index.insert(value, at),
+                None if record.deleted || is_created(record.handle) => {}
+                None => index.insert(&stored(record.handle, key)?, at),
             }
-            index
-        });
+        }
+        index.covered = self.list.len();
+        Ok(())
     }
 }

@@ -29,9 +29,11 @@ impl Graph<'_> {
             }
         }
         let records = &self.buffer.relationships;
-        found
-            .extract_if(start.., |it| records.is_deleted(it.relationship.0))
-            .for_each(drop);
+        if records.has_deletions() {
+            found
+                .extract_if(start.., |it| records.is_deleted(it.relationship.0))
+                .for_each(drop);
+        }
     }
 
     #[inline]
@@ -230,7 +232,9 @@ impl Store for Graph<'_> {
             Some((key, &test)).filter(|_| !self.buffer.relationship_fields.contains(&key));
         let mut found = self.store.relationships_with(kind, key, value)?;
         found.retain(|it| records.get(it.0).is_none());
-        let written = records.candidates(&[kind], indexed.into_iter());
+        let unwritten =
+            |it, key| self.value_to_index(Entity::Relationship(RelationshipId(it)), key);
+        let written = records.candidates(&[kind], indexed.into_iter(), &unwritten)?;
         found.extend(written.into_iter().map(RelationshipId));
         self.budget.work(1 + found.len())?;
         Ok(found)

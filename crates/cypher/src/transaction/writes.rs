@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use rustc_hash::{FxBuildHasher, FxHashMap};
+
 use super::graph::{Entity, Graph, deleted_error};
 use super::records::{Record, Records};
 use crate::error::{Error, ErrorKind, Result};
@@ -29,11 +31,19 @@ impl Graph<'_> {
         }
     }
 
-    fn account(&mut self, added_bytes: usize, freed_bytes: usize) -> Result<()> {
+    fn account(&self, added_bytes: usize, freed_bytes: usize) -> Result<()> {
         self.budget.release(freed_bytes);
         self.budget.charge(added_bytes)?;
-        self.buffer.bytes = self.buffer.bytes + added_bytes - freed_bytes;
+        let bytes = &self.buffer.bytes;
+        bytes.set(bytes.get() + added_bytes - freed_bytes);
         self.budget.work(1)
+    }
+
+    /// A stored value of a written entity, which gets an entry in the buffer's index.
+    pub(super) fn value_to_index(&self, entity: Entity, key: Token) -> Result<Value> {
+        let value = self.get(entity, key)?;
+        self.account(if value.is_null() { 0 } else { ENTRY_BYTES }, 0)?;
+        Ok(value)
     }
 
     fn intern_fields(&mut self) -> Result<()> {
@@ -75,7 +85,7 @@ impl Graph<'_> {
         self.account(added_bytes, entry_bytes(old.as_ref()))
     }
 
-    /// The position of the entity's record. The first write to a stored entity copies it into the buffer.
+    /// The position of the entity's record. The first write to a stored entity copies only its labels.
     fn load(&mut self, entity: Entity) -> Result<usize> {
         if self.is_deleted(entity) {
             return Err(deleted_error());
@@ -85,21 +95,13 @@ impl Graph<'_> {
         }
         let mut record = Record::default();
         match entity {
-            Entity::Node(node) => {
-                (record.labels, record.replaced) = (self.labels(node)?, Some(Default::default()))
-            }
+            Entity::Node(node) => record.labels = self.labels(node)?,
             Entity::Relationship(relationship) => {
                 let ends = self.ends(relationship)?;
                 (record.labels, record.ends) = (vec![ends.kind], Some(ends));
             }
         }
-        let properties = self.entries(entity)?;
-        record.properties.reserve(properties.len());
-        let at = self.add_record(entity, record)?;
-        for (key, value) in properties {
-            self.put(entity, at, key, Some(value))?;
-        }
-        Ok(at)
+        self.add_record(entity, record)
     }
 
     /// Null properties are left out. Of two entries with one key, the later wins.
@@ -116,6 +118,10 @@ impl Graph<'_> {
         let entity = Entity::Node(node);
         let record = Record {
             identity: Some(identity.clone()),
+            properties: FxHashMap::with_capacity_and_hasher(
+                1 + properties.iter().filter(|it| !it.1.is_null()).count(),
+                FxBuildHasher,
+            ),
             ..Record::default()
         };
         let at = self.add_record(entity, record)?;
@@ -226,10 +232,7 @@ impl Graph<'_> {
         }
         let at = self.load(entity)?;
         self.counters.properties_set += 1;
-        let is_field = self.is_field(entity, key);
-        let kept_bytes = self.records_mut(entity).note_replaced(at, key, is_field);
-        self.account(kept_bytes, 0)?;
-        let is_kept = !value.is_null() || is_field;
+        let is_kept = !value.is_null() || !entity.is_created() || self.is_field(entity, key);
         self.put(entity, at, key, is_kept.then_some(value))
     }
 
@@ -301,7 +304,8 @@ impl Graph<'_> {
         }
         new.check_settings()?;
         if new.is_constraint() {
-            self.check_new_constraint(&new)?;
+            let checked = self.check_new_constraint(&new)?;
+            self.buffer.new_constraints.push(checked);
             self.counters.constraints_added += 1;
         } else {
             self.counters.indexes_added += 1;

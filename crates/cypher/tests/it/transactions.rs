@@ -55,6 +55,26 @@ fn later_statements_see_the_buffer_and_the_store_does_not() {
 }
 
 #[test]
+fn a_written_entity_keeps_its_other_properties_and_is_found_by_them() {
+    let store = graph("CREATE (:A {k: 1, j: 1, x: 1})-[:R {k: 1, j: 1}]->(:A {k: 2, j: 1})");
+    let mut transaction = Transaction::new();
+    let mut run = |text| step(&mut transaction, &store, text);
+    run("MATCH (n {k: 1})-[r]->() SET n:B, n.j = 2, r.x = 3 REMOVE n.x, r.j");
+    assert_eq!(run("MATCH (n:B {k: 1, j: 2}) RETURN n.k"), "1");
+    run("MATCH (n {k: 2}) SET n:B");
+    run("MATCH (n:B {k: 1}) SET n.k = 2");
+    assert_eq!(run("MATCH (n:B {k: 2}) RETURN n.j ORDER BY n.j"), "1; 2");
+    assert_eq!(run("MATCH (n) WHERE n.k = 1 OR n.x = 1 RETURN n"), "");
+    let (all, expected) = (
+        "MATCH (n)-[r]->() RETURN properties(n), properties(r)",
+        "{j: 2, k: 2}, {k: 1, x: 3}",
+    );
+    assert_eq!(run(all), expected);
+    store.apply(transaction.finish(&store).unwrap()).unwrap();
+    assert_eq!(rows(&store, all), expected);
+}
+
+#[test]
 fn a_failed_statement_fails_the_transaction() {
     let (store, mut transaction) = (MemoryStore::new(), Transaction::new());
     let run =

@@ -112,6 +112,7 @@ impl Pack {
             GraphQuestion::ChangedEdges(_) => GraphAnswer::ChangedEdges(Some(Vec::new())),
             GraphQuestion::Observe(_)
             | GraphQuestion::FarEnds(_)
+            | GraphQuestion::IdProperties(_)
             | GraphQuestion::Duplicates
             | GraphQuestion::DuplicatesAcross(_)
             | GraphQuestion::Records(_)

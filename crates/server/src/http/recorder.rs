@@ -1,13 +1,14 @@
 //! The exporter's recorder, with help texts, a histogram beside each summary, and series that can end.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use metrics::{
     Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit,
 };
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusRecorder};
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use rustc_hash::FxHashMap;
 
 use super::catalog;
 use super::transient::{Kind, Subjects, Transient};
@@ -16,12 +17,14 @@ const SECONDS_BUCKETS: [f64; 18] = [
     0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
     5.0, 10.0, 30.0, 60.0,
 ];
+/// The samples of a series reach the exporter in batches of this size, which costs less than one at a time.
+const SAMPLE_BATCH: usize = 64;
 
 pub struct NodeRecorder {
     exporter: PrometheusRecorder,
     help: BTreeMap<&'static str, String>,
     /// The macros register on every use, and a pair is too costly to make each time.
-    pairs: RwLock<HashMap<Key, Histogram>>,
+    pairs: RwLock<FxHashMap<Key, Arc<Pair>>>,
     transient: Transient,
 }
 
@@ -81,7 +84,14 @@ impl NodeRecorder {
         self.transient.retain(subjects);
     }
 
+    fn flush(&self) {
+        for pair in self.pairs.read().values() {
+            pair.flush(&mut pair.samples.lock());
+        }
+    }
+
     pub fn render(&self) -> String {
+        self.flush();
         let mut text = self.exporter.handle().render();
         let written = self.transient.render(&self.help, &mut text);
         written.expect("writing to a string cannot fail");
@@ -89,16 +99,32 @@ impl NodeRecorder {
     }
 
     pub fn run_upkeep(&self) {
+        self.flush();
         self.exporter.handle().run_upkeep();
     }
 }
 
 /// A summary and its histogram.
-struct Pair([Histogram; 2]);
+struct Pair {
+    both: [Histogram; 2],
+    samples: Mutex<Vec<f64>>,
+}
+
+impl Pair {
+    fn flush(&self, samples: &mut Vec<f64>) {
+        for value in samples.drain(..) {
+            self.both.iter().for_each(|it| it.record(value));
+        }
+    }
+}
 
 impl HistogramFn for Pair {
     fn record(&self, value: f64) {
-        self.0.iter().for_each(|it| it.record(value));
+        let mut samples = self.samples.lock();
+        samples.push(value);
+        if samples.len() >= SAMPLE_BATCH {
+            self.flush(&mut samples);
+        }
     }
 }
 
@@ -131,13 +157,31 @@ impl Recorder for NodeRecorder {
 
     fn register_histogram(&self, key: &Key, metadata: &Metadata<'_>) -> Histogram {
         if let Some(pair) = self.pairs.read().get(key) {
-            return pair.clone();
+            return Histogram::from_arc(Arc::clone(pair));
         }
         let labels: Vec<_> = key.labels().cloned().collect();
         let bucketed = Key::from_parts(histogram_name(key.name()), labels);
         let both = [key, &bucketed].map(|key| self.exporter.register_histogram(key, metadata));
-        let pair = Histogram::from_arc(Arc::new(Pair(both)));
-        self.pairs.write().insert(key.clone(), pair.clone());
-        pair
+        let samples = Mutex::default();
+        let (pair, mut pairs) = (Arc::new(Pair { both, samples }), self.pairs.write());
+        Histogram::from_arc(Arc::clone(pairs.entry(key.clone()).or_insert(pair)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scrape_counts_each_sample_once() {
+        let (recorder, key) = (NodeRecorder::new(), Key::from_name("engram_log_batch_ops"));
+        let metadata = Metadata::new("", metrics::Level::INFO, None);
+        for _ in 0..=SAMPLE_BATCH {
+            recorder.register_histogram(&key, &metadata).record(1.0);
+        }
+        let count = format!("_count {}\n", SAMPLE_BATCH + 1);
+        for _ in 0..2 {
+            assert_eq!(recorder.render().matches(&count).count(), 2);
+        }
     }
 }

@@ -56,6 +56,8 @@ use crate::security::{ExposureError, SecurityError, TokensAlone};
 pub use engram_cluster::seams::signals;
 use grpc::Stops;
 use ports::Advertised;
+#[doc(hidden)]
+pub use scope::declare_only_node;
 
 /// How long a stopping node waits for its tasks to let go of the store.
 const CLOSE_WAIT: Duration = Duration::from_secs(5);

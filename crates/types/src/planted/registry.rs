@@ -128,6 +128,11 @@ pub const REGISTRY: &[Bug] = &[
         "linearizability",
     ),
     bug(
+        "constraint-skips-changes",
+        "a new constraint is not checked against what was written during its scan",
+        "commits: no serial order explains the answers",
+    ),
+    bug(
         "corrupt-tail-taken-for-torn",
         "a last log record that fails its checksum counts as one that was never written whole",
         "one log: damage is an error, and never a shorter log",
@@ -306,6 +311,11 @@ pub const REGISTRY: &[Bug] = &[
         "hopeless-move-kept",
         "a move to a node that is lost is not called off",
         "liveness: the group waits for a replica that nobody will ever have",
+    ),
+    bug(
+        "id-property-unannounced",
+        "a partition stores a property `_id` before the others know that lookups by id must watch it",
+        "commits: no serial order explains the answers",
     ),
     bug(
         "import-retried-anew",

@@ -61,7 +61,19 @@ impl Batch {
     /// Moves all writes of `other` behind those of `self`.
     pub fn append(&mut self, mut other: Self) {
         self.bytes += other.bytes;
-        self.ops.append(&mut other.ops);
+        if other.ops.capacity() > self.ops.capacity() {
+            // The larger list stays in the memory that it has.
+            other.ops.splice(..0, self.ops.drain(..));
+            self.ops = other.ops;
+        } else {
+            self.ops.append(&mut other.ops);
+        }
+    }
+
+    /// Makes room for so many more writes.
+    #[doc(hidden)]
+    pub fn reserve(&mut self, ops: usize) {
+        self.ops.reserve(ops);
     }
 
     #[must_use]

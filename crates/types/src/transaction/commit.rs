@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Lookup;
 use crate::command::Write;
-use crate::model::{EdgeKey, MemoryHash, Values};
+use crate::model::{EdgeKey, MemoryHash, Value};
 
 /// Applies wholly, or not at all. Its one outcome is recorded under the request id of `write`.
 #[derive(Clone, Debug, PartialEq)]
@@ -19,8 +19,22 @@ pub struct Commit {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum EdgeEdit {
     Remove,
-    /// Replaces the properties, and keeps the evidence.
-    Properties(Values),
+    /// Replaces the properties, and keeps the evidence. The keys ascend: the log has the bytes of a map, whose tree would
+    /// take ten times the memory.
+    Properties(Vec<(String, Value)>),
+}
+
+impl EdgeEdit {
+    /// The size of its properties, as limits count it.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        match self {
+            Self::Remove => 0,
+            Self::Properties(entries) => {
+                entries.iter().map(|(key, it)| key.len() + it.bytes()).sum()
+            }
+        }
+    }
 }
 
 /// What a transaction has read. It commits if the partition is unchanged, or else if every observation is.
@@ -49,10 +63,26 @@ pub enum Observation {
     Edge(EdgeKey),
     /// Whether a memory has a label. Since release 0.4.
     Label(MemoryHash, String),
+    /// Whether properties named `_id` were announced. Since release 0.4.
+    IdProperties,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Heading {
     Out,
     In,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Values;
+    use crate::record::encode;
+
+    #[test]
+    fn the_properties_of_an_edit_have_the_bytes_of_the_map_of_0_3() {
+        let entries = ["a", "b"].map(|it| (it.to_owned(), Value::Integer(7)));
+        let edit = EdgeEdit::Properties(entries.to_vec());
+        assert_eq!(encode(&edit), encode(&(1_u8, Values::from(entries))));
+    }
 }

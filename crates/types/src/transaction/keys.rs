@@ -16,6 +16,9 @@ pub const CONFLICT_KEYS_MAX: usize = 1 << 19;
 pub struct ConflictKey(u64);
 
 impl ConflictKey {
+    /// Whether properties named `_id` were announced.
+    pub const ID_PROPERTIES: Self = Self(9);
+
     fn with(self, bytes: &[u8]) -> Self {
         let mut pair = [0; 16];
         pair[..8].copy_from_slice(&self.0.to_le_bytes());
@@ -157,6 +160,7 @@ impl Observation {
             }
             Self::Between(from, to) => keys.push(ConflictKey::pair(*from, *to)),
             Self::Edge(key) => keys.push(ConflictKey::pair(key.from, key.to)),
+            Self::IdProperties => keys.push(ConflictKey::ID_PROPERTIES),
         }
     }
 }

@@ -15,7 +15,7 @@ pub use keys::{
 pub use lookup::{Lookup, ValueTest};
 #[doc(hidden)]
 pub use schema::{
-    DEFINITIONS_PROPERTY, DUPLICATES_STATEMENT, is_in_every_partition, is_in_feed, is_schema,
-    is_schema_copy, is_schema_id,
+    DEFINITIONS_PROPERTY, DUPLICATES_STATEMENT, add_inherited, has_definitions,
+    is_in_every_partition, is_in_feed, is_schema, is_schema_copy, is_schema_id, remove_inherited,
 };
 pub use schema::{SCHEMA_ID, SCHEMA_LABEL, UNIQUE_PROPERTY, UniqueKey, schema_hash};

@@ -97,6 +97,59 @@ fn name_if_for_each_scope(definition: &Value) -> Option<&str> {
     name.filter(|_| scopes == "each")
 }
 
+fn entries<'a>(schema: &'a Values, list: &str) -> &'a [Value] {
+    (schema.get(list).and_then(Value::as_list)).unwrap_or_default()
+}
+
+/// The name in an entry of either list of a schema.
+fn name_in(entry: &Value) -> Option<&Value> {
+    field(entry, "name").or_else(|| entry.as_list()?.first())
+}
+
+/// The definitions of a space that its scopes use too: the indexes, and the constraints for each scope.
+fn inherited(of_space: &Values) -> impl Iterator<Item = &Value> {
+    entries(of_space, DEFINITIONS_PROPERTY).iter().filter(|it| {
+        field(it, "kind").and_then(Value::as_text) != Some("unique")
+            || name_if_for_each_scope(it).is_some()
+    })
+}
+
+/// Whether the properties of a schema define an index or a constraint.
+#[doc(hidden)]
+#[must_use]
+pub fn has_definitions(schema: &Values) -> bool {
+    !entries(schema, DEFINITIONS_PROPERTY).is_empty()
+}
+
+/// Adds to a scope's schema what it inherits from its space, except under the names that it uses itself.
+#[doc(hidden)]
+pub fn add_inherited(own: &mut Values, of_space: &Values) {
+    let mut names = Vec::from_iter(inherited(of_space).map(name_in));
+    let taken = entries(own, DEFINITIONS_PROPERTY);
+    names.retain(|name| !taken.iter().any(|it| name_in(it) == *name));
+    for list in [DEFINITIONS_PROPERTY, UNIQUE_PROPERTY] {
+        let added = (entries(of_space, list).iter()).filter(|it| names.contains(&name_in(it)));
+        let all = entries(own, list).iter().chain(added).cloned().collect();
+        own.insert(list.to_owned(), Value::List(all));
+    }
+}
+
+/// Removes from a scope's schema what it inherits from its space anyway.
+#[doc(hidden)]
+pub fn remove_inherited(own: &mut Values, of_space: &Values) {
+    let equal = inherited(of_space).filter(|it| entries(own, DEFINITIONS_PROPERTY).contains(it));
+    let names = Vec::from_iter(equal.map(name_in));
+    for list in [DEFINITIONS_PROPERTY, UNIQUE_PROPERTY] {
+        if let Some(Value::List(entries)) = own.get_mut(list) {
+            entries.retain(|it| !names.contains(&name_in(it)));
+            // A record has an empty list among its simple properties, not among these.
+            if entries.is_empty() {
+                own.remove(list);
+            }
+        }
+    }
+}
+
 /// No two memories with the label, or edges of that type, have the same values under all of the keys.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UniqueKey {

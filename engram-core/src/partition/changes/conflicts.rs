@@ -37,7 +37,8 @@ impl ChangeSet {
             }
             Some(std::mem::take(&mut collector.keys))
         });
-        let keys: WriteKeys = by_record.flatten().collect();
+        let announced = (self.announces_id_properties).then_some(ConflictKey::ID_PROPERTIES);
+        let keys: WriteKeys = by_record.flatten().chain(announced).collect();
         match collector.is_incomplete || self.load.is_some() {
             true => WriteKeys::everything(),
             false => keys,
@@ -48,6 +49,7 @@ impl ChangeSet {
         !self.indexed.attributes.is_empty()
             || self.changed_edge_keys().next().is_some()
             || self.load.is_some()
+            || self.announces_id_properties
     }
 }
 

@@ -11,6 +11,7 @@
 //! | `ring.rs` | When a transaction is checked | Conflict keys |
 
 mod conflicts;
+mod edge_map;
 mod ring;
 #[cfg(test)]
 mod tests;
@@ -20,9 +21,10 @@ mod tracker;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 
+pub(super) use edge_map::EdgeMap;
 pub use ring::ChangePin;
 pub(super) use ring::{Run, Runs};
-pub(super) use touched::{Touched, entry_of};
+pub(super) use touched::Touched;
 pub(super) use tracker::{Change, ChangeTracker, ChangedKeys};
 
 use super::indexes::attributes::MemoryChange;
@@ -31,6 +33,7 @@ use super::indexes::text_index::TextChange;
 use super::overlay::edge_of;
 use super::records::history::Entry;
 use super::records::{LoadRecord, MemoryRecord, VectorRecord};
+use crate::by_hash::ByHash;
 use crate::command::PartitionCommand;
 use crate::edges::{EdgeRecord, Properties};
 use crate::history::{EdgeImage, Origin, Subject};
@@ -46,6 +49,7 @@ pub struct ChangeSet {
     pub is_commit: bool,
     /// The writer that the change feed shows for a transaction across partitions.
     pub transaction: Option<ClientId>,
+    pub announces_id_properties: bool,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,
@@ -58,10 +62,10 @@ pub struct ChangeSet {
     pub purged: BTreeSet<Subject>,
     pub merge_conflicts: Vec<Entry>,
 
-    pub edges: BTreeMap<EdgeKey, Touched<EdgeRecord>>,
-    pub edge_properties: BTreeMap<EdgeKey, Touched<Properties>>,
+    pub edges: EdgeMap<Touched<EdgeRecord>>,
+    pub edge_properties: EdgeMap<Touched<Properties>>,
     /// The ids of the sources of edges.
-    pub sources: BTreeMap<MemoryHash, MemoryId>,
+    pub sources: ByHash<MemoryId>,
     /// Edges whose evidence a merge or a sync has replaced.
     pub resets: BTreeSet<EdgeKey>,
     /// Overlay dots that the command brings into the log.
@@ -118,7 +122,7 @@ impl ChangeSet {
         if !self.is_commit {
             self.edge_properties.retain(|_, it| it.is_changed());
             self.edges
-                .retain(|key, it| it.is_changed() || self.edge_properties.contains_key(key));
+                .retain(|key, it| it.is_changed() || self.edge_properties.get(key).is_some());
         }
     }
 
@@ -241,6 +245,6 @@ impl ChangeSet {
     }
 }
 
-fn changed_keys<T>(records: &BTreeMap<EdgeKey, Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
+fn changed_keys<T>(records: &EdgeMap<Touched<T>>) -> impl Iterator<Item = &EdgeKey> {
     (records.iter()).filter_map(|(key, it)| it.is_changed().then_some(key))
 }

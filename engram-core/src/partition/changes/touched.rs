@@ -1,23 +1,5 @@
 //! A record that a command looked at: as it was, and as the command leaves it.
 
-use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-
-/// As [`BTreeMap::entry`]. Most commands go through their keys in order, and ask for each several times.
-pub fn entry_of<'a, K: Ord + Clone, V>(
-    records: &'a mut BTreeMap<K, V>,
-    key: &K,
-) -> Entry<'a, K, V> {
-    if records.last_key_value().is_none_or(|it| it.0 != key) {
-        return records.entry(key.clone());
-    }
-    Entry::Occupied(
-        records
-            .last_entry()
-            .unwrap_or_else(|| unreachable!("it has a last key")),
-    )
-}
-
 #[derive(Debug)]
 pub struct Touched<T> {
     /// What the stored record gives to its digest; 0 when there is none. An edge is hashed only once it has changed.

@@ -196,6 +196,7 @@ impl Storage for LayeredStorage {
             return Err(StorageError::Write { reason });
         }
         let (mut own, partition) = (Batch::new(), self.lineage.partition);
+        own.reserve(batch.ops().len());
         for op in batch.into_ops() {
             match op {
                 BatchOp::Put { family, key, value } => own.put(family, key, value),
@@ -239,16 +240,16 @@ mod tests {
     fn sorted_reads_of_a_branch_equal_single_reads() {
         let (parent, partition, table) = (PartitionId(1), PartitionId(2), Table::ReverseEdges);
         let (mut batch, mut keys) = (Batch::new(), Vec::new());
-        // Every combination of a parent's record, its later removal, and an own record or tombstone.
+        // Every combination of a parent's record, its later removals, and an own record or tombstone.
         for case in 0..12_u8 {
             let (name, key) = ([case; 33], table.key(partition, &[case; 33]));
             if case & 1 != 0 {
                 batch.put(Family::Edges, table.key(parent, &name), vec![case]);
             }
-            if case & 2 != 0 {
+            for sequence in 10..10 + u64::from(case & 2) {
                 batch.put(
                     Family::Edges,
-                    table.undo(parent, &name, Sequence(10)),
+                    table.undo(parent, &name, Sequence(sequence)),
                     vec![0],
                 );
             }

@@ -216,7 +216,8 @@ impl Step<'_> {
             .sources
             .extend(write.from.map(|from| (key.from, from)));
         if !write.is_reset && write.added.is_none() {
-            return self.replace_properties(key, &write.properties).map(drop);
+            let values = Vec::from_iter(write.properties.clone());
+            return self.replace_properties(key, &values).map(drop);
         }
         if write.is_reset {
             self.clear_edge(key)?;

@@ -1,13 +1,14 @@
 //! The records of a partition as they were after a command: the current ones, with later changes undone.
 
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use super::loaded::{BEFORE_LOAD, is_before_load};
 use super::tables::{self, Layer, Named, Names};
 use crate::edges::{EdgeRecord, EdgeState, Properties};
 use crate::history::EdgeImage;
-use crate::keys;
 use crate::keys::history::Table;
+use crate::keys::{self, KeyRange};
 use crate::partition::records::history::{EdgeUndo, MemoryUndo};
 use crate::partition::records::{MemoryRecord, read};
 use crate::storage::{Family, Order, Reader, Records, StorageError};
@@ -54,10 +55,9 @@ impl Past {
                 state.map(|state| EdgeRecord { to, state }.encode())
             }
             Table::ReverseEdges => Some(value),
-            Table::EdgeProperties => {
-                let values = decode::<Properties>(&value)?.into_values();
-                Some(keys::encode(&Properties::inherited(&values)))
-            }
+            Table::EdgeProperties => Some(keys::encode(
+                &decode::<Properties>(&value)?.into_inherited(),
+            )),
         })
     }
 
@@ -83,7 +83,9 @@ impl Past {
 
     pub fn named(&self, table: Table, name: &[u8]) -> Result<Option<Vec<u8>>, StorageError> {
         let key = table.key(self.partition, name);
-        self.rewound((table, name), || self.reader.get(table.family(), &key))
+        let mut value = [self.reader.get(table.family(), &key)?];
+        self.rewind(&[(table, name)], &mut value)?;
+        Ok(value[0].take())
     }
 
     /// As [`Self::named`], for ascending names in one family.
@@ -93,33 +95,67 @@ impl Past {
         names: &[(Table, &[u8])],
     ) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
         let keys = Vec::from_iter(names.iter().map(|it| it.0.key(self.partition, it.1)));
-        let stored = self.reader.get_sorted(family, &keys)?;
-        (names.iter().zip(stored))
-            .map(|(name, mut value)| self.rewound(*name, || Ok(value.take())))
-            .collect()
+        let mut values = self.reader.get_sorted(family, &keys)?;
+        self.rewind(names, &mut values)?;
+        Ok(values)
     }
 
-    /// `stored` gives the current record, and is called at most once.
-    fn rewound(
+    /// Turns the current values of these names into their past ones.
+    fn rewind(
         &self,
-        (table, name): (Table, &[u8]),
-        mut stored: impl FnMut() -> Result<Option<Vec<u8>>, StorageError>,
-    ) -> Result<Option<Vec<u8>>, StorageError> {
-        let mut current = || stored()?.map_or(Ok(None), |value| self.unchanged(table, value));
-        // Most memories are unchanged, which their version shows without a search.
-        if table == Table::Memories
-            && let Some(value) = current()?
-        {
-            return Ok(Some(value));
+        names: &[(Table, &[u8])],
+        values: &mut [Option<Vec<u8>>],
+    ) -> Result<(), StorageError> {
+        let mut open = Vec::new();
+        for (&(table, name), value) in names.iter().zip(values) {
+            *value = value
+                .take()
+                .map_or(Ok(None), |it| self.unchanged(table, it))?;
+            // Most memories are unchanged, which their version shows without a search.
+            if table != Table::Memories || value.is_none() {
+                open.push((table, name, value));
+            }
+        }
+        if open.is_empty() {
+            return Ok(());
         }
         let until = self.starting_state()?;
-        let range = table.undos(self.partition, name, self.at, until);
-        let first = read::range(&*self.reader, Family::Edges, &range).next();
-        match first.transpose()? {
-            Some((_, undo)) => self.undone(table, &undo),
-            None if table == Table::Memories || until == BEFORE_LOAD => Ok(None),
-            None => current(),
+        let ranges = Vec::from_iter(
+            open.iter()
+                .map(|it| it.0.undos(self.partition, it.1, self.at, until)),
+        );
+        for ((table, _, value), undo) in open.into_iter().zip(self.first_undos(&ranges)?) {
+            match undo {
+                Some(undo) => *value = self.undone(table, &undo)?,
+                None if until == BEFORE_LOAD => *value = None,
+                None => {}
+            }
         }
+        Ok(())
+    }
+
+    /// The first record of each range. Ascending ranges share a cursor.
+    fn first_undos(&self, ranges: &[KeyRange]) -> Result<Vec<Option<Vec<u8>>>, StorageError> {
+        let ranges = Vec::from_iter(ranges.iter().map(|it| &*it.start..&*it.end));
+        let mut firsts: Vec<Option<Vec<u8>>> = vec![None; ranges.len()];
+        let mut done = 0;
+        for mut rest in ranges.chunk_by(|a, b| a.end <= b.start) {
+            while !rest.is_empty() {
+                let mut count = rest.len();
+                self.reader
+                    .visit(Family::Edges, rest, &mut |number, _, undo| {
+                        if firsts[done + number].is_none() {
+                            firsts[done + number] = Some(undo.to_vec());
+                            return ControlFlow::Continue(());
+                        }
+                        // A record may have changed any number of times.
+                        count = number + 1;
+                        ControlFlow::Break(())
+                    })?;
+                (done, rest) = (done + count, &rest[count..]);
+            }
+        }
+        Ok(firsts)
     }
 
     pub fn layer(&self, table: Table, names: Names<'_>) -> Layer<'_> {

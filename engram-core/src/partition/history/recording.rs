@@ -1,6 +1,5 @@
 //! Writes the change log and the undo records of one command, in the command's own batch.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::command::PartitionCommand;
@@ -8,7 +7,7 @@ use crate::edges::{EdgeRecord, Properties};
 use crate::history::Subject;
 use crate::keys;
 use crate::keys::history::Table;
-use crate::partition::changes::Touched;
+use crate::partition::changes::{EdgeMap, Touched};
 use crate::partition::records::history::{
     ENTRIES_PER_RECORD, EdgeUndo, Entry, LogRecord, MemoryUndo, Settings,
 };
@@ -19,7 +18,7 @@ use crate::storage::{Family, StorageError};
 use crate::types::{EdgeKey, MemoryHash};
 
 /// Finds ascending keys in one pass over the map.
-fn in_order<'a, T>(records: &'a BTreeMap<EdgeKey, T>) -> impl FnMut(&EdgeKey) -> Option<&'a T> {
+fn in_order<'a, T>(records: &'a EdgeMap<T>) -> impl FnMut(&EdgeKey) -> Option<&'a T> {
     let mut rest = records.iter().peekable();
     move |key: &EdgeKey| loop {
         let order = rest.peek()?.0.cmp(key);

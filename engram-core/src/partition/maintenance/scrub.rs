@@ -223,6 +223,7 @@ impl Share {
             | Section::Locks
             | Section::PreparedWrites
             | Section::Decisions
+            | Section::IdProperties
             | Section::ChangeLog
             | Section::MemoryUndos
             | Section::EdgeUndos

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::numbered::Numbered;
-use super::{digest, read};
+use super::{PurgeRecord, digest, read};
 use crate::history::{EdgeImage, Fork, MergeProgress, Origin, PinId, Subject};
 use crate::index::VectorId;
 use crate::keys;
@@ -199,6 +199,18 @@ impl Settings {
     /// Whether a memory of this version is the parent's. It is in the parent's digest only.
     pub fn inherits(&self, version: Sequence) -> bool {
         self.fork.is_some_and(|fork| version <= fork.at)
+    }
+
+    /// Whether an ancestor has purged since its fork. Nothing else changes what a branch inherits.
+    pub fn has_purged_ancestor(&self, reader: &dyn Reader) -> Result<bool, StorageError> {
+        let Some(fork) = self.fork else {
+            return Ok(false);
+        };
+        let key = keys::purges(fork.parent);
+        let purges: Option<PurgeRecord> =
+            read::record(reader, Family::Metadata, &key, "the record of purges")?;
+        Ok(purges.is_some_and(|it| it.last > fork.at)
+            || Self::read(reader, fork.parent)?.has_purged_ancestor(reader)?)
     }
 
     /// The oldest state that something pins.

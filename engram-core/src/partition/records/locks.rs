@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::read;
 use crate::keys::{self, Section};
 use crate::storage::{Reader, StorageError};
-use crate::transaction::{TransactionId, WriteKeys};
+use crate::transaction::{KeyGroup, ReadKeys, TransactionId, WriteKeys};
 use crate::types::{HashSlot, Hlc, MemoryHash, PartitionId, Sequence};
 
 /// The records that a command writes, or on which its outcome depends. Commands whose footprints do not meet have the
@@ -78,6 +78,13 @@ impl Lock {
     #[must_use]
     pub fn holds_memories(&self) -> bool {
         !self.footprint.memories.is_empty()
+    }
+
+    /// Whether it creates, changes or deletes a memory of the scope with this name.
+    #[must_use]
+    pub fn changes_scope(&self, name: &str) -> bool {
+        let group = KeyGroup::nodes(Some(name), None);
+        ReadKeys::from_iter([group.members(), group.contents()]).meets(&self.keys)
     }
 }
 

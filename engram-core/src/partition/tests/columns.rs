@@ -559,7 +559,7 @@ impl World {
             0..3 => {
                 let edit = match random.random_bool(0.5) {
                     true => EdgeEdit::Remove,
-                    false => EdgeEdit::Properties(properties(random)),
+                    false => EdgeEdit::Properties(Vec::from_iter(properties(random))),
                 };
                 edit_edge(
                     family,
@@ -764,7 +764,7 @@ fn a_commit_reads_only_its_edges_and_leaves_the_next_reader_nothing_to_read() {
     let edits = (1..40).map(|it| {
         let edit = match it % 2 {
             0 => EdgeEdit::Remove,
-            _ => EdgeEdit::Properties(entry("number", Value::Integer(it.into()))),
+            _ => EdgeEdit::Properties(Vec::from_iter(entry("number", Value::Integer(it.into())))),
         };
         (EdgeKey::of(&id(&name(it)), &id("m0"), &relation("r")), edit)
     });
@@ -870,7 +870,7 @@ fn a_reopened_branch_shows_an_edge_of_which_it_changed_only_a_property() {
         family.fork(P, None),
         EdgeKey::of(&id("m0"), &id("m1"), &relation("r")),
     );
-    let edit = EdgeEdit::Properties(entry("number", Value::Integer(5)));
+    let edit = EdgeEdit::Properties(Vec::from_iter(entry("number", Value::Integer(5))));
     assert_eq!(
         edit_edge(&mut family, branch, key.clone(), edit),
         OpOutcome::DONE

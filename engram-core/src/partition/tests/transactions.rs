@@ -159,7 +159,10 @@ fn new_properties_keep_the_evidence_and_go_with_it() {
     );
     let properties = Values::from([("since".to_owned(), Value::Integer(2020))]);
     let mut edit = commit(1, premises(&driven, Vec::new()), Vec::new());
-    edit.edges = vec![(key.clone(), EdgeEdit::Properties(properties.clone()))];
+    edit.edges = vec![(
+        key.clone(),
+        EdgeEdit::Properties(Vec::from_iter(properties.clone())),
+    )];
     let before = driven.neighbors("a", Direction::Out);
     assert_eq!(outcome(&mut driven, edit), COMMITTED);
     assert_eq!(driven.neighbors("a", Direction::Out), before);

@@ -1,7 +1,7 @@
 //! Applies the commit of a transaction: all of its changes, or none.
 
 use super::GraphView;
-use crate::command::{OpOutcome, Rejection, Write};
+use crate::command::{Op, OpOutcome, Rejection, Write};
 use crate::edges::Properties;
 use crate::partition::changes::Touched;
 use crate::partition::records::requests::{Admission, KnownRequest, TableChange};
@@ -12,7 +12,7 @@ use crate::partition::{Applier, Partition};
 use crate::planted;
 use crate::storage::StorageError;
 use crate::transaction::{Commit, EdgeEdit, TransactionId};
-use crate::types::{Dot, EdgeKey, Hlc, Sequence, Values};
+use crate::types::{Dot, EdgeKey, Hlc, Sequence, Value};
 
 impl Partition {
     /// The command must be alone in its run, so that the published indexes show the state before it.
@@ -87,6 +87,10 @@ impl Step<'_> {
         before: &GraphView,
     ) -> Result<OpOutcome, StorageError> {
         self.note_new_memories(write, before);
+        let puts = write.ops.iter().filter(|it| matches!(it.1, Op::PutEdge(_)));
+        let edge_count = edges.len() + puts.count();
+        self.changes.edges.reserve(edge_count);
+        self.changes.edge_properties.reserve(edge_count);
         let mut failure = None;
         for edits in edges.chunks(OPS_AHEAD.get()) {
             self.read_edges_ahead(edits.iter().map(|it| &it.0));
@@ -113,12 +117,8 @@ impl Step<'_> {
         Ok(failure.unwrap_or(OpOutcome::DONE))
     }
 
-    /// Takes from the attribute index which memories are new, which saves a lookup in the store for each. A branch also
-    /// shows records of its parent, so it asks the store.
+    /// Takes from the attribute index which memories are new, which saves a lookup in the store for each.
     fn note_new_memories(&mut self, write: &Write, before: &GraphView) {
-        if self.history.settings.fork.is_some() {
-            return;
-        }
         let written = write.ops.iter().filter_map(|(_, op)| op.memory());
         let mut hashes = Vec::from_iter(written.map(|it| it.id.hash()));
         hashes.sort_unstable();
@@ -132,19 +132,26 @@ impl Step<'_> {
     }
 
     /// Takes the ids that history needs from the attribute index, which saves reading each source's record. That is not
-    /// safe where a parent or sync can remove a source meanwhile.
+    /// safe where sync or a purge in an ancestor may have removed a source.
     fn name_sources(&mut self, edges: &[(EdgeKey, EdgeEdit)], before: &GraphView) {
         let history = &self.history;
-        if !history.settings.is_on || history.settings.fork.is_some() || history.has_sync_role {
+        if edges.is_empty()
+            || !history.settings.is_on
+            || history.has_sync_role
+            || history
+                .settings
+                .has_purged_ancestor(self.reader)
+                .unwrap_or(true)
+        {
             return;
         }
         let sources = edges
             .chunk_by(|a, b| a.0.from == b.0.from)
             .map(|it| it[0].0.from);
         let unread = sources.filter(|it| !self.changes.memories.contains_key(it));
-        let mut named = unread.filter_map(|it| Some((it, before.id(it)?))).collect();
+        let named = Vec::from_iter(unread.filter_map(|it| Some((it, before.id(it)?))));
         if before.check().is_ok() {
-            self.changes.sources.append(&mut named);
+            self.changes.sources.extend(named);
         }
     }
 
@@ -153,7 +160,7 @@ impl Step<'_> {
     pub(in crate::partition) fn replace_properties(
         &mut self,
         key: &EdgeKey,
-        values: &Values,
+        values: &[(String, Value)],
     ) -> Result<bool, StorageError> {
         let record = self.load_edge(key)?.now();
         let Some(state) = record.map(|it| &it.state).filter(|it| it.value().is_live()) else {

@@ -67,6 +67,7 @@ impl GraphView {
             Observation::Label(memory, label) => {
                 u128::from(self.exists(*memory)) + u128::from(self.has_label(*memory, label))
             }
+            Observation::IdProperties => u128::from(self.has_id_properties),
             Observation::Lookup(lookup) => {
                 let hashes = self.rows(lookup)?.into_iter();
                 let hashes = hashes.map(|row| u128::from_be_bytes(self.attributes.hash(row).0));

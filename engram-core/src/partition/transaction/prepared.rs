@@ -274,13 +274,13 @@ impl Step<'_> {
     }
 
     /// Stores a new record that counts towards the digest of the memories.
-    fn put_digested(&mut self, key: Vec<u8>, value: Vec<u8>) {
+    pub(super) fn put_digested(&mut self, key: Vec<u8>, value: Vec<u8>) {
         let share = digest::of_record(&key, &value, &[]);
         replace(&mut self.state.memory_digest, 0, share);
         self.batch.put(Family::Metadata, key, value);
     }
 
-    fn take_digested(&mut self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
+    pub(super) fn take_digested(&mut self, key: Vec<u8>) -> Result<Option<Vec<u8>>, StorageError> {
         let value = self.reader.get(Family::Metadata, &key)?;
         if let Some(value) = &value {
             let share = digest::of_record(&key, value, &[]);

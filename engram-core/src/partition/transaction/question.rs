@@ -72,6 +72,8 @@ pub enum GraphQuestion {
     /// Since release 0.4. The memories whose existence each observation reads beside its own keys.
     FarEnds(Vec<Observation>),
     DuplicatesAcross(DuplicateQuestion),
+    /// Counts 1 if this lookup of the property `_id` finds a memory, or if such properties were announced.
+    IdProperties(Lookup),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -209,6 +211,9 @@ impl GraphView {
                 None => self.attributes.entries_for(lookup) as u64,
             }),
             GraphQuestion::Count(lookup) => GraphAnswer::Count(self.count(lookup)?),
+            GraphQuestion::IdProperties(lookup) => GraphAnswer::Count(u64::from(
+                self.has_id_properties || !self.find_page(lookup, None, 1)?.is_empty(),
+            )),
             GraphQuestion::Exist(memories) => {
                 GraphAnswer::Exist(memories.iter().map(|it| self.exists(*it)).collect())
             }

@@ -17,7 +17,7 @@ use crate::planted;
 use crate::scope::Scope;
 use crate::storage::{Family, Records, StorageError};
 use crate::text::MemoryText;
-use crate::transaction::{is_schema, is_schema_copy};
+use crate::transaction::{is_schema, is_schema_copy, schema_hash};
 use crate::types::{
     BackupKey, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Relation, Values,
 };
@@ -64,6 +64,12 @@ impl GraphView {
         };
         let scope = self.scope.as_ref().and_then(|name| Scope::new(name).ok());
         let (mut records, mut bytes) = (Vec::new(), 0);
+        if let Some(scope) = scope.as_ref().filter(|_| after.is_none())
+            && let Some(schema) = self.view.standalone_schema_record(scope)?
+        {
+            records.push(self.whole_memory(schema)?);
+        }
+        let schema_of_scope = scope.as_ref().map(|it| schema_hash(Some(it.name())));
         let mut fills_page = |record: WholeRecord| {
             bytes += postcard::experimental::serialized_size(&record).unwrap_or_default();
             records.push(record);
@@ -75,6 +81,7 @@ impl GraphView {
             let (hash, record) = entry?;
             if record.memory.is_expired(self.view.now_millis)
                 || is_schema_copy(self.view.state.slots, hash)
+                || Some(hash) == schema_of_scope
             {
                 continue;
             }

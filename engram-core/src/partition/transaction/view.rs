@@ -33,6 +33,7 @@ pub struct GraphView {
     pub(super) changes: Arc<ChangeTracker>,
     pub(super) pin: ChangePin,
     pub(super) locks: Locks,
+    pub(super) has_id_properties: bool,
     hidden: OnceLock<Hidden>,
     pub(super) vectors: super::embeddings::VectorSources,
 }
@@ -84,6 +85,7 @@ impl Partition {
             changes: Arc::clone(&self.change_tracker),
             pin: ChangePin::default(),
             locks: published.locks.clone(),
+            has_id_properties: published.has_id_properties,
             hidden: OnceLock::new(),
             vectors: self.vector_sources(),
         }
@@ -109,6 +111,7 @@ impl GraphView {
             changes: Arc::clone(&self.changes),
             pin: ChangePin::default(),
             locks: self.locks.clone(),
+            has_id_properties: self.has_id_properties,
             hidden: OnceLock::new(),
             vectors: Vec::new(),
         }

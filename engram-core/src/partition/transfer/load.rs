@@ -91,6 +91,7 @@ impl Published {
             && !is_pinned
             && self.split.stage == SplitStage::Serving
             && !self.history.has_sync_role
+            && !self.has_id_properties
             && self.state.sequence < LOAD_SEQUENCE
         {
             LoadState::Fresh

@@ -4,7 +4,7 @@ use super::step::{Step, replace};
 use crate::command::EdgeChange;
 use crate::edges::Properties;
 use crate::keys;
-use crate::partition::changes::{Touched, entry_of};
+use crate::partition::changes::Touched;
 use crate::partition::reads::view::{FoundEdge, PartitionView, ReadError};
 use crate::partition::records::{digest, read};
 use crate::planted;
@@ -52,22 +52,19 @@ impl Step<'_> {
         &mut self,
         edge: &EdgeKey,
     ) -> Result<&mut Touched<Properties>, StorageError> {
-        use std::collections::btree_map::Entry;
-        let vacant = match entry_of(&mut self.changes.edge_properties, edge) {
-            Entry::Occupied(touched) => return Ok(touched.into_mut()),
-            Entry::Vacant(vacant) => vacant,
-        };
-        let key = keys::edge_properties(self.partition, edge);
-        let Some(stored) = self.properties_ahead.get(self.reader, &key)? else {
-            return Ok(vacant.insert(Touched::absent()));
-        };
-        let record = read::decode_properties(&stored)?;
-        let digest = digest_of_encoded(&key, &record, &stored);
-        Ok(vacant.insert(Touched::found(record, digest)))
+        self.changes.edge_properties.get_or_load(edge, || {
+            let key = keys::edge_properties(self.partition, edge);
+            let Some(stored) = self.properties_ahead.get(self.reader, &key)? else {
+                return Ok(Touched::absent());
+            };
+            let record = read::decode_properties(&stored)?;
+            let digest = digest_of_encoded(&key, &record, &stored);
+            Ok(Touched::found(record, digest))
+        })
     }
 
     pub fn write_edge_properties(&mut self) {
-        for (edge, touched) in &self.changes.edge_properties {
+        for (edge, touched) in self.changes.edge_properties.iter() {
             if !touched.is_changed() {
                 continue;
             }

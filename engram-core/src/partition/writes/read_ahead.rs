@@ -3,9 +3,11 @@
 //! What must hold: it changes no outcome. A record counts as read only once an operation asks for it.
 
 use super::step::Step;
+use crate::by_hash::ByHash;
 use crate::checkpoint::scaled;
 use crate::command::Op;
 use crate::keys;
+use crate::partition::records::read;
 use crate::planted::Limit;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{EdgeKey, MemoryHash};
@@ -69,7 +71,7 @@ impl Step<'_> {
             return;
         }
         let (partition, mut memories, mut edges) = (self.partition, Vec::new(), Vec::new());
-        let mut properties = Vec::new();
+        let (mut properties, mut forgotten) = (Vec::new(), Vec::new());
         for (_, op) in ops[position..].iter().take(OPS_AHEAD.get()) {
             match op {
                 Op::Associate(it) => {
@@ -83,7 +85,7 @@ impl Step<'_> {
                     edges.push(keys::edge(partition, &key));
                     properties.push(keys::edge_properties(partition, &key));
                 }
-                Op::Forget(it) => memories.push(keys::memory(partition, it.id.hash())),
+                Op::Forget(it) => forgotten.push(it.id.hash()),
                 Op::Update(it) => memories.push(keys::memory(partition, it.id.hash())),
                 _ => {
                     let hash = op.memory().map(|it| it.id.hash());
@@ -92,12 +94,33 @@ impl Step<'_> {
                 }
             }
         }
+        memories.extend(forgotten.iter().map(|it| keys::memory(partition, *it)));
+        self.out_edges_ahead = self.read_out_edges(forgotten).unwrap_or_default();
         self.properties_ahead.fill(self.reader, properties);
         self.memories_ahead.fill(self.reader, memories);
         self.edges_ahead.fill(self.reader, edges);
     }
 
-    /// Reads the sources whose ids history needs. A commit names them, except on a branch and under sync.
+    fn read_out_edges(
+        &self,
+        mut sources: Vec<MemoryHash>,
+    ) -> Result<ByHash<Vec<EdgeKey>>, StorageError> {
+        sources.sort_unstable();
+        sources.dedup();
+        let ranges = Vec::from_iter(
+            sources
+                .iter()
+                .map(|it| keys::out_edges(self.partition, *it)),
+        );
+        let mut edges = vec![Vec::new(); sources.len()];
+        read::visit::<StorageError>(self.reader, Family::Edges, &ranges, |number, key, _| {
+            edges[number].push(keys::parse_edge(key).ok_or_else(|| read::bad_key("an edge"))?);
+            Ok(())
+        })?;
+        Ok(sources.into_iter().zip(edges).collect())
+    }
+
+    /// Reads the sources whose ids history needs. On a branch and under sync, a commit cannot always name them.
     pub fn read_sources_ahead(&mut self, sources: impl Iterator<Item = MemoryHash>) {
         if self.history.settings.fork.is_none() && !self.history.has_sync_role {
             return;

@@ -27,7 +27,7 @@ use crate::storage::{Batch, Family, Reader, StorageError};
 use crate::text::BatchAnalyser;
 use crate::transaction::TransactionId;
 use crate::types::{
-    Dot, EdgeContext, Memory, MemoryHash, MemoryId, PartitionId, Release, Sequence,
+    Dot, EdgeContext, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Release, Sequence,
 };
 
 /// Memories that are worth a thread of a crew.
@@ -61,6 +61,8 @@ pub struct Step<'a> {
     pub(super) memories_ahead: ReadAhead,
     pub(super) edges_ahead: ReadAhead,
     pub(super) properties_ahead: ReadAhead,
+    /// The stored out-edges of the memories that the next operations forget.
+    pub(super) out_edges_ahead: ByHash<Vec<EdgeKey>>,
     edge_changes: u32,
     analyser: BatchAnalyser,
 }
@@ -102,6 +104,7 @@ impl<'a> Step<'a> {
             memories_ahead: ReadAhead::new(Family::Memories),
             edges_ahead: ReadAhead::new(Family::Edges),
             properties_ahead: ReadAhead::new(Family::Edges),
+            out_edges_ahead: ByHash::default(),
             edge_changes: 0,
             analyser: BatchAnalyser::default(),
         }
@@ -269,13 +272,18 @@ impl<'a> Step<'a> {
             .memories
             .iter()
             .filter(|(_, it)| first > 0 && it.is_changed());
-        let records = changed.filter_map(|(hash, touched)| Some((*hash, touched.now()?.clone())));
-        for (hash, mut record) in Vec::from_iter(records) {
-            if let Some(id) = record.vector.filter(|id| id.0 < first) {
-                self.kill_vector(id);
-                record.vector = Some(self.insert_vector(hash, self.components(id)?));
-                self.set_memory(hash, Some(record));
-            }
+        let records = changed.filter_map(|(hash, touched)| {
+            let record = touched.now()?;
+            Some((
+                *hash,
+                record.vector.filter(|id| id.0 < first)?,
+                record.clone(),
+            ))
+        });
+        for (hash, id, mut record) in Vec::from_iter(records) {
+            self.kill_vector(id);
+            record.vector = Some(self.insert_vector(hash, self.components(id)?));
+            self.set_memory(hash, Some(record));
         }
         Ok(())
     }

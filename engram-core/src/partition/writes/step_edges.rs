@@ -1,7 +1,5 @@
 //! What one command does to edges (ADR 0003).
 
-use std::collections::btree_map::Entry;
-
 use super::step::{Step, count, replace};
 use crate::command::{
     Associate, Dissociate, EdgeChange, Forget, OutEdge, OverlayDelta, Rejection, RestoreEdge, Write,
@@ -10,7 +8,7 @@ use crate::edges::{
     self, Conflict, Contribution, EdgeRecord, EdgeState, Effect, FoldMark, Removal,
 };
 use crate::keys;
-use crate::partition::changes::{Touched, entry_of};
+use crate::partition::changes::Touched;
 use crate::partition::overlay::edge_of;
 use crate::partition::records::{ConflictRecord, SourceRemovals, digest, read};
 use crate::storage::{Family, StorageError};
@@ -333,13 +331,11 @@ impl Step<'_> {
     }
 
     pub fn load_edge(&mut self, key: &EdgeKey) -> Result<&mut Touched<EdgeRecord>, StorageError> {
-        let vacant = match entry_of(&mut self.changes.edges, key) {
-            Entry::Occupied(touched) => return Ok(touched.into_mut()),
-            Entry::Vacant(vacant) => vacant,
-        };
-        let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
-        let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
-        Ok(vacant.insert(found.map_or_else(Touched::absent, |record| Touched::found(record, 0))))
+        self.changes.edges.get_or_load(key, || {
+            let stored = (self.edges_ahead).get(self.reader, &keys::edge(self.partition, key))?;
+            let found = stored.map(|it| read::decode_edge(&it)).transpose()?;
+            Ok(found.map_or_else(Touched::absent, |record| Touched::found(record, 0)))
+        })
     }
 
     /// Edges out of a memory that storage holds or this command has touched.
@@ -351,11 +347,14 @@ impl Step<'_> {
         });
         let touched = least
             .into_iter()
-            .flat_map(|it| self.changes.edges.range(it..));
-        let touched = touched.map(|(key, _)| key.clone());
-        let mut found = Vec::from_iter(touched.take_while(|key| key.from == from));
-        for key in read::out_edges(self.reader, self.partition, from) {
-            found.push(key?);
+            .flat_map(|it| self.changes.edges.keys_from(it));
+        let mut found = Vec::from_iter(touched.take_while(|key| key.from == from).cloned());
+        if let Some(stored) = self.out_edges_ahead.get(&from) {
+            found.extend_from_slice(stored);
+        } else {
+            for key in read::out_edges(self.reader, self.partition, from) {
+                found.push(key?);
+            }
         }
         // It merges the two ascending runs.
         found.sort();
@@ -387,7 +386,7 @@ impl Step<'_> {
 
     pub fn write_edges(&mut self) {
         let mut reversed: Vec<(&EdgeKey, bool)> = Vec::new();
-        for (key, touched) in &self.changes.edges {
+        for (key, touched) in self.changes.edges.iter() {
             if !touched.is_changed() {
                 continue;
             }

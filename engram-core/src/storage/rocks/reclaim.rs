@@ -56,8 +56,8 @@ impl Backoff {
 /// What [`Shared::tidy`] remembers. A store that was just opened counts as having deleted.
 #[derive(Default)]
 pub struct Tidiness {
-    /// No deletion came since the last search for garbage.
-    is_searched: AtomicBool,
+    /// By family: no deletion came since the last search for garbage. Ordinary writes delete only requests and log entries.
+    is_searched: [AtomicBool; Family::ALL.len()],
     /// None came since the last flush.
     is_flushed: AtomicBool,
     /// A range was deleted since the last round.
@@ -79,8 +79,12 @@ impl Tidiness {
         self.written.fetch_add(bytes, Ordering::Relaxed);
     }
 
-    pub fn note_deletion(&self, is_range: bool) {
-        self.is_searched.store(false, Ordering::Relaxed);
+    fn search_again(&self, family: Family) {
+        self.is_searched[family as usize].store(false, Ordering::Relaxed);
+    }
+
+    pub fn note_deletion(&self, family: Family, is_range: bool) {
+        self.search_again(family);
         self.is_flushed.store(false, Ordering::Relaxed);
         self.has_range.fetch_or(is_range, Ordering::Relaxed);
     }
@@ -309,12 +313,15 @@ impl Shared {
         if is_due && !state.is_flushed.load(Ordering::Relaxed) && wal_bytes(self.db.path()) > worth
         {
             self.flush()?;
-            state.is_searched.store(false, Ordering::Relaxed);
+            for family in Family::ALL {
+                state.search_again(family);
+            }
         }
-        if !state.is_searched.swap(true, Ordering::Relaxed) {
-            let collect = |family| self.collect(family, now == earlier);
-            let searched = Family::ALL.into_iter().try_for_each(collect);
-            searched.inspect_err(|_| state.is_searched.store(false, Ordering::Relaxed))?;
+        for family in Family::ALL {
+            if !state.is_searched[family as usize].swap(true, Ordering::Relaxed) {
+                let searched = self.collect(family, now == earlier);
+                searched.inspect_err(|_| state.search_again(family))?;
+            }
         }
         if now == earlier {
             self.release_memory()?;
@@ -342,7 +349,7 @@ impl Shared {
             return Ok(());
         }
         // The next round looks again: a view or a lack of room may keep some of it.
-        self.tidiness.is_searched.store(false, Ordering::Relaxed);
+        self.tidiness.search_again(family);
         let is_whole = garbage == [StoredRange::whole(family)];
         let mut backoffs = self.tidiness.backoffs.lock();
         let backoff = backoffs.entry(family.name()).or_default();

@@ -2,12 +2,14 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use engram_client::SpaceClient;
+use engram_client::{Client, Registration, SpaceClient, types as v1};
 use engram_core::types::HashSlot;
 use futures::future::join_all;
 use serde_json::json;
+use v1::change::Kind::{MemoryCreated, MemoryForgotten, MemoryUpdated};
 
 use super::support::{Ask as _, Node, create};
+use crate::rig;
 
 const STAR: &str = "CREATE (hub:Hub {_id: 'hub'}) WITH hub UNWIND range(1, 12) AS i
                     CREATE (n:Spoke {_id: 's' + i, n: 0})-[:TO {n: 0}]->(hub), (hub)-[:FROM]->(n)";
@@ -49,6 +51,67 @@ pub async fn a_star_changes_as_a_whole(spaces: &[SpaceClient]) {
     for id in space.column(nearby).await.as_array().unwrap() {
         assert_eq!(quarter(id.as_str().unwrap()), quarter("hub"));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quotas_watchers_and_devices_get_whole_transactions() {
+    let rig = rig::rig(2, 1, &[]).await;
+    // Another node may hear of a quota later.
+    let root = Client::builder().endpoint(rig.cluster.endpoints().remove(0));
+    let root = &root.routing(false).deadline(rig::LIMIT).build().unwrap();
+    let space = create(root, "whole", 4, 1).await;
+    let quota = |memories| {
+        root.set_quota(v1::SetQuotaRequest {
+            space: "whole".into(),
+            memories: Some(memories),
+            bytes: None,
+        })
+    };
+    let mut watch = space.watch(Default::default()).await.unwrap();
+    // Each partition's share would fit.
+    quota(12).await.unwrap();
+    assert_eq!(space.error(STAR).await.code, "QUOTA_EXCEEDED");
+    let transaction = space.begin().await.unwrap();
+    transaction.run(STAR).await;
+    assert_eq!(
+        transaction.commit().await.unwrap_err().code,
+        "QUOTA_EXCEEDED"
+    );
+    assert_eq!(space.one("MATCH (n) RETURN count(n)").await, 0);
+    // A lock that was left would stop the same writes.
+    quota(1_000).await.unwrap();
+    space.run(STAR).await;
+
+    let device = Node::open().await;
+    let (copy, add) = (device.space("whole"), "MATCH (s:Spoke) SET s.n = s.n + 1");
+    let sync = copy.sync();
+    Box::pin(sync.register(root, Registration::new("laptop")))
+        .await
+        .unwrap();
+    let (synced, _) = tokio::join!(Box::pin(sync.all(root)), space.run(add));
+    synced.unwrap();
+    Box::pin(sync.all(root)).await.unwrap();
+    for (side, statement) in [(&copy, add), (&space, "MATCH (s:Spoke) DETACH DELETE s")] {
+        side.run(statement).await;
+        Box::pin(sync.all(root)).await.unwrap();
+        assert_eq!(copy.graph().await, space.graph().await, "{statement}");
+    }
+    device.close().await;
+
+    let count = |changes: &[v1::Change], kind| {
+        changes
+            .iter()
+            .filter(|it| it.kind() == kind && it.id != "hub")
+            .count()
+    };
+    let mut changes = Vec::new();
+    while count(&changes, MemoryForgotten) < 12 {
+        changes.extend(Box::pin(watch.next()).await.unwrap().changes);
+    }
+    assert_eq!(
+        [MemoryCreated, MemoryUpdated].map(|it| count(&changes, it)),
+        [12, 24]
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

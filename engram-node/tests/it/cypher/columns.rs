@@ -191,6 +191,8 @@ const SHORTCUTS: &[&str] = &[
     "MATCH (a) RETURN a.plain IN a.list, size(a.list), size(a.text), min(a.at), max(a.at), count(DISTINCT a.at)",
     "MATCH (a) RETURN labels(a) AS x, count(*) AS n UNION ALL MATCH (a) RETURN labels(a)[0] AS x, sum(a.n) AS n",
     "MATCH (a:B) RETURN COUNT { (a)-[:S]->()-[:S]-(c) WHERE c.g >= a.g }, EXISTS { (a)-[:S]->()-[:S]->(a) }",
+    "MATCH (a:B) WHERE toUpper(a.text) CONTAINS 'É1' OR toLower(toString(a.plain)) IN ['a', ''] RETURN left(toUpper(a._content), 5), count(*)",
+    "MATCH (a:B) OPTIONAL MATCH (a)-[r:R|S]->(b) RETURN type(r) = 'S', 'A' IN labels(b), (b:B|!A&All), count(*)",
     "MATCH (a:A)-[r]->(b) RETURN labels(a), type(r), labels(b), count(*)",
     "MATCH (a) RETURN a.g, sum(sqrt(a.n) * 10.0 ^ (a.n % 19)), max(a.plain), collect(DISTINCT a.text)",
     "MATCH (a) RETURN sum(CASE WHEN a.n % 300 = 299 THEN a.text ELSE 1 / (a.n - 333) END)",
@@ -611,6 +613,23 @@ async fn a_read_through_batches_or_counters_conflicts_only_with_a_change_of_it()
         }
     }
     assert_eq!(wrong, [""; 0]);
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_merge_that_hashes_its_label_sees_the_rows_before_it() {
+    let node = Node::open().await;
+    let space = node.create("s").await;
+    space
+        .run("UNWIND range(0, 299) AS n CREATE (:A {n: n, first: n})")
+        .await;
+    // Each row moves its node to the key that the row 300 later looks for.
+    let merge = "UNWIND range(0, 599) + [0, 0, 300.0] AS n MERGE (a:A {n: n})
+                 ON MATCH SET a.n = n + 300 RETURN collect(coalesce(a.first, -1))";
+    let firsts = Vec::from_iter((0..600).map(|it| it % 300).chain([-1; 3]));
+    assert_eq!(space.rows(merge).await, json!([[firsts]]));
+    let moved = "MATCH (a:A) WHERE a.n = coalesce(a.first, 0) + 600 RETURN count(a)";
+    assert_eq!(space.rows(moved).await, json!([[301]]));
     node.close().await;
 }
 

@@ -1,8 +1,10 @@
 //! Reads that a commit cannot list still conflict only with writes that concern them.
 
 use engram_client::SpaceClient;
+use futures::future::join_all;
+use serde_json::json;
 
-use super::support::{Ask as _, Node, associate, create, edge};
+use super::support::{Ask as _, Node, associate, create, edge, memory};
 
 const LOG: &str = "CREATE (:Log {summary: 'chess'})";
 const EDIT_LOG: &str = "MATCH (l:Log) SET l.summary = l.summary + '!'";
@@ -31,7 +33,7 @@ const FACTS: Case<'static> = (
     ],
 );
 
-const CASES: [Case<'static>; 5] = [
+const CASES: [Case<'static>; 7] = [
     (
         &[
             MANY_READS,
@@ -66,6 +68,20 @@ const CASES: [Case<'static>; 5] = [
         &["MATCH (:Entity {n: 4})-->(t) RETURN t:Topic"],
         &["MATCH ({_id: 'e4'})-->(t) REMOVE t:Topic"],
         &["MATCH ({_id: 'e4'})-->(t) SET t.n = 40"],
+    ),
+    // Both scan all nodes.
+    (
+        &["MATCH (a)<-[r:FACT]-() WHERE r.uuid % 2 = 0 RETURN count(a)"],
+        &[
+            "CREATE ()-[:FACT {uuid: 30}]->()",
+            "MATCH (t:Topic {n: 10}) DETACH DELETE t",
+        ],
+        &[LOG, EDIT_LOG, OTHER_EDGE],
+    ),
+    (
+        &["MATCH (n) WHERE n:Topic OR n:Theme|Motif RETURN count(n)"],
+        &["CREATE (:Motif)", "MATCH (e {_id: 'e6'}) SET e:Theme"],
+        &[LOG, EDIT_LOG],
     ),
     FACTS,
 ];
@@ -139,6 +155,82 @@ async fn a_transaction_conflicts_only_with_writes_to_what_it_has_read() {
             .await;
         wrong.extend(wrong_outcomes(&space, FACTS).await);
         assert_eq!(wrong, [""; 0], "{partitions} partitions");
+    }
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lookup_by_id_conflicts_with_a_new_property_id_in_any_partition() {
+    let mut node = Node::open().await;
+    let space = create(&node, "s", 2, 1).await;
+    space
+        .run("UNWIND range(0, 11) AS n CREATE ({_id: 'a' + n})")
+        .await;
+    for number in 0..12 {
+        match number {
+            4 => node = node.restart().await,
+            8 => drop(node.command("space alter s --partitions 4")),
+            _ => {}
+        }
+        let (space, id) = (node.space("s"), format!("a{number}"));
+        let transaction = space.begin().await.unwrap();
+        transaction
+            .run(&format!("MATCH (n {{_id: '{id}'}}) SET n.seen = true"))
+            .await;
+        let alias = memory(&format!("b{number}"), &[], json!({"_id": id}));
+        space.remember(alias).await.unwrap();
+        let error = transaction.commit().await.expect_err(&id);
+        assert_eq!(error.code, "TRANSACTION_CONFLICT");
+    }
+    assert!(node.verify("s", true).await.unwrap().equal);
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_constraint_conflicts_only_with_a_new_duplicate() {
+    let (nodes, edges) = ("(x:P)", "()-[x:R]-()");
+    let cases = [
+        (
+            nodes,
+            "MATCH (n:P) SET n.k = 3 - n.k CREATE (:P {k: n.k + 2})",
+            false,
+        ),
+        (nodes, "CREATE (:P {k: 1.0})", true),
+        (nodes, "CREATE (:P {k: 3}), (:P {k: 3})", true),
+        (
+            edges,
+            "MATCH ()-[r]->() SET r.k = 2 CREATE ()-[:R {k: 1}]->()",
+            false,
+        ),
+        (edges, "CREATE ()-[:R {k: 1}]->()", true),
+        (edges, "CREATE ({_id: 'end'})", true),
+    ];
+    let graph = "CREATE (:P {k: 1})-[:R {k: 1}]->(:P {k: 2})-[:R {k: 1}]->({_id: 'end'})";
+    let node = Node::open().await;
+    let race = async |name: String, partitions, (pattern, write, conflicts): (&str, &str, bool)| {
+        let space = create(&node, &name, partitions, 1).await;
+        space.run(graph).await;
+        space.forget("end").await.unwrap();
+        let transaction = space.begin().await.unwrap();
+        transaction
+            .run(&format!(
+                "CREATE CONSTRAINT FOR {pattern} REQUIRE x.k IS UNIQUE"
+            ))
+            .await;
+        space.run(write).await;
+        let code = transaction.commit().await.err().map(|it| it.code);
+        assert_eq!(
+            code.as_deref(),
+            conflicts.then_some("TRANSACTION_CONFLICT"),
+            "{name}"
+        );
+        assert_eq!(
+            space.run("SHOW CONSTRAINTS").await.rows.is_empty(),
+            conflicts
+        );
+    };
+    for (number, case) in cases.into_iter().enumerate() {
+        join_all([1, 3].map(|it| race(format!("case{number}-on{it}"), it, case))).await;
     }
     node.close().await;
 }

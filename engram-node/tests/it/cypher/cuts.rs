@@ -95,17 +95,24 @@ async fn an_export_outlasts_the_loss_of_its_states(rig: &mut rig::Rig) {
         memories: true,
         ..Default::default()
     };
-    let mut stream = space.export(request).await.expect("begun");
-    for number in 0..RECORDS {
-        count(&space, number).await;
+    for has_history in [true, false] {
+        if !has_history {
+            space.set_retention(0).await.expect("altered");
+        }
+        let mut stream = space.export(request.clone()).await.expect("begun");
+        for number in 0..RECORDS {
+            count(&space, number).await;
+        }
+        rig.cluster.kill(1).expect("killed");
+        rig.cluster.restart(1).await.expect("back");
+        let mut exported = 0;
+        while let Some(batch) = stream.next().await.expect("a batch") {
+            exported += batch.memories.len();
+        }
+        let counters = if has_history { 0 } else { RECORDS as usize };
+        assert_eq!(exported, LARGE_MEMORIES + counters);
+        assert!(!has_history || stream.check_one_moment().is_ok());
     }
-    rig.cluster.kill(1).expect("killed");
-    rig.cluster.restart(1).await.expect("back");
-    let mut exported = 0;
-    while let Some(batch) = stream.next().await.expect("a batch") {
-        exported += batch.memories.len();
-    }
-    assert_eq!(exported, LARGE_MEMORIES);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -349,3 +349,54 @@ async fn a_sync_keeps_the_definitions_of_both_sides_whatever_the_filter() {
         side.close().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_copy_of_a_scope_has_what_the_scope_inherits() {
+    let node = Node::open().await;
+    let space = create(&node, "s", 2, 1).await;
+    for definition in [
+        "CREATE CONSTRAINT inside FOR (n:P) REQUIRE n.k IS UNIQUE OPTIONS {scopes: 'each'}",
+        "CREATE CONSTRAINT outside FOR (n:P) REQUIRE n.t IS UNIQUE",
+        "CREATE FULLTEXT INDEX texts FOR (n:P) ON EACH [n.t]",
+    ] {
+        space.run(definition).await;
+    }
+    space
+        .scope("ann")
+        .run("CREATE INDEX own FOR (n:Q) ON n.k")
+        .await;
+    let names = "SHOW INDEXES YIELD name RETURN name ORDER BY name";
+    let search = "CALL db.index.fulltext.queryNodes('texts', 'tea') YIELD node RETURN count(*)";
+    for name in ["ann", "bob"] {
+        let scope = space.scope(name);
+        scope
+            .run("CREATE (:P {k: 1, t: 'tea'}), (:P {k: 2, t: 'tea'})")
+            .await;
+        for line in [
+            "export s{NAME} --output-dir NAME",
+            "import NAME --create --from NAME",
+            "import s{NAME} NAME/schemas.jsonl",
+            "import s{NAME2} --from NAME",
+            "pack s{NAME} NAME.pack",
+            "restore NAME.pack --space s --as NAME-pack",
+        ] {
+            node.command(&line.replace("NAME", name));
+        }
+        for copy in ["NAME", "s{NAME2}", "NAME-pack"] {
+            let copy = node.space(copy.replace("NAME", name));
+            assert_eq!(copy.column(names).await, scope.column(names).await);
+            assert_eq!(copy.one(search).await, 2);
+            assert_eq!(
+                copy.error("CREATE (:P {k: 1})").await.code,
+                "CONSTRAINT_VIOLATED"
+            );
+        }
+    }
+    space.run("DROP INDEX texts").await;
+    assert_eq!(
+        space.scope("ann2").column(names).await,
+        json!(["inside", "own"])
+    );
+    assert_eq!(space.scope("bob2").column(names).await, json!(["inside"]));
+    node.close().await;
+}

@@ -67,8 +67,7 @@ class Rpc(Generic[R]):
     is_streamed: bool = False
     """The node sends several answers, and the last one is the result."""
     is_framed: bool = False
-    """`call` tries `Transport.query` first. `call_at` does not: behind a load balancer, another
-    connection may lead to another node."""
+    """`Transport.query` is tried first."""
 
 
 LAYOUT = Rpc("Scaling/GetLayout", scaling.Layout, Safety.READ)
@@ -104,6 +103,8 @@ class Client:
         self.query_timeout = QUERY_SECONDS
         self.is_closed = False
         self._process = os.getpid()
+        self._balanced: set[str] = set()
+        """The addresses at which two connections have reached different nodes."""
 
     @property
     def is_inherited(self) -> bool:
@@ -173,8 +174,7 @@ class Client:
         """Makes one attempt at one node."""
         self.address()
         try:
-            message = request.SerializeToString()
-            raw = await self.transport.call(address, rpc.name, message, timeout, rpc.is_streamed)
+            raw = await self._send_at(address, rpc, request.SerializeToString(), timeout)
         except AttemptFailed as failure:
             if isinstance(failure.error, UnavailableError):
                 self.endpoints.failed(address)
@@ -183,6 +183,20 @@ class Client:
                 failure.error.outcome = Outcome.NOT_APPLIED
             raise failure.error from None
         return self._answer(rpc, raw)
+
+    async def _send_at(self, address: str, rpc: Rpc[R], message: bytes, timeout: float) -> bytes:
+        """Behind a load balancer, only gRPC's connection is sure to reach a transaction's node."""
+        if rpc.is_framed and address not in self._balanced:
+            deadline = time.monotonic() + timeout
+            try:
+                if (raw := self.transport.query(address, message, deadline)) is not None:
+                    return raw
+            except AttemptFailed as failure:
+                if failure.error.code != "TRANSACTION_ELSEWHERE":
+                    raise
+                self._balanced.add(address)
+            timeout = max(deadline - time.monotonic(), 0.001)
+        return await self.transport.call(address, rpc.name, message, timeout, rpc.is_streamed)
 
     def _answer(self, rpc: Rpc[R], raw: bytes) -> R:
         answer: Any = rpc.response.FromString(raw)

@@ -1,10 +1,13 @@
 //! Single situations whose expected result says more than that it is serializable.
 
 use engram_client::plain_json;
+use engram_cluster::routing::WAIT_MAX;
+use engram_core::scope::split_id;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use super::super::cases::AIMED;
+use super::super::model::Op;
 use super::super::{FINISH_LIMIT, plan};
 use super::*;
 use crate::thread::on_own_thread;
@@ -49,6 +52,12 @@ impl Run {
         for fault in self.faults(&case, cast) {
             self.world.apply_fault(&fault);
         }
+    }
+
+    fn succeeds(&mut self, pending: &Pending) -> bool {
+        self.require("a call does not end", |_| pending.get().is_some())
+            .unwrap();
+        pending.get() == Some(&true)
     }
 
     fn has_locks(&self) -> bool {
@@ -131,5 +140,72 @@ fn what_follows_a_committed_batch_sees_whole_transactions() {
         run.pause(Duration::from_millis(500)).unwrap();
         run.world.end_stall(cast[0], Task::Resolve);
         assert_eq!(answers.map(|answer| answer(run)), ["300"; 2]);
+    });
+}
+
+#[test]
+fn a_batch_whose_decision_gets_no_answer_has_an_unknown_outcome() {
+    with_cells(|run, caller, cast| {
+        // The client must outwait the node, or it reports its own deadline.
+        run.pinned[cast[0].0] = run.world.pinned_client(0, cast[0], 2 * WAIT_MAX);
+        let text = "CALL { MATCH (a:Cell) SET a.value = a.value + 1 } IN TRANSACTIONS RETURN 1";
+        let answer = run.ask(caller, cast[0], text);
+        run.require("nothing commits", |it| !it.locks.committed.is_empty())
+            .unwrap();
+        for other in run.hosts().into_iter().filter(|it| *it != cast[0]) {
+            let (between, length) = ((cast[0], other), 2 * WAIT_MAX);
+            run.world.apply_fault(&Fault::Clog { between, length });
+        }
+        run.pause(WAIT_MAX).unwrap();
+        assert_eq!(answer(run), "COMMIT_UNKNOWN");
+    });
+}
+
+#[test]
+fn a_younger_claim_stays_out_of_the_way_of_an_older_one() {
+    with_cells(|run, caller, cast| {
+        let (constraint, _) = run.send(caller, cast[0], Lane::Calls(&[Op::Constrain]));
+        assert!(run.succeeds(&constraint));
+        let case = Case {
+            first: Lane::Transaction(&[Op::Claim(2)]),
+            stage: Stage::Prepared,
+            ..TRANSFER
+        };
+        let (older, _) = run.advance(&case, caller, cast[0]).unwrap();
+        // Longer than the clocks differ.
+        run.pause(Duration::from_millis(250)).unwrap();
+        let locks = run.locks.prepared.len();
+        let (younger, _) = run.send(caller, cast[2], Lane::Calls(&[Op::PlainClaim(3)]));
+        run.pause(Duration::from_millis(600)).unwrap();
+        assert_eq!(run.locks.prepared.len(), locks + 1, "it reserves once");
+        run.world.end_stall(cast[0], Task::Commit);
+        assert!(run.succeeds(&older) && run.succeeds(&younger));
+        judge(&caller.history.lock().calls).unwrap();
+    });
+}
+
+#[test]
+fn explicit_transactions_queue_for_a_record() {
+    with_cells(|run, caller, cast| {
+        let rivals = [cast[1]; 3].map(|host| run.send(caller, host, TRANSFER.first).0);
+        assert_eq!(rivals.map(|it| run.succeeds(&it)), [true; 3]);
+        judge(&caller.history.lock().calls).unwrap();
+    });
+}
+
+#[test]
+fn a_lock_delays_the_count_of_its_own_scope_only() {
+    with_cells(|run, _, cast| {
+        let caller = run.next_caller(true);
+        let (setup, _) = run.send(&caller, cast[0], Lane::Calls(TRANSFER.setup));
+        assert!(run.succeeds(&setup));
+        run.advance(&TRANSFER, &caller, cast[0]).unwrap();
+        let [locked, other] = [1, 3].map(|cell| {
+            let id = caller.id(cell);
+            let scope = (caller.client.space(SPACE)).scope(split_id(&id).0.unwrap());
+            run.start(async move { Box::pin(scope.count(Default::default())).await.is_ok() })
+        });
+        run.pause(Duration::from_millis(300)).unwrap();
+        assert_eq!((locked.get(), other.get()), (None, Some(&true)));
     });
 }

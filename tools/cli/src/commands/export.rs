@@ -6,7 +6,7 @@ use std::io::{BufWriter, Write as _};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
-use engram_client::types as v1;
+use engram_client::{SpaceClient, types as v1};
 use engram_types::transaction::is_schema_id;
 use serde::Serialize;
 use serde_json::json;
@@ -26,6 +26,9 @@ use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, rate, thousands};
 use crate::terminal::text::shell_word;
 use engram_seams::Seams;
+
+/// How often an export starts again to get one moment. Then it keeps what it has, with a warning.
+const EXPORT_RESTARTS_MAX: u32 = 2;
 
 #[derive(Clone, Debug, Args)]
 pub struct ExportArgs {
@@ -52,21 +55,56 @@ pub async fn run(
     let client = client_args.connect()?;
     let space = args.past.fixed(&client, &args.space).await?;
     let described = client.describe_space(&without_point(&args.space)).await?;
-    let mut writer = Writer::new(
-        &args.output_dir,
-        &described.space.unwrap_or_default(),
-        args.format,
-        args.force,
-    )?;
+    let settings = described.space.unwrap_or_default();
+    let started = seams.clock.monotonic();
+    let is_present = space.name() == without_point(space.name());
+    let total = is_present.then_some(described.memories + described.edges);
+    let mut restarts = 0;
+    let (written, warning) = loop {
+        let overwrites = args.force || restarts > 0;
+        let mut writer = Writer::new(&args.output_dir, &settings, args.format, overwrites)?;
+        let warning = copy(&space, &mut writer, total).await?;
+        if warning.is_none() || restarts == EXPORT_RESTARTS_MAX {
+            break (writer.finish()?, warning);
+        }
+        client_args
+            .output
+            .warn("the export lost its snapshot, and starts again");
+        restarts += 1;
+    };
+    let time = seams.clock.monotonic() - started;
+    let directory = args.output_dir.display().to_string();
+    let command = import_command(&directory);
+    let mut value = json!({
+        "directory": directory,
+        "memories": written.memories + written.bare,
+        "edges": written.edges,
+        "edges_without_target": written.dangling,
+        "import_command": command,
+        "seconds": time.as_secs_f64(),
+    });
+    if let Some(warning) = warning {
+        client_args.output.warn(&warning);
+        value["warning"] = warning.into();
+    }
+    client_args
+        .output
+        .print(&value, || summary(&command, &written, time))?;
+    Ok(Exit::Ok)
+}
+
+/// Writes all records. Returns a warning if they are not of one moment.
+async fn copy(
+    space: &SpaceClient,
+    writer: &mut Writer,
+    total: Option<u64>,
+) -> Result<Option<String>, Failure> {
     let request = v1::ExportRequest {
         memories: true,
         embeddings: true,
         edges: true,
         ..Default::default()
     };
-    let started = seams.clock.monotonic();
-    let is_present = space.name() == without_point(space.name());
-    let total = is_present.then_some(described.memories + described.edges);
     let bar = Progress::Shown.bar("export", total);
     let mut stream = space.export_with_dangling_edges(request).await?;
     while let Some(batch) = stream.next().await? {
@@ -85,23 +123,8 @@ pub async fn run(
             writer.edge(edge, missing.contains(&edge.to))?;
         }
     }
-    let written = writer.finish()?;
     bar.finish();
-    let time = seams.clock.monotonic() - started;
-    let directory = args.output_dir.display().to_string();
-    let command = import_command(&directory);
-    let value = json!({
-        "directory": directory,
-        "memories": written.memories + written.bare,
-        "edges": written.edges,
-        "edges_without_target": written.dangling,
-        "import_command": command,
-        "seconds": time.as_secs_f64(),
-    });
-    client_args
-        .output
-        .print(&value, || summary(&command, &written, time))?;
-    Ok(Exit::Ok)
+    Ok(stream.check_one_moment().err().map(|it| it.message))
 }
 
 fn import_command(directory: &str) -> String {

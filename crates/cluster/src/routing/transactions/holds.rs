@@ -31,9 +31,15 @@ impl Kind {
         match (command, command.carried()) {
             (PartitionCommand::Split(_), _) => Self::Exempt,
             (_, Some(InternalCommand::Prepare(_))) => Self::Prepare,
-            (_, None | Some(InternalCommand::Commit(_) | InternalCommand::SetCodes { .. })) => {
-                Self::Change
-            }
+            (
+                _,
+                None
+                | Some(
+                    InternalCommand::Commit(_)
+                    | InternalCommand::SetCodes { .. }
+                    | InternalCommand::AnnounceIdProperties { .. },
+                ),
+            ) => Self::Change,
             (
                 _,
                 Some(

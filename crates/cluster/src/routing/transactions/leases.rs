@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use engram_core::partition::{Locks, Partition};
 use engram_core::transaction::TransactionId;
-use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
+use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
 use futures::future::join_all;
@@ -254,7 +254,13 @@ impl Router {
         keys: BTreeSet<u64>,
         deadline: Deadline,
     ) -> Option<Lease> {
-        self.lease(place, LeaseRequest::Turn(keys), deadline).await
+        // Another node grants the turn even if the caller has gone. The task then releases it at once.
+        let (router, (granted, lease)) = (self.clone(), oneshot::channel());
+        self.seams().spawn("lease-request", async move {
+            let lease = router.lease(place, LeaseRequest::Turn(keys), deadline);
+            drop(granted.send(lease.await));
+        });
+        lease.await.ok()?
     }
 
     async fn lease(
@@ -263,7 +269,7 @@ impl Router {
         request: LeaseRequest,
         deadline: Deadline,
     ) -> Option<Lease> {
-        if self.map().release < Release::FOURTH {
+        if !self.here().spans_partitions() {
             return None;
         }
         let query = request.into_read_query();

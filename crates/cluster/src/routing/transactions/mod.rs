@@ -3,6 +3,7 @@
 //! ```text
 //! waiting    reads and writes that meet a lock wait for it
 //! recovery   ends the locks of lost coordinators, and deletes decisions
+//! announce   tells all partitions before one stores a property `_id`
 //! holds      a leader keeps a partition still for a moment
 //! queues     contenders for one record run in turn
 //! leases     how another node gets a hold or a turn, and loses it
@@ -11,6 +12,7 @@
 //! What must hold: only the home's log decides a transaction. All state here lives in memory and all times are local, so
 //! losing either costs a retry, never a wrong answer.
 
+mod announce;
 mod holds;
 mod leases;
 mod queues;
@@ -19,6 +21,7 @@ mod recovery;
 mod tests;
 mod waiting;
 
+pub(super) use self::announce::is_unannounced;
 pub(super) use self::leases::LeaseRequest;
 pub use self::leases::{HOLD_MAX, Hold, HoldTerms, Lease, TRANSACTION_TURN_MAX};
 pub use self::queues::{QUEUED_KEYS_MAX, Queues};

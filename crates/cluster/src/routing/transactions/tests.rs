@@ -14,20 +14,20 @@ use engram_core::types::{
     SpaceId, Unit,
 };
 use engram_proto::convert::{decode_group_command, encode_applied};
-use engram_proto::peer::{GetQuery, RaftVote};
+use engram_proto::peer::GetQuery;
 use futures::FutureExt as _;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 
 use super::{HOLD_MAX, HoldTerms};
 use crate::config::BackupCuts;
-use crate::consensus::{BarrierError, Leadership, ProposeError};
+use crate::consensus::ProposeError;
 use crate::control::PartitionRecord;
-use crate::routing::fakes::{NoClocks, NoLinks, partition, system_seams};
+use crate::routing::fakes::{NoClocks, NoLinks, Solitary, partition, system_seams};
 use crate::routing::snapshots::{SnapshotReply, SnapshotRequest};
 use crate::routing::tests::{GET, GROUP, HERE, map};
 use crate::routing::wire::Ask as _;
-use crate::routing::{Deadline, Dialer, Groups, Here, Locals, ReadAt, Router, WAIT_MAX};
+use crate::routing::{Deadline, Dialer, Here, Locals, ReadAt, Router, WAIT_MAX};
 use crate::seams::{BoxFuture, Clock, Seams, Tasks};
 
 const WALL_MILLIS: u64 = 1_700_000_000_000;
@@ -104,24 +104,10 @@ impl Locals for Node {
 }
 
 #[async_trait]
-impl Groups for Node {
-    fn leadership(&self, _: GroupId) -> Leadership {
-        Leadership {
-            leader: Some(HERE),
-            epoch: 1,
-        }
-    }
+impl Solitary for Node {
+    const LEADER: Option<NodeId> = Some(HERE);
 
-    fn why_stopped(&self, _: GroupId) -> Option<String> {
-        None
-    }
-
-    async fn propose(
-        &self,
-        group: GroupId,
-        entry: Bytes,
-        _: Duration,
-    ) -> Result<Bytes, ProposeError> {
+    async fn append(&self, group: GroupId, entry: Bytes) -> Result<Bytes, ProposeError> {
         let (id, command) = decode_group_command(Release::FOURTH, &entry).unwrap();
         if *self.down.lock() == Some(id) {
             self.now.send_modify(|now| *now += WAIT_MAX);
@@ -132,32 +118,6 @@ impl Groups for Node {
         let applied = replica.apply(&command, &entry, Batch::new()).unwrap();
         self.advances.notify_waiters();
         Ok(encode_applied(&applied))
-    }
-
-    async fn read_barrier(&self, _: GroupId, _: Duration) -> Result<(), BarrierError> {
-        Ok(())
-    }
-
-    fn followed(&self, group: GroupId) -> Result<RaftVote, BarrierError> {
-        Err(BarrierError::NoReplica { group })
-    }
-
-    async fn read_position(
-        &self,
-        group: GroupId,
-        _: NodeId,
-        _: RaftVote,
-        _: Duration,
-    ) -> Result<u64, BarrierError> {
-        Err(BarrierError::NoReplica { group })
-    }
-
-    async fn applied(&self, _: GroupId, _: u64, _: Duration) -> Result<(), BarrierError> {
-        Ok(())
-    }
-
-    async fn wait_for_leader(&self, _: GroupId, _: Duration) -> Option<NodeId> {
-        Some(HERE)
     }
 }
 
@@ -328,6 +288,16 @@ async fn an_old_lock_follows_its_home_and_is_reported_while_that_is_down() {
         );
         assert_eq!(rig.commit().await == OpOutcome::DONE, is_committed);
     }
+}
+
+#[tokio::test]
+async fn a_turn_whose_caller_has_gone_ends_without_expiring() {
+    let rig = Rig::new();
+    let turn = || Box::pin(rig.router.turn(HOME, [1].into(), rig.deadline()));
+    let first = turn().await.unwrap();
+    assert!(turn().now_or_never().is_none());
+    drop(first);
+    assert!(turn().await.is_some());
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 use engram_types::value::Cell;
 
-use super::{Batch, Column, positions, similarity};
+use super::{Batch, Column, Texts, positions, similarity};
 use crate::execute::Executor;
 use crate::execute::evaluate::{calculate, compare};
 use crate::execute::lists::HASHED_LENGTH_MIN;
@@ -324,7 +324,39 @@ impl<'a: 'v, 'v> Executor<'a> {
         self.cells(expr, batch)?.iter().map(truth).collect()
     }
 
+    fn label_truths(&self, target: &Expr, labels: &Labels, batch: &Batch<'v>) -> Option<Truths> {
+        let (op, parts) = match (target, labels) {
+            (Expr::Slot(slot), Labels::All(Name::Static(label))) => {
+                let nodes = batch.nodes(*slot)?;
+                let answers = self.columns()?.have_label(nodes, *label);
+                let truths = nodes.iter().zip(&answers);
+                return Some(
+                    truths
+                        .map(|(node, has)| (*node != NO_HANDLE).then_some(*has))
+                        .collect(),
+                );
+            }
+            (_, Labels::Not(inner)) => {
+                let truths = self.label_truths(target, inner, batch)?.into_iter();
+                return Some(truths.map(|it| it.map(|it| !it)).collect());
+            }
+            (_, Labels::And(parts)) => (LogicalOp::And, parts),
+            (_, Labels::Or(parts)) => (LogicalOp::Or, parts),
+            _ => return None,
+        };
+        let mut truths = None;
+        for part in parts {
+            truths = Some(combined(
+                truths,
+                op,
+                self.label_truths(target, part, batch)?,
+            ));
+        }
+        truths
+    }
+
     fn predicate_truths(&self, expr: &'v Expr, batch: &Batch<'v>) -> Option<Truths> {
+        let texts = &mut Texts::default();
         Some(match expr {
             Expr::IsNode(slot) => (batch.nodes(*slot)?.iter())
                 .map(|it| {
@@ -332,25 +364,13 @@ impl<'a: 'v, 'v> Executor<'a> {
                         .then(|| !self.graph.is_deleted(Entity::Node(NodeId(widen(*it)))))
                 })
                 .collect(),
-            Expr::HasLabels(target, labels) => {
-                let (Expr::Slot(slot), Labels::All(Name::Static(label))) = (&**target, &**labels)
-                else {
-                    return None;
-                };
-                let nodes = batch.nodes(*slot)?;
-                let answers = self.columns()?.have_label(nodes, *label);
-                nodes
-                    .iter()
-                    .zip(&answers)
-                    .map(|(node, has)| (*node != NO_HANDLE).then_some(*has))
-                    .collect()
-            }
+            Expr::HasLabels(target, labels) => self.label_truths(target, labels, batch)?,
             Expr::Comparison(first, rest)
                 if let [(op, right)] = &rest[..]
                     && let Some(right) = self.invariant(right, batch) =>
             {
                 let right = right.cell()?;
-                comparisons(&self.cells(first, batch)?, *op, |_| right)
+                comparisons(&self.cells_with(first, batch, texts)?, *op, |_| right)
             }
             Expr::Comparison(first, rest) => {
                 let (mut left, mut truths) = (self.cells(first, batch)?, None);
@@ -383,8 +403,18 @@ impl<'a: 'v, 'v> Executor<'a> {
                     .map(|is_null| Some(is_null == (*op == UnaryOp::IsNull)))
                     .collect()
             }
+            // `labels()` fails on a deleted node.
+            Expr::Predicate(PredicateOp::In, item, list, _)
+                if let (Expr::Constant(Value::String(name)), Expr::Function(function, nodes)) =
+                    (&**item, &**list)
+                    && matches!(function.kind, Kind::Graph(GraphFunction::Labels))
+                    && !self.graph.buffer.deletes_nodes() =>
+            {
+                let label = Labels::All(Name::Static(self.graph.token(name).ok()?));
+                self.label_truths(nodes.first()?, &label, batch)?
+            }
             Expr::Predicate(PredicateOp::In, item, list, set) => {
-                let items = self.cells(item, batch)?;
+                let items = self.cells_with(item, batch, texts)?;
                 match self.invariant(list, batch) {
                     Some(list) => self.memberships(&items, &list, *set)?,
                     None => self.list_memberships(&items, &self.stored_cells(list, batch)?)?,
@@ -394,7 +424,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 let part = self.invariant(right, batch)?;
                 let part = part.as_str()?.as_bytes();
                 self.budget.note_work(batch.len);
-                text_tests(&self.cells(left, batch)?, *op, part)?
+                text_tests(&self.cells_with(left, batch, texts)?, *op, part)?
             }
             _ => return None,
         })

@@ -12,6 +12,7 @@ mod operators;
 mod parallel;
 mod pipeline;
 mod similarity;
+mod texts;
 
 use std::rc::Rc;
 
@@ -20,6 +21,7 @@ use engram_types::value::Cell;
 pub use self::parallel::share_small_scans;
 pub(super) use self::parallel::{Partial, Task};
 use self::pipeline::Pipeline;
+pub(super) use self::texts::Texts;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::Slot;

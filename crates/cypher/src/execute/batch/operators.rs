@@ -42,14 +42,14 @@ impl<'a: 'v, 'v> Executor<'a> {
         candidates: &mut Nodes<'_>,
         count: usize,
     ) -> Result<Vec<u32>> {
-        let (mut nodes, has_writes) = (
+        let (mut nodes, has_deletions) = (
             Vec::with_capacity(count.min(BATCH_ROWS)),
-            self.graph.buffer.has_entities(),
+            self.graph.buffer.deletes_nodes(),
         );
         while nodes.len() < count
             && let Some(node) = candidates.next().transpose()?
         {
-            if has_writes && self.graph.is_deleted(Entity::Node(node)) {
+            if has_deletions && self.graph.is_deleted(Entity::Node(node)) {
                 self.budget.work(1)?;
             } else {
                 nodes.push(narrow(node.0));

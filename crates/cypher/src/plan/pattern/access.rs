@@ -1,17 +1,17 @@
 //! Writes the operators that bind nodes and relationships: scans, lookups and expansions.
 
-use super::conditions::{Attribute, Fact};
+use super::conditions::{Attribute, Condition, Fact};
 use super::emit::Emitter;
-use super::{EdgeKind, Group};
+use super::{EdgeKind, Group, collect_choice};
 use crate::error::Result;
-use crate::plan::expression::{Name, Slot};
+use crate::plan::expression::{Expr, Name, Slot};
 use crate::plan::operator::{
     Ends, Hop, Lookup, LookupKey, Op, Relation, Repeat, Scan, Seek, Shortest, Target,
     VariableExpand,
 };
 use crate::plan::{Planner, comma_separated};
 use crate::schema::{DefinitionKind, EntityKind};
-use crate::store::Token;
+use crate::store::{Relevant, Token};
 
 impl Emitter<'_, '_> {
     /// The facts about a node whose values are known, each with its place in the node's statistics.
@@ -37,7 +37,11 @@ impl Emitter<'_, '_> {
             lookup_operator(&facts[0].1, by)
         } else {
             let labels = &self.pattern.nodes[node].labels;
-            Op::Scan(scan_operator(slot, labels, facts.iter().map(|it| &it.1)))
+            let mut scan = scan_operator(slot, labels, facts.iter().map(|it| &it.1));
+            if labels.is_empty() && facts.is_empty() {
+                scan.relevant = self.relevant(node);
+            }
+            Op::Scan(scan)
         };
         let statistics = &self.statistics.nodes[node];
         let mut texts = Vec::new();
@@ -62,6 +66,20 @@ impl Emitter<'_, '_> {
             details
         });
         self.filled.insert(slot);
+    }
+
+    fn relevant(&self, node: usize) -> Option<Relevant> {
+        let slot = self.pattern.nodes[node].slot;
+        if let Some(labels) = label_choice(&self.pattern.conditions, slot) {
+            return Some(Relevant::Labelled(labels));
+        }
+        let edges = (self.statistics.nodes[node].edges.iter()).map(|&it| &self.pattern.edges[it]);
+        let required = edges.filter(|it| match &it.kind {
+            EdgeKind::Variable(bounds, _) => bounds.min > 0,
+            kind => matches!(kind, EdgeKind::Single),
+        });
+        let edge = required.min_by_key(|it| it.types.is_empty())?;
+        Some(Relevant::Related(edge.types.clone()))
     }
 
     /// An edge of the part whose relationship can be looked up, with its condition, the fact and the key.
@@ -336,6 +354,7 @@ fn scan_operator<'f>(slot: Slot, labels: &[Token], facts: impl Iterator<Item = &
         slot,
         labels: labels.iter().copied().map(Name::Static).collect(),
         seeks: Vec::new(),
+        relevant: None,
     };
     for fact in facts {
         let (relation, value) = (fact.relation, fact.value.expr.clone());
@@ -349,4 +368,19 @@ fn scan_operator<'f>(slot: Slot, labels: &[Token], facts: impl Iterator<Item = &
         }
     }
     scan
+}
+
+/// Labels of which the node in a slot must have one, if all these conditions are to hold.
+fn label_choice(conditions: &[Condition], slot: Slot) -> Option<Vec<Token>> {
+    conditions.iter().find_map(|condition| {
+        let mut labels = Vec::new();
+        if let Expr::HasLabels(subject, choice) = &condition.term.expr {
+            let is_own = matches!(**subject, Expr::Slot(it) if it == slot);
+            return (is_own && collect_choice(choice, &mut labels)).then_some(labels);
+        }
+        for branch in &condition.branches {
+            labels.extend(label_choice(branch, slot)?);
+        }
+        (!labels.is_empty()).then_some(labels)
+    })
 }

@@ -1,7 +1,8 @@
 //! Cuts: the states that all partitions of a space had at one moment (ADR 0064).
 //!
 //! An attempt pins every partition, and then confirms that none has changed or holds a lock. So the pinned states were
-//! all current between these two rounds. Every attempt but the first runs under a hold, which pauses the writers.
+//! all current between these two rounds. Every attempt but the first runs under a hold, which pauses the writers. In
+//! a busy space, statements leave out the first.
 //!
 //! What must hold: only the confirmation makes a cut, so a hold that is lost or late costs no more than an attempt; a
 //! caller gets only a cut that began after it came.
@@ -34,6 +35,12 @@ const FIRST_HOLD: Duration = Duration::from_millis(250);
 const IMMEDIATE_REPEATS: u32 = 2;
 /// How long a leader may take to name the time of the next hold. Then this node chooses it.
 const SCHEDULE_WAIT: Duration = Duration::from_millis(250);
+/// A space may still be busy for so many times the length of its last hold. The next turn comes well after that.
+const BUSY_HOLD_LENGTHS: u32 = 12;
+/// A longer hold may have met a lock that stays, which only an attempt without a hold can tell.
+const SHORT_HOLD: Duration = Duration::from_millis(100);
+/// A space is busy if it changes in so many consecutive intervals. The first may show the reader's own last write.
+const BUSY_INTERVALS: usize = 2;
 const MAP_WAIT: Duration = Duration::from_secs(1);
 
 /// The partitions of a cut, and its scope.
@@ -50,6 +57,29 @@ pub(super) struct Cuts {
 struct LastHold {
     began: Duration,
     length: Duration,
+}
+
+impl LastHold {
+    /// The length of the intervals in which to watch for writers. `None` if this hold gives no reason to expect any.
+    fn watch_interval(&self, now: Duration) -> Option<Duration> {
+        let is_recent = now < self.began + self.length * BUSY_HOLD_LENGTHS;
+        (is_recent && self.length <= SHORT_HOLD).then_some(self.length * 2)
+    }
+}
+
+/// The rules for one of a cut's holds.
+struct HoldPlan {
+    awaits_turn: bool,
+    lasts: Duration,
+}
+
+impl HoldPlan {
+    fn after(failed_holds: u32) -> Self {
+        Self {
+            awaits_turn: !(1..=IMMEDIATE_REPEATS).contains(&failed_holds),
+            lasts: HOLD_MAX.min(FIRST_HOLD * 2_u32.saturating_pow(failed_holds)),
+        }
+    }
 }
 
 /// The statements that wait for a cut of the same subject.
@@ -96,7 +126,6 @@ pub(in crate::api) struct Attempts<'a> {
     deadline: Deadline,
     /// With the time when it began.
     hold: Option<(Hold, Duration)>,
-    next_hold: Duration,
     holds_taken: u32,
 }
 
@@ -107,7 +136,6 @@ impl<'a> Attempts<'a> {
             space,
             deadline,
             hold: None,
-            next_hold: FIRST_HOLD,
             holds_taken: 0,
         }
     }
@@ -131,10 +159,40 @@ impl<'a> Attempts<'a> {
         pinned.len() == 1 || (self.hold.as_ref()).is_some_and(|(hold, _)| hold.stopped_at(pinned))
     }
 
+    /// Whether an attempt without a hold would probably fail. It watches this node's replicas, and sends no message.
+    async fn is_busy(&self) -> bool {
+        let (router, places) = (self.base.router(), &self.space.partitions);
+        let (seams, last_holds) = (router.seams(), &self.base.state.cuts.last_holds);
+        let now = seams.clock.monotonic();
+        let interval = (last_holds.lock().get(&places[0].id)).and_then(|it| it.watch_interval(now));
+        // A caller that may miss the next turn keeps its chance without one.
+        let Some(interval) = interval.filter(|_| self.deadline.left(seams) > HOLD_PERIOD_MAX)
+        else {
+            return false;
+        };
+        let last_changes = || {
+            let replicas = places
+                .iter()
+                .filter_map(|it| router.here().partition(it.id));
+            Vec::from_iter(replicas.map(|it| it.standing().last_change))
+        };
+        for _ in 0..BUSY_INTERVALS {
+            let before = last_changes();
+            if !before.is_empty() {
+                seams.clock.sleep(interval).await;
+            }
+            if last_changes() == before {
+                return false;
+            }
+        }
+        true
+    }
+
     async fn hold_writers(&mut self) -> Result<(), Failure> {
-        let wait = match self.holds_taken {
-            1..=IMMEDIATE_REPEATS => Duration::ZERO,
-            _ => self.time_to_turn().await,
+        let HoldPlan { awaits_turn, lasts } = HoldPlan::after(self.holds_taken);
+        let wait = match awaits_turn {
+            true => self.time_to_turn().await,
+            false => Duration::ZERO,
         };
         self.holds_taken += 1;
         let router = self.base.router();
@@ -145,14 +203,14 @@ impl<'a> Attempts<'a> {
         if !wait.is_zero() {
             seams.clock.sleep(wait).await;
         }
-        let (began, lasts) = (seams.clock.monotonic(), self.next_hold);
+        let began = seams.clock.monotonic();
         let terms = HoldTerms {
             lasts,
             passes: None,
         };
         let deadline = self.deadline.min(router.deadline(lasts));
         let hold = router.hold(&self.space.partitions, terms, deadline).await;
-        (self.hold, self.next_hold) = (Some((hold, began)), HOLD_MAX.min(lasts * 2));
+        self.hold = Some((hold, began));
         Ok(())
     }
 
@@ -202,15 +260,23 @@ impl Base {
         space.as_of.is_none() && self.pack().is_none() && self.spans_partitions()
     }
 
-    /// Brings this node's map up to date if it may have missed the upgrade, after which a copy must be a cut. Without
-    /// a leader of the control group the map stays as it is, so that a backup remains possible.
-    pub(in crate::api) async fn learn_of_upgrade(&self) {
+    /// Finds out whether this node has missed the upgrade to 0.4. If the control group does not answer, it asks the
+    /// replicas of the space: one that has a part of a transaction knows.
+    pub(in crate::api) async fn learn_of_upgrade(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let wait = MAP_WAIT.min(deadline.left(self.router().seams()) / 4);
         if self.pack().is_none()
+            && space.as_of.is_none()
             && !self.spans_partitions()
-            && self.require_nodes_of(Release::FOURTH, "a cut").is_ok()
+            && self.require_nodes_of(Release::THIRD, "a view").is_ok()
+            && !Box::pin(self.router().confirm_map(wait)).await
         {
-            Box::pin(self.router().confirm_map(MAP_WAIT)).await;
+            Box::pin(self.pin_views(&linearizable(space, deadline))).await?;
         }
+        Ok(())
     }
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.
@@ -228,6 +294,9 @@ impl Base {
         let last = seams.timeout(deadline.left(seams), queue.last.lock()).await;
         let mut last = last.map_err(|_| too_busy(space))?;
         let mut attempts = Attempts::new(self, space, deadline);
+        if last.0 <= earlier && attempts.is_busy().await {
+            Box::pin(attempts.hold_writers()).await?;
+        }
         while last.0 <= earlier {
             let arrivals = queue.arrivals.load(Ordering::SeqCst);
             let views = self.pin_views(&reading).await?;
@@ -267,5 +336,37 @@ impl Base {
         let parts = Box::pin(self.read_all(&reading, StandingQuery)).await;
         let standings = parts.into_iter().map(|(_, part)| part.map(|it| it.answer));
         standings.collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::WAIT_DEFAULT;
+
+    #[test]
+    fn a_slow_cut_gets_its_longest_hold_after_one_turn_and_then_yields_to_writers() {
+        let plans = [0, 1, 2].map(HoldPlan::after);
+        assert_eq!(
+            plans.each_ref().map(|it| it.awaits_turn),
+            [true, false, false]
+        );
+        assert_eq!(plans[2].lasts, HOLD_MAX);
+        let held: Duration = plans.iter().map(|it| it.lasts).sum();
+        assert!(HOLD_PERIOD_MAX + held < WAIT_DEFAULT);
+        for later in [3, u32::MAX].map(HoldPlan::after) {
+            assert!(later.awaits_turn && later.lasts == HOLD_MAX);
+        }
+    }
+
+    #[test]
+    fn only_a_recent_short_hold_makes_a_cut_watch_for_writers() {
+        let watches = |length, now| {
+            let began = Duration::ZERO;
+            LastHold { began, length }.watch_interval(now).is_some()
+        };
+        assert!(watches(SHORT_HOLD, SHORT_HOLD));
+        assert!(!watches(SHORT_HOLD, SHORT_HOLD * BUSY_HOLD_LENGTHS));
+        assert!(!watches(FIRST_HOLD, FIRST_HOLD), "it has expired");
     }
 }

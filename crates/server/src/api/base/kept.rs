@@ -1,6 +1,6 @@
 //! A cut whose states the nodes keep while a backup or an export reads them.
 //!
-//! The states expire unless their reader advances, so a client that stalls delays no purge for long.
+//! A state for which a purge waits expires unless its reader advances, so a client that stalls delays no purge for long.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,6 +13,7 @@ use engram_core::limits::PARTITIONS_MAX;
 use engram_core::types::{NodeId, PartitionId, Sequence};
 use engram_proto::peer::ReadQuery;
 use prost::Message as _;
+use tokio::sync::watch;
 
 use super::Base;
 use super::cuts::Attempts;
@@ -22,6 +23,8 @@ use super::reads::linearizable;
 use super::views::unavailable;
 
 const RENEW_EVERY: Duration = Duration::from_secs(15);
+/// How long an export keeps its snapshot while its reader pauses.
+const EXPORT_PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// Unanswered requests after which a state counts as lost with its node.
 const SILENT_ATTEMPTS: u32 = 4;
 
@@ -33,6 +36,8 @@ pub(in crate::api) struct KeptCut {
     next_renewal: Deadline,
     /// Dropping it releases all states.
     is_owner: bool,
+    /// Signals each renewal to the task of [`Self::outlast_pauses`].
+    renewals: watch::Sender<()>,
 }
 
 impl Base {
@@ -58,6 +63,7 @@ impl Base {
                     .collect(),
                 next_renewal: router.deadline(RENEW_EVERY),
                 is_owner: true,
+                renewals: watch::channel(()).0,
             };
             let mut kept = Vec::with_capacity(reads.len());
             for (partition, read) in reads {
@@ -91,6 +97,7 @@ impl KeptCut {
             states: space.partitions.iter().map(|it| it.id).zip(nodes).collect(),
             next_renewal: router.deadline(Duration::ZERO),
             is_owner: was_split,
+            renewals: watch::channel(()).0,
         };
         if was_split {
             let why = "the space was split after the backup's snapshot; run the backup again";
@@ -141,7 +148,38 @@ impl KeptCut {
         if self.next_renewal.has_passed(self.router.seams()) {
             self.next_renewal = self.router.deadline(RENEW_EVERY);
             self.tell_all(&CutRequest::Renew(self.id));
+            self.renewals.send_replace(());
         }
+    }
+
+    /// Keeps the states while the reader pauses, until this is dropped or a node needs to delete their records.
+    pub fn outlast_pauses(&self) {
+        let mut renewals = self.renewals.subscribe();
+        let cut = Self {
+            router: self.router.clone(),
+            states: self.states.clone(),
+            is_owner: false,
+            renewals: watch::channel(()).0,
+            ..*self
+        };
+        self.router.seams().spawn("cut-linger", async move {
+            let mut paused = Duration::ZERO;
+            while paused < EXPORT_PAUSE_MAX {
+                match cut
+                    .router
+                    .seams()
+                    .timeout(RENEW_EVERY, renewals.changed())
+                    .await
+                {
+                    Ok(Ok(())) => paused = Duration::ZERO,
+                    Ok(Err(_dropped)) => return,
+                    Err(_timed_out) => {
+                        paused += RENEW_EVERY;
+                        cut.tell_all(&CutRequest::Linger(cut.id));
+                    }
+                }
+            }
+        });
     }
 
     pub fn release(&self, partition: PartitionId) {

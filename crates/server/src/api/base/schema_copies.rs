@@ -15,9 +15,7 @@ use engram_cluster::routing::{Deadline, Pauses, Refusal, WriteError};
 use engram_core::command::{Expected, Op, Remember};
 use engram_core::partition::{LoadState, Lock, Partition, ReadError, StoredSchema};
 use engram_core::transaction::{SCHEMA_ID, SCHEMA_LABEL, is_schema_copy, schema_hash};
-use engram_core::types::{
-    HashSlot, PartitionId, Release, Sequence, SlotRange, SpaceId, Unit, Value,
-};
+use engram_core::types::{HashSlot, PartitionId, Sequence, SlotRange, SpaceId, Unit, Value};
 use engram_core::value::split_properties;
 use futures::future::try_join_all;
 
@@ -127,7 +125,7 @@ impl Base {
         loop {
             let map = router.map();
             let space = map.spaces.get(&space).filter(|it| it.partitions.len() > 1);
-            let Some(space) = space.filter(|_| map.release >= Release::FOURTH) else {
+            let Some(space) = space.filter(|_| self.spans_partitions()) else {
                 return Ok(true);
             };
             let (reading, home) = (
@@ -193,7 +191,7 @@ impl Base {
 
     async fn align_led_partitions(&self, known: &mut BTreeMap<PartitionId, Aligned>) {
         let (here, map) = (self.router().here(), self.router().map());
-        if map.release < Release::FOURTH {
+        if !self.spans_partitions() {
             return;
         }
         known.retain(|id, _| map.partition(*id).is_some());

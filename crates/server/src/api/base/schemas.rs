@@ -4,8 +4,8 @@
 
 use engram_cluster::control::SpaceRecord;
 use engram_core::command::{Expected, Op, OpOutcome, Rejection, Remember, RestoreMemory};
-use engram_core::transaction::{DEFINITIONS_PROPERTY, SCHEMA_ID, SCHEMA_LABEL, is_schema_id};
-use engram_core::types::{Hlc, RequestId, SpaceConfig, Value};
+use engram_core::transaction::{SCHEMA_ID, SCHEMA_LABEL, has_definitions, is_schema_id};
+use engram_core::types::{Hlc, RequestId, SpaceConfig};
 use engram_proto::v1;
 
 use super::failure::InputError;
@@ -88,9 +88,7 @@ pub fn restored(mut op: Op) -> Result<Op, InputError> {
 }
 
 fn keep_only_definitions(schema: &mut Remember) -> Result<(), InputError> {
-    let definitions = schema.values.get(DEFINITIONS_PROPERTY);
-    let has_definitions = matches!(definitions, Some(Value::List(list)) if !list.is_empty());
-    if !has_definitions || !schema.labels.contains(SCHEMA_LABEL) {
+    if !has_definitions(&schema.values) || !schema.labels.contains(SCHEMA_LABEL) {
         return check_unreserved(schema.id.as_str(), []);
     }
     schema.labels.retain(|label| label == SCHEMA_LABEL);

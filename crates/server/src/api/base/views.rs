@@ -12,7 +12,7 @@ use engram_cluster::routing::{Deadline, Read, ReadAt, ReadError, Refusal, Router
 use engram_core::partition::{ChangePin, GraphAnswer, GraphQuestion, GraphSummary, GraphView};
 use engram_core::planted;
 use engram_core::transaction::{ReadKeys, TransactionId, Verdict, WriteKeys};
-use engram_core::types::{EdgeContext, NodeId, PartitionId, Release, Sequence};
+use engram_core::types::{EdgeContext, NodeId, PartitionId, Sequence};
 use futures::future::{join, join_all};
 use parking_lot::Mutex;
 
@@ -34,8 +34,6 @@ pub struct View {
     pub place: PartitionRecord,
     pub summary: GraphSummary,
     pub position: EdgeContext,
-    /// Its node knows that transactions can span partitions, even if the map of this node does not show that yet.
-    pub is_upgraded: bool,
     router: Router,
     site: Site<Arc<GraphView>>,
 }
@@ -213,7 +211,7 @@ fn keys_in(reply: Option<SnapshotReply>) -> WriteKeys {
 impl Base {
     /// Whether the cluster's release has transactions across partitions.
     pub(in crate::api) fn spans_partitions(&self) -> bool {
-        self.router().map().release >= Release::FOURTH
+        self.router().here().spans_partitions()
     }
 
     /// Pins a view of each partition, in slot order. Together they need not show one moment.
@@ -232,7 +230,6 @@ impl Base {
                     place: *place,
                     summary: view.summary(),
                     position,
-                    is_upgraded: self.spans_partitions(),
                     router: router.clone(),
                     site: Site::Here(view),
                 }]);
@@ -252,7 +249,9 @@ impl Base {
 
     fn take_view(&self, place: PartitionRecord, read: Read) -> Result<View, Failure> {
         let reply = SnapshotRequest::unwrap_answer(read.answer);
-        let is_upgraded = matches!(reply, Some(SnapshotReply::Pinned(..)));
+        if matches!(reply, Some(SnapshotReply::Pinned(..))) {
+            self.router().here().note_upgrade();
+        }
         let (id, summary, locked) = match reply {
             Some(SnapshotReply::Opened(id, summary)) => (id, summary, WriteKeys::default()),
             Some(SnapshotReply::Pinned(id, summary, locked)) => (id, summary, locked),
@@ -275,7 +274,6 @@ impl Base {
             place,
             summary,
             position: read.position,
-            is_upgraded,
             router,
             site,
         })

@@ -14,6 +14,7 @@ use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::past::POINT_SEPARATOR;
 use crate::api::base::reads::{linearizable, unfit};
 use crate::api::base::token::Positions;
+use crate::api::base::views::unavailable;
 
 pub(super) fn api_tag(name: &str, cursor: &Cursor) -> v1::Tag {
     v1::Tag {
@@ -189,8 +190,11 @@ impl HistoryRoom {
         deadline: Deadline,
     ) -> Result<Pinned, Failure> {
         // A single partition pins its newest state by itself.
-        let mut cut = None;
-        if at.is_none() && space.partitions.len() > 1 && self.takes_cuts(space) {
+        let (needs_cut, mut cut) = (at.is_none() && space.partitions.len() > 1, None);
+        if needs_cut {
+            self.learn_of_upgrade(space, deadline).await?;
+        }
+        if needs_cut && self.takes_cuts(space) {
             let sequences = Box::pin(self.cut_sequences(space, deadline)).await?;
             cut = Some(self.cursor_of(space, None, sequences.into_iter()));
         }
@@ -206,6 +210,13 @@ impl HistoryRoom {
             }
         });
         let sequences = try_join_all(told).await?.into_iter();
+        if needs_cut && cut.is_none() {
+            self.learn_of_upgrade(space, deadline).await?;
+            if self.takes_cuts(space) {
+                let cause = "the cluster was upgraded meanwhile; try again";
+                return Err(unavailable(space.partitions[0].id, cause.into()));
+            }
+        }
         let cursor = self.cursor_of(space, at.map(|cursor| cursor.millis), sequences);
         Ok(Pinned { pin, cursor })
     }

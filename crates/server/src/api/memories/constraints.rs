@@ -68,7 +68,8 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<Vec<Duplicate>, Failure> {
         let (reading, places) = (&linearizable(space, deadline), &space.partitions);
-        if places.len() > 1 && self.router().map().release >= Release::FOURTH {
+        self.learn_of_upgrade(space, deadline).await?;
+        if places.len() > 1 && self.spans_partitions() {
             let ask_all = |question: DuplicateQuestion| {
                 let query = |at: usize| DuplicatesQuery(question.clone(), specs.get(at).cloned());
                 let reads = Vec::from_iter((0..places.len()).map(|at| (places[at], query(at))));

@@ -10,7 +10,7 @@ use super::MemoriesRoom;
 use super::content::names::without_names;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead, holds_matches};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 
@@ -50,7 +50,7 @@ impl PartitionRead for CountQuery {
     }
 
     fn awaits(&self, lock: &Lock) -> bool {
-        lock.holds_memories()
+        holds_matches(lock, &self.filter)
     }
 }
 

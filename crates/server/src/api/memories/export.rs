@@ -1,4 +1,7 @@
 //! Export: all memories and associations of a space, as a stream.
+//!
+//! What must hold: a lost snapshot does not end an export. One that then lacks a single moment ends with an empty batch,
+//! and no other batch is empty.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -7,12 +10,12 @@ use bytes::Bytes;
 use engram_cluster::control::{PartitionRecord, Point, SpaceRecord};
 use engram_cluster::routing::{self, Deadline, Refusal};
 use engram_core::history::Cursor;
-use engram_core::partition::Partition;
+use engram_core::partition::{Partition, Standing};
 use engram_core::planted;
 use engram_proto::peer::{ExistsQuery, ExportAnswer, ExportQuery};
 use engram_proto::v1;
 use futures::future::try_join_all;
-use futures::{TryStreamExt as _, stream};
+use futures::stream;
 
 use super::MemoriesRoom;
 use super::import::BATCH_WAIT;
@@ -33,15 +36,26 @@ const CUTS_LOST_MAX: u32 = 3;
 struct Export {
     space: SpaceRecord,
     flags: ExportQuery,
-    /// The states that it reads, and their point in the history. Without them it reads `space`.
-    cut: Option<(KeptCut, Cursor)>,
+    source: Source,
     /// The partitions that are not finished, each with its own cursor.
     left: VecDeque<(PartitionRecord, Bytes)>,
 }
 
+/// What an export reads.
+enum Source {
+    /// The space as the caller named it: a past state, a pack, or the newest state before the upgrade to 0.4.
+    Named,
+    /// The states of a cut, and their point in the history.
+    Cut(KeptCut, Cursor),
+    /// That point, after a state was lost.
+    History,
+    /// The newest state for each page, after that point was lost too.
+    Newest,
+    Finished,
+}
+
 impl MemoriesRoom {
-    /// Partition by partition, in the order of keys. All pages are of one cut, except before the upgrade to 0.4,
-    /// when each is read from the newest state.
+    /// Partition by partition, in the order of keys.
     pub(crate) async fn export(
         &self,
         request: v1::ExportRequest,
@@ -60,9 +74,6 @@ impl MemoriesRoom {
                 Ok(page.map(|page| (page, export)))
             }
         });
-        let pages = pages.try_filter(|page| {
-            std::future::ready(!page.memories.is_empty() || !page.edges.is_empty())
-        });
         Ok(Box::pin(pages))
     }
 
@@ -73,35 +84,80 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<Export, Failure> {
         let space = self.space_for(name, &Freshness::Linearizable, deadline);
-        let (space, mut cut) = (space.await?, None);
-        self.learn_of_upgrade().await;
+        let (space, mut source) = (space.await?, Source::Named);
+        self.learn_of_upgrade(&space, deadline).await?;
         if self.takes_cuts(&space) {
             let (kept, sequences) = self.keep_cut(&space, deadline).await?;
-            cut = Some((kept, self.cursor_of(&space, None, sequences.into_iter())));
+            kept.outlast_pauses();
+            source = Source::Cut(kept, self.cursor_of(&space, None, sequences.into_iter()));
         }
         let left = space.partitions.iter().map(|place| (*place, Bytes::new()));
         Ok(Export {
             left: left.collect(),
             space,
             flags,
-            cut,
+            source,
         })
     }
 
-    /// Goes on at the same moment after a state of the cut was lost: with a new cut if nothing has changed since, and
-    /// otherwise from the history. Returns false if there is none.
-    async fn replace_cut(&self, export: &mut Export, cursor: Cursor) -> bool {
-        let (space, deadline) = (&export.space, self.router().deadline(BATCH_WAIT));
-        if let Ok((kept, _)) = self.keep_cut(space, deadline).await
-            && let Ok(standings) = self.standings(space, deadline).await
-            && (standings.iter().zip(&space.partitions))
+    /// Takes a new cut that shows the same as a lost one. `None` if the space has changed since.
+    async fn same_cut(&self, space: &SpaceRecord, cursor: &Cursor) -> Option<KeptCut> {
+        let deadline = self.router().deadline(BATCH_WAIT);
+        let is_unchanged = |standings: Vec<Standing>| {
+            (standings.iter().zip(&space.partitions))
                 .all(|(now, place)| now.confirms(cursor.sequence(place.id)))
-        {
-            export.cut = Some((kept, cursor));
-            return true;
+        };
+        // The cut of a busy space would hold its writers in vain.
+        if !is_unchanged(self.standings(space, deadline).await.ok()?) {
+            return None;
         }
-        export.space.as_of = Some(Arc::new(Point { cursor, pin: None }));
-        export.space.history.is_some()
+        let (kept, _) = self.keep_cut(space, deadline).await.ok()?;
+        kept.outlast_pauses();
+        is_unchanged(self.standings(space, deadline).await.ok()?).then_some(kept)
+    }
+
+    /// Chooses the next best source after a page has failed. Returns false if there is none.
+    async fn recover_export(&self, export: &mut Export, may_cut: bool) -> bool {
+        if let Source::Cut(_, cursor) = &export.source {
+            let cursor = cursor.clone();
+            export.source = Source::Newest;
+            if may_cut && let Some(kept) = self.same_cut(&export.space, &cursor).await {
+                export.source = Source::Cut(kept, cursor);
+            } else if export.space.history.is_some() {
+                export.space.as_of = Some(Arc::new(Point { cursor, pin: None }));
+                export.source = Source::History;
+            }
+        } else if let Some(space) = self.after_split(&export.space) {
+            // A child has the keys of its parent, so it goes on behind the same one.
+            let children = export.left.iter().flat_map(|(place, after)| {
+                let children = space.partitions_within(place.slots);
+                children.map(move |child| (child, after.clone()))
+            });
+            export.left = children.collect();
+            export.space = space;
+        } else if matches!(export.source, Source::History) {
+            (export.space.as_of, export.source) = (None, Source::Newest);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Returns the empty batch, once, if the export lacks one moment.
+    async fn end_export(&self, export: &mut Export) -> Result<Option<v1::ExportBatch>, Failure> {
+        let lacks_moment = match std::mem::replace(&mut export.source, Source::Finished) {
+            Source::Newest => true,
+            Source::Named => {
+                let deadline = self.router().deadline(BATCH_WAIT);
+                self.learn_of_upgrade(&export.space, deadline).await?;
+                self.takes_cuts(&export.space)
+            }
+            Source::Cut(..) | Source::History | Source::Finished => false,
+        };
+        if lacks_moment {
+            tracing::warn!(space = %export.space.config.name, "an export does not show one moment");
+        }
+        Ok(lacks_moment.then(v1::ExportBatch::default))
     }
 
     async fn next_export_page(
@@ -114,44 +170,36 @@ impl MemoriesRoom {
                 after,
                 ..export.flags.clone()
             };
-            let page = match &mut export.cut {
-                Some((cut, _)) => {
+            let page = match &mut export.source {
+                Source::Cut(cut, _) => {
                     cut.renew();
                     let deadline = self.router().deadline(BATCH_WAIT);
                     Box::pin(kept_page(cut, &export.space, place, query, deadline)).await
                 }
-                None => self.export_page(&export.space, place, query).await,
+                _ => self.export_page(&export.space, place, query).await,
             };
             match page {
                 Ok((mut page, next)) => {
+                    page.edges.retain(|it| export.space.has_in_scope(&it.to));
                     page.edges.iter_mut().for_each(v1::Edge::show_decimals);
                     export.left.pop_front();
                     if !next.is_empty() {
                         export.left.push_front((place, next));
                     }
-                    return Ok(Some(page));
+                    if !page.memories.is_empty() || !page.edges.is_empty() {
+                        return Ok(Some(page));
+                    }
+                    losses = 0;
                 }
                 Err(failure) => {
-                    if let Some(cursor) = export.cut.take().map(|(_, cursor)| cursor) {
-                        losses += 1;
-                        if losses > CUTS_LOST_MAX
-                            || !Box::pin(self.replace_cut(export, cursor)).await
-                        {
-                            return Err(failure);
-                        }
-                        continue;
+                    losses += 1;
+                    if !Box::pin(self.recover_export(export, losses <= CUTS_LOST_MAX)).await {
+                        return Err(failure);
                     }
-                    // A child has the keys of its parent, so it goes on behind the same one.
-                    export.space = self.after_split(&export.space).ok_or(failure)?;
-                    let children = export.left.iter().flat_map(|(place, after)| {
-                        let children = export.space.partitions_within(place.slots);
-                        children.map(move |child| (child, after.clone()))
-                    });
-                    export.left = children.collect();
                 }
             }
         }
-        Ok(None)
+        Box::pin(self.end_export(export)).await
     }
 
     /// A page of one partition, and its cursor behind that page, which is empty at the end.

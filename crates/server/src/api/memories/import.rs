@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
-use engram_core::transaction::is_schema_id;
-use engram_core::types::{Hlc, Release};
+use engram_core::transaction::{has_definitions, is_schema_id, remove_inherited};
+use engram_core::types::{Hlc, Release, Values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 use futures::StreamExt as _;
@@ -21,6 +21,7 @@ use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
 use crate::api::base::reads::linearizable;
 use crate::api::base::releases::op_for;
+use crate::api::base::schema_copies::SchemaQuery;
 use crate::api::base::scopes::records;
 use crate::api::base::token::Positions;
 use crate::api::base::{schemas, status};
@@ -43,6 +44,10 @@ struct Sorted {
     memories: u32,
     /// The schemas among the memories, which wait for [`Self::take_schemas`].
     schemas: Vec<(u32, Remember)>,
+    /// The space's schema, if a schema is imported into one of its scopes.
+    space_schema: Values,
+    /// The schemas that need no write, because the scope inherits all their definitions.
+    inherited: Vec<u32>,
 }
 
 /// A batch that is ready for the log.
@@ -153,6 +158,9 @@ impl MemoriesRoom {
         outcomes: &mut BTreeMap<u32, OpOutcome>,
         deadline: Deadline,
     ) -> Result<(), Failure> {
+        for index in &sorted.inherited {
+            outcomes.insert(*index, OpOutcome::Restored { fresh: true });
+        }
         let mut imported = std::mem::take(&mut sorted.schemas);
         if imported.is_empty() {
             return Ok(());
@@ -167,7 +175,9 @@ impl MemoriesRoom {
             }
         }
         imported.retain(|(index, _)| present.contains(index));
-        let differing = self.differing_schemas(space, &imported, deadline).await?;
+        let differing = self
+            .differing_schemas(space, &imported, &sorted.space_schema, deadline)
+            .await?;
         for index in differing {
             outcomes.remove(&index);
             sorted.reject(index, &schemas::has_another().into());
@@ -208,6 +218,15 @@ impl MemoriesRoom {
                 .collect();
             sort_chunk(ops?)
         };
+        if space.scope().is_some()
+            && sorted.has_schema()
+            && self.require_nodes_of(Release::FOURTH, "").is_ok()
+        {
+            let reading = linearizable(&space, deadline);
+            let read = Box::pin(self.read_one(&reading, space.partitions[0], SchemaQuery));
+            let (of_space, _) = read.await?.answer;
+            sorted.skip_inherited(of_space.properties);
+        }
         let mut staged = self
             .stage(&space, sorted.ops, Door::Import, deadline)
             .await?;
@@ -259,6 +278,7 @@ impl MemoriesRoom {
         &self,
         space: &SpaceRecord,
         imported: &[(u32, Remember)],
+        space_schema: &Values,
         deadline: Deadline,
     ) -> Result<Vec<u32>, Failure> {
         if imported.is_empty() {
@@ -269,7 +289,12 @@ impl MemoriesRoom {
         let stored = self.stored_schemas(&reading, &ids).await?;
         let is_stored = |schema: &Remember| {
             let values = stored.get(schema.id.as_str()).map(|it| it.values.clone());
-            values.is_some_and(|it| values_from_api(it).is_ok_and(|it| it == schema.values))
+            values
+                .and_then(|it| values_from_api(it).ok())
+                .is_some_and(|mut stored| {
+                    remove_inherited(&mut stored, space_schema);
+                    stored == schema.values
+                })
         };
         let differing = imported.iter().filter(|(_, schema)| !is_stored(schema));
         Ok(differing.map(|(index, _)| *index).collect())
@@ -312,6 +337,29 @@ impl Sorted {
             code: status::code(failure).to_owned(),
             reason: failure.to_string(),
         });
+    }
+
+    fn has_schema(&self) -> bool {
+        let mut restored = self.ops.iter().filter_map(|(_, op)| op.memory());
+        !self.schemas.is_empty() || restored.any(|it| is_schema_id(it.id.as_str()))
+    }
+
+    /// A scope's own copy of an inherited definition would outlast a `DROP` in the space.
+    fn skip_inherited(&mut self, space_schema: Values) {
+        let mut is_needed = |index: u32, schema: &mut Remember| {
+            remove_inherited(&mut schema.values, &space_schema);
+            let has_own = has_definitions(&schema.values);
+            self.inherited.extend((!has_own).then_some(index));
+            has_own
+        };
+        self.schemas.retain_mut(|(index, it)| is_needed(*index, it));
+        self.ops.retain_mut(|(index, op)| match op {
+            Op::RestoreMemory(it) | Op::RestoreText(it, _) => {
+                !is_schema_id(it.memory.id.as_str()) || is_needed(*index, &mut it.memory)
+            }
+            _ => true,
+        });
+        self.space_schema = space_schema;
     }
 
     /// Adds the operations that store each schema where there is none.

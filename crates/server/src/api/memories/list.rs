@@ -17,7 +17,7 @@ use super::MemoriesRoom;
 use super::content::names::without_names;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
-use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead, holds_matches};
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
 
@@ -155,7 +155,7 @@ impl PartitionRead for ListQuery {
     }
 
     fn awaits(&self, lock: &Lock) -> bool {
-        lock.holds_memories()
+        holds_matches(lock, &self.filter)
     }
 }
 

@@ -15,7 +15,7 @@ use super::MemoriesRoom;
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::nearest::{compared_with, merged, nothing_to_be_near_to};
-use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
+use crate::api::base::partition_read::{FanOut, Part, PartitionRead, holds_matches};
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 
@@ -105,7 +105,7 @@ impl PartitionRead for RecallQuery {
     }
 
     fn awaits(&self, lock: &Lock) -> bool {
-        lock.holds_memories()
+        holds_matches(lock, &self.filter)
     }
 }
 

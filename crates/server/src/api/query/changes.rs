@@ -8,20 +8,21 @@ use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::derivation::is_name_id;
 use engram_core::edges::check_properties;
 use engram_core::limits::{
-    COMMAND_BYTES_MAX, INDEXED_VALUES_MAX, PROPERTIES_BYTES_MAX, PROPERTIES_MAX,
+    COMMAND_BYTES_MAX, EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, INDEXED_VALUES_MAX,
 };
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{EdgeEdit, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
     EdgeKey, Embedding, MemoryHash, MemoryId, Relation, Unit, Value as Stored, Values,
-    check_parts_with_values, values_bytes,
+    check_parts_with_values,
 };
 use engram_core::value::split_properties;
 use engram_cypher::schema::SchemaChange;
-use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS};
-use engram_cypher::transaction::NodeChange;
+use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS, Token};
+use engram_cypher::transaction::{NodeChange, StoredNode};
 use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value};
 
+use super::catch_up::CatchUp;
 use super::documents::Chunks;
 use super::schema;
 use super::shares::{Validation, validation};
@@ -29,7 +30,7 @@ use super::store::{CONFIDENCE, CONTENT, EMBEDDING, EXPIRES_AT, EngineStore, WEIG
 use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::base::input;
 use crate::api::base::scopes::{Way, translate_marks_in};
-use crate::api::memories::cypher_values::{from_stored, packed, plain_scalar, to_stored};
+use crate::api::memories::cypher_values::{from_stored, packed, to_stored};
 
 /// What an edit of an edge takes in the log, beside its relation and properties.
 const EDIT_BYTES: usize = 36;
@@ -40,6 +41,8 @@ const EDGES_PER_READ: usize = 256;
 pub struct Draft {
     pub space: SpaceRecord,
     pub validation: Validation,
+    /// How it goes on after a conflict, if it creates constraints.
+    pub catch_up: Option<Box<CatchUp>>,
     pub edges: Vec<(EdgeKey, EdgeEdit)>,
     /// The part that has the source of each of these edges, if there are several.
     pub sources: BTreeMap<MemoryHash, usize>,
@@ -61,21 +64,22 @@ pub struct Orphans {
 }
 
 type Properties = BTreeMap<Arc<str>, Value>;
-/// The properties and written fields of a relationship.
-type Entries = [(Arc<str>, Value)];
+/// The properties and fields that were written to a stored entity. Null removes one.
+type Entries = [(Token, Value)];
 
 /// `None` if nothing changes.
 pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Error> {
     // Operations are large, and a growing list would copy them repeatedly.
     let op_count = changes.deleted_nodes.len()
         + changes.created_nodes.len()
-        + changes.changed_nodes.len()
+        + changes.stored_nodes.len()
         + changes.created_relationships.len();
     let mut builder = Builder {
         store,
         draft: Draft {
             space: store.snapshot().space.clone(),
             validation: Validation::Across(Vec::new()),
+            catch_up: None,
             edges: Vec::with_capacity(changes.stored_relationships.len()),
             sources: BTreeMap::new(),
             ops: Vec::with_capacity(op_count),
@@ -112,13 +116,9 @@ impl Builder<'_> {
                 self.edit((part, key), EdgeEdit::Remove)?;
                 continue;
             };
-            let differs = self.store.differs_from_scalars(it.handle, written);
-            match differs.filter(|_| written.iter().all(|it| *it.0 != *WEIGHT)) {
-                Some(true) => {
-                    let properties = self.edge_properties(written, &Values::new())?;
-                    self.edit((part, key), EdgeEdit::Properties(properties))?;
-                }
-                Some(false) => {}
+            match self.patched_scalars(it.handle, written) {
+                Some((edit, true)) => self.edit((part, key), edit)?,
+                Some((_, false)) => {}
                 None => changed.push(((part, key), it.handle, written)),
             }
         }
@@ -128,7 +128,7 @@ impl Builder<'_> {
         for it in &changes.created_nodes {
             self.push(Op::Remember(self.remember(it)?))?;
         }
-        for it in &changes.changed_nodes {
+        for it in &changes.stored_nodes {
             self.update(it)?;
         }
         let created = changes.created_relationships.iter();
@@ -136,12 +136,7 @@ impl Builder<'_> {
         let mut created = created.collect::<Result<Vec<_>, Error>>()?;
         created.sort_by(|a, b| a.0.cmp(&b.0));
         for (key, it) in created {
-            let written = Vec::from_iter(
-                it.properties
-                    .iter()
-                    .map(|(key, it)| (Arc::clone(key), it.clone())),
-            );
-            let properties = self.edge_properties(&written, &Values::new())?;
+            let properties = self.edge_properties(&it.properties, &Values::new())?;
             let weight = it.properties.get(WEIGHT).unwrap_or(&Value::Null);
             self.put_edge(
                 [&*it.key.start, &*it.key.end],
@@ -156,7 +151,7 @@ impl Builder<'_> {
             let keys = Vec::from_iter(run.iter().map(|it| &it.0.1));
             let stored = self.store.stored_edges(run[0].0.0, &keys)?;
             for (((part, key), handle, written), before) in run.iter().zip(stored) {
-                self.change_edge((*part, key, *handle), written, &before)?;
+                self.change_edge((*part, key, *handle), &self.named(written)?, &before)?;
             }
         }
         // Each replica then reads and writes its store from front to back.
@@ -229,11 +224,7 @@ impl Builder<'_> {
     }
 
     fn edit(&mut self, (part, key): (usize, EdgeKey), edit: EdgeEdit) -> Result<(), Error> {
-        let properties = match &edit {
-            EdgeEdit::Properties(values) => values_bytes(values),
-            EdgeEdit::Remove => 0,
-        };
-        self.count(EDIT_BYTES + key.relation.as_str().len() + properties)?;
+        self.count(EDIT_BYTES + key.relation.as_str().len() + edit.bytes())?;
         if self.draft.space.partitions.len() > 1 {
             self.draft.sources.insert(key.from, part);
         }
@@ -336,7 +327,7 @@ impl Builder<'_> {
             expires_at_millis: fields.expires_at_millis.flatten(),
             ..self.memory(
                 id,
-                self.labels(node, &BTreeSet::new())?,
+                self.labels(&node.labels, &BTreeSet::new())?,
                 properties,
                 &content,
             )?
@@ -345,10 +336,10 @@ impl Builder<'_> {
 
     fn labels(
         &self,
-        node: &NodeChange,
+        names: &[Arc<str>],
         before: &BTreeSet<String>,
     ) -> Result<BTreeSet<String>, Error> {
-        let labels = BTreeSet::from_iter(node.labels.iter().map(|it| it.to_string()));
+        let labels = BTreeSet::from_iter(names.iter().map(|it| String::from(&**it)));
         match labels.contains(SCHEMA_LABEL) && !before.contains(SCHEMA_LABEL) {
             true => self.checked(Err(InputError::Reserved(format!(
                 "the label {SCHEMA_LABEL}"
@@ -357,38 +348,85 @@ impl Builder<'_> {
         }
     }
 
-    /// Names only what differs, so that the rest keeps its stored form.
-    fn update(&mut self, node: &NodeChange) -> Result<(), Error> {
-        let id = self.store.stored_id(&node.identity.element_id)?;
-        if let Some(update) = update_of_scalars(&id, node) {
-            self.checked(input::check_values(&update.set_properties))?;
-            let is_empty = update.set_properties.is_empty() && update.unset_properties.is_empty();
-            return if is_empty {
-                Ok(())
-            } else {
-                self.push(Op::Update(update))
-            };
+    fn names(&self, tokens: &[Token]) -> Result<Vec<Arc<str>>, Error> {
+        tokens.iter().map(|it| self.store.name(*it)).collect()
+    }
+
+    fn named(&self, written: &Entries) -> Result<Properties, Error> {
+        let entries = written.iter();
+        entries
+            .map(|(key, it)| Ok((self.store.name(*key)?, it.clone())))
+            .collect()
+    }
+
+    /// Names only what differs, so that the rest keeps its stored form. The partition checks the limits of the result.
+    fn update(&mut self, node: &StoredNode) -> Result<(), Error> {
+        let store = self.store;
+        let mut update = Update::new(store.stored_id(&store.element_id(node.handle)?)?);
+        if let Some(labels) = &node.labels {
+            let before = self.names(&store.labels(node.handle)?)?;
+            let before = BTreeSet::from_iter(before.iter().map(|it| String::from(&**it)));
+            let labels = self.labels(&self.names(labels)?, &before)?;
+            (update.add_labels, update.remove_labels) = (&labels - &before, &before - &labels);
         }
+        if !store
+            .property(node.handle, store.token(PROPERTY)?)?
+            .is_null()
+        {
+            return self.update_record(update, &node.properties);
+        }
+        for (key, after) in &node.properties {
+            let name = String::from(&*store.name(*key)?);
+            if name == PROPERTY || NODE_FIELDS.contains(&&*name) {
+                return self.update_record(update, &node.properties);
+            }
+            let before = store.property(node.handle, *key)?;
+            if after.is_null() {
+                update
+                    .unset_properties
+                    .extend((!before.is_null()).then_some(name));
+                continue;
+            }
+            let after = to_stored(after)?;
+            if !to_stored(&before).is_ok_and(|it| it.is_identical(&after)) {
+                update.set_properties.insert(name, after);
+            }
+        }
+        self.check_update(&update, &update.set_properties)?;
+        let lists = [
+            &update.unset_properties,
+            &update.add_labels,
+            &update.remove_labels,
+        ];
+        if update.set_properties.is_empty() && lists.iter().all(|it| it.is_empty()) {
+            return Ok(());
+        }
+        self.push(Op::Update(update))
+    }
+
+    fn check_update(&self, update: &Update, properties: &Values) -> Result<(), Error> {
+        self.checked(input::check_values(properties))?;
+        let content = update.content.as_deref().unwrap_or_default();
+        self.checked(check_parts_with_values(
+            content,
+            &update.add_labels,
+            &BTreeMap::new(),
+            properties,
+        ))
+    }
+
+    /// Fields and the chunks of documents need the stored record. `update` has the labels already.
+    fn update_record(&mut self, mut update: Update, written: &Entries) -> Result<(), Error> {
+        let (id, written) = (update.id.clone(), self.named(written)?);
         let mut before = self.store.stored_node(&id)?;
         let is_chunk =
             self.draft.space.text.is_some() && self.changed.note(&id, &before.properties);
         let scope = self.draft.space.scope();
         translate_marks_in(&mut before.properties, scope.map(Way::Out));
-        let (nothing, labels) = (Update::new(id), self.labels(node, &before.labels)?);
-        let mut update = nothing.clone();
-        self.set_fields(&mut update, &node.properties, &before.properties)?;
+        self.set_fields(&mut update, &written, &before.properties)?;
         update.content.take_if(|it| *it == before.content);
-        let mut after = merged(&node.properties, &before.properties, &NODE_FIELDS)?;
-        self.checked(input::check_values(&after))?;
-        let content = update.content.as_deref().unwrap_or_default();
-        self.checked(check_parts_with_values(
-            content,
-            &labels,
-            &BTreeMap::new(),
-            &after,
-        ))?;
-        update.add_labels = &labels - &before.labels;
-        update.remove_labels = &before.labels - &labels;
+        let mut after = merged(&written, &before.properties, &NODE_FIELDS)?;
+        self.check_update(&update, &after)?;
         let unset = before
             .properties
             .keys()
@@ -402,7 +440,7 @@ impl Builder<'_> {
         });
         translate_marks_in(&mut after, scope.map(Way::In));
         update.set_properties = after;
-        if update == nothing {
+        if update == Update::new(id) {
             return Ok(());
         }
         let op = Op::Update(update);
@@ -454,16 +492,43 @@ impl Builder<'_> {
         self.checked(checked.transpose())
     }
 
-    fn edge_properties(&self, written: &Entries, before: &Values) -> Result<Values, Error> {
-        let entries = written.iter().map(|it| (&it.0, &it.1));
-        let mut properties = merged(entries, before, &RELATIONSHIP_FIELDS)?;
+    /// The properties of a relationship after a write, and whether they differ from the stored ones. `None`
+    /// leaves it, and any error, to [`Self::change_edge`].
+    fn patched_scalars(
+        &self,
+        relationship: RelationshipId,
+        written: &Entries,
+    ) -> Option<(EdgeEdit, bool)> {
+        let (mut properties, mut differs) = (self.store.stored_scalars(relationship)?, false);
+        for (key, value) in written {
+            let name = self.store.name(*key).ok().filter(|it| **it != *WEIGHT)?;
+            let value = to_stored(value).ok().filter(|it| it.check(&name).is_ok())?;
+            match (properties.iter().position(|it| *it.0 == *name), value) {
+                (None, Stored::Null) => continue,
+                (None, _) if properties.len() >= EDGE_PROPERTIES_MAX => return None,
+                (None, value) => properties.push((String::from(&*name), value)),
+                (Some(at), Stored::Null) => drop(properties.swap_remove(at)),
+                (Some(at), value) if properties[at].1.is_identical(&value) => continue,
+                (Some(at), value) => properties[at].1 = value,
+            }
+            differs = true;
+        }
+        properties.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+        let edit = EdgeEdit::Properties(properties);
+        (edit.bytes() <= EDGE_PROPERTIES_BYTES_MAX).then_some((edit, differs))
+    }
+
+    fn edge_properties(&self, written: &Properties, before: &Values) -> Result<Values, Error> {
+        let mut properties = merged(written, before, &RELATIONSHIP_FIELDS)?;
         if check_properties(&properties).is_err() {
             // Packed vectors have room of their own.
-            let lists = written
-                .iter()
-                .filter_map(|(key, it)| Some((key, it.as_list()?)));
-            let lists = lists.filter(|it| it.1.len() > INDEXED_VALUES_MAX);
-            properties.extend(lists.filter_map(|(key, it)| Some((key.to_string(), packed(it)?))));
+            for value in properties.values_mut() {
+                if matches!(value, Stored::List(it) if it.len() > INDEXED_VALUES_MAX)
+                    && let Some(vector) = from_stored(value.clone()).as_list().and_then(packed)
+                {
+                    *value = vector;
+                }
+            }
         }
         self.checked(input::check_values(&properties))?;
         self.checked(check_properties(&properties).map_err(|_| InputError::EdgeOverLimit))?;
@@ -481,7 +546,7 @@ impl Builder<'_> {
     fn change_edge(
         &mut self,
         (part, key, handle): (usize, &EdgeKey, RelationshipId),
-        written: &Entries,
+        written: &Properties,
         before: &Values,
     ) -> Result<(), Error> {
         if self.store.link.has_committed() {
@@ -489,16 +554,16 @@ impl Builder<'_> {
             self.end_ids(handle)?;
         }
         let properties = self.edge_properties(written, before)?;
-        match written
-            .iter()
-            .find(|it| *it.0 == *WEIGHT && !before.contains_key(WEIGHT))
-        {
-            Some((_, weight)) => {
+        match written.get(WEIGHT).filter(|_| !before.contains_key(WEIGHT)) {
+            Some(weight) => {
                 let [start, end] = self.end_ids(handle)?;
                 self.put_edge([&*start, &*end], key.relation.clone(), weight, properties)
             }
             None if Stored::are_identical(&properties, before) => Ok(()),
-            None => self.edit((part, key.clone()), EdgeEdit::Properties(properties)),
+            None => self.edit(
+                (part, key.clone()),
+                EdgeEdit::Properties(Vec::from_iter(properties)),
+            ),
         }
     }
 
@@ -524,43 +589,6 @@ impl Builder<'_> {
     }
 }
 
-/// The update of a node that needs no look at its record: only scalars change, which have one stored form. It leaves
-/// chunks of documents, and nodes that are near a limit, to the checks on the whole record.
-fn update_of_scalars(id: &MemoryId, node: &NodeChange) -> Option<Update> {
-    let (replaced, properties) = (node.replaced.as_ref()?, &node.properties);
-    let bytes: usize = properties
-        .iter()
-        .map(|(key, it)| key.len() + it.size_bytes())
-        .sum();
-    if properties.contains_key(PROPERTY)
-        || properties.len() > PROPERTIES_MAX
-        || bytes > PROPERTIES_BYTES_MAX / 2
-    {
-        return None;
-    }
-    let mut update = Update::new(id.clone());
-    for (key, before) in replaced {
-        let before = if before.is_null() {
-            None
-        } else {
-            Some(plain_scalar(before)?)
-        };
-        match properties.get(key) {
-            Some(after) => {
-                let after = Some(plain_scalar(after)?)
-                    .filter(|it| !before.as_ref().is_some_and(|old| old.is_identical(it)));
-                update
-                    .set_properties
-                    .extend(after.map(|it| (key.to_string(), it)));
-            }
-            None => update
-                .unset_properties
-                .extend(before.map(|_| key.to_string())),
-        }
-    }
-    Some(update)
-}
-
 pub fn vector_of(value: &Value) -> Option<Vec<f32>> {
     let items = value.as_list()?.iter();
     items.map(|it| it.as_number().map(|it| it as f32)).collect()
@@ -581,18 +609,12 @@ fn nullable<'v, T>(
     }
 }
 
-/// The stored properties after a write. One that Cypher does not show, or shows as it was written, keeps its form.
-fn merged<'a>(
-    written: impl IntoIterator<Item = (&'a Arc<str>, &'a Value)>,
-    before: &Values,
-    fields: &[&str],
-) -> Result<Values, Error> {
-    let is_field = |key: &str| fields.contains(&key);
-    let unseen = (before.iter()).filter(|(key, it)| is_field(key) || **it == Stored::Null);
-    let mut after = Values::from_iter(unseen.map(|(key, it)| (key.clone(), it.clone())));
+/// The stored properties after a write. One that Cypher shows as it was written keeps its form.
+fn merged(written: &Properties, before: &Values, fields: &[&str]) -> Result<Values, Error> {
+    let mut after = before.clone();
     for (key, value) in written {
         let stored = before.get(&**key);
-        if is_field(key) && stored.is_none() {
+        if fields.contains(&&**key) && stored.is_none() {
             continue;
         }
         if value.is_null() {
@@ -605,7 +627,7 @@ fn merged<'a>(
                 && to_stored(&from_stored((*it).clone())).is_ok_and(|it| it.is_identical(&value))
         };
         let kept = stored.filter(is_other_form).cloned();
-        after.insert(key.to_string(), kept.unwrap_or(value));
+        after.insert(String::from(&**key), kept.unwrap_or(value));
     }
     Ok(after)
 }

@@ -32,7 +32,16 @@ const LEADER_BYTES: usize = 64 << 10;
 const ROOMY_BYTES: u64 = 16 * COMMAND_BYTES_MAX as u64;
 
 impl Link {
-    pub async fn commit(&self, draft: Draft) -> Result<Positions, Failure> {
+    pub async fn commit(&self, mut draft: Draft) -> Result<Positions, Failure> {
+        match (draft.catch_up.take(), self.commit_once(draft).await) {
+            (Some(catch_up), Err(Failure::Query(QueryFailure::Conflict))) => {
+                Box::pin(catch_up.commit(self)).await
+            }
+            (_, committed) => committed,
+        }
+    }
+
+    pub async fn commit_once(&self, draft: Draft) -> Result<Positions, Failure> {
         let services = &self.services;
         let ops = draft.ops.iter().chain(&draft.revised);
         // The exact size takes a copy of each operation, and matters only near a limit.

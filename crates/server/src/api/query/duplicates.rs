@@ -4,7 +4,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::partition::{
     Duplicate, DuplicateAnswer, DuplicateQuestion, GraphAnswer, GraphQuestion,
 };
-use engram_core::types::{Release, Value as Stored};
+use engram_core::types::Value as Stored;
 use engram_cypher::procedures::{FieldType, Rows, Signature};
 use engram_cypher::{Error, Outcome, Store as _, Value};
 use engram_proto::v1;
@@ -35,7 +35,7 @@ pub fn signature() -> Signature {
 pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
     store.observe_everything();
     let partitions = store.snapshot().parts.len();
-    if partitions > 1 && store.link.services.router().map().release >= Release::FOURTH {
+    if partitions > 1 && store.link.services.spans_partitions() {
         // Each question blocks until it has its answers, so the search never suspends.
         let found = find_across(partitions, |question| ready(ask_all(store, question)));
         let found = found.now_or_never().ok_or_else(|| store.unfit())??;

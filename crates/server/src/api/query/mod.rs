@@ -12,6 +12,7 @@
 //! changed nothing, unless its error says otherwise.
 
 pub(super) mod bolt_routes;
+mod catch_up;
 mod changes;
 mod commit;
 mod coordinator;
@@ -108,6 +109,12 @@ impl Queries {
 struct Statement {
     prepared: Arc<Prepared>,
     parameters: Map,
+}
+
+impl Statement {
+    fn creates_constraint(&self) -> bool {
+        self.prepared.changes_schema() && !self.prepared.changes_index()
+    }
 }
 
 /// The operations of Cypher.
@@ -233,6 +240,7 @@ impl QueryRoom {
             }
             metrics::counter!("engram_transaction_retries_total").increment(1);
             attempts.note_conflict(&turn);
+            link.set_first_attempt(false);
             drop(turn);
             // The other writer then takes no turns.
             if attempts.conflicts > 1 {
@@ -248,8 +256,13 @@ impl QueryRoom {
         statement: &Statement,
         turn: &mut Turn,
     ) -> Result<R, Failure> {
+        // Beside writers, only a cut can show that a scan has found a real duplicate.
+        let settle = match statement.creates_constraint() && !link.is_first_attempt() {
+            true => Settle::Cut,
+            false => Settle::Later,
+        };
         let (mut response, draft) = loop {
-            let running = Running::open(link, space, true, Settle::Later).await?;
+            let running = Running::open(link, space, true, settle).await?;
             let executed = running.execute_alone::<R>(statement).await?;
             match &executed.1 {
                 Some(draft) if turn.must_queue(link) => space = draft.space.clone(),

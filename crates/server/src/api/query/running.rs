@@ -8,6 +8,7 @@ use engram_core::partition::PendingColumns;
 use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Store as _, Transaction};
 use engram_proto::v1;
 
+use super::catch_up::{CatchUp, follow_changes};
 use super::changes::{Draft, draft};
 use super::installed::installed;
 use super::link::Link;
@@ -31,6 +32,8 @@ pub struct Running {
     pub may_write: bool,
     /// Whether its client has seen the result of a statement.
     pub has_answered: bool,
+    /// All its statements change the schema, and the cluster has holds.
+    can_catch_up: bool,
 }
 
 /// Whether a statement may commit in batches.
@@ -55,6 +58,7 @@ impl Running {
             memory: Memory::new(&link.services),
             may_write,
             has_answered: false,
+            can_catch_up: true,
         }))
     }
 
@@ -154,6 +158,11 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
+        self.can_catch_up &=
+            statement.prepared.changes_schema() && self.store.link.services.spans_partitions();
+        if self.can_catch_up && statement.creates_constraint() {
+            follow_changes(&self.store)?;
+        }
         self.store
             .begin_statement(statement.prepared.commits_batches())?;
         let (store, link) = (&self.store, &self.store.link);
@@ -218,8 +227,18 @@ impl Running {
         if !self.transaction.has_writes() {
             return Ok(None);
         }
+        let constraints = self.transaction.take_new_constraints();
         let changes = std::mem::take(&mut self.transaction).finish(&self.store)?;
-        draft(&self.store, &changes)
+        let mut draft = draft(&self.store, &changes)?;
+        if let Some(draft) = &mut draft
+            && self.can_catch_up
+            && !constraints.is_empty()
+        {
+            let memory =
+                std::mem::replace(&mut self.memory, Memory::new(&self.store.link.services));
+            draft.catch_up = Some(CatchUp::new(&self.store, changes, constraints, memory)?);
+        }
+        Ok(draft)
     }
 }
 

@@ -10,7 +10,7 @@ use engram_proto::v1;
 use super::databases::{Change, SYSTEM_DATABASE};
 use super::link::Link;
 use super::transactions::Purpose;
-use super::turns::{Opening, Turn};
+use super::turns::Opening;
 use super::{QueryRoom, Reply, Statement};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, InputError, QueryFailure};
@@ -50,19 +50,6 @@ struct Open {
     id: String,
     purpose: Purpose,
     opening: Opening,
-    turn: Option<Turn>,
-    statements: usize,
-}
-
-impl Open {
-    fn note_failure(&self, services: &QueryRoom, failure: &Failure) {
-        // Only the first statement queues for its records.
-        if matches!(failure, Failure::Query(QueryFailure::Conflict))
-            && (self.turn.as_ref().is_none_or(Turn::note_conflict) || self.statements > 1)
-        {
-            services.note_conflict(self.opening);
-        }
-    }
 }
 
 impl SessionTransaction {
@@ -103,6 +90,7 @@ impl SessionTransaction {
                 database_changes: self.database_changes.len(),
             });
         }
+        let mut contender = None;
         let open = match &mut self.open {
             Some(open) => {
                 if target.is_read_only {
@@ -111,21 +99,22 @@ impl SessionTransaction {
                 open
             }
             none => {
-                let (purpose, turn) = if target.is_read_only {
+                let purpose = if target.is_read_only {
                     match services.queries.lone_reads.is_lone(opening) {
-                        true => (Purpose::ReadsOnce, None),
-                        false => (Purpose::Reads, None),
+                        true => Purpose::ReadsOnce,
+                        false => Purpose::Reads,
                     }
                 } else {
                     let space = services.space_for(name, &Freshness::Linearizable, deadline);
                     let space = Box::pin(space).await?;
-                    let turn = services.take_turn(&space, (opening, &statement.prepared), deadline);
+                    let turn = services.contend(&space, (opening, &statement.prepared), deadline);
+                    contender = Some(turn.await);
                     match statement.prepared.changes_index()
                         && space.partitions.len() > 1
                         && !services.spans_partitions()
                     {
-                        true => (Purpose::Indexes, turn.await),
-                        false => (Purpose::WritesIfPossible, turn.await),
+                        true => Purpose::Indexes,
+                        false => Purpose::WritesIfPossible,
                     }
                 };
                 let id = services.open_transaction(name.to_owned(), purpose, deadline, caller);
@@ -133,8 +122,6 @@ impl SessionTransaction {
                     id: Box::pin(id).await?,
                     purpose,
                     opening,
-                    turn,
-                    statements: 0,
                 })
             }
         };
@@ -142,13 +129,13 @@ impl SessionTransaction {
             let why = "on several partitions, a transaction that creates or drops indexes can have no other statement";
             return Err(InputError::Invalid(why.into()).into());
         }
-        let borrowed = services.borrow_transaction(&open.id, name)?;
-        open.statements += 1;
-        let turn = open.turn.as_mut();
-        let reply = services.execute_borrowed(borrowed, name, statement, turn, deadline, caller);
-        let reply = Box::pin(reply).await;
+        let mut borrowed = services.borrow_transaction(&open.id, name)?;
+        if contender.is_some() {
+            borrowed.1.contender = contender;
+        }
+        let reply = services.execute_borrowed(borrowed, name, statement, deadline, caller);
         Ok(Ran {
-            reply: reply.inspect_err(|it| open.note_failure(services, it))?,
+            reply: Box::pin(reply).await?,
             database_changes: 0,
         })
     }
@@ -171,11 +158,8 @@ impl SessionTransaction {
             space: self.target.database.clone(),
             transaction: open.id.clone(),
         };
-        let committed = services.commit_in_turn(request, open.turn.as_ref(), deadline, caller);
-        let committed = Box::pin(committed).await;
-        Ok(committed
-            .inspect_err(|it| open.note_failure(services, it))?
-            .token)
+        let committed = services.commit_transaction(request, deadline, caller);
+        Ok(Box::pin(committed).await?.token)
     }
 }
 

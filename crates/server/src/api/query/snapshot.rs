@@ -75,7 +75,8 @@ impl Snapshot {
             (true, Settle::Cut) => (cut().await?, Some(Vec::new())),
             (false, _) if is_joint => {
                 let (views, mut keys) = (services.pin_views(&reading).await?, Vec::new());
-                if views.iter().any(|it| it.is_upgraded) {
+                // A replica may just have told this node of the upgrade.
+                if services.spans_partitions() {
                     keys = services.unsettled(&views, deadline).await;
                 }
                 (views, Some(keys))

@@ -1,5 +1,5 @@
 //! Explicit transactions. Each lives on the node that began it, and holds no lock before its commit, so one that is
-//! abandoned delays nobody.
+//! abandoned delays others only until its turn expires.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use super::link::Link;
 use super::rereads::Rereads;
 use super::running::Running;
 use super::snapshot::Settle;
-use super::turns::Turn;
+use super::turns::{Contender, Opening};
 use super::{QueryReply, QueryRoom, Reply, Statement, narrow_to_schema};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
@@ -48,6 +48,7 @@ struct Entry {
     key: Option<String>,
     /// `None` while a statement runs.
     running: Option<Box<Running>>,
+    contender: Option<Contender>,
     begun: Duration,
     used: Duration,
 }
@@ -71,15 +72,24 @@ pub enum Purpose {
 pub struct Borrowed<'a> {
     registry: &'a Registry,
     id: Option<&'a str>,
+    /// `None` before the first statement, and in a transaction that is declared read-only.
+    pub contender: Option<Contender>,
 }
 
 impl Borrowed<'_> {
+    fn note_failure(&self, room: &QueryRoom, failure: &Failure) {
+        if let Some(contender) = &self.contender {
+            contender.note_failure(room, failure);
+        }
+    }
+
     /// Fails if the transaction was rolled back meanwhile.
     fn give_back(mut self, running: Box<Running>, now: Duration) -> Result<(), QueryFailure> {
         let mut state = self.registry.0.lock();
         let entry = self.id.take().and_then(|id| state.open.get_mut(id));
         let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
         (entry.running, entry.used) = (Some(running), now);
+        entry.contender = self.contender.take();
         Ok(())
     }
 }
@@ -154,6 +164,7 @@ impl QueryRoom {
             space: name,
             key,
             running,
+            contender: None,
             begun: now,
             used: now,
         };
@@ -172,17 +183,25 @@ impl QueryRoom {
         caller: &Principal,
     ) -> Result<QueryReply, Failure> {
         let id = std::mem::take(&mut request.transaction);
-        let borrowed = self.borrow_transaction(&id, &request.space)?;
+        let (running, mut borrowed) = self.borrow_transaction(&id, &request.space)?;
+        let opening = Opening::of(&request.space, &request.text);
         let statement = self.statement(&mut request, caller).await?;
-        (self.execute_borrowed(borrowed, &request.space, statement, None, deadline, caller)).await
+        if !running.has_answered {
+            let space = running.space();
+            let turn = self.contend(&space, (opening, &statement.prepared), deadline);
+            let mut contender = Box::pin(turn).await;
+            contender.has_pinned = true;
+            borrowed.contender = Some(contender);
+        }
+        let borrowed = (running, borrowed);
+        (self.execute_borrowed(borrowed, &request.space, statement, deadline, caller)).await
     }
 
     pub(super) async fn execute_borrowed<R: Reply>(
         &self,
-        (running, borrowed): (Box<Running>, Borrowed<'_>),
+        (running, mut borrowed): (Box<Running>, Borrowed<'_>),
         space: &str,
         statement: Statement,
-        turn: Option<&mut Turn>,
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<R, Failure> {
@@ -195,11 +214,15 @@ impl QueryRoom {
         }
         let named = (space, &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
-        let (response, running) =
-            match running.has_answered || running.is_settled() && turn.is_none() {
-                true => running.execute(&link, statement).await?,
-                false => Box::pin(self.execute_first(running, &link, statement, turn)).await?,
-            };
+        if let Some(contender) = &mut borrowed.contender {
+            contender.statements += 1;
+        }
+        let contender = borrowed.contender.as_mut().filter(|it| it.turn.is_some());
+        let executed = match running.has_answered || running.is_settled() && contender.is_none() {
+            true => running.execute(&link, statement).await,
+            false => Box::pin(self.execute_first(running, &link, statement, contender)).await,
+        };
+        let (response, running) = executed.inspect_err(|it| borrowed.note_failure(self, it))?;
         borrowed.give_back(running, self.router().seams().clock.monotonic())?;
         Ok(response)
     }
@@ -210,9 +233,13 @@ impl QueryRoom {
         mut running: Box<Running>,
         link: &Link,
         statement: Statement,
-        mut turn: Option<&mut Turn>,
+        contender: Option<&mut Contender>,
     ) -> Result<(R, Box<Running>), Failure> {
         let (mut rereads, may_write) = (Rereads::new(link), running.may_write);
+        if contender.as_deref().is_some_and(Contender::is_outdated) {
+            running = self.begin_again(link, may_write, Settle::Now).await?;
+        }
+        let mut turn = contender.and_then(|it| it.turn.as_mut());
         loop {
             let executed = running.execute(link, statement.clone()).await;
             let settle = if let Some(turn) = &mut turn
@@ -228,12 +255,21 @@ impl QueryRoom {
                     Err(failure) => rereads.after(link, failure).await?,
                 }
             };
-            let reopened = self.across_splits(|| async {
-                let space = self.space_for(&link.space, &link.freshness, link.deadline);
-                Running::open(link, space.await?, may_write, settle).await
-            });
-            running = Box::pin(reopened).await?;
+            running = self.begin_again(link, may_write, settle).await?;
         }
+    }
+
+    async fn begin_again(
+        &self,
+        link: &Link,
+        may_write: bool,
+        settle: Settle,
+    ) -> Result<Box<Running>, Failure> {
+        let reopened = self.across_splits(|| async {
+            let space = self.space_for(&link.space, &link.freshness, link.deadline);
+            Running::open(link, space.await?, may_write, settle).await
+        });
+        Box::pin(reopened).await
     }
 
     pub(crate) async fn commit_transaction(
@@ -242,25 +278,17 @@ impl QueryRoom {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<v1::CommitResponse, Failure> {
-        self.commit_in_turn(request, None, deadline, caller).await
-    }
-
-    pub(super) async fn commit_in_turn(
-        &self,
-        request: v1::TransactionRequest,
-        turn: Option<&Turn>,
-        deadline: Deadline,
-        caller: &Principal,
-    ) -> Result<v1::CommitResponse, Failure> {
-        let (running, _ends) = self.borrow_transaction(&request.transaction, &request.space)?;
+        let (running, borrowed) = self.borrow_transaction(&request.transaction, &request.space)?;
         let named = (request.space.as_str(), &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let turn = borrowed.contender.as_ref().and_then(|it| it.turn.as_ref());
         link.set_requester(turn.and_then(|it| it.requester));
         let read = running.token();
-        let token = match running.finish(&link).await? {
-            Some(draft) => Box::pin(link.commit(draft)).await?.token(),
-            None => read,
+        let committed = match running.finish(&link).await {
+            Ok(Some(draft)) => Box::pin(link.commit(draft)).await.map(|it| it.token()),
+            finished => finished.map(|_| read),
         };
+        let token = committed.inspect_err(|it| borrowed.note_failure(self, it))?;
         Ok(v1::CommitResponse { token: Some(token) })
     }
 
@@ -308,8 +336,12 @@ impl QueryRoom {
         let entry = state.open.get_mut(id).filter(|it| it.space == space);
         let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
         let running = entry.running.take().ok_or(QueryFailure::InUse)?;
-        let id = Some(id);
-        Ok((running, Borrowed { registry, id }))
+        let borrowed = Borrowed {
+            registry,
+            id: Some(id),
+            contender: entry.contender.take(),
+        };
+        Ok((running, borrowed))
     }
 
     /// Ends the transactions that are past a time limit, and returns whether any is left.

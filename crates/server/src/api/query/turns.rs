@@ -30,6 +30,7 @@ use tokio::sync::{RwLock, oneshot};
 use super::QueryRoom;
 use super::link::Link;
 use super::store::EngineStore;
+use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::input::Requester;
 
 /// Spaces share so many turns to run alone, by the ids of their first partitions.
@@ -47,6 +48,8 @@ const TRANSACTION_TURN_WAIT_MAX: Duration = Duration::from_secs(2);
 const CONFLICTS_PER_HOLD: u32 = 3;
 /// The transactions of one opening get a hold at most so often, because their clients decide how long it lasts.
 const OPENING_HOLD_SPACING: Duration = Duration::from_secs(10);
+/// Clients of gRPC and HTTP repeat a transaction at once, so their openings run alone only after more conflicts than this.
+const CHEAP_CONFLICTS: u32 = 2;
 
 fn key_of(subject: impl Hash) -> u64 {
     rustc_hash::FxBuildHasher.hash_one(subject)
@@ -138,15 +141,34 @@ impl Default for Turns {
     }
 }
 
+/// The guards of an explicit transaction. They expire together, some time after the last was taken.
+#[derive(Default)]
+struct Expiring {
+    guards: Vec<Box<dyn Send + Sync>>,
+    until: Duration,
+}
+
+impl Expiring {
+    /// The time that is left. Frees the guards if there is none.
+    fn left(&mut self, now: Duration) -> Option<Duration> {
+        if now >= self.until {
+            self.guards.clear();
+        }
+        (!self.guards.is_empty()).then(|| self.until.saturating_sub(now))
+    }
+}
+
 /// The turn of one attempt of a transaction. It ends when it is dropped, at the latest.
 pub struct Turn {
     room: QueryRoom,
     /// A client decides when the transaction ends, so its turn expires.
-    is_explicit: bool,
+    expiring: Option<Arc<Mutex<Expiring>>>,
     guards: Vec<Box<dyn Send + Sync>>,
     records: Overwritten,
     /// It has queued at the leaders, or has a hold.
     has_queued: bool,
+    /// It has waited for other writers or paused them, so an earlier snapshot is probably out of date.
+    has_met_writers: bool,
     /// The request id that its hold lets through.
     pub requester: Option<Requester>,
 }
@@ -155,27 +177,46 @@ impl Turn {
     fn new(room: &QueryRoom, is_explicit: bool) -> Self {
         Self {
             room: room.clone(),
-            is_explicit,
+            expiring: is_explicit.then(Arc::default),
             guards: Vec::new(),
             records: Overwritten::default(),
             has_queued: false,
+            has_met_writers: false,
             requester: None,
         }
     }
 
+    /// Pauses the writers of these partitions, except for the call's next commit.
+    pub async fn holding(link: &Link, places: &[PartitionRecord]) -> Self {
+        let mut turn = Self::new(&link.services, false);
+        turn.hold(places, link.deadline).await;
+        link.set_requester(turn.requester);
+        turn
+    }
+
     fn keep(&mut self, guard: impl Send + Sync + 'static) {
-        if !self.is_explicit {
+        let Some(expiring) = &self.expiring else {
             self.guards.push(Box::new(guard));
             return;
+        };
+        let mut kept = expiring.lock();
+        kept.until = self.room.now() + TRANSACTION_TURN_MAX;
+        kept.guards.push(Box::new(guard));
+        if kept.guards.len() > 1 {
+            return;
         }
-        // Dropping the turn frees the guard at once, so that the client's next transaction does not meet it.
-        let (guard, (ends, ended)) = (Arc::new(Mutex::new(Some(guard))), oneshot::channel::<()>());
-        let (expiring, seams) = (Arc::downgrade(&guard), self.room.router().seams().clone());
-        self.guards.push(Box::new((guard, ends)));
+        // Dropping the turn frees the guards at once, so that the client's next transaction does not meet them.
+        let (expiring, (ends, mut ended)) = (Arc::downgrade(expiring), oneshot::channel::<()>());
+        kept.guards.push(Box::new(ends));
+        drop(kept);
+        let seams = self.room.router().seams().clone();
         seams.clone().spawn("transaction-turn", async move {
-            let _ = seams.timeout(TRANSACTION_TURN_MAX, ended).await;
-            if let Some(guard) = expiring.upgrade() {
-                *guard.lock() = None;
+            let left =
+                || (expiring.upgrade()).and_then(|it| it.lock().left(seams.clock.monotonic()));
+            while let Some(left) = left() {
+                if seams.timeout(left, &mut ended).await.is_ok() {
+                    return;
+                }
             }
         });
     }
@@ -189,11 +230,13 @@ impl Turn {
     async fn be_alone(&mut self, first: PartitionRecord, wait: Duration) {
         let router = self.room.router();
         let (until, key) = (router.deadline(wait), BTreeSet::from([key_of(first.id)]));
+        let is_taken = self.room.turn_of(first).try_write().is_err();
         let here = router
             .seams()
             .timeout(wait, self.room.turn_of(first).write_owned())
             .await;
         let everywhere = Box::pin(router.turn(first, key, until)).await;
+        self.has_met_writers = is_taken || everywhere.as_ref().is_some_and(|it| it.has_waited());
         self.keep((here, everywhere));
     }
 
@@ -211,6 +254,7 @@ impl Turn {
         };
         let hold = Box::pin(self.room.router().hold(places, terms, deadline)).await;
         self.has_queued = hold.is_quiet();
+        self.has_met_writers = true;
         self.keep(hold);
     }
 
@@ -265,6 +309,36 @@ impl Turn {
     pub fn note_conflict(&self) -> bool {
         self.note_contention();
         self.has_queued || self.records.0.is_empty()
+    }
+}
+
+/// An explicit transaction among its rivals, from its first statement on.
+pub struct Contender {
+    opening: Opening,
+    pub turn: Option<Turn>,
+    pub statements: usize,
+    /// It has pinned its snapshot before it took its turn, as `Begin` does.
+    pub has_pinned: bool,
+}
+
+impl Contender {
+    /// Whether its first statement should read a new snapshot.
+    pub fn is_outdated(&self) -> bool {
+        self.has_pinned && self.turn.as_ref().is_some_and(|it| it.has_met_writers)
+    }
+
+    pub fn note_failure(&self, room: &QueryRoom, failure: &Failure) {
+        // Only the first statement queues for its records.
+        if matches!(failure, Failure::Query(QueryFailure::Conflict))
+            && (self.turn.as_ref().is_none_or(Turn::note_conflict) || self.statements > 1)
+        {
+            let (recent, now) = (&room.queries.turns.openings, room.now());
+            let mut cheap = (0..CHEAP_CONFLICTS).map(|number| key_of((self.opening.0, number)));
+            match cheap.find(|it| self.has_pinned && !recent.has(*it, now)) {
+                Some(key) => recent.note(key, now, RECORD_CONTENDED_FOR),
+                None => room.note_conflict(self.opening),
+            }
+        }
     }
 }
 
@@ -336,9 +410,24 @@ impl QueryRoom {
         self.queries.turns.openings.has(opening.0, self.now())
     }
 
+    /// Waits for the turn of an explicit transaction with this first statement.
+    pub(super) async fn contend(
+        &self,
+        space: &SpaceRecord,
+        first: (Opening, &Prepared),
+        deadline: Deadline,
+    ) -> Contender {
+        Contender {
+            opening: first.0,
+            turn: self.take_turn(space, first, deadline).await,
+            statements: 0,
+            has_pinned: false,
+        }
+    }
+
     /// The turn of an explicit transaction. Changes of the schema all conflict with each other, and clients send many at
     /// once, so each runs alone.
-    pub(super) async fn take_turn(
+    async fn take_turn(
         &self,
         space: &SpaceRecord,
         (opening, statement): (Opening, &Prepared),

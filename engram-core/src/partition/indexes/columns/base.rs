@@ -240,6 +240,12 @@ impl Base {
         self.arrays().iter().map(|it| it.0.len()).sum()
     }
 
+    /// Checks the arrays in files against their checksums once more.
+    pub fn is_still_intact(&self) -> bool {
+        let mut blocks = self.arrays().into_iter().filter_map(|it| it.1);
+        blocks.all(Block::is_still_intact)
+    }
+
     /// The memory that a checkpoint would free.
     pub fn resident_bytes(&self) -> usize {
         let unsaved = self.arrays().into_iter().filter(|it| it.1.is_none());

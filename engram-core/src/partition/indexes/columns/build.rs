@@ -11,9 +11,11 @@ use rustc_hash::FxHashMap;
 
 use super::base::{Base, EdgeCounts, Hashes, NOWHERE, TypeExtent};
 use super::derived::{self, Derived};
+use super::merge::EdgeSink;
 use super::names::{Name, Names};
 use super::row::{LiveEdge, Row};
 use super::table::{CHUNK_ROWS, Table, TableBuilder};
+use super::version::Version;
 use crate::by_hash::ByHash;
 use crate::checkpoint::{Array, NoSpill, Spill, Spiller, Spool, scaled, write_array, write_items};
 use crate::keys::{self, KeyRange, history};
@@ -49,16 +51,18 @@ fn check_count(count: usize) -> Result<(), BuildError> {
     }
 }
 
-/// Reads what the log has, with expired memories and without the overlay.
+/// Reads what the log has, with expired memories and without the overlay. It takes that from `version`, if given.
 /// The base takes at most `long_bytes` of long texts, lists and vectors.
 pub fn build(
     view: &PartitionView,
+    version: Option<&Version>,
     position: usize,
     long_bytes: usize,
     scratch: &dyn Spill,
 ) -> Result<Base, StorageError> {
     let builder = Builder {
         view,
+        version,
         scratch,
         names: Names::default(),
         long_bytes,
@@ -74,6 +78,7 @@ pub fn build(
 
 struct Builder<'a> {
     view: &'a PartitionView,
+    version: Option<&'a Version>,
     scratch: &'a dyn Spill,
     names: Names,
     /// The room that is left for long values.
@@ -182,45 +187,26 @@ impl Builder<'_> {
     fn read_nodes(&mut self) -> Result<Nodes, BuildError> {
         let (mut hashes, mut label_set_of, mut label_sets) =
             (Spool::default(), Spool::default(), Vec::new());
-        let (mut table, mut row, mut spiller) = (
-            TableBuilder::default(),
-            Row::default(),
-            Spiller::new(self.scratch),
-        );
+        let (mut table, mut spiller) = (TableBuilder::default(), Spiller::new(self.scratch));
         table.long_bytes = self.long_bytes;
         let (mut known, mut count, mut labels) = (FxHashMap::<Vec<u32>, u32>::default(), 0, 0);
-        let ranges = [keys::partition_records(self.view.partition)];
-        read::visit(
-            &*self.view.reader,
-            Family::Memories,
-            &ranges,
-            |_, key, value| {
-                let memory = BorrowedMemory::decode(value)?;
-                if memory.fields.labels.contains(&SCHEMA_LABEL) {
-                    return Ok(());
-                }
-                row.set_borrowed(&memory, &mut self.names);
-                table.push((Name::NODE, count), &row);
-                hashes.push(
-                    keys::parse_hash(key)
-                        .ok_or_else(|| read::bad_key("a memory"))?
-                        .0,
-                );
-                label_set_of.push(known.get(&row.labels).copied().unwrap_or_else(|| {
-                    let position = label_sets.len() as u32;
-                    known.insert(row.labels.clone(), position);
-                    label_sets.push(row.labels.len() as u32);
-                    label_sets.extend(&row.labels);
-                    position
-                }));
-                if spiller.is_due(row.bytes()) {
-                    spiller.spill(table.spools().chain([&mut hashes, &mut label_set_of]))?;
-                }
-                count += 1;
-                labels += row.labels.len();
-                check_count(labels)
-            },
-        )?;
+        self.visit_nodes(&mut |hash, row| {
+            table.push((Name::NODE, count), row);
+            hashes.push(hash.0);
+            label_set_of.push(known.get(&row.labels).copied().unwrap_or_else(|| {
+                let position = label_sets.len() as u32;
+                known.insert(row.labels.clone(), position);
+                label_sets.push(row.labels.len() as u32);
+                label_sets.extend(&row.labels);
+                position
+            }));
+            if spiller.is_due(row.bytes()) {
+                spiller.spill(table.spools().chain([&mut hashes, &mut label_set_of]))?;
+            }
+            count += 1;
+            labels += row.labels.len();
+            check_count(labels)
+        })?;
         self.long_bytes = table.long_bytes;
         Ok(Nodes {
             table: table.finish(&|_| 0, self.scratch)?,
@@ -232,52 +218,78 @@ impl Builder<'_> {
     }
 
     fn read_edges(&mut self, nodes: &Hashes) -> Result<Edges, BuildError> {
-        let (view, no_properties) = (self.view, Values::new());
-        let (mut edges, mut row, mut spiller) =
-            (Edges::default(), Row::default(), Spiller::new(self.scratch));
+        let (mut edges, mut spiller) = (Edges::default(), Spiller::new(self.scratch));
         edges.table.long_bytes = self.long_bytes;
-        let (mut properties, mut last_from, mut source) = (PropertyCursor::new(view), None, 0);
-        let is_whole = view.state.slots == SlotRange::ALL;
-        read::visit_edges(
-            &*view.reader,
-            &[keys::all_edges(view.partition)],
-            |_, edge| {
-                if !edge.value.is_live() {
-                    return Ok(());
-                }
-                if last_from.replace(edge.from) != Some(edge.from) {
-                    source = edges.vertex(nodes, edge.from);
-                }
-                let live = LiveEdge {
-                    relation: edge.relation,
-                    target: edge.to_id,
-                    value: &edge.value,
-                    properties: &no_properties,
-                };
-                let kind = row.set_edge(&live, is_whole, &view.state, &mut self.names);
-                if let Some(encoded) = properties.advance_to(&edge)? {
-                    row.add_edge_properties(encoded, &mut self.names)?;
-                }
-                let EdgesOfType { ends, counts } = edges.by_type.entry(kind).or_default();
-                edges.table.push((kind, counts.all), &row);
-                ends[0].push(source);
-                counts.all += 1;
-                let vertices = nodes.len() as usize + edges.other_ends.len() + TARGET_BATCH.get();
-                let highest = vertices.max(counts.all as usize);
-                edges.open.push((kind, source));
-                edges.targets.push(edge.to);
-                if edges.targets.len() == TARGET_BATCH.get() {
-                    edges.number_targets(nodes);
-                }
-                if spiller.is_due(row.bytes()) {
-                    let ends = edges.by_type.values_mut().flat_map(|it| &mut it.ends);
-                    spiller.spill(edges.table.spools().chain(ends))?;
-                }
-                check_count(highest)
-            },
-        )?;
+        let (mut last_from, mut source) = (None, 0);
+        self.visit_edges(&mut |[from, to], kind, row| {
+            if last_from.replace(from) != Some(from) {
+                source = edges.vertex(nodes, from);
+            }
+            let EdgesOfType { ends, counts } = edges.by_type.entry(kind).or_default();
+            edges.table.push((kind, counts.all), row);
+            ends[0].push(source);
+            counts.all += 1;
+            let vertices = nodes.len() as usize + edges.other_ends.len() + TARGET_BATCH.get();
+            let highest = vertices.max(counts.all as usize);
+            edges.open.push((kind, source));
+            edges.targets.push(to);
+            if edges.targets.len() == TARGET_BATCH.get() {
+                edges.number_targets(nodes);
+            }
+            if spiller.is_due(row.bytes()) {
+                let ends = edges.by_type.values_mut().flat_map(|it| &mut it.ends);
+                spiller.spill(edges.table.spools().chain(ends))?;
+            }
+            check_count(highest)
+        })?;
         edges.number_targets(nodes);
         Ok(edges)
+    }
+
+    fn visit_nodes(
+        &mut self,
+        visit: &mut dyn FnMut(MemoryHash, &Row) -> Result<(), BuildError>,
+    ) -> Result<(), BuildError> {
+        if let Some(version) = self.version {
+            return version.visit_nodes(&mut self.names, visit);
+        }
+        let (view, mut row) = (self.view, Row::default());
+        let ranges = [keys::partition_records(view.partition)];
+        read::visit(&*view.reader, Family::Memories, &ranges, |_, key, value| {
+            let memory = BorrowedMemory::decode(value)?;
+            if memory.fields.labels.contains(&SCHEMA_LABEL) {
+                return Ok(());
+            }
+            row.set_borrowed(&memory, &mut self.names);
+            let hash = keys::parse_hash(key).ok_or_else(|| read::bad_key("a memory"))?;
+            visit(hash, &row)
+        })
+    }
+
+    fn visit_edges(&mut self, visit: EdgeSink<'_, BuildError>) -> Result<(), BuildError> {
+        if let Some(version) = self.version {
+            return version.visit_edges(&mut self.names, visit);
+        }
+        let (view, no_properties) = (self.view, Values::new());
+        let (mut properties, mut row) = (PropertyCursor::new(view), Row::default());
+        let is_whole = view.state.slots == SlotRange::ALL;
+        let ranges = [keys::all_edges(view.partition)];
+        read::visit_edges(&*view.reader, &ranges, |_, edge| {
+            if !edge.value.is_live() {
+                return Ok(());
+            }
+            let live = LiveEdge {
+                relation: edge.relation,
+                target: edge.to_id,
+                value: &edge.value,
+                properties: &no_properties,
+            };
+            let kind = row.set_edge(&live, is_whole, &view.state, &mut self.names);
+            if let Some(encoded) = properties.advance_to(&edge)? {
+                row.add_edge_properties(encoded, &mut self.names)?;
+            }
+            visit([edge.from, edge.to], kind, &row)
+        })
     }
 }
 

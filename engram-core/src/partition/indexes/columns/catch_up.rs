@@ -8,7 +8,8 @@ use std::sync::Arc;
 use super::Source;
 use super::names::{Name, Namespace};
 use super::row::{LiveEdge, Row};
-use super::version::{NewEdge, Patch, Version, bucket};
+use super::sparse::Sparse;
+use super::version::{Delta, NewEdge, Patch, Version, bucket};
 use crate::edges::EdgeValue;
 use crate::history::Subject;
 use crate::partition::PartitionView;
@@ -16,11 +17,13 @@ use crate::partition::overlay::OverlayView;
 use crate::partition::records::{MemoryRecord, StateRecord};
 use crate::storage::StorageError;
 use crate::transaction::{Heading, SCHEMA_LABEL};
-use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, Value, Values};
+use crate::types::{EdgeKey, MemoryHash, MemoryId, Sequence, SlotRange, Value, Values};
 
 const HEADINGS: [Heading; 2] = [Heading::Out, Heading::In];
 /// About what a change takes in the trees and patches of a delta, beside its row.
 const CHANGE_BYTES: usize = 256;
+/// The ends of so many edges are looked up together.
+pub const FETCHED_EDGES: usize = 128;
 
 /// Which state a version shows. Time and the overlay change the graph without an entry in the change log.
 #[derive(Clone)]
@@ -60,6 +63,11 @@ impl Progress {
 
     pub fn has_overlay(&self) -> bool {
         self.overlay.is_some()
+    }
+
+    /// Whether neither time nor the overlay makes the graph differ from the records.
+    pub fn is_logged(&self) -> bool {
+        self.expired.is_empty() && self.overlay.is_none()
     }
 
     pub fn has_expired(&self, memory: MemoryHash) -> bool {
@@ -107,6 +115,21 @@ impl Patch {
     }
 }
 
+impl Delta {
+    /// Replaces the row of a node or an edge, in place unless another version has it too.
+    fn put(&mut self, rows: fn(&mut Self) -> &mut Sparse<Arc<Row>>, number: u32, row: &Row) {
+        let slot = rows(self).entry(number);
+        let replaced = slot.as_ref().map(|it| CHANGE_BYTES + it.bytes());
+        // With another size, it would keep room that nobody counts.
+        match slot.as_mut().and_then(Arc::get_mut) {
+            Some(old) if old.bytes() == row.bytes() => old.assign(row),
+            _ => *slot = Some(Arc::new(row.clone())),
+        }
+        self.rewrites += usize::from(replaced.is_some());
+        self.bytes = self.bytes + CHANGE_BYTES + row.bytes() - replaced.unwrap_or(0);
+    }
+}
+
 impl Version {
     pub fn refresh(&mut self, view: &PartitionView, subject: &Subject) -> Result<(), StorageError> {
         match subject {
@@ -116,7 +139,7 @@ impl Version {
                     key,
                     (&target, &value),
                     &mut view.properties_of(key)?.iter(),
-                    &view.state,
+                    (&view.state, &mut Row::default()),
                 ),
                 None => self.remove_edges(&[key]),
             },
@@ -165,14 +188,7 @@ impl Version {
         if self.labels(vertex) != row.labels {
             self.relabel(vertex, &row.labels, joining);
         }
-        self.delta.bytes += CHANGE_BYTES + row.bytes();
-        let replaced = self
-            .delta
-            .nodes
-            .entry(vertex)
-            .replace(Arc::new(row.clone()));
-        self.delta.rewrites += usize::from(replaced.is_some());
-        self.delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
+        self.delta.put(|it| &mut it.nodes, vertex, row);
     }
 
     fn vertex_or_new(&mut self, hash: MemoryHash) -> u32 {
@@ -244,23 +260,40 @@ impl Version {
         }
     }
 
+    /// Makes finding the ends of these edges faster.
+    pub fn fetch_ends<'k>(&self, keys: impl Iterator<Item = &'k EdgeKey>) {
+        let ends = Vec::from_iter(keys.flat_map(|it| [it.from, it.to]));
+        self.base.nodes.fetch(&ends);
+    }
+
     pub fn remove_edges(&mut self, keys: &[&EdgeKey]) {
-        let mut edges = Vec::from_iter(keys.iter().filter_map(|it| self.find_edge(it)));
+        let mut edges = Vec::with_capacity(keys.len());
+        for keys in keys.chunks(FETCHED_EDGES) {
+            self.fetch_ends(keys.iter().copied());
+            for run in keys.chunk_by(|a, b| a.relation == b.relation) {
+                let kind = self.name(run[0].relation.type_name());
+                edges.extend(run.iter().filter_map(|key| {
+                    let ends = [self.vertex(key.from)?, self.vertex(key.to)?];
+                    self.find_between(ends, kind, &key.relation)
+                }));
+            }
+        }
         // In the order of keys, each removal at a hub would move those of its later types.
         edges.sort_unstable();
         edges.dedup();
-        for edge in edges {
-            self.link(edge, false);
-            self.delta.bytes += CHANGE_BYTES;
+        for run in Vec::from_iter(edges.chunk_by(|a, b| self.kind(*a) == self.kind(*b))) {
+            self.link(run, false);
         }
+        self.delta.bytes += CHANGE_BYTES * edges.len();
     }
 
+    /// `row` is a buffer.
     pub fn set_edge(
         &mut self,
         key: &EdgeKey,
         (target, value): (&MemoryId, &EdgeValue),
         properties: &mut dyn Iterator<Item = (&String, &Value)>,
-        state: &StateRecord,
+        (state, row): (&StateRecord, &mut Row),
     ) {
         let live = LiveEdge {
             relation: &key.relation,
@@ -269,7 +302,7 @@ impl Version {
             properties: &Values::new(),
         };
         let ends = [key.from, key.to].map(|it| self.vertex_or_new(it));
-        let (mut row, is_local) = (Row::default(), self.has_label(ends[1], Name::NODE));
+        let is_local = state.slots == SlotRange::ALL || self.has_label(ends[1], Name::NODE);
         let mut names = self.base.names.write();
         let kind = row.set_edge(&live, is_local, state, &mut names);
         for (key, value) in properties {
@@ -279,34 +312,54 @@ impl Version {
         let known = self.find_between(ends, kind, &key.relation);
         let delta = &mut self.delta;
         let edge = known.unwrap_or(self.base.edges() + delta.new_edge_count);
-        delta.bytes += CHANGE_BYTES + row.bytes();
-        let replaced = delta.edges.entry(edge).replace(Arc::new(row));
-        delta.rewrites += usize::from(replaced.is_some());
-        delta.bytes -= replaced.map_or(0, |it| CHANGE_BYTES + it.bytes());
+        delta.put(|it| &mut it.edges, edge, row);
         if known.is_none() {
             *delta.new_edges.entry(delta.new_edge_count) = Some(NewEdge { ends, kind });
             delta.new_edge_count += 1;
-            self.link(edge, true);
+            self.link(&[edge], true);
         }
     }
 
-    /// Adds an edge to the lists of its ends, or removes it from them.
-    fn link(&mut self, edge: u32, is_present: bool) {
-        let ends = [Heading::In, Heading::Out].map(|it| self.other_end(edge, it));
-        let kind = self.kind(edge);
-        for (vertex, heading) in ends.into_iter().zip(HEADINGS) {
-            self.samples.touch(self.hash(vertex), self.labels(vertex));
-            let order = |it: &u32| {
-                (self.kind(*it).cmp(&kind)).then_with(|| self.order_edges([*it, edge], heading))
-            };
-            let place = self.edges(vertex, heading).added.binary_search_by(order);
-            self.delta.adjacency[heading as usize]
-                .edit(vertex)
-                .set(edge, place, is_present);
+    /// Adds ascending edges of one type to the lists of their ends, or removes them.
+    fn link(&mut self, edges: &[u32], is_present: bool) {
+        let (kind, step) = (self.kind(edges[0]), if is_present { 1 } else { -1 });
+        let has_scopes = self.base.names.read().has_scopes();
+        let may_dangle = is_present || self.counts(kind).dangling > 0;
+        let mut dangling = 0;
+        for &edge in edges {
+            let ends = [Heading::In, Heading::Out].map(|it| self.other_end(edge, it));
+            for (vertex, heading) in ends.into_iter().zip(HEADINGS) {
+                self.link_at((vertex, heading), (edge, kind), is_present);
+            }
+            if may_dangle && !ends.iter().all(|it| self.has_label(*it, Name::NODE)) {
+                dangling += step;
+            }
+            if has_scopes {
+                self.count_scoped_edge(ends, kind, step.into());
+            }
         }
-        let step = if is_present { 1 } else { -1 };
-        let is_dangling = !ends.iter().all(|it| self.has_label(*it, Name::NODE));
-        self.count(kind, step, step * i32::from(is_dangling));
-        self.count_scoped_edge(ends, kind, step.into());
+        self.count(kind, step * edges.len() as i32, dangling);
+    }
+
+    fn link_at(
+        &mut self,
+        (vertex, heading): (u32, Heading),
+        (edge, kind): (u32, Name),
+        is_present: bool,
+    ) {
+        let hash = self.hash(vertex);
+        if self.samples.may_hold(hash) {
+            self.samples.touch(hash, self.labels(vertex));
+        }
+        let order = |it: &u32| {
+            (self.kind(*it).cmp(&kind)).then_with(|| self.order_edges([*it, edge], heading))
+        };
+        // An edge of the base is never among the added ones.
+        let patch = self.delta.adjacency[heading as usize].get(vertex);
+        let patch = patch.filter(|_| edge >= self.base.edges());
+        let place = patch.map_or(Err(0), |it| it.added.binary_search_by(order));
+        self.delta.adjacency[heading as usize]
+            .edit(vertex)
+            .set(edge, place, is_present);
     }
 }

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 
 use super::ColumnIndex;
+use super::catch_up::FETCHED_EDGES;
+use super::row::Row;
 use super::version::Version;
 use crate::edges::{EdgeRecord, Properties};
 use crate::partition::records::{MemoryRecord, StateRecord};
@@ -64,9 +66,13 @@ impl Version {
             record.take_if(|_| self.progress.has_expired(*hash));
         }
         self.set_memories(&records.memories);
-        for (key, (target, value), properties) in live {
-            let mut properties = properties.into_iter().flat_map(|it| it.iter());
-            self.set_edge(key, (target, &value), &mut properties, state);
+        let mut row = Row::default();
+        for edges in live.chunks(FETCHED_EDGES) {
+            self.fetch_ends(edges.iter().map(|it| it.0));
+            for &(key, (target, ref value), properties) in edges {
+                let mut properties = properties.into_iter().flat_map(|it| it.iter());
+                self.set_edge(key, (target, value), &mut properties, (state, &mut row));
+            }
         }
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::version::Version;
-use super::{ColumnIndex, READER_RECORDS_MAX, Source, advance, build};
+use super::{ColumnIndex, READER_RECORDS_MAX, Source, State, advance, build};
 use crate::checkpoint::{Spill, scaled};
 use crate::partition::Partition;
 use crate::planted::Limit;
@@ -30,6 +30,10 @@ const PROVISIONAL_BYTES_MAX: usize = 256 << 10;
 const DELTA_NODES_MAX: u32 = 1 << 17;
 /// So many bytes of a new base count as one change towards the next checkpoint.
 const BYTES_PER_CHANGE: usize = 256;
+/// Catching up on one change costs as much as scanning so many records.
+const RECORDS_PER_CHANGE: Limit = scaled(32, 1);
+/// One base in so many comes from the records, which brings back the long values for which an earlier one had no room.
+const BUILDS_PER_SCAN: usize = 16;
 
 #[derive(Default)]
 pub struct Schedule {
@@ -39,6 +43,7 @@ pub struct Schedule {
     /// Set by a build or a failure. The pause begins when the job next looks.
     must_pause: bool,
     paused_until: Duration,
+    builds: usize,
 }
 
 #[derive(Clone, Copy, PartialEq)]
@@ -77,7 +82,11 @@ impl Partition {
             return Ok(false);
         };
         let outcome = match work {
-            Work::Build => self.build_columns(long_bytes, scratch),
+            Work::Build => {
+                schedule.builds += 1;
+                let may_merge = !schedule.builds.is_multiple_of(BUILDS_PER_SCAN);
+                self.build_columns(may_merge, long_bytes, scratch)
+            }
             Work::Drop => {
                 self.discard_columns();
                 // Only a checkpoint removes the files of the base.
@@ -236,15 +245,45 @@ impl Partition {
         advance(version, &log, source)
     }
 
-    fn build_columns(&self, long_bytes: usize, scratch: &dyn Spill) -> Result<(), StorageError> {
-        let (index, view) = {
-            let published = self.published.read();
-            (published.columns.clone(), self.view_of(&published))
-        };
+    fn build_columns(
+        &self,
+        may_merge: bool,
+        long_bytes: usize,
+        scratch: &dyn Spill,
+    ) -> Result<(), StorageError> {
+        let published = self.published.read();
+        let (index, mut view) = (published.columns.clone(), self.view_of(&published));
+        // A base has the expired memories too.
+        view.now_millis = 0;
         let Some(log) = &index.log else { return Ok(()) };
-        let base = build::build(&view, log.end(), long_bytes, scratch)?;
+        let State {
+            latest,
+            is_provisional,
+            has_failed,
+            ..
+        } = index.shared.state.lock().clone();
+        let latest = latest.filter(|it| {
+            let behind = log.end() - it.progress.position;
+            may_merge
+                && !(is_provisional || has_failed)
+                && it.base.built_at >= published.purges.last
+                && published.overlay.stats().deltas == 0
+                && behind * RECORDS_PER_CHANGE.get() <= super::records(&view)
+        });
+        let attributes = Arc::clone(&published.attributes);
+        drop(published);
+        let source = Source {
+            view: &view,
+            attributes: &attributes,
+            health: &self.health,
+            overlay_changes: 0,
+        };
+        let current = latest.and_then(|it| advance(it, log, source).ok());
+        drop(attributes);
+        let current = current.filter(|it| it.can_merge());
+        let base = build::build(&view, current.as_deref(), log.end(), long_bytes, scratch)?;
         let unsaved = base.bytes() / BYTES_PER_CHANGE;
-        drop(view);
+        drop((view, current));
         let version = self.advance_to_now(&index, Arc::new(Version::new(base)))?;
         let mut published = self.published.write();
         let Some(tail) = published

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A command only logs the keys that it changes. The next reader reads those records from its own snapshot, and leaves
-//! the resulting version to the readers after it. A `job` builds a new base when the delta has grown. A partition that
+//! the resulting version to the readers after it. A `job` merges a grown delta into a new base. A partition that
 //! no statement reads has none of this.
 //!
 //! What must hold: a view answers as the records of its snapshot do. The numbers of vertices, edges and names differ
@@ -19,6 +19,7 @@ mod derived;
 mod follow;
 mod job;
 pub(super) mod log;
+mod merge;
 mod names;
 mod pending;
 mod row;
@@ -280,7 +281,13 @@ impl PinnedColumns {
                 return Ok(None);
             }
             _ => {
-                let base = build::build(source.view, log.end(), READER_LONG_BYTES.get(), &NoSpill)?;
+                let base = build::build(
+                    source.view,
+                    None,
+                    log.end(),
+                    READER_LONG_BYTES.get(),
+                    &NoSpill,
+                )?;
                 self.index.shared.state.lock().is_provisional |= latest.is_none();
                 Arc::new(Version::new(base))
             }

@@ -80,6 +80,10 @@ impl Names {
         name
     }
 
+    pub fn has_scopes(&self) -> bool {
+        !self.numbers[Namespace::Scope as usize].is_empty()
+    }
+
     /// Whether it is neither reserved nor a scope.
     pub fn is_of_graph(&self, name: Name) -> bool {
         matches!(

@@ -114,7 +114,14 @@ impl Row {
             + self.heap.len()
     }
 
-    fn clear(&mut self) {
+    /// Becomes a copy, in the buffers that it has.
+    pub fn assign(&mut self, other: &Self) {
+        self.labels.clone_from(&other.labels);
+        self.entries.clone_from(&other.entries);
+        self.heap.clone_from(&other.heap);
+    }
+
+    pub fn clear(&mut self) {
         self.labels.clear();
         self.entries.clear();
         self.heap.clear();

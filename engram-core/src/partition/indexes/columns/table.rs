@@ -140,11 +140,38 @@ impl<'a> Column<'a> {
 
     /// `kind` is that of the chunk.
     #[inline(always)]
-    fn cell(&self, chunk: &Chunk, mut kind: u8, row: u32) -> Cell<'a> {
+    fn cell(&self, chunk: &Chunk, kind: u8, row: u32) -> Cell<'a> {
         let bit = 1_u64 << (row % CHUNK_ROWS);
         if chunk.present & bit == 0 {
             return Cell::Null;
         }
+        let (kind, payload) = self.payload(chunk, kind, bit);
+        cell(kind, payload, self.heap)
+    }
+
+    /// Adds the cells of a chunk to its rows.
+    pub fn copy_chunk(&self, number: u32, key: Name, rows: &mut [Row]) {
+        let Some(chunk) = self.chunk_of(number * CHUNK_ROWS) else {
+            return;
+        };
+        let mut rest = chunk.present;
+        while rest != 0 {
+            let at = rest.trailing_zeros();
+            let (row, (kind, mut payload)) = (
+                &mut rows[at as usize],
+                self.payload(chunk, chunk.kind, 1 << at),
+            );
+            if kind::is_in_heap(kind) {
+                payload = push_bytes(&mut row.heap, bytes_at(self.heap, payload));
+            }
+            row.entries.push(Entry { key, kind, payload });
+            rest &= rest - 1;
+        }
+    }
+
+    /// The kind and the payload of the row with this bit, which is present.
+    #[inline(always)]
+    fn payload(&self, chunk: &Chunk, mut kind: u8, bit: u64) -> (u8, i64) {
         let rank = (chunk.present & (bit - 1)).count_ones() as usize;
         let mut offset = chunk.offset as usize;
         if kind == MIXED {
@@ -154,7 +181,7 @@ impl<'a> Column<'a> {
         let word = self.payloads[offset + rank * usize::from(chunk.width)..].first_chunk();
         let mask = !u64::MAX.unbounded_shl(u8::BITS * u32::from(chunk.width));
         let distance = word.map_or(0, |it| u64::from_le_bytes(*it)) & mask;
-        cell(kind, chunk.least.wrapping_add_unsigned(distance), self.heap)
+        (kind, chunk.least.wrapping_add_unsigned(distance))
     }
 
     fn search(&self, number: u32) -> Option<&'a Chunk> {

@@ -154,3 +154,51 @@ fn changes_of_the_same_rows_need_no_new_base_until_they_outnumber_the_records() 
     }
     assert_eq!(with_columns(family.get(P)).check(), Some(200));
 }
+
+#[test]
+fn a_new_base_merges_the_delta_without_reading_a_record() {
+    let mut family = saved(star(200));
+    let reads = reopen_counted(&mut family);
+    with_columns(family.get(P));
+    let key = |it| EdgeKey::of(&id("m0"), &id(&name(it)), &relation("r"));
+    let removals = (1..20).map(|it| (key(it), EdgeEdit::Remove));
+    let mut new = Vec::from_iter((1..20).map(|it| associate(&name(it), "new", 0.5)));
+    new.extend([
+        Op::Remember(remember("new", None)),
+        associate("m0", "missing", 1.0),
+    ]);
+    assert_eq!(
+        commit(&mut family, P, removals.collect(), new),
+        OpOutcome::DONE
+    );
+    assert!(family.get(P).graph_view(None).columns().unwrap().is_some());
+    reads.store(0, Ordering::Relaxed);
+    assert_eq!([1, 3].map(|it| maintain(&family, it)), [false, true]);
+    assert_eq!(reads.load(Ordering::Relaxed), 0);
+    assert_eq!(Views::of(family.get(P), None).check(), Some(201));
+}
+
+#[test]
+fn merged_bases_answer_as_the_records_do() {
+    let mut merges = 0;
+    for seed in 0..cases(16).cases {
+        let mut world = World::new(seed);
+        let reads = reopen_counted(&mut world.family);
+        let partition = Arc::clone(world.family.get(P));
+        for round in 1..5 {
+            let ops = Vec::from_iter((0..40).map(|_| world.op(&partition)));
+            world.family.write(P, ops);
+            with_columns(&partition);
+            reads.store(0, Ordering::Relaxed);
+            let builds = [0, 2].map(|it| maintain(&world.family, 10 * round + it));
+            merges += usize::from(builds.contains(&true) && reads.load(Ordering::Relaxed) == 0);
+            for scope in [None, Some("s")] {
+                assert!(
+                    Views::of(&partition, scope).check().is_some(),
+                    "seed {seed}"
+                );
+            }
+        }
+    }
+    assert!(merges >= 16, "{merges}");
+}

@@ -1,11 +1,15 @@
 //! A purge leaves nothing of a memory in history or branches, and a trim nothing at all.
 
-use super::super::support::{P, associate, id, remember};
+use super::super::support::{P, associate, id, relation, remember};
+use super::super::transactions::commit;
 use super::family::Family;
-use crate::command::{Detach, Expected, Forget, Op, Update};
+use crate::command::{
+    Detach, Expected, Forget, InternalCommand, Op, OpOutcome, PartitionCommand, Update,
+};
 use crate::history::{Event, HistoryCommand};
 use crate::storage::{Family as Column, Order};
-use crate::types::{HashSlot, PartitionId, Sequence};
+use crate::transaction::{EdgeEdit, Premises};
+use crate::types::{EdgeKey, HashSlot, PartitionId, Sequence};
 
 const SECRET: &str = "the-secret";
 
@@ -60,6 +64,29 @@ fn with_versions() -> (Family, Sequence, PartitionId) {
         ],
     );
     (family, tag, branch)
+}
+
+#[test]
+fn a_commit_on_a_branch_records_no_source_that_its_parent_has_purged() {
+    let digests = [false, true].map(|has_fresh_index| {
+        let (mut family, _, branch) = with_versions();
+        family.write(branch, vec![associate(SECRET, "third", 0.5)]);
+        purge(&mut family, P);
+        if has_fresh_index {
+            family.reopen();
+        }
+        let premises = Premises {
+            observed: Some(Vec::new()),
+            ..Premises::default()
+        };
+        let mut removal = commit(1, premises, Vec::new());
+        let key = EdgeKey::of(&id(SECRET), &id("third"), &relation("r"));
+        removal.edges.push((key, EdgeEdit::Remove));
+        let command = PartitionCommand::from(InternalCommand::Commit(Box::new(removal)));
+        assert_eq!(family.apply(branch, &command), [OpOutcome::DONE]);
+        family.get(branch).graph_view(None).summary().state
+    });
+    assert_eq!(digests[0], digests[1]);
 }
 
 #[test]

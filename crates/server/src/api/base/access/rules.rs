@@ -8,7 +8,7 @@ use engram_core::command::Op;
 use engram_core::device_sync::{DeviceId, Model};
 use engram_core::scope::split_space as split_scope;
 use engram_core::transaction::EdgeEdit;
-use engram_core::types::{EdgeKey, values_bytes};
+use engram_core::types::EdgeKey;
 use engram_proto::v1::*;
 use prost::Message;
 
@@ -372,8 +372,8 @@ pub(crate) fn commits<'a, 'o>(
         (records, bytes) = (records + 1, bytes + bytes_of(op));
     }
     for (_, edit) in edges {
-        if let EdgeEdit::Properties(values) = edit {
-            (records, bytes) = (records + 1, bytes + values_bytes(values));
+        if let EdgeEdit::Properties(_) = edit {
+            (records, bytes) = (records + 1, bytes + edit.bytes());
         }
     }
     let bytes = stored_bytes(records, bytes);

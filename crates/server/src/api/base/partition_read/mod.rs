@@ -10,7 +10,9 @@ mod tests;
 use std::collections::BTreeSet;
 
 use engram_cluster::routing::wire::{Ask, Serve};
-use engram_cluster::routing::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE, Read, Reader, Refusal};
+use engram_cluster::routing::{
+    MESSAGE_BYTES_MAX, REPLY_TOO_LARGE, Read, Reader, Refusal, parse_filter,
+};
 use engram_core::partition::{Lock, Partition};
 use engram_core::types::{EdgeContext, MemoryId, NodeId, PartitionId, Relation};
 
@@ -118,6 +120,13 @@ impl From<InputError> for Refusal {
     fn from(error: InputError) -> Self {
         Self::Invalid(error.to_string())
     }
+}
+
+/// Whether a lock may change the memories that pass a filter. Only the filter's scope narrows that.
+pub(in crate::api) fn holds_matches(lock: &Lock, filter: &str) -> bool {
+    let filter = parse_filter(filter).ok().flatten();
+    let scope = filter.as_ref().and_then(|it| it.scope());
+    lock.holds_memories() && scope.is_none_or(|it| lock.changes_scope(it.name()))
 }
 
 pub(in crate::api) fn memory_ids(ids: &[String]) -> Result<Vec<MemoryId>, InputError> {

@@ -2,14 +2,12 @@
 
 use engram_core::transaction::Heading;
 use engram_core::value::Cell;
-use engram_cypher::NodeId;
 use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
 
 use super::batch_reads::Kind;
 use super::caches::{EMBEDDING_TOKEN, WEIGHT_TOKEN, is_node_field};
 use super::columns::{Direct, edge_field, node_field};
 use super::lookups::FIRST_PAGE_NODES;
-use super::observed::Read;
 use super::relationships::headings;
 use super::{EngineStore, Region};
 
@@ -203,7 +201,7 @@ impl Columns for EngineStore {
                 } else {
                     [other, node]
                 };
-                self.observe_read(Read::Between(ends.map(|it| NodeId(it.into()))));
+                self.observe_pair(ends);
                 view.edges_between(ends, &types, &mut found.relationships);
             }
             for _ in found.nodes.len()..found.relationships.len() {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use engram_core::partition::{ColumnView, JoinedColumns, Name};
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::Heading;
+use engram_core::types::Value as Stored;
 use engram_core::value::Cell;
 use engram_cypher::store::{Neighbor, Token, Way};
 use engram_cypher::{NodeId, RelationshipId, Result, Value};
@@ -222,28 +223,25 @@ impl EngineStore {
         Some(properties)
     }
 
-    /// Whether these properties differ from those of a relationship. `None` unless its cells show that it has only
-    /// scalars, which have one stored form, and none that Cypher hides.
-    pub fn differs_from_scalars(
-        &self,
-        relationship: RelationshipId,
-        written: &[(Arc<str>, Value)],
-    ) -> Option<bool> {
+    /// Observes a relationship, and returns its stored properties in any order. `None` unless its cells show that it has
+    /// only scalars, which have one stored form, and none that Cypher hides.
+    pub fn stored_scalars(&self, relationship: RelationshipId) -> Option<Vec<(String, Stored)>> {
+        self.observe_read(Read::Relationship(relationship));
         let (part, view, edge) = self.direct.as_ref()?.view.locate(relationship.0 as u32);
         let (cells, mut handles) = (view.edge_properties(edge)?, self.handles.borrow_mut());
-        let mut differs = cells.len() != written.len();
+        let mut scalars = Vec::with_capacity(cells.len());
         for (name, cell) in cells {
             let key = Some(handles.token_of((part, name))).filter(|it| *it != WEIGHT_TOKEN)?;
-            let value = written.iter().find(|it| it.0 == *handles.name(key));
-            differs |= match (cell, value.map(|it| &it.1)) {
-                (Cell::Boolean(old), Some(Value::Bool(new))) => old != *new,
-                (Cell::Integer(old), Some(Value::Int(new))) => old != *new,
-                (Cell::Float(old), Some(Value::Float(new))) => old.to_bits() != new.to_bits(),
-                (Cell::Text(old), Some(Value::String(new))) => old != new.as_bytes(),
+            let value = match cell {
+                Cell::Boolean(it) => Stored::Boolean(it),
+                Cell::Integer(it) => Stored::Integer(it.into()),
+                Cell::Float(it) => Stored::Float(it),
+                Cell::Text(it) => Stored::Text(str::from_utf8(it).ok()?.to_owned()),
                 _ => return None,
             };
+            scalars.push((String::from(&**handles.name(key)), value));
         }
-        (view.edge_cell(edge, Name::HAS_NULL) == Cell::Null).then_some(differs)
+        (view.edge_cell(edge, Name::HAS_NULL) == Cell::Null).then_some(scalars)
     }
 
     /// Appends the relationships of a node, or only those whose other end is `other`.

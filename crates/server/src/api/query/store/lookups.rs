@@ -188,6 +188,9 @@ impl EngineStore {
     }
 
     pub(super) fn select(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        if (selection.relevant.as_ref()).is_some_and(|it| self.observe_relevant(it)) {
+            return Ok(self.unobserved(|| self.scan(self.lookup_of(&[]), Vec::new())));
+        }
         let Some(ids) = self.element_ids_of(selection) else {
             return self.select_by_properties(selection);
         };
@@ -198,23 +201,25 @@ impl EngineStore {
             )),
             ..self.lookup_of(&[])
         };
-        let scan = || self.scan(as_property.clone(), Vec::new());
-        let mut found = self.unobserved(scan).collect::<Result<Vec<_>>>()?;
         let stored = ids
             .iter()
             .filter_map(|it| self.plain_to_stored(it.as_str()?).ok());
         let stored = Vec::from_iter(stored);
-        // Only a plain write can give a memory this property. Watching all parts for that would make every write by id
-        // a transaction across partitions.
-        if found.is_empty() && stored.len() == ids.len() && self.observed.is_some() {
-            let parts = stored
-                .iter()
-                .map(|it| self.snapshot().part_of(it.hash_slot()));
-            for part in BTreeSet::from_iter(parts) {
-                self.observe_lookup(Some(part), &as_property);
-            }
+        let mut found = Vec::new();
+        // Watching all parts for the property would make every write by id a transaction across partitions.
+        if let Some(first) = stored.first()
+            && self.observed.is_some()
+            && self.snapshot().parts.len() > 1
+            && self.has_conflict_keys()
+            && self.sum(&GraphQuestion::IdProperties(as_property.clone()))? == 0
+        {
+            self.observe_id_properties(self.part_with(first));
         } else {
-            self.observe_lookup(None, &as_property);
+            let scan = || self.scan(as_property.clone(), Vec::new());
+            found = self.unobserved(scan).collect::<Result<_>>()?;
+            for part in 0..self.snapshot().parts.len() {
+                self.observe_lookup(found.is_empty().then_some(part), &as_property);
+            }
         }
         let stored = Vec::from_iter(stored.iter().map(|it| it.as_str()));
         found.extend(self.nodes_by_stored_id(&stored)?.into_iter().flatten());

@@ -119,6 +119,18 @@ impl EngineStore {
                 located.push(self.pair_key(*ends));
             }
         }
+        // Forgetting a node hides its incoming edges without changing them, and no lookup covers the scanned nodes.
+        if !is_coarse && (observed.regions.iter()).any(|it| matches!(it, Region::Ends(_))) {
+            for (_, read) in &observed.reads {
+                match read {
+                    Observation::Edges(node, ..) => keys.push(ConflictKey::existence(*node)),
+                    Observation::Between(from, to) => {
+                        keys.extend([*from, *to].map(ConflictKey::existence))
+                    }
+                    _ => {}
+                }
+            }
+        }
         for region in &observed.regions {
             self.push_region(region, is_coarse, &mut keys);
         }
@@ -176,6 +188,12 @@ impl EngineStore {
                 let types = self.handles.borrow().names(types);
                 found.extend(each_or_any(&types).map(|it| KeyGroup::edges(scope, it).members()));
                 found.push(nodes.members());
+            }
+            Region::Ends(types) => {
+                let names = self.handles.borrow().names(types);
+                found.extend(each_or_any(&names).map(|it| KeyGroup::edges(scope, it).members()));
+                found.extend(self.missing_ends_key(types));
+                found.extend(is_coarse.then(|| nodes.contents()));
             }
             Region::AllNodes => whole.push(nodes),
             Region::WholeGraph | Region::Around { .. } => {

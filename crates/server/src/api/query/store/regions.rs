@@ -5,7 +5,7 @@
 use std::sync::Arc;
 
 use engram_core::transaction::{Lookup, ValueTest};
-use engram_cypher::store::{Direction, Token};
+use engram_cypher::store::{Direction, Relevant, Token};
 use engram_cypher::{NodeId, Result, Store as _};
 use rustc_hash::FxHashSet;
 
@@ -30,6 +30,8 @@ pub enum Region {
     Relationships(Vec<Arc<str>>),
     /// Which relationships of these types exist, whatever their values.
     Counted(Vec<Token>),
+    /// Which nodes have relationships of these types. Only conflict keys describe it.
+    Ends(Vec<Token>),
     AllNodes,
     WholeGraph,
     /// What so many hops over these types, or over any, reach from the nodes with these element ids.
@@ -42,6 +44,27 @@ pub enum Region {
 }
 
 impl EngineStore {
+    /// Observes which nodes are relevant to a scan of all, so that other new nodes do not conflict. Returns whether it can.
+    pub(super) fn observe_relevant(&self, relevant: &Relevant) -> bool {
+        match relevant {
+            _ if self.observed.is_none() => return false,
+            Relevant::Labelled(labels) => {
+                for label in labels {
+                    self.observe_lookup(None, &self.lookup_of(&[*label]));
+                }
+            }
+            // Without columns nothing tells whether a new node could complete a relationship.
+            Relevant::Related(_) if self.direct.is_none() || !self.has_conflict_keys() => {
+                return false;
+            }
+            Relevant::Related(types) => {
+                self.observe_keys(Vec::new());
+                self.observe_search(|| Region::Ends(types.clone()));
+            }
+        }
+        true
+    }
+
     /// Stops once the transaction has read too much to list it.
     pub(super) fn observe_region(&self, region: &Region) -> Result<()> {
         match region {
@@ -56,6 +79,7 @@ impl EngineStore {
             Region::Relationships(types) => self.observe_relationships(&self.tokens_of(types)?),
             Region::Counted(types) => (self.members(self.lookup_of(&[]))?.into_iter())
                 .try_for_each(|it| self.neighbors(it, Direction::Outgoing, types, &mut Vec::new())),
+            Region::Ends(_) => Ok(()),
             Region::AllNodes => self.observe_versions(self.lookup_of(&[])),
             // The digests of the partition say the same at no cost.
             Region::WholeGraph if self.scope().is_none() => {

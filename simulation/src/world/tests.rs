@@ -1,0 +1,186 @@
+//! Copies of a space in situations that drawn faults seldom produce: a long pause, and a map that lags the upgrade.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_client::{ExportStream, types as v1};
+use engram_core::types::{GroupId, Release};
+use parking_lot::Mutex;
+
+use super::World;
+use crate::plan::{Fault, Host, Plan, SpacePlan};
+use crate::swarm;
+use crate::thread::on_own_thread;
+
+const SEED: u64 = 1;
+const LIMIT: Duration = Duration::from_secs(60);
+/// Longer than an idle snapshot lasts.
+const PAUSE: Duration = Duration::from_secs(90);
+/// Of a MiB each: more than a connection buffers, so that the node waits for the reader.
+const LARGE_MEMORIES: usize = 9;
+
+/// Each space has two partitions with one replica.
+fn calm_world(nodes: usize, spaces: &[&str]) -> World {
+    let space = |name: &&str| SpacePlan {
+        name: (*name).to_owned(),
+        partitions: 2,
+        replicas: 1,
+        grows: false,
+        dimension: 2,
+    };
+    let mut plan = Plan {
+        nodes,
+        tick: Duration::from_millis(10),
+        spaces: spaces.iter().map(space).collect(),
+        clock_offsets: vec![0; nodes],
+        faults: Vec::new(),
+        workloads: Vec::new(),
+        ..swarm::plan(SEED)
+    };
+    (plan.network.loss, plan.disk.slow) = (0.0, 0.0);
+    plan.options.replace_after = 10 * LIMIT;
+    World::new(&plan)
+}
+
+impl World {
+    fn result_of<T: Send + 'static>(
+        &mut self,
+        work: impl Future<Output = T> + Send + 'static,
+    ) -> T {
+        let (result, work) = (Arc::new(Mutex::new(None)), Box::pin(work));
+        let slot = Arc::clone(&result);
+        self.spawn_client(0, async move {
+            let value = work.await;
+            *slot.lock() = Some(value);
+        });
+        let has_ended = |it: &Self| it.client_tasks() == 0;
+        self.wait("a client", has_ended).expect("it ends");
+        let value = result.lock().take();
+        value.unwrap_or_else(|| panic!("{:?}", self.panics()))
+    }
+
+    fn pass(&mut self, length: Duration) {
+        let end = self.now + length;
+        while self.now < end {
+            self.step();
+        }
+    }
+}
+
+fn memory(id: &str, bytes: usize) -> v1::Memory {
+    v1::Memory {
+        id: id.into(),
+        content: " ".repeat(bytes),
+        ..Default::default()
+    }
+}
+
+/// Reads an export to its end, and returns whether it shows one moment.
+async fn finish(mut stream: ExportStream) -> bool {
+    let mut large = 0;
+    while let Some(batch) = stream.next().await.expect("a batch") {
+        large += batch.memories.iter().filter(|it| it.id != "late").count();
+    }
+    assert_eq!(large, LARGE_MEMORIES);
+    stream.check_one_moment().is_ok()
+}
+
+#[test]
+fn a_paused_export_keeps_its_moment_until_a_purge_waits() {
+    on_own_thread(SEED, || {
+        let mut world = calm_world(1, &["s"]);
+        world.start().expect("it starts");
+        let [space, one, other, purger] =
+            [(); 4].map(|()| world.pinned_client(0, Host(0), LIMIT).space("s"));
+        let (first, second) = world.result_of(async move {
+            space.set_retention(0).await.expect("altered");
+            for number in 0..LARGE_MEMORIES {
+                let large = memory(&format!("m{number}"), 1 << 20);
+                space.remember(large).await.expect("stored");
+            }
+            let request = v1::ExportRequest {
+                memories: true,
+                ..Default::default()
+            };
+            let first = one.export(request.clone()).await.expect("begun");
+            let second = other.export(request).await.expect("begun");
+            space.remember(memory("late", 1)).await.expect("stored");
+            (first, second)
+        });
+        world.pass(PAUSE);
+        assert!(world.result_of(finish(first)));
+        let purge = v1::ForgetRequest {
+            id: "late".into(),
+            purge: true,
+            ..Default::default()
+        };
+        world.result_of(async move {
+            purger.forget_with(purge).await.expect("purged");
+        });
+        world.pass(PAUSE);
+        assert!(!world.result_of(finish(second)));
+    });
+}
+
+#[test]
+fn a_node_whose_map_lags_learns_of_the_upgrade_from_the_replicas() {
+    const NODES: usize = 4;
+    const SPACES: [&str; 2] = ["a", "b"];
+    on_own_thread(SEED, || {
+        let mut world = calm_world(NODES, &SPACES);
+        world.nodes.iter_mut().for_each(|it| it.install("0.3.0"));
+        world.start().expect("it starts");
+        for host in (0..NODES).map(Host) {
+            world.upgrade(host, Duration::ZERO);
+            world.pass(Duration::from_secs(3));
+        }
+        world
+            .wait("the restarts", World::is_placed)
+            .expect("placed");
+        let control = world.leader_of(GroupId::CONTROL).expect("a leader");
+        let map = world.newest_map().expect("a map");
+        let places = |name: &str| map.space(name).expect("a space").partitions.clone();
+        let leads = |host, name: &str| {
+            places(name)
+                .iter()
+                .any(|it| world.leader_of(it.group) == Some(host))
+        };
+        let name = SPACES
+            .into_iter()
+            .find(|it| !leads(control, it))
+            .expect("a space elsewhere");
+        let lagging = (0..NODES)
+            .map(Host)
+            .find(|it| *it != control && !leads(*it, name))
+            .expect("a node without it");
+        let (from, to) = (vec![control], vec![lagging]);
+        world.apply_fault(&Fault::Cut {
+            from,
+            to,
+            both: true,
+            length: LIMIT,
+        });
+
+        let [informed, reader] = [control, lagging].map(|it| world.pinned_client(0, it, LIMIT));
+        let any = places(name)[0].id.0;
+        let takes_cut = |world: &mut World| {
+            let space = reader.space(name);
+            world.result_of(async move {
+                space
+                    .backup_snapshot(any)
+                    .await
+                    .expect("an answer")
+                    .is_some()
+            })
+        };
+        assert!(!takes_cut(&mut world));
+        world.result_of(async move {
+            let request = v1::FinishUpgradeRequest::default();
+            informed.finish_upgrade(request).await.expect("upgraded");
+        });
+        world.pass(Duration::from_secs(1));
+        assert!(takes_cut(&mut world));
+        let release = world.nodes[lagging.0].with_server(|it| it.plane().map().release);
+        assert_eq!(release, Some(Release::THIRD));
+    });
+}
