@@ -1,7 +1,6 @@
 //! One group as it runs here: membership, leadership; its proposals are in [`super::proposals`].
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -13,7 +12,6 @@ use tokio::sync::oneshot;
 
 use super::config::ConsensusConfig;
 use super::log::{LogStore, Mark};
-use super::notices::FollowerReads;
 use super::proposals::{Proposals, WriteError};
 use super::reads::Alone;
 use super::recovery::Recovery;
@@ -43,7 +41,6 @@ pub struct Group {
     pub(super) log: LogStore,
     /// See [`Self::read_barrier`].
     pub(super) alone: Alone,
-    pub(super) follower_reads: Arc<FollowerReads>,
     pub(super) seams: Seams,
     /// Held while entries of a leader are stored.
     pub(super) appending: tokio::sync::Mutex<()>,
@@ -65,7 +62,6 @@ pub struct Opened {
     pub hosts: BTreeSet<NodeId>,
     pub recovery: Option<Recovery>,
     pub gone: oneshot::Receiver<()>,
-    pub follower_reads: Arc<FollowerReads>,
 }
 
 impl Group {
@@ -91,7 +87,6 @@ impl Group {
             hosts,
             recovery,
             gone,
-            follower_reads,
         } = opened;
         Self {
             id,
@@ -102,7 +97,6 @@ impl Group {
             heard_within: config.election_max,
             log,
             alone: Alone::default(),
-            follower_reads,
             seams: seams.clone(),
             appending: tokio::sync::Mutex::default(),
             words_of_leaders: AtomicU64::new(0),

@@ -52,7 +52,6 @@ pub struct Networks {
     pub links: Links,
     pub seams: Seams,
     pub snapshots: SnapshotStore,
-    pub follower_reads: Arc<notices::FollowerReads>,
     /// How long a follower may take to store entries.
     pub append_timeout: Duration,
     pub snapshot_timeout: Duration,
@@ -310,8 +309,7 @@ impl RaftNetworkV2<Types> for Network {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + Send + Unpin + 'static,
     {
-        let reads = Arc::clone(&self.networks.follower_reads);
-        let requests = notices::spare(requests, Arc::clone(&self.networks.seams.clock), reads);
+        let requests = notices::spare(requests, Arc::clone(&self.networks.seams.clock));
         stream_append_sequential(self, requests, option)
     }
 

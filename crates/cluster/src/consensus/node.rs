@@ -19,7 +19,6 @@ use super::deletion::{Absent, Deletions, groups_on_disk};
 use super::group::{Group, Opened};
 use super::log::{Fences, LogStore, LogWriter, Marks};
 use super::network::Networks;
-use super::notices::FollowerReads;
 use super::receive::Parts;
 use super::recovery::Recovery;
 use super::rest::Pulses;
@@ -451,13 +450,8 @@ impl Inner {
         if spec.bootstrap && is_new && has_voted {
             founding::write_first_entry(&log, spec).await?;
         }
-        let follower_reads = Arc::new(match group == GroupId::CONTROL {
-            true => FollowerReads::always_expected(),
-            false => FollowerReads::default(),
-        });
         let networks = Networks {
             group,
-            follower_reads: Arc::clone(&follower_reads),
             links: self.links.clone(),
             seams: self.seams.clone(),
             snapshots: self.snapshots.clone(),
@@ -478,7 +472,6 @@ impl Inner {
             hosts: spec.hosts.keys().copied().collect(),
             recovery,
             gone,
-            follower_reads,
         };
         let (seams, config) = (&self.seams, &self.config);
         let group = Arc::new(Group::new(group, raft, log, opened, seams, config));

@@ -15,8 +15,6 @@ use engram_core::planted;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt as _};
 use openraft::raft::AppendEntriesRequest;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
 
 use super::runtime::Types;
 use crate::seams::Clock;
@@ -25,49 +23,14 @@ use crate::seams::Clock;
 const BUSY_ENTRIES: planted::Limit = planted::limit(3, 2);
 /// How long a notice waits for them: so much later a follower may show a write.
 const WAIT: Duration = Duration::from_millis(3);
-/// A group is steady if entries have followed so many of its last eight notices within [`STEADY_WAIT`].
-const STEADY_NOTICES: usize = 3;
-/// How long the notice of a steady group waits. One client's writes alternate between the groups of a space.
-const STEADY_WAIT: Duration = Duration::from_millis(10);
-/// A group does not count as steady for so long after a follower's linearizable read.
-const READ_REMEMBERED: Duration = Duration::from_millis(250);
+/// A group is also busy once entries have followed so many notices in a row within [`WAIT`].
+const STEADY_NOTICES: usize = 4;
+/// A wait in vain may have delayed a writer that reads from this follower. It is worth so many spared notices.
+const WORTHWHILE_NOTICES: usize = 8;
+/// After fewer, so many notices pass before the next streak begins.
+const PAUSE_NOTICES: usize = 64;
 
 type Request = AppendEntriesRequest<Types>;
-
-/// The linearizable reads at a group's followers, as its leader sees them. Each needs the latest notice.
-#[derive(Default)]
-pub struct FollowerReads {
-    expected_until: Mutex<Duration>,
-    arrived: Notify,
-}
-
-impl FollowerReads {
-    /// For the control group: nodes wait for their own cluster map without asking the leader.
-    pub fn always_expected() -> Self {
-        Self {
-            expected_until: Mutex::new(Duration::MAX),
-            arrived: Notify::new(),
-        }
-    }
-
-    pub fn note(&self, now: Duration) {
-        let mut until = self.expected_until.lock();
-        *until = (now + READ_REMEMBERED).max(*until);
-        drop(until);
-        self.arrived.notify_waiters();
-    }
-
-    fn are_expected(&self, now: Duration) -> bool {
-        now < *self.expected_until.lock()
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Load {
-    Light,
-    Steady,
-    Busy,
-}
 
 /// Predicts from the messages to one follower whether entries will soon follow a notice.
 #[derive(Default)]
@@ -76,26 +39,34 @@ struct Forecast {
     entries: usize,
     /// When the first notice after the last entries was ready.
     noticed_at: Option<Duration>,
-    /// A bit for each of the last notices: whether entries followed it within [`STEADY_WAIT`].
-    followed: u8,
+    /// Consecutive notices that entries followed within [`WAIT`].
+    streak: usize,
+    /// Notices that still have to pass before a streak can begin.
+    pause: usize,
 }
 
 impl Forecast {
-    fn on_notice(&mut self, now: Duration, expects_reads: bool) -> Load {
+    /// Records a notice, and returns whether it should wait.
+    fn on_notice(&mut self, now: Duration) -> bool {
         self.noticed_at.get_or_insert(now);
-        let is_steady = self.followed.count_ones() as usize >= STEADY_NOTICES;
-        match std::mem::take(&mut self.entries) {
-            1.. if is_steady && !expects_reads => Load::Steady,
-            entries if entries >= BUSY_ENTRIES.get() => Load::Busy,
-            _ => Load::Light,
-        }
+        self.pause = self.pause.saturating_sub(1);
+        let entries = std::mem::take(&mut self.entries);
+        entries >= BUSY_ENTRIES.get() || (entries > 0 && self.streak >= STEADY_NOTICES)
     }
 
     fn on_entries(&mut self, entries: usize, now: Duration) {
         self.entries = entries;
         if let Some(noticed_at) = self.noticed_at.take() {
-            self.followed = (self.followed << 1) | u8::from(now < noticed_at + STEADY_WAIT);
+            let counts = self.pause == 0 && now <= noticed_at + WAIT;
+            self.streak = if counts { self.streak + 1 } else { 0 };
         }
+    }
+
+    fn on_timeout(&mut self) {
+        if (STEADY_NOTICES..STEADY_NOTICES + WORTHWHILE_NOTICES).contains(&self.streak) {
+            self.pause = PAUSE_NOTICES;
+        }
+        (self.streak, self.noticed_at) = (0, None);
     }
 }
 
@@ -103,35 +74,26 @@ impl Forecast {
 pub fn spare(
     requests: impl Stream<Item = Request> + Send + Unpin + 'static,
     clock: Arc<dyn Clock>,
-    reads: Arc<FollowerReads>,
 ) -> BoxStream<'static, Request> {
-    let first = (requests.fuse(), clock, reads, Forecast::default());
-    let spared = stream::unfold(first, |state| async move {
-        let (mut requests, clock, reads, mut forecast) = state;
+    let first = (requests.fuse(), clock, Forecast::default());
+    let spared = stream::unfold(first, |(mut requests, clock, mut forecast)| async move {
         let mut request = requests.next().await?;
-        if request.entries.is_empty() {
-            // Subscribes first, so that a read is either expected or ends the wait.
-            let read = reads.arrived.notified();
-            let now = clock.monotonic();
-            let load = forecast.on_notice(now, reads.are_expected(now));
-            let is_steady = load == Load::Steady;
-            if load != Load::Light {
-                tokio::select! {
-                    biased;
-                    Some(next) = requests.next() => {
-                        assert!(next.prev_log_id == request.prev_log_id, "a stream of entries has a gap");
-                        metrics::counter!("engram_commit_notices_spared_total").increment(1);
-                        request = next;
-                    }
-                    () = read, if is_steady => {}
-                    () = clock.sleep(if is_steady { STEADY_WAIT } else { WAIT }) => {}
+        let now = clock.monotonic();
+        if request.entries.is_empty() && forecast.on_notice(now) {
+            tokio::select! {
+                biased;
+                Some(next) = requests.next() => {
+                    assert!(next.prev_log_id == request.prev_log_id, "a stream of entries has a gap");
+                    metrics::counter!("engram_commit_notices_spared_total").increment(1);
+                    request = next;
                 }
+                () = clock.sleep(WAIT) => forecast.on_timeout(),
             }
         }
         if !request.entries.is_empty() {
-            forecast.on_entries(request.entries.len(), clock.monotonic());
+            forecast.on_entries(request.entries.len(), now);
         }
-        Some((request, (requests, clock, reads, forecast)))
+        Some((request, (requests, clock, forecast)))
     });
     spared.boxed()
 }
@@ -144,13 +106,11 @@ mod tests {
     use crate::consensus::codec::LogIdRecord;
     use crate::consensus::runtime::{Entry, Payload, Vote};
 
-    /// Every wait is over at once, or none ever is.
-    struct Stopped {
-        ends_waits: bool,
-    }
+    /// Every wait is over at once.
+    struct Hasty;
 
     #[async_trait::async_trait]
-    impl Clock for Stopped {
+    impl Clock for Hasty {
         fn wall_millis(&self) -> u64 {
             0
         }
@@ -159,20 +119,11 @@ mod tests {
             Duration::ZERO
         }
 
-        async fn sleep(&self, _: Duration) {
-            if !self.ends_waits {
-                std::future::pending::<()>().await;
-            }
-        }
+        async fn sleep(&self, _: Duration) {}
     }
 
     /// Entries in each message that is sent, of messages with so many after which no more come for now.
     fn sent(counts: &[usize]) -> Vec<usize> {
-        let clock = Arc::new(Stopped { ends_waits: true });
-        drain(&mut spare(requests(counts), clock, Arc::default()))
-    }
-
-    fn requests(counts: &[usize]) -> BoxStream<'static, Request> {
         let id = |index| LogIdRecord { term: 1, index }.into();
         let mut end = 0;
         let requests = counts.iter().map(|count| {
@@ -189,11 +140,8 @@ mod tests {
                 leader_commit: Some(id(previous)),
             }
         });
-        let requests = stream::iter(requests.collect::<Vec<_>>());
-        requests.chain(stream::pending()).boxed()
-    }
-
-    fn drain(spared: &mut BoxStream<'static, Request>) -> Vec<usize> {
+        let requests = stream::iter(requests.collect::<Vec<_>>()).chain(stream::pending());
+        let mut spared = spare(requests, Arc::new(Hasty));
         let ready = std::iter::from_fn(|| spared.next().now_or_never().flatten());
         ready.map(|request| request.entries.len()).collect()
     }
@@ -213,30 +161,22 @@ mod tests {
         assert_eq!(sent(&[1, 0].repeat(STEADY_NOTICES + 20)), expected);
     }
 
-    #[test]
-    fn a_read_at_a_follower_never_waits_for_a_steady_writer() {
-        let clock: Arc<dyn Clock> = Arc::new(Stopped { ends_waits: false });
-        let (counts, reads) = ([1, 0].repeat(20), Arc::new(FollowerReads::default()));
-        let mut spared = spare(requests(&counts), Arc::clone(&clock), Arc::clone(&reads));
-        assert_eq!(drain(&mut spared).last(), Some(&1));
-        reads.note(Duration::ZERO);
-        assert_eq!(drain(&mut spared), [0]);
-        assert!(!reads.are_expected(READ_REMEMBERED));
-        assert_eq!(drain(&mut spare(requests(&counts), clock, reads)), counts);
+    /// How many notices wait when a client makes 100 writes, and awaits each at the follower.
+    fn delayed(gap: Duration) -> usize {
+        let (mut forecast, mut delayed) = (Forecast::default(), 0);
+        for write in 0..100_u32 {
+            forecast.on_entries(1, gap * write);
+            if forecast.on_notice(gap * write) {
+                forecast.on_timeout();
+                delayed += 1;
+            }
+        }
+        delayed
     }
 
     #[test]
-    fn a_group_stays_steady_through_single_gaps_but_not_for_a_slow_writer() {
-        let (mut forecast, mut now) = (Forecast::default(), Duration::ZERO);
-        let mut write_after = |gap: Duration| {
-            now += gap;
-            forecast.on_entries(1, now);
-            forecast.on_notice(now, false)
-        };
-        let slow = [STEADY_WAIT; 8];
-        assert_eq!(slow.map(&mut write_after), [Load::Light; 8]);
-        let mixed = [WAIT, WAIT, WAIT, STEADY_WAIT, WAIT, STEADY_WAIT];
-        assert_eq!(mixed.map(&mut write_after)[2..], [Load::Steady; 4]);
-        assert_eq!(slow.map(&mut write_after)[4..], [Load::Light; 4]);
+    fn a_writer_that_reads_from_the_follower_is_seldom_delayed() {
+        assert_eq!(delayed(WAIT / 2), 2);
+        assert_eq!(delayed(WAIT * 2), 0);
     }
 }

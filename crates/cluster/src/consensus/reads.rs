@@ -151,7 +151,6 @@ impl Group {
         wait: Duration,
     ) -> Result<u64, BarrierError> {
         self.check_runs()?;
-        self.follower_reads.note(self.seams.clock.monotonic());
         let standing = self.raft.with_raft_state(|state| Standing {
             vote: (*state.vote_ref()).into(),
             committed: state.local_committed().copied().map(LogIdRecord::from),
