@@ -408,7 +408,9 @@ fn joined(
 
 #[cfg(test)]
 mod tests {
+    use super::super::{RocksOptions, RocksStorage};
     use super::*;
+    use crate::storage::{Batch, Durability, Storage as _};
 
     fn rounds_skipped(backoff: &mut Backoff, bytes_after: u64) -> usize {
         backoff.note(1_000, bytes_after);
@@ -421,5 +423,55 @@ mod tests {
         let sizes = [990, 1_010, 990, 990, 990, 990, 990, 500, 990];
         let skipped = sizes.map(|after| rounds_skipped(&mut backoff, after));
         assert_eq!(skipped, [4, 8, 16, 32, 64, 128, 128, 0, 4]);
+    }
+
+    #[test]
+    fn only_families_with_deletions_are_searched_for_garbage() {
+        let directory = tempfile::tempdir().unwrap();
+        let store = RocksStorage::open(directory.path(), RocksOptions::default()).unwrap();
+        let (shared, family) = (&store.shared, Family::Memories);
+        let bytes = || shared.property(family, "rocksdb.live-sst-files-size");
+        let write_and_tidy = |batch: Batch| {
+            store.write(batch, Durability::Buffered).unwrap();
+            store.tidy().unwrap();
+        };
+        // Values that do not compress.
+        let mut noise = 1_u64;
+        let mut batch = Batch::new();
+        for key in 0..64_u8 {
+            let mut value = vec![0_u8; 16 << 10];
+            value.fill_with(|| {
+                noise = noise
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(1);
+                noise.to_be_bytes()[0]
+            });
+            batch.put(family, vec![key], value);
+        }
+        write_and_tidy(batch);
+        shared.db.flush_cf(shared.family(family)).unwrap();
+        let full = bytes();
+
+        // These deletions are not noted, so only a needless search would find their garbage.
+        for key in 0..64_u8 {
+            shared.db.delete_cf(shared.family(family), [key]).unwrap();
+        }
+        let mut batch = Batch::new();
+        batch.put(family, vec![100_u8], vec![1_u8]);
+        batch.delete(Family::Log, vec![1_u8]);
+        write_and_tidy(batch);
+        assert_eq!(bytes(), full);
+
+        let mut batch = Batch::new();
+        batch.delete(family, vec![100_u8]);
+        write_and_tidy(batch);
+        assert!(bytes() < full / 8, "{} of {full}", bytes());
+
+        let mut batch = Batch::new();
+        batch.delete_range(Family::Edges, vec![1_u8], vec![2_u8]);
+        store.write(batch, Durability::Buffered).unwrap();
+        let is_searched =
+            |it: Family| shared.tidiness.is_searched[it as usize].load(Ordering::Relaxed);
+        assert!(!is_searched(Family::Edges) && is_searched(Family::Vectors));
     }
 }
