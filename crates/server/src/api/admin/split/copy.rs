@@ -15,7 +15,7 @@ use engram_core::command::{Applied, OpOutcome, PartitionCommand};
 use engram_core::partition::{Partition, SplitPage, SplitSource, SplitSourceError};
 use engram_core::split::{SplitCommand, SplitOutcome, SplitStage, SplitState};
 use engram_core::storage::StorageError;
-use engram_core::types::{PartitionId, Release, SpaceId};
+use engram_core::types::{PartitionId, SpaceId};
 use futures::future::try_join_all;
 
 use crate::api::WAIT_DEFAULT;
@@ -37,6 +37,8 @@ pub(super) enum CopyError {
     NotLeader,
     #[error("a later attempt has begun")]
     Outdated,
+    #[error("the cluster was upgraded during the copy")]
+    Upgraded,
     #[error("the space is a device of a sync; unregister it, and the split goes on")]
     Device,
     #[error(transparent)]
@@ -149,7 +151,8 @@ impl Copying {
         let parents = Vec::from_iter(self.members.iter().map(|it| Arc::clone(&it.parent)));
         let slots = self.members[0].children.iter().map(|it| it.slots).collect();
         let mut source = SplitSource::new(Arc::clone(&parents[0]), parents[1..].to_vec(), slots);
-        if self.services.router().map().release >= Release::FOURTH {
+        let copies_schema = self.services.spans_partitions();
+        if copies_schema {
             source.copy_schema();
         }
         source = self.send_round(source, attempt).await?;
@@ -164,6 +167,10 @@ impl Copying {
         let sealed_at = clock.monotonic();
         Box::pin(self.seal(attempt)).await?;
         self.check_no_device()?;
+        // The parent may have gained a constraint since the upgrade, which every child must know.
+        if self.services.spans_partitions() != copies_schema {
+            return Err(CopyError::Upgraded);
+        }
         source.next_round()?;
         self.send_round(source, attempt).await?;
         self.open_children(attempt).await?;
