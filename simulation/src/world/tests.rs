@@ -233,5 +233,6 @@ fn a_split_that_spans_the_upgrade_gives_each_child_the_schema() {
         };
         world.wait("the split", is_split).expect("it ends");
         assert_eq!(count(&world, |it| !it.has_space_schema()), 0);
+        assert!(count(&world, |it| it.split_state().attempt > 1) > 0);
     });
 }
