@@ -188,8 +188,12 @@ class Bulk(SpaceBase):
                 for edge in batch.edges:
                     yield edge_of(edge)
         if raw == b"":
-            message = "the export lost its snapshot, so it may hold a part of a transaction"
-            warnings.warn(message, RuntimeWarning, stacklevel=2)
+            message = (
+                f"the export of {self.name!r} lost its snapshot, so it may hold a part of a "
+                "transaction; export the space again"
+            )
+            # `warnings.warn` would report only the first such export of a process.
+            warnings.warn_explicit(message, RuntimeWarning, __file__, 0, __name__)
 
 
 _REFUSALS = {
