@@ -34,6 +34,7 @@ use super::reader::{self, Reader};
 use super::reads::ReadAt;
 use super::refusal::Refusal;
 use super::snapshots::{SnapshotRequest, Snapshots};
+use super::tasks::NodeTask;
 use super::splits::SPLITTING;
 use super::stamps::{Reading, Stamps};
 use super::transactions::{self, LeaseRequest, LocksQuery, lock_holder, turned_away};
@@ -576,6 +577,13 @@ impl Here {
             Some(as_of) => self.past_state(replica, as_of).await?,
             None => replica,
         };
+        if let Some(query) = &query.query
+            && NodeTask::accepts(query)
+        {
+            let answer = Box::pin(self.inner.snapshots.serve_task(query, wait)).await;
+            self.after_snapshot(&replica)?;
+            return Ok(answer::served(&replica, answer?));
+        }
         self.hide_expired(&replica);
         if let Some(query) = &query.query
             && SnapshotRequest::accepts(query)

@@ -38,6 +38,8 @@ pub mod snapshots;
 mod splits;
 mod stamps;
 mod sync;
+#[doc(hidden)]
+pub mod tasks;
 #[cfg(test)]
 mod tests;
 #[doc(hidden)]

@@ -1,7 +1,7 @@
 //! The snapshots that queries read (ADR 0050). A query on this node takes its snapshot out. One on another node leaves
 //! it here and sends questions, until it releases the snapshot or stops asking.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use engram_core::partition::{
@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::expiring::Expiring;
 use super::refusal::Refusal;
+use super::tasks::{NodeTask, TaskServer};
 use super::wire::{Named, Record, Serve as _};
 use super::{MESSAGE_BYTES_MAX, REPLY_TOO_LARGE};
 use crate::seams::Seams;
@@ -91,12 +92,42 @@ impl Named for SnapshotRequest {
 pub struct Snapshots {
     seams: Seams,
     views: Arc<Expiring<SnapshotId, GraphView>>,
+    task_server: Arc<OnceLock<TaskServer>>,
 }
 
 impl Snapshots {
     pub(super) fn new(seams: Seams) -> Self {
         let views = Expiring::new(seams.clone(), SNAPSHOTS_MAX, |_: &GraphView| false);
-        Self { seams, views }
+        Self {
+            seams,
+            views,
+            task_server: Arc::default(),
+        }
+    }
+
+    /// Also renews the snapshot.
+    #[must_use]
+    pub fn get(&self, id: SnapshotId) -> Option<Arc<GraphView>> {
+        self.views.get(&id)
+    }
+
+    /// Only the first call counts.
+    pub fn serve_tasks(&self, server: TaskServer) {
+        self.task_server.get_or_init(|| server);
+    }
+
+    pub(super) async fn serve_task(
+        &self,
+        query: &Query,
+        wait: Duration,
+    ) -> Result<Answer, Refusal> {
+        let NodeTask(task) = NodeTask::parse(query)?.into_owned();
+        let server = self.task_server.get();
+        let server = server.ok_or_else(|| Refusal::Stopped("it is starting".into()))?;
+        match server(task, wait).await? {
+            reply if reply.len() < MESSAGE_BYTES_MAX => Ok(NodeTask::wrap_answer(NodeTask(reply))),
+            _ => Err(Refusal::Invalid(REPLY_TOO_LARGE.into())),
+        }
     }
 
     /// Hands a snapshot to a query of this node.

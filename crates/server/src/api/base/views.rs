@@ -15,6 +15,7 @@ use engram_core::transaction::{ReadKeys, TransactionId, Verdict, WriteKeys};
 use engram_core::types::{EdgeContext, NodeId, PartitionId, Sequence};
 use futures::future::{join, join_all};
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::Base;
 use super::failure::Failure;
@@ -26,7 +27,7 @@ use crate::api::WAIT_DEFAULT;
 const VIEW_BARRIER_WAIT_MAX: Duration = Duration::from_secs(3);
 const CATCH_UP_POLL: Duration = Duration::from_millis(5);
 const RENEW_EVERY: Duration = Duration::from_secs(20);
-const VIEW_LOST: &str = "the snapshot on that node is lost";
+pub(in crate::api) const VIEW_LOST: &str = "the snapshot on that node is lost";
 
 /// One state of a partition. Cheap to clone.
 #[derive(Clone)]
@@ -62,6 +63,27 @@ struct Remote {
     renewed: Mutex<Duration>,
 }
 
+/// Where a node keeps a view. Any node can ask about the view while its owner holds it.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Address {
+    pub node: NodeId,
+    pub partition: PartitionId,
+    pub id: SnapshotId,
+}
+
+impl Address {
+    /// The failure of a read whose question the node has refused.
+    pub fn failure(&self, refusal: Refusal) -> Failure {
+        let cause = match refusal {
+            Refusal::Invalid(reason) => return ReadError::Invalid(reason).into(),
+            Refusal::Storage(_) => refusal.to_string(),
+            Refusal::Stopped(reason) if reason.ends_with(VIEW_LOST) => reason,
+            _ => format!("{refusal}; {VIEW_LOST}"),
+        };
+        unavailable(self.partition, format!("node {}: {cause}", self.node))
+    }
+}
+
 pub(in crate::api) fn unavailable(partition: PartitionId, cause: String) -> Failure {
     Failure::Read(ReadError::Unavailable {
         partition,
@@ -82,6 +104,14 @@ impl View {
         match &self.site {
             Site::Here(view) => Some(view),
             Site::There(_) => None,
+        }
+    }
+
+    /// `None` for a view of this node that is not [`Self::expiring`].
+    pub fn address(&self) -> Option<Address> {
+        match &self.site {
+            Site::Here(_) => None,
+            Site::There(remote) => Some(remote.address()),
         }
     }
 
@@ -149,20 +179,25 @@ impl View {
             Site::There(remote) => remote,
         };
         let request = SnapshotRequest::Ask(remote.id, question);
-        let cause = match remote.send(request, &ReadAt::Stale, deadline).await {
+        let refusal = match remote.send(request, &ReadAt::Stale, deadline).await {
             Ok(Some(SnapshotReply::Answer(answer))) => return Ok(answer),
-            Ok(Some(SnapshotReply::Gone)) => VIEW_LOST.to_owned(),
+            Ok(Some(SnapshotReply::Gone)) => Refusal::Stopped(VIEW_LOST.into()),
             Ok(_) => return Err(unfit("a question about a snapshot")),
-            Err(Refusal::Invalid(reason)) => return Err(ReadError::Invalid(reason).into()),
-            Err(refusal @ Refusal::Storage(_)) => refusal.to_string(),
-            Err(refusal) => format!("{refusal}; {VIEW_LOST}"),
+            Err(refusal) => refusal,
         };
-        let cause = format!("node {}: {cause}", remote.node);
-        Err(unavailable(partition, cause))
+        Err(remote.address().failure(refusal))
     }
 }
 
 impl Remote {
+    fn address(&self) -> Address {
+        Address {
+            node: self.node,
+            partition: self.partition,
+            id: self.id,
+        }
+    }
+
     async fn send(
         &self,
         request: SnapshotRequest,

@@ -35,6 +35,7 @@ mod shares;
 mod snapshot;
 mod statements;
 mod store;
+mod tasks;
 mod transactions;
 mod turns;
 mod waiting;
@@ -128,10 +129,12 @@ stands_on!(QueryRoom, AdminRoom);
 
 impl QueryRoom {
     pub(super) fn new(below: AdminRoom, memory: MemoryBudget) -> Self {
-        Self {
+        let room = Self {
             below: Arc::new(below),
             queries: Arc::new(Queries::new(memory)),
-        }
+        };
+        room.serve_tasks();
+        room
     }
 
     pub(crate) async fn query(

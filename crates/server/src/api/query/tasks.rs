@@ -1,0 +1,65 @@
+//! Sends work to the nodes that keep a statement's snapshots, and serves the work of other nodes (ADR 0065).
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engram_cluster::routing::tasks::NodeTask;
+use engram_cluster::routing::wire::Ask as _;
+use engram_cluster::routing::{Deadline, ReadAt, Refusal};
+use engram_core::partition::GraphView;
+use futures::FutureExt as _;
+
+use super::QueryRoom;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::unfit;
+use crate::api::base::views::{Address, VIEW_LOST};
+
+/// The first byte of a task. A released number keeps its meaning.
+pub type Kind = u8;
+
+impl QueryRoom {
+    /// The room holds the router, so the router gets only weak references to the room.
+    pub(super) fn serve_tasks(&self) {
+        let (below, queries) = (Arc::downgrade(&self.below), Arc::downgrade(&self.queries));
+        let snapshots = self.router().here().snapshots();
+        snapshots.serve_tasks(Box::new(move |task, wait| {
+            let room = below.upgrade().zip(queries.upgrade());
+            async move {
+                let stopped = || Refusal::Stopped("it is shutting down".into());
+                let (below, queries) = room.ok_or_else(stopped)?;
+                let room = Self { below, queries };
+                let deadline = Deadline::after(room.router().seams(), wait);
+                room.serve_task(task, deadline).await
+            }
+            .boxed()
+        }));
+    }
+
+    async fn serve_task(self, task: Bytes, deadline: Deadline) -> Result<Bytes, Refusal> {
+        let (kind, body) = (task.first().copied(), task.slice(task.len().min(1)..));
+        match kind {
+            _ => Err(Refusal::Invalid("unknown kind of task".into())),
+        }
+    }
+
+    /// Sends a task to the node of a snapshot, which may be this one. The task begins with its [`Kind`].
+    pub(super) async fn send_task(
+        &self,
+        to: Address,
+        task: Bytes,
+        deadline: Deadline,
+    ) -> Result<Bytes, Failure> {
+        let (router, query) = (self.router(), NodeTask(task).into_read_query());
+        let wait = deadline.left(router.seams());
+        let read = router.read_at(to.node, to.partition, &query, &ReadAt::Stale, wait);
+        let read = Box::pin(read).await.map_err(|it| to.failure(it))?;
+        let reply = NodeTask::unwrap_answer(read.answer);
+        reply.map(|it| it.0).ok_or_else(|| unfit("a task"))
+    }
+
+    /// A snapshot that this node keeps. Asking for it renews it.
+    pub(super) fn kept_view(&self, address: Address) -> Result<Arc<GraphView>, Refusal> {
+        let view = self.router().here().snapshots().get(address.id);
+        view.ok_or_else(|| Refusal::Stopped(VIEW_LOST.into()))
+    }
+}
