@@ -1,6 +1,7 @@
 """Times Cypher beside Ladybug and FalkorDB on a graph that is being written to.
 
 It fails if rows differ or a statement fails. The summary says which times meet their targets.
+The part `scale` compares clusters of several sizes, and has its own options: see `scale --help`.
 """
 
 import argparse

@@ -15,9 +15,9 @@ from runner.timing import Timer, milliseconds, processor_seconds, turns
 from engram_graph.errors import EngramError
 
 from . import writes
-from .engine import FIRST_STATEMENT, Cost, Engine, await_idle
+from .engine import FIRST_STATEMENT, Cost, Engine, await_idle, paused
 from .graph import Graph
-from .measure import WRITE_SECONDS_MAX, Costs, Diverged, Trial, apply, paused, warm_cost
+from .measure import WRITE_SECONDS_MAX, Costs, Diverged, Trial, apply, warm_cost
 from .on_engram import asking
 
 PLAIN, TRANSACTION, OWN_WRITES = "Plain", "Transaction", "After own writes"

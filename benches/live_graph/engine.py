@@ -18,6 +18,8 @@ ENGRAM, LADYBUG, FALKORDB = "Engram", "Ladybug", "FalkorDB"
 IDLE_SHARE, IDLE_SECONDS = 0.05, 8
 BUSY_SECONDS_MAX = 1800
 POLL_SECONDS = 0.25
+# Lets a server finish what follows its answer, so that this counts for the right statement.
+PAUSE_SECONDS = 0.002
 
 # Ends a load, so that what a server builds at its first statement counts as load.
 FIRST_STATEMENT = Statement("MATCH (n) RETURN 1 LIMIT 1")
@@ -52,6 +54,14 @@ class Server(Engine):
     connect: Connect
     # May send a request to the server, so it does not suit a single statement.
     clock_with_children: Clock
+
+
+def paused(clock: Clock) -> Clock:
+    def read() -> float:
+        time.sleep(PAUSE_SECONDS)
+        return clock()
+
+    return read
 
 
 def poll(clock: Clock) -> float:

@@ -9,15 +9,13 @@ from typing import Any
 from query.peer import plain
 from query.workloads import Case, Rows
 from runner.report import Report
-from runner.timing import Clock, Timer, turns
+from runner.timing import Timer, turns
 
 from . import writes
-from .engine import ENGRAM, LADYBUG, Cost, Engine, await_idle
+from .engine import ENGRAM, LADYBUG, Cost, Engine, await_idle, paused
 from .graph import Graph, Statement
 
 UNWRITTEN = "Engram without writes"
-# Lets a server finish what follows its answer, so that this counts for the right statement.
-PAUSE_SECONDS = 0.002
 # A write gets longer than a read, because the graphs may differ once one has timed out.
 WRITE_SECONDS_MAX = 600
 # No target uses Ladybug's writes, and one takes it over a minute on a large graph.
@@ -55,14 +53,6 @@ class Reader:
         except RuntimeError as error:
             self.error = error
         return None
-
-
-def paused(clock: Clock) -> Clock:
-    def read() -> float:
-        time.sleep(PAUSE_SECONDS)
-        return clock()
-
-    return read
 
 
 def discard_first(timer: Timer) -> None:

@@ -49,6 +49,18 @@ READS = {
     "without-edge": """MATCH (n:Item) OPTIONAL MATCH (n)-[:CITES]->(m:Item)
         WITH n, m.id AS cited WHERE cited IS NULL RETURN count(*)""",
 }
+# The reads that scan a whole label or type and aggregate, and whether they join both ends of an edge.
+# An index gives optional-match its nodes.
+SCANS = {
+    "group-nodes": False,
+    "distinct-values": False,
+    "text-scan": False,
+    "filter-edges": False,
+    "group-edges": False,
+    "top-degrees": False,
+    "compare-ends": True,
+    "without-edge": True,
+}
 
 
 def items(count: int, chance: random.Random, directory: Path) -> Table:

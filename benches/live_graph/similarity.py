@@ -10,8 +10,8 @@ from runner.report import Report, verdict
 from runner.timing import Timer, cells, columns, processor_seconds, turns
 
 from . import chunks
-from .engine import await_idle
-from .measure import discard_first, paused
+from .engine import await_idle, paused
+from .measure import discard_first
 
 RATIO_MAX = 3
 SCAN = f"""MATCH (n:Chunk) RETURN n.key

@@ -6,6 +6,7 @@ from query import tables, workloads
 from query.enlarge import enlarged
 from runner.needs import data_directory
 
+from . import power_law
 from .graph import Graph, Network, all_bound
 from .writes import WRITES
 
@@ -46,6 +47,8 @@ READS = {
     "without-edge": """MATCH (m:Post) OPTIONAL MATCH (m)<-[:REPLY_OF]-(c:Comment)
         WITH m, c.id AS reply WHERE reply IS NULL RETURN count(*)""",
 }
+# Here these two also start from a whole label.
+SCANS = power_law.SCANS | {"triangles": True, "optional-match": True}
 
 
 def build(size: int, directory: Path) -> Graph:

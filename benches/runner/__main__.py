@@ -30,6 +30,8 @@ def print_list() -> None:
         print(f"{name:16}{benchmark.summary}")
         if benchmark.needs:
             print(f"{'':18}needs: {', '.join(map(status, benchmark.needs))}")
+        for word, subcommand in benchmark.subcommands.items():
+            print(f"{'':18}ARGS={word}: {subcommand.summary}")
         if benchmark.variables:
             print(f"{'':18}variables: {', '.join(benchmark.variables)}")
 

@@ -33,12 +33,23 @@ class Benchmark:
     needs: tuple[Need, ...] = ()
     # The words of ARGS that select parts, if the needs differ between those.
     parts: tuple[str, ...] = ()
+    # The parts that run if ARGS names none. Empty means all.
+    default_parts: tuple[str, ...] = ()
+    # Parts that are programs of their own. Such a word of ARGS selects one, and is not passed on.
+    subcommands: dict[str, "Benchmark"] = field(default_factory=dict)
     # The variables of make or the environment that it reads, with their defaults.
     variables: dict[str, str] = field(default_factory=dict)
 
+    def select(self, arguments: Sequence[str]) -> tuple["Benchmark", list[str]]:
+        """Returns the benchmark or subcommand to run, and its arguments."""
+        for at, word in enumerate(arguments):
+            if word in self.subcommands:
+                return self.subcommands[word], [*arguments[:at], *arguments[at + 1 :]]
+        return self, list(arguments)
+
     def needs_with(self, arguments: Sequence[str]) -> list[Need]:
         words = {word for argument in arguments for word in argument.split("=") if word}
-        parts = words.intersection(self.parts) or set(self.parts)
+        parts = words.intersection(self.parts) or set(self.default_parts or self.parts)
         wanted = (it for it in self.needs if not it.parts or parts.intersection(it.parts))
         return [it for it in wanted if it.unless not in words]
 
@@ -62,6 +73,7 @@ LADYBUG = Packages("Ladybug, igraph", folder="query")
 ONNX = Packages("onnxruntime", folder="embed")
 QDRANT = Packages("Qdrant Edge", folder="filter")
 GRPC = Packages("grpcio", folder="filter")
+GRPC_AND_NUMPY = Packages("grpcio, numpy", folder="baseline")
 # Engram's algorithms use one thread, and idle OpenMP threads would add to igraph's processor time.
 QUERY = "env OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1 {python} -m query {bin}/engram"
 
@@ -82,7 +94,7 @@ BENCHMARKS = {
             BASELINE,
             WORDNET.only_for("recall", "search", "spread"),
             RETRIEVAL.only_for("search"),
-            Packages("grpcio, numpy", folder="baseline"),
+            GRPC_AND_NUMPY,
         ),
         parts=("recall", "search", "spread", "writes"),
         variables={"BASELINE": ""},
@@ -136,6 +148,15 @@ BENCHMARKS = {
             FALKORDB,
         ),
         parts=("snb", "power-law", "code", "similarity", "restart", "clients", "contexts", "large"),
+        subcommands={
+            "scale": Benchmark(
+                "Cypher, algorithms and spreads on three, five and nine nodes beside one",
+                "{python} -m live_graph.scale {bin}/engram",
+                needs=(CYPHER.only_for("snb"), SNB.only_for("snb"), GRPC_AND_NUMPY),
+                parts=("snb", "power-law"),
+                default_parts=("power-law",),
+            )
+        },
     ),
     "bolt": Benchmark(
         "a short read over Bolt beside the same over gRPC",

@@ -1,11 +1,13 @@
-"""What a process uses, and a limit on its memory. Linux only."""
+"""What a process uses, and limits on its memory and processor time. Linux only."""
 
 import os
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 MEBIBYTE = 1 << 20
+# As in benches/src/bin/scale/shares.rs.
+SHARE_PERIOD_MICROS = 25_000
 
 
 def anonymous_mebibytes(pid: int) -> float:
@@ -29,15 +31,20 @@ def evict(directory: Path) -> None:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
+def own_cgroup(controller: str) -> tuple[Path, int]:
+    """Returns the directory of this process's cgroup, and the version of its hierarchy."""
+    lines = (it.split(":", 2) for it in Path("/proc/self/cgroup").read_text().splitlines())
+    own = {name: path for _, names, path in lines for name in names.split(",")}
+    if controller in own:
+        return Path(f"/sys/fs/cgroup/{controller}{own[controller]}"), 1
+    return Path(f"/sys/fs/cgroup{own['']}"), 2
+
+
 @contextmanager
 def memory_limit(name: str, limit_bytes: int) -> Iterator[list[str]]:
     """Words to put before a command, so that it runs in a new cgroup below this process's own."""
-    lines = Path("/proc/self/cgroup").read_text().splitlines()
-    own = {controllers: path for _, controllers, path in (it.split(":", 2) for it in lines)}
-    if "memory" in own:
-        parent, setting = Path("/sys/fs/cgroup/memory" + own["memory"]), "memory.limit_in_bytes"
-    else:
-        parent, setting = Path("/sys/fs/cgroup" + own[""]), "memory.max"
+    parent, version = own_cgroup("memory")
+    setting = "memory.limit_in_bytes" if version == 1 else "memory.max"
     group = parent / f"engram-bench-{os.getpid()}-{name}"
     group.mkdir()
     try:
@@ -45,3 +52,28 @@ def memory_limit(name: str, limit_bytes: int) -> Iterator[list[str]]:
         yield ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(group / "cgroup.procs")]
     finally:
         group.rmdir()
+
+
+@contextmanager
+def core_shares(pids: Iterable[int], share: float) -> Iterator[None]:
+    """Caps each running process at this share of a core, in a new cgroup below this process's own."""
+    parent, version = own_cgroup("cpu")
+    period, quota = SHARE_PERIOD_MICROS, round(share * SHARE_PERIOD_MICROS)
+    settings = {"cpu.max": f"{quota} {period}"}
+    if version == 1:
+        settings = {"cpu.cfs_period_us": str(period), "cpu.cfs_quota_us": str(quota)}
+
+    def release(pid: int) -> None:
+        with suppress(ProcessLookupError):
+            (parent / "cgroup.procs").write_text(str(pid))
+
+    with ExitStack() as stack:
+        for pid in pids:
+            group = parent / f"engram-bench-{pid}"
+            group.mkdir()
+            stack.callback(group.rmdir)
+            for name, value in settings.items():
+                (group / name).write_text(value)
+            stack.callback(release, pid)
+            (group / "cgroup.procs").write_text(str(pid))
+        yield

@@ -63,11 +63,14 @@ def start_node(
 
 
 @contextmanager
-def start_cluster(binary: Path, scratch: Path, count: int, *options: str) -> Iterator[list[Node]]:
+def start_cluster(
+    binary: Path, scratch: Path, count: int, *options: str, stop_cleanly: bool = False
+) -> Iterator[list[Node]]:
     with ExitStack() as stack:
         nodes: list[Node] = []
         for number in range(count):
             join = [f"--join={it.addresses['peer']}" for it in nodes[:1]]
-            node = start_node(binary, scratch / f"node{number}", *join, *options)
+            data = scratch / f"node{number}"
+            node = start_node(binary, data, *join, *options, stop_cleanly=stop_cleanly)
             nodes.append(stack.enter_context(node))
         yield nodes

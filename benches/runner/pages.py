@@ -47,6 +47,9 @@ def select(result: Result, title: str, *columns: str) -> Table:
 def render(text: str, results: dict[str, Result]) -> str:
     def block(match: re.Match[str]) -> str:
         name, *choice = map(str.strip, match["selection"].split("|"))
+        # A page may hold the place of a result that is not published yet.
+        if name not in results and len(match[0].splitlines()) == 2:
+            return match[0]
         position("result", name, list(results))
         shown = [select(results[name], *choice)] if choice else results[name].tables
         lines = [f"<!-- figures: {match['selection']} -->"]

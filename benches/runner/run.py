@@ -100,7 +100,8 @@ def environment_with(variables: dict[str, str]) -> dict[str, str]:
 def run(
     name: str, benchmark: Benchmark, arguments: Sequence[str], profile: str, prebuilt: Path | None
 ) -> Result:
-    needs = benchmark.needs_with(arguments)
+    benchmark, passed = benchmark.select(arguments)
+    needs = benchmark.needs_with(passed)
     say(f"{name}: {benchmark.summary}\nNeeds: {', '.join(it.name for it in needs) or 'nothing'}")
     needs = available(needs)
     if prebuilt and build.ENGRAM not in benchmark.programs:
@@ -133,7 +134,7 @@ def run(
             packages=results.packages(Path(provided["python"])) if "python" in provided else {},
         )
         RUNS.mkdir(parents=True, exist_ok=True)
-        output = measure([*command, *arguments], environment_with(variables), result)
+        output = measure([*command, *passed], environment_with(variables), result)
     record(name, result, output)
     return result
 

@@ -50,7 +50,8 @@ class Catalog(unittest.TestCase):
             self.assertEqual(recipe.partition("-m runner")[2].split(), expected.split())
 
     def test_commands_name_what_exists_or_is_built(self) -> None:
-        for name, it in BENCHMARKS.items():
+        subcommands = [item for it in BENCHMARKS.values() for item in it.subcommands.items()]
+        for name, it in [*BENCHMARKS.items(), *subcommands]:
             built = set(re.findall(r"\{bin\}/(\S+)", it.command))
             self.assertLessEqual(built, {program.path for program in it.programs}, name)
             folders = [need.folder for need in it.needs if isinstance(need, needs.Packages)]
@@ -63,6 +64,14 @@ class Catalog(unittest.TestCase):
         for arguments, expected in cases.items():
             found = BENCHMARKS["history"].needs_with(arguments.split())
             self.assertEqual([it.name for it in found], expected.split())
+
+    def test_a_subcommand_has_its_own_needs(self) -> None:
+        cases = {"scale": "", "--nodes 600 scale --graph=snb": "cypher/ graphs/ldbc-snb/"}
+        for arguments, data in cases.items():
+            benchmark, passed = BENCHMARKS["live-graph"].select(arguments.split())
+            self.assertEqual(passed, arguments.replace("scale", "").split())
+            found = [it.name for it in benchmark.needs_with(passed)]
+            self.assertEqual(found, [*data.split(), "grpcio, numpy"])
 
 
 class Tables(unittest.TestCase):
@@ -186,6 +195,14 @@ class Pages(InCheckout):
         self.assertRaisesRegex(Refusal, "page.md", pages.check)
         pages.publish([])
         self.assertEqual(self.page.read_text(), text)
+
+    def test_an_empty_block_waits_for_its_result(self) -> None:
+        self.page.write_text("<!-- figures: later | Reads -->\n<!-- end -->\n")
+        pages.check()
+        pages.publish(["fake=later"])
+        self.assertIn(TABLE, self.page.read_text())
+        (pages.PUBLISHED / "later.json").unlink()
+        self.assertRaisesRegex(Refusal, "no result is named 'later'", pages.check)
 
     def test_a_wrong_page_publishes_nothing(self) -> None:
         cases = {

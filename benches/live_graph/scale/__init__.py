@@ -1,0 +1,1 @@
+"""One graph on clusters of several sizes. `make bench NAME=live-graph ARGS=scale` runs this."""
