@@ -29,7 +29,7 @@ CALL_SECONDS_MAX = 60
 PLACEMENT_SECONDS_MAX = 120
 REST_SECONDS = 0.5
 # So many idle nodes together stay below the threshold of one server.
-IDLE_NODES = 3
+IDLE_NODES = 2
 
 
 def connect(address: str) -> Any:

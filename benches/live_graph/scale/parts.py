@@ -3,7 +3,7 @@
 import itertools
 import statistics
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass, field
 from functools import partial
 
@@ -125,6 +125,22 @@ class Run:
             return FAILED
         return TIMEOUT if any(it.timeouts for it in tallies) else None
 
+    def turn(self, call: Call, calls: int, layout: Layout, timer: Timer, tally: Tally) -> None:
+        """The limit holds for all calls together."""
+        space = layout.space.with_options(timeout=self.limit_seconds)
+        deadline = time.monotonic() + self.limit_seconds
+
+        def attempts() -> Iterator[Callable[[], None]]:
+            for number in range(calls):
+                yield partial(tally.attempt, call, space, number)
+                tally.timeouts += time.monotonic() > deadline and number < calls - 1
+                if not tally.is_whole:
+                    return
+
+        timer.run(attempts())
+        if calls > 1 or not tally.is_whole:
+            layout.rest()
+
     def costs(
         self,
         name: str,
@@ -140,18 +156,10 @@ class Run:
             call = call_in(number)
             for _, layout in order:
                 before(layout, number)
-                tally, space = (
-                    tallies[layout],
-                    layout.space.with_options(timeout=self.limit_seconds),
-                )
-                if not tally.is_whole:
-                    continue
-                each = (partial(tally.attempt, call, space, it) for it in range(calls))
-                timers[layout].run(it for it in each if tally.is_whole)
-                if number == 0 or not tally.is_whole:
+                if tallies[layout].is_whole:
+                    self.turn(call, calls, layout, timers[layout], tallies[layout])
+                if number == 0:
                     timers[layout].reset()
-                if calls > 1 or not tally.is_whole:
-                    layout.rest()
             # The writes of an odd round undo those of the round before.
             if number % 2 and time.monotonic() > deadline:
                 break
