@@ -48,6 +48,8 @@ pub use error::{Error, ErrorKind, Position, Result};
 pub use execute::share_small_scans;
 pub use limits::Limits;
 pub use memory::MemoryStore;
+#[doc(hidden)]
+pub use options::RowSink;
 pub use options::{COMMIT_TOO_LARGE, Databases, Options};
 pub use outcome::{Outcome, Output};
 pub use statement::{Prepared, prepare};

@@ -1,7 +1,10 @@
 //! What the caller supplies to one execution of a statement.
 
+use std::ops::ControlFlow;
+
 use crate::error::Result;
 use crate::limits::Limits;
+use crate::outcome::Outcome;
 use crate::procedures::Procedures;
 use crate::transaction::Changes;
 use crate::value::Map;
@@ -32,6 +35,9 @@ pub struct Options<'a> {
     pub commit_batch: Option<&'a dyn Fn(Changes) -> Result<()>>,
     /// Serves `SHOW DATABASES`, `CREATE DATABASE` and `DROP DATABASE`, which are refused without it.
     pub databases: Option<&'a dyn Databases>,
+    /// Takes the rows of a large result while the statement runs. A statement that writes does not use it.
+    #[doc(hidden)]
+    pub sink: Option<&'a dyn RowSink>,
 }
 
 impl<'a> Options<'a> {
@@ -47,8 +53,19 @@ impl<'a> Options<'a> {
             procedures: None,
             commit_batch: None,
             databases: None,
+            sink: None,
         }
     }
+}
+
+/// Takes a result in parts. The outcome of the statement has the rows that follow the last part.
+#[doc(hidden)]
+pub trait RowSink {
+    /// The bytes of rows that are held back at first. A smaller result has no parts.
+    fn held_bytes(&self) -> usize;
+
+    /// May block. A part has only columns and rows. `Break` ends the statement as a `LIMIT` would.
+    fn take(&self, part: Outcome) -> Result<ControlFlow<()>>;
 }
 
 /// The caller's set of databases. Changes to it take effect at once, outside any transaction.

@@ -69,6 +69,12 @@ impl Prepared {
         matches!(self.statement.body, Body::Command(_))
     }
 
+    /// Whether it begins with `PROFILE`.
+    #[doc(hidden)]
+    pub fn is_profiled(&self) -> bool {
+        self.statement.mode == Mode::Profile
+    }
+
     /// Whether it creates or drops an index or a constraint.
     pub fn changes_schema(&self) -> bool {
         self.writes() && self.is_command() && !self.changes_databases()
@@ -137,7 +143,9 @@ impl Prepared {
         match &self.statement.body {
             Body::Query(query) => {
                 let program = plan::plan_query(query, sources)?;
-                run_program(&program, graph, options, &self.procedures, mode)
+                // Rows show nodes as they are at the end of the statement, so only a read can hand them over earlier.
+                let sink = options.sink.filter(|_| !self.would_write());
+                run_program(&program, graph, options, &self.procedures, mode, sink)
             }
             Body::Command(command) => {
                 let settings = plan::plan_value(settings(&command.kind), sources)?;

@@ -26,14 +26,16 @@ mod writes;
 
 use rustc_hash::FxHashMap;
 
+use self::batch::Consumer;
 pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
 use self::lists::MemberSet;
-use self::table::{Collecting, Table};
+use self::output::Results;
+use self::table::Table;
 use self::value_join::ValueJoin;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
-use crate::options::Options;
+use crate::options::{Options, RowSink};
 use crate::outcome::Outcome;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Op, Operator};
@@ -111,6 +113,7 @@ pub(crate) fn run_program<'a>(
     options: &'a Options<'a>,
     procedures: &'a [Signature],
     mode: Mode,
+    sink: Option<&dyn RowSink>,
 ) -> Result<Outcome> {
     let mut outcome = Outcome {
         columns: program.columns.iter().map(|it| it.0.clone()).collect(),
@@ -123,9 +126,11 @@ pub(crate) fn run_program<'a>(
         executor.columns = executor.graph.store.columns();
     }
     if mode != Mode::Explain {
-        let result = executor.result(program)?;
-        executor.graph.check_writes()?;
-        outcome.rows = output::materialize(&executor.graph, &result)?;
+        let slots: Vec<Slot> = program.columns.iter().map(|it| it.1).collect();
+        let mut results = Results::new(executor.budget, &slots, sink);
+        let ran = executor.result(program, &mut results);
+        let ran = ran.and_then(|()| executor.graph.check_writes());
+        outcome.rows = results.finish(&executor, ran)?;
         outcome.counters = executor.graph.counters;
     }
     if mode != Mode::Run {
@@ -163,11 +168,12 @@ impl<'a> Executor<'a> {
         }
     }
 
-    fn result(&mut self, program: &Program) -> Result<Table<'a>> {
-        let slots: Vec<Slot> = program.columns.iter().map(|it| it.1).collect();
-        if slots.is_empty() {
-            self.run_through(&program.plan)?;
-            return Ok(Table::new(self.budget, 0));
+    fn result<'v>(&mut self, program: &'v Program, results: &mut dyn Consumer<'a, 'v>) -> Result<()>
+    where
+        'a: 'v,
+    {
+        if program.columns.is_empty() {
+            return self.run_through(&program.plan);
         }
         let input = Input {
             operators: &program.plan,
@@ -175,12 +181,11 @@ impl<'a> Executor<'a> {
             consumer: program.plan.last(),
         };
         if program.plan.iter().any(|it| matches!(it.op, Op::Eager(_))) {
-            return self.run_into_table(&program.plan, &slots);
+            let mut take = |it: &mut Self| results.take_row(it).map(|()| Flow::Continue);
+            return self.run(&program.plan, &mut take).map(drop);
         }
-        let mut result = Collecting::new(self.budget, &slots);
         self.enter_stage(input)?;
-        self.feed(input, &mut result)?;
-        Ok(result.table)
+        self.feed(input, results)
     }
 
     /// Runs a plan for the current row.

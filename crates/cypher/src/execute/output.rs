@@ -1,15 +1,21 @@
-//! Replaces the handles in a result with the nodes and relationships that they stand for.
+//! Collects the rows of a result, and replaces their handles with the nodes and relationships that they stand for.
+//!
+//! With a [`RowSink`] it does so while the statement runs, and holds only the rows that the sink has not taken.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
+use super::Executor;
+use super::batch::{Batch, Consumer, Partial, Task};
 use super::nested::PREFETCH_ROWS_MAX;
 use super::table::{BYTES_PER_WORK, ENTRY_BYTES, Table};
-use crate::budget::Reservation;
-use crate::error::Result;
-use crate::outcome::{Node, Output, Path, Relationship};
+use crate::budget::{Budget, Reservation};
+use crate::error::{Error, ErrorKind, Result};
+use crate::options::RowSink;
+use crate::outcome::{Node, Outcome, Output, Path, Relationship};
+use crate::plan::expression::Slot;
 use crate::store::{CONTENT_FIELD, Store};
 use crate::transaction::{Entity, Graph};
 use crate::value::{NodeId, RelationshipId, Value};
@@ -18,24 +24,138 @@ use crate::value::{NodeId, RelationshipId, Value};
 const ENTITY_BYTES: usize = 192;
 /// The first node of a `BTreeMap`, which has room for eleven entries.
 const MAP_BYTES: usize = 640;
+/// A part ends with the row that makes it take so much memory.
+const PART_BYTES: usize = 256 << 10;
 
-pub(super) fn materialize(graph: &Graph<'_>, table: &Table<'_>) -> Result<Vec<Vec<Output>>> {
-    let mut loader = Loader {
-        graph,
-        nodes: FxHashMap::default(),
-        relationships: FxHashMap::default(),
-        held: graph.budget.reserve(),
-    };
-    let mut rows = Vec::new();
-    for at in 0..table.len() {
-        if at % PREFETCH_ROWS_MAX == 0 && graph.wants_prefetch() {
-            let batch = (at..table.len()).take(PREFETCH_ROWS_MAX);
-            prefetch(graph, batch.flat_map(|it| table.row(it)))?;
+pub(super) struct Results<'a, 'v> {
+    slots: &'v [Slot],
+    /// The rows that still have handles, and their bytes.
+    table: Table<'a>,
+    table_bytes: usize,
+    loaded: Loaded<'a>,
+    /// The full parts that are held back, and the rows after them.
+    parts: Vec<Vec<Vec<Output>>>,
+    rows: Vec<Vec<Output>>,
+    /// What was loaded before `rows`.
+    parts_bytes: usize,
+    sink: Option<&'v dyn RowSink>,
+    has_delivered: bool,
+    /// The sink wants no more rows, and an error is unwinding the operators.
+    is_stopped: bool,
+}
+
+impl<'a, 'v> Results<'a, 'v> {
+    pub fn new(budget: &'a Budget<'a>, slots: &'v [Slot], sink: Option<&'v dyn RowSink>) -> Self {
+        Self {
+            slots,
+            table: Table::new(budget, slots.len()),
+            table_bytes: 0,
+            loaded: Loaded::new(budget),
+            parts: Vec::new(),
+            rows: Vec::new(),
+            parts_bytes: 0,
+            sink,
+            has_delivered: false,
+            is_stopped: false,
         }
-        loader.held.grow(size_of::<Vec<Output>>())?;
-        rows.push(loader.outputs(table.row(at))?);
     }
-    Ok(rows)
+
+    /// Returns the rows that the sink has not taken. `ran` is how the plan ended.
+    pub fn finish(mut self, executor: &Executor<'a>, ran: Result<()>) -> Result<Vec<Vec<Output>>> {
+        match ran.and_then(|()| self.load(executor)) {
+            Err(_) if self.is_stopped => Ok(Vec::new()),
+            Err(error) => Err(error),
+            Ok(()) if self.parts.is_empty() => Ok(self.rows),
+            Ok(()) => Ok(self.parts.into_iter().flatten().chain(self.rows).collect()),
+        }
+    }
+
+    #[inline]
+    fn push<'r>(
+        &mut self,
+        executor: &Executor<'a>,
+        row: impl Iterator<Item = &'r Value>,
+    ) -> Result<()> {
+        let left = executor.budget.bytes_left();
+        self.table.push(row)?;
+        self.table_bytes += left - executor.budget.bytes_left();
+        let is_full = self.table.len() >= PREFETCH_ROWS_MAX || self.table_bytes >= PART_BYTES;
+        match is_full && self.sink.is_some() {
+            true => self.load(executor),
+            false => Ok(()),
+        }
+    }
+
+    /// Moves the rows of the table to `rows`.
+    fn load(&mut self, executor: &Executor<'a>) -> Result<()> {
+        let graph = &executor.graph;
+        for at in 0..self.table.len() {
+            if at % PREFETCH_ROWS_MAX == 0 && graph.wants_prefetch() {
+                let batch = (at..self.table.len()).take(PREFETCH_ROWS_MAX);
+                prefetch(graph, batch.flat_map(|it| self.table.row(it)))?;
+            }
+            let loaded = &mut self.loaded;
+            loaded.grow(size_of::<Vec<Output>>())?;
+            let row = Loader { graph, loaded }.outputs(self.table.row(at))?;
+            self.rows.push(row);
+            if let Some(sink) = self.sink
+                && self.loaded.bytes - self.parts_bytes >= PART_BYTES
+            {
+                self.end_part(executor, sink)?;
+            }
+        }
+        self.table.clear();
+        self.table_bytes = 0;
+        Ok(())
+    }
+
+    fn end_part(&mut self, executor: &Executor<'a>, sink: &dyn RowSink) -> Result<()> {
+        self.parts.push(std::mem::take(&mut self.rows));
+        self.parts_bytes = self.loaded.bytes;
+        if !self.has_delivered && self.parts_bytes < sink.held_bytes() {
+            return Ok(());
+        }
+        self.has_delivered = true;
+        for rows in std::mem::take(&mut self.parts) {
+            let columns = executor.program.columns.iter().map(|it| it.0.clone());
+            let part = Outcome {
+                columns: columns.collect(),
+                rows,
+                ..Outcome::default()
+            };
+            if sink.take(part)?.is_break() {
+                self.is_stopped = true;
+                let message = "the reader wants no more rows";
+                return Err(Error::new(ErrorKind::Interrupted, "Stopped", message));
+            }
+        }
+        (self.loaded, self.parts_bytes) = (Loaded::new(executor.budget), 0);
+        Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Consumer<'a, 'v> for Results<'a, 'v> {
+    fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        let (executor, slots) = (&*executor, self.slots);
+        self.push(executor, slots.iter().map(|&it| &executor.row[it]))
+    }
+
+    fn take_batch(&mut self, _: &mut Executor<'a>, _: &mut Batch<'v>) -> Result<()> {
+        Ok(())
+    }
+
+    fn task(&self) -> Option<Task<'v>> {
+        Some(Task::Collect(self.slots))
+    }
+
+    fn take_partial(&mut self) -> Partial {
+        unreachable!("the pieces of a scan have their own consumers")
+    }
+
+    fn merge(&mut self, executor: &mut Executor<'a>, partial: Partial) -> Result<()> {
+        let mut rows = partial.values.chunks(self.slots.len());
+        rows.try_for_each(|row| self.push(executor, row.iter()))
+    }
 }
 
 fn prefetch<'v>(graph: &Graph<'_>, values: impl Iterator<Item = &'v Value>) -> Result<()> {
@@ -58,19 +178,40 @@ fn prefetch<'v>(graph: &Graph<'_>, values: impl Iterator<Item = &'v Value>) -> R
     Ok(())
 }
 
-/// Loads each entity once, and keeps it with its size.
-struct Loader<'g, 'a> {
-    graph: &'g Graph<'a>,
+/// The entities of the rows that are held, with their sizes.
+struct Loaded<'a> {
     nodes: FxHashMap<NodeId, (Arc<Node>, usize)>,
     relationships: FxHashMap<RelationshipId, (Arc<Relationship>, usize)>,
     /// Shared values count every time, because the caller encodes them every time.
     held: Reservation<'a>,
+    bytes: usize,
+}
+
+impl<'a> Loaded<'a> {
+    fn new(budget: &'a Budget<'a>) -> Self {
+        Self {
+            nodes: FxHashMap::default(),
+            relationships: FxHashMap::default(),
+            held: budget.reserve(),
+            bytes: 0,
+        }
+    }
+
+    fn grow(&mut self, bytes: usize) -> Result<()> {
+        self.held.grow(bytes).map(|()| self.bytes += bytes)
+    }
+}
+
+/// Loads each entity once.
+struct Loader<'g, 'a> {
+    graph: &'g Graph<'a>,
+    loaded: &'g mut Loaded<'a>,
 }
 
 impl Loader<'_, '_> {
     fn charge(&mut self, bytes: usize) -> Result<()> {
         self.graph.budget.work(1 + bytes / BYTES_PER_WORK)?;
-        self.held.grow(bytes)
+        self.loaded.grow(bytes)
     }
 
     /// Without spare capacity, which would not be counted.
@@ -117,7 +258,7 @@ impl Loader<'_, '_> {
             false => self.graph.named_entries(entity)?,
         };
         if !properties.is_empty() {
-            self.held.grow(MAP_BYTES)?;
+            self.loaded.grow(MAP_BYTES)?;
         }
         let bytes: usize = properties
             .values()
@@ -127,7 +268,7 @@ impl Loader<'_, '_> {
     }
 
     fn node(&mut self, handle: NodeId) -> Result<Arc<Node>> {
-        if !self.nodes.contains_key(&handle) {
+        if !self.loaded.nodes.contains_key(&handle) {
             let entity = Entity::Node(handle);
             let (properties, bytes) = self.properties(entity)?;
             let (labels, content) = match self.graph.is_deleted(entity) {
@@ -147,14 +288,14 @@ impl Loader<'_, '_> {
                 },
                 properties,
             };
-            self.nodes.insert(handle, (Arc::new(node), bytes));
+            self.loaded.nodes.insert(handle, (Arc::new(node), bytes));
         }
-        let (node, bytes) = self.nodes[&handle].clone();
+        let (node, bytes) = self.loaded.nodes[&handle].clone();
         self.charge(bytes).map(|()| node)
     }
 
     fn relationship(&mut self, handle: RelationshipId) -> Result<Arc<Relationship>> {
-        if !self.relationships.contains_key(&handle) {
+        if !self.loaded.relationships.contains_key(&handle) {
             let (entity, ends) = (Entity::Relationship(handle), self.graph.ends(handle)?);
             let (properties, bytes) = self.properties(entity)?;
             let relationship = Relationship {
@@ -164,10 +305,11 @@ impl Loader<'_, '_> {
                 end: self.graph.identity(Entity::Node(ends.end))?,
                 properties,
             };
-            self.relationships
+            self.loaded
+                .relationships
                 .insert(handle, (Arc::new(relationship), bytes));
         }
-        let (relationship, bytes) = self.relationships[&handle].clone();
+        let (relationship, bytes) = self.loaded.relationships[&handle].clone();
         self.charge(bytes).map(|()| relationship)
     }
 }

@@ -8,6 +8,7 @@ mod limits;
 mod patterns;
 mod plans;
 mod schema;
+mod sinks;
 mod support;
 mod transactions;
 mod workloads;
