@@ -1,4 +1,4 @@
-//! The result of a statement, encoded once, from which `PULL` takes records.
+//! The result of a statement, or a part of it, encoded once, from which `PULL` takes records.
 
 use std::time::Duration;
 
@@ -47,6 +47,11 @@ pub struct Cursor {
     /// Databases created and dropped.
     pub system_updates: u64,
     pub took: Duration,
+    /// The statement is still running, and a further cursor will continue this one.
+    #[doc(hidden)]
+    pub is_partial: bool,
+    /// That cursor, if it came before this one was read.
+    next: Option<Box<Cursor>>,
     pub(crate) columns: Vec<String>,
     records: Bytes,
     left: usize,
@@ -92,6 +97,8 @@ impl Cursor {
             bookmark: None,
             system_updates: 0,
             took: Duration::ZERO,
+            is_partial: false,
+            next: None,
             columns: outcome.columns,
             records: Bytes::from_owner(Records { bytes, _room: room }),
             left,
@@ -102,17 +109,36 @@ impl Cursor {
     }
 
     pub(crate) fn has_more(&self) -> bool {
-        self.left > 0
+        self.left > 0 || self.is_partial || self.next.is_some()
     }
 
-    /// The next records, as messages.
-    pub(crate) fn take(&mut self, count: usize) -> Bytes {
-        let length = match count < self.left {
-            true => length_of_messages(&self.records, count),
-            false => self.records.len(),
-        };
-        self.left = self.left.saturating_sub(count);
-        self.records.split_to(length)
+    /// Whether it lacks rows that its statement has yet to produce.
+    pub(crate) fn is_open(&self) -> bool {
+        (self.next.as_ref()).map_or(self.is_partial, |it| it.is_open())
+    }
+
+    pub(crate) fn extend(&mut self, next: Box<Self>) {
+        match &mut self.next {
+            Some(own) => own.extend(next),
+            none => *none = Some(next),
+        }
+    }
+
+    /// Gives `deliver` the next records as messages, and returns how many of `count` it does not have.
+    pub(crate) fn take(&mut self, mut count: usize, mut deliver: impl FnMut(Bytes)) -> usize {
+        loop {
+            let taken = count.min(self.left);
+            let length = match taken < self.left {
+                true => length_of_messages(&self.records, taken),
+                false => self.records.len(),
+            };
+            (self.left, count) = (self.left - taken, count - taken);
+            deliver(self.records.split_to(length));
+            match self.next.take_if(|_| self.left == 0) {
+                Some(next) => *self = *next,
+                None => return count,
+            }
+        }
     }
 
     /// The metadata that follows the last record.
@@ -120,7 +146,7 @@ impl Cursor {
         let plan = self.plan.as_ref().filter(|it| !it.is_empty());
         out.map(4 + usize::from(self.bookmark.is_some()) + usize::from(plan.is_some()));
         out.string("db").string(&self.database);
-        // The records were ready when `RUN` was answered.
+        // Unless the result was streamed, the records were ready when `RUN` was answered.
         out.string("t_last").int(0);
         out.string("type").string(match self.kind {
             StatementKind::Read => "r",
@@ -149,9 +175,49 @@ impl Cursor {
     }
 }
 
+/// Joins the remaining parts of a result, so that its transaction can run another statement.
+#[doc(hidden)]
+pub struct Backlog<R> {
+    records: Vec<u8>,
+    count: usize,
+    room: R,
+}
+
+impl<R: Room> Backlog<R> {
+    pub fn new(room: R) -> Self {
+        Self {
+            records: Vec::new(),
+            count: 0,
+            room,
+        }
+    }
+
+    pub fn push(&mut self, part: &Cursor) -> Result<()> {
+        match self.records.len() + part.records.len() {
+            bytes if bytes > BOLT_RESULT_BYTES_MAX => return Err(too_large()),
+            bytes => self.room.cover(bytes)?,
+        }
+        self.records.extend_from_slice(&part.records);
+        self.count += part.left;
+        Ok(())
+    }
+
+    /// Returns `last` with the records of all parts.
+    pub fn finish(mut self, mut last: Box<Cursor>) -> Result<Box<Cursor>> {
+        self.push(&last)?;
+        last.left = self.count;
+        last.records = Bytes::from_owner(Records {
+            bytes: self.records,
+            _room: self.room,
+        });
+        Ok(last)
+    }
+}
+
 fn too_large() -> Error {
     let message = format!(
-        "the result has more than {BOLT_RESULT_BYTES_MAX} bytes; return fewer columns, or page with ORDER BY and LIMIT"
+        "the result has more than {BOLT_RESULT_BYTES_MAX} bytes and cannot be streamed; return less, or read it with a \
+         statement that does not write"
     );
     Error::new(ErrorKind::Limit, "ResultTooLarge", message)
 }

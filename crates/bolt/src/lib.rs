@@ -2,7 +2,7 @@
 //!
 //! This crate does no I/O and knows no server. Its caller passes the bytes that arrive through [`handshake`] and an
 //! [`Inbox`], decodes each [`Request`], and gives it to the [`Session`]. The session answers into an [`Outbox`], or asks
-//! the caller to carry out a [`Call`].
+//! the caller to carry out a [`Call`]. Of a result that arrives in parts, it also asks for the next part.
 //!
 //! What must hold: every request but `GOODBYE` gets exactly one summary, in order; nothing is called for before the
 //! client has authenticated; no input makes it allocate beyond the [`limits`], or panic.
@@ -18,8 +18,12 @@ mod routing;
 mod session;
 
 pub use chunks::{Inbox, KEEP_ALIVE, Outbox};
+#[doc(hidden)]
+pub use cursor::Backlog;
 pub use cursor::{Cursor, Room, StatementKind};
 pub use failure::Failure;
 pub use request::{Portion, Request, Secret, Settings, Statement};
 pub use routing::RoutingTable;
+#[doc(hidden)]
+pub use session::Need;
 pub use session::{Answer, Call, Session, Step};

@@ -10,7 +10,7 @@ pub const BOLT_GREETING_BYTES_MAX: usize = 16 << 10;
 pub const BOLT_DECODED_BYTES_MAX: usize = 128 << 20;
 /// Levels of lists, maps and structures in a message.
 pub const BOLT_NESTING_MAX: usize = 64;
-/// The records of one statement.
+/// The records of one statement that are held at once, if they cannot be streamed.
 pub const BOLT_RESULT_BYTES_MAX: usize = 256 << 20;
 /// Results of one transaction that have records left.
 pub const BOLT_OPEN_RESULTS_MAX: usize = 64;

@@ -69,6 +69,18 @@ pub enum Answer {
     },
 }
 
+/// What the current request needs of the statement that is still running.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Need {
+    /// Its next part.
+    Part,
+    /// Its end, without further rows.
+    End,
+    /// Its end, with all remaining rows.
+    Rest,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Connected,
@@ -91,6 +103,16 @@ enum Pending {
     Pull(Portion),
 }
 
+/// A request that waits for the statement that is still running.
+enum Waiting {
+    /// With the records that it still lacks.
+    Pull(Portion),
+    Discard(Portion),
+    /// A transaction runs one statement at a time.
+    Run(Statement),
+    Commit,
+}
+
 pub struct Session {
     version: Version,
     agent: String,
@@ -98,6 +120,7 @@ pub struct Session {
     is_python: bool,
     state: State,
     pending: Option<Pending>,
+    waiting: Option<Waiting>,
     /// By their ids, which count the statements of the transaction.
     results: BTreeMap<i64, Box<Cursor>>,
     statements: i64,
@@ -113,6 +136,7 @@ impl Session {
             is_python: false,
             state: State::Connected,
             pending: None,
+            waiting: None,
             results: BTreeMap::new(),
             statements: 0,
         }
@@ -177,13 +201,13 @@ impl Session {
                 );
                 self.fail(&Failure::invalid(message), out)
             }
-            (InTransaction, Request::Run(it, _)) => Step::Call(Call::RunInTransaction(it)),
-            (InTransaction, Request::Commit) => self.call(Pending::Commit, Call::Commit),
+            (InTransaction, Request::Run(it, _)) => self.go_on(Waiting::Run(it), out),
+            (InTransaction, Request::Commit) => self.go_on(Waiting::Commit, out),
             (Streaming | InTransaction, Request::Pull(portion)) => {
                 self.call(Pending::Pull(portion), Call::Confirm)
             }
             (Streaming | InTransaction, Request::Discard(portion)) => {
-                self.advance(portion, out, |_, _| {})
+                self.go_on(Waiting::Discard(portion), out)
             }
             (state, _) => {
                 let message = format!("Bolt does not allow this request in the state {state:?}");
@@ -208,7 +232,7 @@ impl Session {
             (Ok(Answer::Done), Some(Pending::Logon)) => self.succeed(State::Ready, out),
             (Ok(Answer::Done), Some(Pending::Begin)) => self.succeed(State::InTransaction, out),
             (Ok(Answer::Done), Some(Pending::Pull(portion))) => {
-                self.advance(portion, out, Outbox::framed)
+                self.go_on(Waiting::Pull(portion), out)
             }
             (Ok(Answer::Done), _) => unreachable!("the call has an answer of its own"),
             (Ok(Answer::Table(table)), pending) => {
@@ -226,6 +250,55 @@ impl Session {
                 })
             }
         }
+    }
+
+    /// Whether a partial cursor has yet to get its last part. If not, its statement is to be cancelled.
+    #[doc(hidden)]
+    pub fn has_running_statement(&self) -> bool {
+        self.results
+            .values()
+            .next_back()
+            .is_some_and(|it| it.is_open())
+    }
+
+    /// After [`Step::Next`]: unless this is `None`, the request has no summary yet, and [`Self::resume`] must follow.
+    #[doc(hidden)]
+    pub fn need(&self) -> Option<Need> {
+        Some(match self.waiting.as_ref()? {
+            Waiting::Discard(portion) if portion.records == usize::MAX => Need::End,
+            Waiting::Pull(_) | Waiting::Discard(_) => Need::Part,
+            Waiting::Run(_) => Need::Rest,
+            Waiting::Commit => Need::End,
+        })
+    }
+
+    /// Goes on with the request that had a [`Need`]. `None` says that the statement was cancelled, as [`Need::End`] allows.
+    #[doc(hidden)]
+    pub fn resume(&mut self, next: Result<Option<Box<Cursor>>, Failure>, out: &mut Outbox) -> Step {
+        let waiting = self.waiting.take().expect("a request has a need");
+        let cursor = self.results.values_mut().next_back();
+        let cursor = cursor.expect("a statement is running");
+        match next {
+            Ok(Some(next)) => cursor.extend(next),
+            Ok(None) => cursor.is_partial = false,
+            Err(failure) => return self.fail(&failure, out),
+        }
+        self.go_on(waiting, out)
+    }
+
+    fn go_on(&mut self, request: Waiting, out: &mut Outbox) -> Step {
+        match request {
+            Waiting::Pull(portion) => self.advance(portion, true, out),
+            Waiting::Discard(portion) => self.advance(portion, false, out),
+            request if self.has_running_statement() => self.wait(request),
+            Waiting::Run(statement) => Step::Call(Call::RunInTransaction(statement)),
+            Waiting::Commit => self.call(Pending::Commit, Call::Commit),
+        }
+    }
+
+    fn wait(&mut self, request: Waiting) -> Step {
+        self.waiting = Some(request);
+        Step::Next
     }
 
     /// Frees the records of a client that has been silent for too long.
@@ -290,12 +363,8 @@ impl Session {
         step
     }
 
-    fn advance(
-        &mut self,
-        portion: Portion,
-        out: &mut Outbox,
-        deliver: fn(&mut Outbox, bytes::Bytes),
-    ) -> Step {
+    /// Sends or skips the records of a portion.
+    fn advance(&mut self, mut portion: Portion, sends: bool, out: &mut Outbox) -> Step {
         let id = portion.result.unwrap_or(self.statements - 1);
         let Some(cursor) = self.results.get_mut(&id) else {
             let message = format!(
@@ -304,7 +373,20 @@ impl Session {
             );
             return self.fail(&Failure::invalid(message), out);
         };
-        deliver(out, cursor.take(portion.records));
+        let lacking = cursor.take(portion.records, |records| {
+            if sends {
+                out.framed(records);
+            }
+        });
+        if lacking > 0 && cursor.is_open() {
+            if portion.records != usize::MAX {
+                portion.records = lacking;
+            }
+            return self.wait(match sends {
+                true => Waiting::Pull(portion),
+                false => Waiting::Discard(portion),
+            });
+        }
         if cursor.has_more() {
             return success(out, |it| _ = it.map(1).string("has_more").boolean(true));
         }

@@ -209,6 +209,11 @@ macro_rules! operations {
             Rollback: Read, once roll_back for rollback(it: TransactionRequest) -> RollbackResponse = reads(&it.space);
         }
 
+        cypher_streams_server::{CypherStreams, CypherStreamsServer} with max_decoding_message_size, max_encoding_message_size {
+            // It has the rule and the name of `Query`.
+            StreamQuery: Read, custom stream_query(_: QueryRequest) -> Answers<QueryResponse> as StreamQueryStream;
+        }
+
         history_server::{History, HistoryServer} with max_encoding_message_size {
             Watch: Read, repeatable watch(it: WatchRequest) -> Answers<WatchResponse> as WatchStream = reads(&it.space);
             GetCursor: Read, repeatable get_cursor(it: GetCursorRequest) -> GetCursorResponse = reads(&it.revision);

@@ -17,6 +17,8 @@ const GRPC_TIMEOUT: &str = "grpc-timeout";
 const GRACE: Duration = Duration::from_millis(500);
 /// Its reply begins at once and goes on until its deadline; the timeout is for the beginning of a reply.
 const SPREAD: &str = "/engram.v1.Memories/Spread";
+/// Most gRPC clients apply a deadline to a whole stream, so they give none. Its statement then gets the longest.
+const STREAM_QUERY: &str = "/engram.v1.CypherStreams/StreamQuery";
 
 pub async fn within<F: Future<Output = http::Response<Body>>>(
     seams: &Seams,
@@ -30,11 +32,15 @@ pub async fn within<F: Future<Output = http::Response<Body>>>(
         // tonic runs a timer for the client's own deadline.
         return call(request).await;
     }
-    if given.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX) > limit
-        && request.uri().path() != SPREAD
-        && let Ok(shorter) = HeaderValue::try_from(format!("{}m", limit.as_millis()))
+    let needs_deadline = match request.uri().path() {
+        SPREAD => false,
+        STREAM_QUERY => true,
+        _ => given.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX) > limit,
+    };
+    if needs_deadline
+        && let Ok(wait) = HeaderValue::try_from(format!("{}m", limit.min(WAIT_MAX).as_millis()))
     {
-        request.headers_mut().insert(GRPC_TIMEOUT, shorter);
+        request.headers_mut().insert(GRPC_TIMEOUT, wait);
     }
     let response = seams.timeout(limit.saturating_add(GRACE), call(request));
     (response.await).unwrap_or_else(|_| request_timed_out(limit).into_http())

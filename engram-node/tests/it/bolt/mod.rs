@@ -6,4 +6,5 @@ mod limits;
 mod protocol;
 mod replies;
 mod settings;
+mod streams;
 mod wire;

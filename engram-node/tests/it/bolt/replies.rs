@@ -13,7 +13,7 @@ use super::wire::Node;
 use crate::rig::LIMIT;
 
 /// One statement may then take 40 MiB, and all together 80.
-const MEMORY: &str = "--memory-limit-bytes=536870912";
+pub const MEMORY: &str = "--memory-limit-bytes=536870912";
 
 /// Sends a statement over HTTP, and reads the reply up to its status.
 fn send(node: &Node, text: &str) -> (TcpStream, String) {

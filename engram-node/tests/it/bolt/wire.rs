@@ -128,7 +128,7 @@ impl Wire {
         CLOSED.to_owned()
     }
 
-    fn message(&mut self) -> Option<Vec<u8>> {
+    pub fn message(&mut self) -> Option<Vec<u8>> {
         let mut message = Vec::new();
         loop {
             match u16::from_be_bytes(self.read(2)?.try_into().unwrap()) {

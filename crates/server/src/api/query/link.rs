@@ -1,15 +1,18 @@
 //! What a statement on a blocking thread has of its call: the deadline, the caller, and a way to wait for tasks.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
 use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
 use futures::channel::oneshot;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 
 use super::QueryRoom;
+use super::places::Place;
 use super::turns::Overwritten;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
@@ -26,8 +29,14 @@ pub struct Call {
     pub space: String,
     pub freshness: Freshness,
     pub caller: Principal,
-    pub deadline: Deadline,
-    is_cancelled: AtomicBool,
+    timing: Timing,
+    /// Once rows have left the node.
+    streaming: OnceLock<Streaming>,
+    cancelled: CancellationToken,
+    only_reads: AtomicBool,
+    needs_cut: AtomicBool,
+    /// While the statement works on its thread.
+    place: Mutex<Place>,
     has_committed: AtomicBool,
     is_first_attempt: AtomicBool,
     awaits_all_parts: AtomicBool,
@@ -47,12 +56,40 @@ impl std::ops::Deref for Link {
     }
 }
 
+pub struct Timing {
+    /// That of the call. Once rows have left the node, it is the end of their stream.
+    pub deadline: Deadline,
+}
+
+struct Streaming {
+    timing: Timing,
+    /// The deadline of the call, postponed by the time spent waiting for the reader.
+    work_ends: Mutex<Deadline>,
+}
+
+impl std::ops::Deref for Call {
+    type Target = Timing;
+
+    fn deref(&self) -> &Timing {
+        self.streaming.get().map_or(&self.timing, |it| &it.timing)
+    }
+}
+
+/// Frees the statement's place, also after a panic.
+struct Leave(Link);
+
+impl Drop for Leave {
+    fn drop(&mut self) {
+        self.0.leave_place();
+    }
+}
+
 /// Ends the statement when its call is dropped.
 pub struct Cancel(Link);
 
 impl Drop for Cancel {
     fn drop(&mut self) {
-        self.0.is_cancelled.store(true, Ordering::Relaxed);
+        self.0.cancelled.cancel();
     }
 }
 
@@ -68,8 +105,12 @@ impl Link {
             space: space.to_owned(),
             freshness: freshness.clone(),
             caller: caller.clone(),
-            deadline,
-            is_cancelled: AtomicBool::new(false),
+            timing: Timing { deadline },
+            streaming: OnceLock::new(),
+            cancelled: CancellationToken::new(),
+            only_reads: AtomicBool::new(false),
+            needs_cut: AtomicBool::new(false),
+            place: Mutex::default(),
             has_committed: AtomicBool::new(false),
             is_first_attempt: AtomicBool::new(false),
             awaits_all_parts: AtomicBool::new(false),
@@ -139,8 +180,47 @@ impl Link {
         self.is_first_attempt.store(is_first, Ordering::Relaxed);
     }
 
+    /// Lets a cancellation drop the work that the statement waits for, since none of it is a commit.
+    pub fn note_only_reads(&self) {
+        self.only_reads.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes the next attempt read a cut.
+    pub fn ask_for_cut(&self) {
+        self.needs_cut.store(true, Ordering::Relaxed);
+    }
+
+    pub fn needs_cut(&self) -> bool {
+        self.needs_cut.load(Ordering::Relaxed)
+    }
+
+    /// Whether rows have left the node, so that the statement cannot be repeated.
+    pub fn is_streaming(&self) -> bool {
+        self.streaming.get().is_some()
+    }
+
+    pub fn begin_stream(&self, ends: Deadline) {
+        self.streaming.get_or_init(|| Streaming {
+            timing: Timing { deadline: ends },
+            work_ends: Mutex::new(self.timing.deadline),
+        });
+    }
+
+    /// The time for which the statement may still work.
+    pub fn work_left(&self) -> Duration {
+        let postponed = self.streaming.get().map(|it| *it.work_ends.lock());
+        postponed.unwrap_or(self.timing.deadline).left(self.seams())
+    }
+
+    /// After a wait for the reader.
+    pub fn set_work_left(&self, left: Duration) {
+        if let Some(streaming) = self.streaming.get() {
+            *streaming.work_ends.lock() = Deadline::after(self.seams(), left);
+        }
+    }
+
     pub fn check_interrupt(&self) -> Result<(), Error> {
-        match self.is_cancelled.load(Ordering::Relaxed) || self.deadline.has_passed(self.seams()) {
+        match self.cancelled.is_cancelled() || self.work_left().is_zero() {
             true => Err(self.fail(QueryFailure::Timeout)),
             false => Ok(()),
         }
@@ -171,15 +251,25 @@ impl Link {
         &self,
         work: impl FnOnce() -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Failure> {
-        let (seams, places) = (self.seams(), &self.services.queries.places);
-        let key = self.caller.key().map(|it| it.name.as_str());
-        let place = seams.timeout(self.deadline.left(seams), places.take(key));
-        let place = place.await.map_err(|_| QueryFailure::Timeout)?;
-        let done = seams.blocking(move || {
-            let _place = place;
+        self.take_place().await?;
+        let leave = Leave(self.clone());
+        let done = self.seams().blocking(move || {
+            let _leave = leave;
             work()
         });
         done.await.map_err(|error| self.cause_of(error))
+    }
+
+    pub async fn take_place(&self) -> Result<(), Failure> {
+        let key = self.caller.key().map(|it| it.name.as_str());
+        let place = self.services.queries.places.take(key);
+        let place = self.seams().timeout(self.work_left(), place).await;
+        *self.place.lock() = place.map_err(|_| QueryFailure::Timeout)?;
+        Ok(())
+    }
+
+    pub fn leave_place(&self) {
+        *self.place.lock() = Place::default();
     }
 
     /// Blocks until a task has done the work. The work must end by the deadline.
@@ -189,11 +279,30 @@ impl Link {
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
         self.check_interrupt()?;
-        let ((done, result), work) = (oneshot::channel(), work(self.clone()));
-        (self.seams()).spawn("query-step", async move { drop(done.send(work.await)) });
+        let ((done, result), link) = (oneshot::channel(), self.clone());
+        let work = Box::pin(work(self.clone()));
+        (self.seams()).spawn("query-step", async move {
+            tokio::select! {
+                biased;
+                result = work => drop(done.send(result)),
+                () = link.given_up() => {}
+            }
+        });
         match self.seams().wait(result) {
             Ok(result) => result.map_err(|failure| self.fail(failure)),
             Err(_) => Err(self.fail(QueryFailure::Timeout)),
+        }
+    }
+
+    /// Returns when the work that the statement waits for is to be dropped, which also ends it on other nodes.
+    async fn given_up(&self) {
+        if self.is_streaming() {
+            let cancelled = self.cancelled.cancelled();
+            let _ = self.seams().timeout(self.work_left(), cancelled).await;
+        } else if self.only_reads.load(Ordering::Relaxed) {
+            self.cancelled.cancelled().await;
+        } else {
+            std::future::pending().await
         }
     }
 }

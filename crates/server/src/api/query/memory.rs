@@ -35,6 +35,10 @@ impl Pool {
         }
     }
 
+    pub fn bytes_max(&self) -> usize {
+        self.max
+    }
+
     /// The most that one statement may hold, which leaves room for others.
     pub fn statement_bytes_max(&self) -> usize {
         (self.max / 2).min(engram_cypher::limits::MEMORY_BYTES_MAX)

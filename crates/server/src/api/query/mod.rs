@@ -4,6 +4,7 @@
 //! statements   parse and check, or take from the cache
 //! snapshot     one pinned state of each partition, here or on another node
 //! running      the executor on a blocking thread: it reads through `store`, and buffers its writes
+//! delivery     the rows of a large read leave in parts while it runs, through `streams` to the door (ADR 0068)
 //! commit       `changes` as one log command, which validates what was read
 //! coordinator  or, across partitions: lock the writes, check the reads, decide (ADR 0064)
 //! ```
@@ -17,6 +18,7 @@ mod changes;
 mod commit;
 mod coordinator;
 mod databases;
+mod delivery;
 mod documents;
 mod duplicates;
 mod indexes;
@@ -35,6 +37,7 @@ mod shares;
 mod snapshot;
 mod statements;
 mod store;
+mod streams;
 mod tasks;
 mod transactions;
 mod turns;
@@ -55,11 +58,12 @@ pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::installed::install_procedures;
 use self::link::Link;
 pub(crate) use self::memory::{Memory, ReplyMemory};
-pub(crate) use self::reply::{QueryReply, Reply};
+pub(crate) use self::reply::{Messages, QueryReply, Reply};
 use self::rereads::Rereads;
 use self::running::Running;
 pub(crate) use self::session::{Ran, SessionStatement, SessionTransaction, Target};
 use self::snapshot::Settle;
+pub(crate) use self::streams::{Outlet, Progress, Rest, stream};
 use self::turns::{Attempts, Turn};
 use super::admin::AdminRoom;
 use super::base::access::{Principal, rules};
@@ -79,6 +83,7 @@ struct Queries {
     memory: Arc<memory::Pool>,
     lone_reads: lone_reads::LoneReads,
     places: places::Places,
+    streams: places::Places,
     turns: turns::Turns,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
@@ -89,12 +94,14 @@ struct Queries {
 
 impl Queries {
     pub fn new(memory: MemoryBudget) -> Self {
+        let pool = memory::Pool::new(memory);
         Self {
             prepared: statements::Cache::default(),
             samples: store::SharedSamples::default(),
             hands: OnceLock::new(),
             indexes: indexes::Indexes::new(memory),
-            memory: Arc::new(memory::Pool::new(memory)),
+            streams: places::Places::for_streams(pool.bytes_max()),
+            memory: Arc::new(pool),
             lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
             turns: turns::Turns::default(),
@@ -110,6 +117,8 @@ impl Queries {
 struct Statement {
     prepared: Arc<Prepared>,
     parameters: Map,
+    /// `None` if the door wants the result whole.
+    outlet: Option<Outlet>,
 }
 
 impl Statement {
@@ -137,22 +146,23 @@ impl QueryRoom {
         room
     }
 
-    pub(crate) async fn query(
+    pub(crate) async fn query<R: Reply>(
         &self,
         mut request: v1::QueryRequest,
+        outlet: Option<Outlet>,
         deadline: Deadline,
         caller: &Principal,
-    ) -> Result<QueryReply, Failure> {
+    ) -> Result<R, Failure> {
         self.require_nodes_of(Release::THIRD, "Cypher")?;
         if !request.transaction.is_empty() {
-            return Box::pin(self.query_in_transaction(request, deadline, caller)).await;
+            return Box::pin(self.query_in_transaction(request, outlet, deadline, caller)).await;
         }
         if request.text == DUPLICATES_STATEMENT
             && let Some(none) = Box::pin(self.without_duplicates(&request, deadline)).await?
         {
             return Ok(none);
         }
-        let statement = self.statement(&mut request, caller).await?;
+        let statement = self.statement(&mut request, outlet, caller).await?;
         let freshness = match statement.prepared.writes() {
             true => Freshness::Linearizable,
             false => Freshness::of(request.consistency, request.token.take())?,
@@ -165,7 +175,14 @@ impl QueryRoom {
         if statement.prepared.writes() {
             return Box::pin(self.query_alone(link, statement)).await;
         }
-        (self.across_splits(|| Box::pin(self.read_alone(link, statement)))).await
+        let attempt = || async {
+            match Box::pin(self.read_alone(link, statement)).await {
+                // Its client has rows, so not even a split repeats it.
+                Err(failure) if link.is_streaming() => Ok(Err(failure)),
+                result => result.map(Ok),
+            }
+        };
+        self.across_splits(attempt).await?
     }
 
     async fn read_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
@@ -184,6 +201,7 @@ impl QueryRoom {
     async fn statement(
         &self,
         request: &mut v1::QueryRequest,
+        outlet: Option<Outlet>,
         caller: &Principal,
     ) -> Result<Statement, Failure> {
         let prepared = self.prepared(std::mem::take(&mut request.text)).await?;
@@ -197,6 +215,7 @@ impl QueryRoom {
         Ok(Statement {
             prepared,
             parameters,
+            outlet,
         })
     }
 

@@ -1,4 +1,4 @@
-//! The places for the statements that a node executes at once. One key cannot take them all.
+//! The places for the statements that a node executes at once, and for its streams. One key cannot take them all.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -10,9 +10,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const STATEMENTS_MAX: usize = 64;
 /// Those of them that one API key may have.
 const STATEMENTS_PER_KEY_MAX: usize = 32;
+/// Results that one node streams at once. Each keeps a thread while it waits for its reader. One API key may have half.
+const RESULT_STREAMS_MAX: usize = 128;
+/// A node has no more streams than its memory for statements has room for, at so many bytes each.
+const STREAM_BYTES: usize = 4 << 20;
 
 pub struct Places {
     all: Arc<Semaphore>,
+    count: usize,
+    per_key: usize,
     /// By the names of the keys that have a place or wait for one.
     shares: Mutex<BTreeMap<String, Weak<Semaphore>>>,
 }
@@ -22,14 +28,33 @@ pub type Place = [Option<OwnedSemaphorePermit>; 2];
 
 impl Default for Places {
     fn default() -> Self {
-        Self {
-            all: Arc::new(Semaphore::new(STATEMENTS_MAX)),
-            shares: Mutex::default(),
-        }
+        Self::new(STATEMENTS_MAX, STATEMENTS_PER_KEY_MAX)
     }
 }
 
 impl Places {
+    fn new(count: usize, per_key: usize) -> Self {
+        Self {
+            all: Arc::new(Semaphore::new(count)),
+            count,
+            per_key,
+            shares: Mutex::default(),
+        }
+    }
+
+    pub fn for_streams(memory_bytes: usize) -> Self {
+        let count = RESULT_STREAMS_MAX.min(memory_bytes / STREAM_BYTES);
+        Self::new(count, count / 2)
+    }
+
+    /// As [`Self::take`], without waiting. The error is the limit that was reached.
+    pub fn try_take(&self, key: Option<&str>) -> Result<Place, usize> {
+        let own = key.map(|name| self.share_of(name).try_acquire_owned());
+        let own = own.transpose().map_err(|_| self.per_key)?;
+        let common = Arc::clone(&self.all).try_acquire_owned();
+        Ok([own, Some(common.map_err(|_| self.count)?)])
+    }
+
     /// Waits for a place, for the key with this name or for a caller without one.
     pub async fn take(&self, key: Option<&str>) -> Place {
         let own = match key {
@@ -41,7 +66,7 @@ impl Places {
 
     /// How many statements are executing.
     pub fn taken(&self) -> usize {
-        STATEMENTS_MAX - self.all.available_permits()
+        self.count - self.all.available_permits()
     }
 
     fn share_of(&self, name: &str) -> Arc<Semaphore> {
@@ -50,7 +75,7 @@ impl Places {
             return share;
         }
         shares.retain(|_, it| it.strong_count() > 0);
-        let share = Arc::new(Semaphore::new(STATEMENTS_PER_KEY_MAX));
+        let share = Arc::new(Semaphore::new(self.per_key));
         shares.insert(name.to_owned(), Arc::downgrade(&share));
         share
     }
@@ -71,5 +96,14 @@ mod tests {
         assert!(take(Some("other")).is_some() && take(None).is_some());
         held.pop();
         assert!(take(Some("greedy")).is_some());
+    }
+
+    #[test]
+    fn streams_are_limited_by_memory_and_by_key() {
+        let places = Places::for_streams(4 * STREAM_BYTES);
+        let keys = [Some("a"), Some("a"), Some("a"), Some("b"), None, None];
+        let taken = keys.map(|key| places.try_take(key));
+        let limits = taken.map(Result::err);
+        assert_eq!(limits, [None, None, Some(2), None, None, Some(4)]);
     }
 }

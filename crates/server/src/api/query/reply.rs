@@ -1,4 +1,4 @@
-//! The result of a statement as a message.
+//! The result of a statement as a message, or as those of a stream.
 //!
 //! A message can take twenty times the memory of its result, so each part is counted before it is allocated.
 
@@ -21,6 +21,8 @@ use crate::api::memories::cypher_values::looks_tagged;
 const RESULT_DEPTH_MAX: usize = 26;
 /// Of a message, the rows may take all but this.
 const RESERVED_BYTES: usize = 256 << 10;
+/// A message of a stream ends before the row that would make it larger. gRPC clients accept four times as much.
+const STREAMED_MESSAGE_BYTES: usize = 1 << 20;
 
 /// A value in its list or row, and as protobuf or JSON, apart from its text or its members.
 const VALUE_BYTES: usize = size_of::<v1::Value>() + 24;
@@ -48,18 +50,38 @@ pub(crate) struct QueryReply {
 
 impl Reply for QueryReply {
     fn of(outcome: Outcome, _: &Prepared, on: &QueryRoom) -> Result<Self, Error> {
-        let builder = Builder {
-            memory: Memory::new(on),
-            bytes: Cell::new(0),
-        };
+        let builder = Builder::new(on);
         Ok(Self {
-            message: builder.response(outcome)?,
+            message: builder.response(outcome, None)?,
             memory: builder.memory.for_reply(),
         })
     }
 
     fn set_token(&mut self, token: v1::SessionToken) {
         self.message.token = Some(token);
+    }
+}
+
+/// Consecutive messages of a stream. The first has the columns, and the last has the changes and the plan.
+pub(crate) struct Messages {
+    pub messages: Vec<v1::QueryResponse>,
+    /// As in [`QueryReply`].
+    pub memory: Option<ReplyMemory>,
+}
+
+impl Reply for Messages {
+    fn of(outcome: Outcome, _: &Prepared, on: &QueryRoom) -> Result<Self, Error> {
+        let (builder, mut messages) = (Builder::new(on), Vec::new());
+        let last = builder.response(outcome, Some(&mut messages))?;
+        messages.push(last);
+        let memory = builder.memory.for_reply();
+        Ok(Self { messages, memory })
+    }
+
+    fn set_token(&mut self, token: v1::SessionToken) {
+        for message in &mut self.messages {
+            message.token = Some(token.clone());
+        }
     }
 }
 
@@ -83,6 +105,13 @@ struct Builder {
 }
 
 impl Builder {
+    fn new(on: &QueryRoom) -> Self {
+        Self {
+            memory: Memory::new(on),
+            bytes: Cell::new(0),
+        }
+    }
+
     fn charge(&self, bytes: usize) -> Result<(), Error> {
         let total = self.bytes.get().saturating_add(bytes);
         self.bytes.set(total);
@@ -97,7 +126,12 @@ impl Builder {
         self.charge(TEXT_BYTES + 2 * text.len() + ESCAPE_BYTES * escapes)
     }
 
-    fn response(&self, outcome: Outcome) -> Result<v1::QueryResponse, Error> {
+    /// With `earlier`, it puts full messages there, and returns the last.
+    fn response(
+        &self,
+        outcome: Outcome,
+        mut earlier: Option<&mut Vec<v1::QueryResponse>>,
+    ) -> Result<v1::QueryResponse, Error> {
         outcome
             .columns
             .iter()
@@ -113,14 +147,27 @@ impl Builder {
         if let Some(plan) = &outcome.plan {
             self.flatten(plan, 0, &mut response.plan)?;
         }
-        let mut bytes = response.encoded_len() + RESERVED_BYTES;
-        check_length(bytes)?;
+        let (head, mut bytes) = (response.encoded_len() + RESERVED_BYTES, 0);
+        let is_streamed = earlier.is_some();
+        check_length(head, is_streamed)?;
         for row in outcome.rows {
             let row = v1::QueryRow {
                 values: self.values(&row, |it| self.output(it, RESULT_DEPTH_MAX))?,
             };
-            bytes += prost::encoding::message::encoded_len(2, &row);
-            check_length(bytes)?;
+            let length = prost::encoding::message::encoded_len(2, &row);
+            if let Some(earlier) = &mut earlier
+                && bytes > 0
+                && bytes + length > STREAMED_MESSAGE_BYTES
+            {
+                earlier.push(v1::QueryResponse {
+                    columns: std::mem::take(&mut response.columns),
+                    rows: Vec::from_iter(response.rows.drain(..)),
+                    ..Default::default()
+                });
+                bytes = 0;
+            }
+            bytes += length;
+            check_length(head + bytes, is_streamed)?;
             response.rows.push(row);
         }
         Ok(response)
@@ -273,12 +320,18 @@ impl Builder {
     }
 }
 
-fn check_length(encoded_bytes: usize) -> Result<(), Error> {
-    if encoded_bytes > MESSAGE_BYTES_MAX {
-        let message = format!(
-            "the result has more than {MESSAGE_BYTES_MAX} bytes; return fewer columns, or page with ORDER BY and LIMIT"
-        );
-        return Err(Error::new(ErrorKind::Limit, "ResultTooLarge", message));
+fn check_length(encoded_bytes: usize, is_streamed: bool) -> Result<(), Error> {
+    if encoded_bytes <= MESSAGE_BYTES_MAX {
+        return Ok(());
     }
-    Ok(())
+    let message = match is_streamed {
+        true => format!(
+            "one row has more than {MESSAGE_BYTES_MAX} bytes; return its lists as rows, with UNWIND"
+        ),
+        false => format!(
+            "the result has more than {MESSAGE_BYTES_MAX} bytes; stream it with query_stream or \
+             CypherStreams/StreamQuery, or return less"
+        ),
+    };
+    Err(Error::new(ErrorKind::Limit, "ResultTooLarge", message))
 }

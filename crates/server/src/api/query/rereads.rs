@@ -33,14 +33,16 @@ impl Rereads {
     pub async fn after(&mut self, link: &Link, failure: Failure) -> Result<Settle, Failure> {
         let (seams, pause) = (link.seams(), PAUSES.pause(self.conflicts));
         let is_conflict = matches!(failure, Failure::Query(QueryFailure::Conflict));
-        if !(is_conflict || is_view_lost(&failure)) || link.deadline.left(seams) <= pause {
+        let may_repeat = (is_conflict || is_view_lost(&failure)) && !link.is_streaming();
+        if !may_repeat || link.deadline.left(seams) <= pause {
             return Err(failure);
         }
         metrics::counter!("engram_transaction_retries_total").increment(1);
         seams.clock.sleep(pause).await;
         self.conflicts += 1;
         let is_long = seams.clock.monotonic() >= self.began + TIME_BEFORE_CUT;
-        Ok(match is_long || self.conflicts >= CONFLICTS_BEFORE_CUT {
+        let needs_cut = link.needs_cut() || self.conflicts >= CONFLICTS_BEFORE_CUT;
+        Ok(match is_long || needs_cut {
             true => Settle::Cut,
             false => Settle::Now,
         })

@@ -5,11 +5,12 @@ use std::cell::RefCell;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Pauses;
 use engram_core::partition::PendingColumns;
-use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, Store as _, Transaction};
+use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, RowSink, Store as _, Transaction};
 use engram_proto::v1;
 
 use super::catch_up::{CatchUp, follow_changes};
 use super::changes::{Draft, draft};
+use super::delivery::Delivery;
 use super::installed::installed;
 use super::link::Link;
 use super::memory::Memory;
@@ -19,6 +20,7 @@ use super::store::EngineStore;
 use super::turns::Overwritten;
 use super::{Reply, Statement};
 use crate::api::base::failure::{Failure, QueryFailure};
+use crate::api::base::token::Freshness;
 use crate::api::base::views::View;
 
 /// Nodes and relationships that one transaction creates, changes or deletes.
@@ -34,6 +36,8 @@ pub struct Running {
     pub has_answered: bool,
     /// All its statements change the schema, and the cluster has holds.
     can_catch_up: bool,
+    /// Whether beginning again would give it a settled snapshot.
+    could_be_cut: bool,
 }
 
 /// Whether a statement may commit in batches.
@@ -59,6 +63,8 @@ impl Running {
             may_write,
             has_answered: false,
             can_catch_up: true,
+            could_be_cut: settle != Settle::Cut
+                && matches!(link.freshness, Freshness::Linearizable),
         }))
     }
 
@@ -158,6 +164,9 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
+        if !statement.prepared.writes() {
+            self.store.link.note_only_reads();
+        }
         self.can_catch_up &=
             statement.prepared.changes_schema() && self.store.link.services.spans_partitions();
         if self.can_catch_up && statement.creates_constraint() {
@@ -187,7 +196,10 @@ impl Running {
             committed.inspect_err(|_| store.forget_reads())
         };
         let (own, installed) = (Retrieval(store), installed());
+        let may_take_cut = self.could_be_cut && !self.has_answered;
+        let delivery = Delivery::new(store, statement, may_take_cut);
         let mut options = Options::new(now_nanos, &random);
+        options.sink = delivery.as_ref().map(|it| it as &dyn RowSink);
         options.parameters = statement.parameters.clone();
         (options.interrupt, options.memory) = (&interrupt, &memory);
         options.limits = limits(link);

@@ -11,7 +11,7 @@ use super::databases::{Change, SYSTEM_DATABASE};
 use super::link::Link;
 use super::transactions::Purpose;
 use super::turns::Opening;
-use super::{QueryRoom, Reply, Statement};
+use super::{Outlet, QueryRoom, Reply, Statement};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, InputError, QueryFailure};
 use crate::api::base::token::Freshness;
@@ -27,6 +27,7 @@ pub(crate) struct Target {
 pub(crate) struct SessionStatement<'a> {
     pub text: String,
     pub parameters: Map,
+    pub outlet: Outlet,
     /// The database that `SHOW DATABASES` calls the default.
     pub default_database: &'a str,
 }
@@ -142,7 +143,7 @@ impl SessionTransaction {
 
     /// Returns the positions that it read or wrote, if it has used the graph.
     pub async fn commit(
-        mut self,
+        &mut self,
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<Option<v1::SessionToken>, Failure> {
@@ -236,6 +237,7 @@ impl QueryRoom {
         let statement = Statement {
             prepared: self.prepared(asked.text).await?,
             parameters: asked.parameters,
+            outlet: Some(asked.outlet),
         };
         if statement.prepared.writes() && target.is_read_only {
             return Err(QueryFailure::ReadOnly.into());

@@ -2,6 +2,7 @@
 //! abandoned delays others only until its turn expires.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
@@ -15,7 +16,7 @@ use super::rereads::Rereads;
 use super::running::Running;
 use super::snapshot::Settle;
 use super::turns::{Contender, Opening};
-use super::{QueryReply, QueryRoom, Reply, Statement, narrow_to_schema};
+use super::{Outlet, QueryRoom, Reply, Statement, narrow_to_schema};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::token::Freshness;
@@ -176,16 +177,17 @@ impl QueryRoom {
         Ok(id)
     }
 
-    pub(super) async fn query_in_transaction(
+    pub(super) async fn query_in_transaction<R: Reply>(
         &self,
         mut request: v1::QueryRequest,
+        outlet: Option<Outlet>,
         deadline: Deadline,
         caller: &Principal,
-    ) -> Result<QueryReply, Failure> {
+    ) -> Result<R, Failure> {
         let id = std::mem::take(&mut request.transaction);
         let (running, mut borrowed) = self.borrow_transaction(&id, &request.space)?;
         let opening = Opening::of(&request.space, &request.text);
-        let statement = self.statement(&mut request, caller).await?;
+        let statement = self.statement(&mut request, outlet, caller).await?;
         if !running.has_answered {
             let space = running.space();
             let turn = self.contend(&space, (opening, &statement.prepared), deadline);
@@ -201,7 +203,7 @@ impl QueryRoom {
         &self,
         (running, mut borrowed): (Box<Running>, Borrowed<'_>),
         space: &str,
-        statement: Statement,
+        mut statement: Statement,
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<R, Failure> {
@@ -211,6 +213,9 @@ impl QueryRoom {
                 // It began before the upgrade, and has not recorded its reads.
                 return Err(QueryFailure::Conflict.into());
             }
+        }
+        if let Some(outlet) = &mut statement.outlet {
+            outlet.transaction = borrowed.id.map(Arc::from);
         }
         let named = (space, &Freshness::Linearizable);
         let (link, _cancel) = Link::new(self, named, caller, deadline);
@@ -308,6 +313,10 @@ impl QueryRoom {
     pub(super) fn discard_transaction(&self, id: &str) {
         let entry = self.queries.transactions.0.lock().open.remove(id);
         drop(entry);
+    }
+
+    pub(super) fn is_transaction_open(&self, id: &str) -> bool {
+        self.queries.transactions.0.lock().open.contains_key(id)
     }
 
     /// Starts its idle time again.

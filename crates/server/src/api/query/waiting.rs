@@ -45,7 +45,12 @@ pub async fn read_alone<R: Reply>(
             &link.caller,
             deadline,
         );
-        match running.with_link(first).execute_alone(statement).await {
+        // No row leaves before it is known that this attempt is the last.
+        let statement = Statement {
+            outlet: None,
+            ..statement.clone()
+        };
+        match running.with_link(first).execute_alone(&statement).await {
             Err(failure) if deadline.has_passed(seams) || is_exhaustion(&failure) => {}
             outcome => return outcome.map(|it| it.0),
         }

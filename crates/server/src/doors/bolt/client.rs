@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_bolt::{
-    Answer, Call, Cursor, Failure, Room, RoutingTable, Secret, Session, Settings, Statement,
-    StatementKind,
+    Answer, Backlog, Call, Cursor, Failure, Room, RoutingTable, Secret, Session, Settings,
+    Statement, StatementKind,
 };
 use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::Deadline;
@@ -18,6 +18,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderValue};
+use tokio::sync::Mutex;
 
 use super::BoltDoor;
 use super::errors::{self, Circumstances};
@@ -27,8 +28,8 @@ use crate::api::base::access::rules::{self, Need};
 use crate::api::base::failure;
 use crate::api::base::failure::QueryFailure;
 use crate::api::query::{
-    Memory, QueryRoom, Ran, Reply, SYSTEM_DATABASE, SessionStatement, SessionTransaction, Target,
-    new_database,
+    Memory, Outlet, Progress, QueryRoom, Ran, Reply, Rest, SYSTEM_DATABASE, SessionStatement,
+    SessionTransaction, Target, new_database, stream,
 };
 
 /// The methods whose roles and names the calls have.
@@ -42,13 +43,19 @@ const CREATE: &str = "/engram.v1.Spaces/CreateSpace";
 const TABLE_LIFETIME: Duration = Duration::from_secs(30);
 
 pub struct Client {
-    caller: Caller,
-    /// With the end of the time that the client gave it.
-    transaction: Option<(SessionTransaction, Option<Deadline>)>,
+    caller: Arc<Caller>,
+    /// With the end of the time that the client gave it. A statement has the lock while it runs.
+    transaction: Option<(Arc<Mutex<SessionTransaction>>, Option<Deadline>)>,
+    /// The statement that has yet to produce its last rows, with its database. Dropping it cancels the statement.
+    running: Option<(Rest<Box<Cursor>, Ended>, String)>,
     /// Whether the key was valid at some time since the connection last waited for its client.
     pub is_confirmed: bool,
 }
 
+/// What the call of a statement returns.
+type Ended = Result<Ran<Box<Cursor>>, Failure>;
+
+#[derive(Clone)]
 struct Caller {
     door: Arc<BoltDoor>,
     address: SocketAddr,
@@ -111,13 +118,14 @@ fn need<'a>(operation: &'static str, database: &'a str) -> Need<'a> {
 impl Client {
     pub fn new(door: Arc<BoltDoor>, address: SocketAddr) -> Self {
         Self {
-            caller: Caller {
+            caller: Arc::new(Caller {
                 door,
                 address,
                 headers: HeaderMap::new(),
                 principal: None,
-            },
+            }),
             transaction: None,
+            running: None,
             is_confirmed: false,
         }
     }
@@ -127,9 +135,13 @@ impl Client {
         if !session.is_in_transaction() {
             self.transaction = None;
         }
+        if !session.has_running_statement() {
+            self.running = None;
+        }
         if !session.is_authenticated() {
-            self.caller.headers.clear();
-            self.caller.principal = None;
+            let caller = Arc::make_mut(&mut self.caller);
+            caller.headers.clear();
+            caller.principal = None;
         }
     }
 
@@ -141,9 +153,9 @@ impl Client {
             Call::Confirm => self.confirm().boxed(),
             Call::Commit => self.commit().boxed(),
             _ if stops => async { Err(errors::unavailable("the node is shutting down")) }.boxed(),
-            Call::Authenticate(secret) => self.caller.log_on(secret).boxed(),
+            Call::Authenticate(secret) => Arc::make_mut(&mut self.caller).log_on(secret).boxed(),
             Call::Route { database, dialled } => self.caller.route(database, dialled).boxed(),
-            Call::Run(statement, settings) => self.caller.run(statement, settings).boxed(),
+            Call::Run(statement, settings) => self.run(statement, settings).boxed(),
             Call::Begin(settings) => self.begin(settings).boxed(),
             Call::RunInTransaction(statement) => self.run_in_transaction(statement).boxed(),
         }
@@ -158,7 +170,10 @@ impl Client {
         if let Err(why) = services.recheck(principal) {
             return Err(errors::interruption(&services.end_stream(principal, why)));
         }
-        self.transaction.iter().for_each(|(it, _)| it.keep());
+        if let Some(Ok(transaction)) = self.transaction.as_ref().map(|it| it.0.try_lock()) {
+            transaction.keep();
+        }
+        self.running.iter().for_each(|(rest, _)| rest.keep());
         Ok(Answer::Done)
     }
 
@@ -171,29 +186,122 @@ impl Client {
             caller.allowance(WAIT_DEFAULT, ends),
             |deadline, _| services.begin_session_transaction(target, deadline).boxed(),
         );
-        self.transaction = Some((begun.await?, ends));
+        self.transaction = Some((Arc::new(Mutex::new(begun.await?)), ends));
         Ok(Answer::Done)
     }
 
+    async fn run(&mut self, statement: Statement, settings: Settings) -> Result<Answer, Failure> {
+        let (caller, began) = (Arc::clone(&self.caller), self.now());
+        let (target, ends) = caller.prepare(settings).await?;
+        let name = target.database.clone();
+        let first = stream(self.caller.door.seams(), |outlet| {
+            async move { caller.run(statement, outlet, &target, ends).await }.boxed()
+        });
+        let first = first.await;
+        self.first_cursor(first, name, began)
+    }
+
     async fn run_in_transaction(&mut self, statement: Statement) -> Result<Answer, Failure> {
-        let caller = &self.caller;
-        let (transaction, ends) = self.transaction.as_mut().expect("it has begun");
+        let (caller, began) = (Arc::clone(&self.caller), self.now());
+        let (transaction, ends) = self.transaction.clone().expect("it has begun");
+        let mut transaction = transaction.lock_owned().await;
         let name = transaction.target().database.clone();
-        let began = caller.door.seams().clock.monotonic();
-        let asked = caller.asked(statement);
-        let ran = caller.call(
-            (QUERY, need("query", &name)),
-            caller.allowance(Duration::MAX, *ends).in_transaction(),
-            |deadline, who| async move { transaction.run(asked, deadline, &who).await }.boxed(),
-        );
-        let mut cursor = caller.cursor(ran.await?, name, began);
-        cursor.bookmark = None;
+        let first = stream(self.caller.door.seams(), |outlet| {
+            async move {
+                caller
+                    .run_in(&mut transaction, statement, outlet, ends)
+                    .await
+            }
+            .boxed()
+        });
+        let first = first.await;
+        self.first_cursor(first, name, began)
+    }
+
+    fn now(&self) -> Duration {
+        self.caller.door.seams().clock.monotonic()
+    }
+
+    fn first_cursor(
+        &mut self,
+        first: Progress<Box<Cursor>, Ended>,
+        database: String,
+        began: Duration,
+    ) -> Result<Answer, Failure> {
+        let mut cursor = self.cursor(first, database)?;
+        cursor.took = self.now().saturating_sub(began);
         Ok(Answer::Result(cursor))
+    }
+
+    fn cursor(
+        &mut self,
+        progress: Progress<Box<Cursor>, Ended>,
+        database: String,
+    ) -> Result<Box<Cursor>, Failure> {
+        let mut cursor = match progress {
+            Progress::Part(mut cursor, rest) => {
+                cursor.is_partial = true;
+                self.running = Some((rest, database.clone()));
+                cursor
+            }
+            Progress::End(ended) => {
+                let mut ran = ended?;
+                ran.reply.system_updates = ran.database_changes as u64;
+                ran.reply
+            }
+        };
+        cursor.database = database;
+        if self.transaction.is_some() {
+            cursor.bookmark = None;
+        }
+        Ok(cursor)
+    }
+
+    /// Gets what the session needs of the running statement. `None` if it was cancelled.
+    pub async fn fetch(&mut self, need: engram_bolt::Need) -> Result<Option<Box<Cursor>>, Failure> {
+        match need {
+            engram_bolt::Need::Part => {
+                // One `PULL` can outlast the key.
+                self.confirm().await?;
+                self.next_part().await.map(Some)
+            }
+            engram_bolt::Need::End => self.discard_rest().await,
+            engram_bolt::Need::Rest => self.gather_rest().await.map(Some),
+        }
+    }
+
+    async fn next_part(&mut self) -> Result<Box<Cursor>, Failure> {
+        let (rest, database) = self.running.take().expect("a statement is running");
+        let lost = || errors::unavailable("the statement ended before its last row");
+        let progress = rest.next().await.ok_or_else(lost)?;
+        self.cursor(progress, database)
+    }
+
+    async fn discard_rest(&mut self) -> Result<Option<Box<Cursor>>, Failure> {
+        self.running.take_if(|(rest, _)| !rest.must_finish());
+        let mut last = None;
+        while let Some((rest, _)) = &self.running {
+            rest.discard();
+            last = Some(self.next_part().await?);
+        }
+        Ok(last)
+    }
+
+    async fn gather_rest(&mut self) -> Result<Box<Cursor>, Failure> {
+        let mut backlog = Backlog::new(Memory::new(&self.caller.door.services));
+        loop {
+            let part = self.next_part().await?;
+            if !part.is_partial {
+                return backlog.finish(part).map_err(|it| errors::unread(&it));
+            }
+            backlog.push(&part).map_err(|it| errors::unread(&it))?;
+        }
     }
 
     async fn commit(&mut self) -> Result<Answer, Failure> {
         let caller = &self.caller;
         let (transaction, ends) = self.transaction.take().expect("it has begun");
+        let mut transaction = transaction.lock_owned().await;
         if ends.is_some_and(|it| it.has_passed(caller.door.seams())) {
             return Err(errors::timed_out());
         }
@@ -313,35 +421,49 @@ impl Caller {
         }
     }
 
-    fn asked(&self, statement: Statement) -> SessionStatement<'_> {
+    fn asked(&self, statement: Statement, outlet: Outlet) -> SessionStatement<'_> {
         SessionStatement {
             text: statement.text,
             parameters: statement.parameters,
+            outlet,
             default_database: &self.door.config.database,
         }
     }
 
-    fn cursor(&self, ran: Ran<Box<Cursor>>, database: String, began: Duration) -> Box<Cursor> {
-        let mut cursor = ran.reply;
-        (cursor.database, cursor.system_updates) = (database, ran.database_changes as u64);
-        cursor.took = self.door.seams().clock.monotonic().saturating_sub(began);
-        cursor
-    }
-
-    async fn run(&self, statement: Statement, settings: Settings) -> Result<Answer, Failure> {
-        let (services, began) = (&self.door.services, self.door.seams().clock.monotonic());
-        let (target, ends) = self.prepare(settings).await?;
-        let (asked, on) = (self.asked(statement), &target);
+    async fn run(
+        &self,
+        statement: Statement,
+        outlet: Outlet,
+        target: &Target,
+        ends: Option<Deadline>,
+    ) -> Ended {
+        let (services, asked) = (&self.door.services, self.asked(statement, outlet));
         let ran = self.call(
             (QUERY, need("query", &target.database)),
             self.allowance(Duration::MAX, ends),
             |deadline, who| {
-                async move { (services.run_session_statement(on, asked, deadline, &who)).await }
+                async move { (services.run_session_statement(target, asked, deadline, &who)).await }
                     .boxed()
             },
         );
-        let ran = ran.await?;
-        Ok(Answer::Result(self.cursor(ran, target.database, began)))
+        ran.await
+    }
+
+    async fn run_in(
+        &self,
+        transaction: &mut SessionTransaction,
+        statement: Statement,
+        outlet: Outlet,
+        ends: Option<Deadline>,
+    ) -> Ended {
+        let name = transaction.target().database.clone();
+        let asked = self.asked(statement, outlet);
+        let ran = self.call(
+            (QUERY, need("query", &name)),
+            self.allowance(Duration::MAX, ends).in_transaction(),
+            |deadline, who| async move { transaction.run(asked, deadline, &who).await }.boxed(),
+        );
+        ran.await
     }
 
     async fn route(

@@ -8,13 +8,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use engram_bolt::handshake::{MAGIC, NO_VERSION, Version};
 use engram_bolt::limits::{BOLT_KEEP_ALIVE_PERIOD, BOLT_SILENCE_MAX};
-use engram_bolt::{Answer, Call, Failure, Inbox, KEEP_ALIVE, Outbox, Request, Session, Step};
+use engram_bolt::{
+    Answer, Call, Cursor, Failure, Inbox, KEEP_ALIVE, Need, Outbox, Request, Session, Step,
+};
 use engram_cluster::seams::Seams;
 use engram_cluster::transport::connections::{InUse, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::BoltDoor;
 use super::client::Client;
+use super::errors::short_of_memory;
 use crate::api::query::Memory;
 
 const READ_BYTES: usize = 16 << 10;
@@ -121,10 +124,6 @@ async fn keep_alive(
     }
 }
 
-fn short_of_memory(error: &engram_cypher::Error) -> Failure {
-    Failure::new("Neo.ClientError.Engram.QueryLimit", error.to_string())
-}
-
 fn terminated(consequence: &str) -> Failure {
     let message = format!("a RESET has ended the statement; {consequence}");
     Failure::new("Neo.ClientError.Transaction.Terminated", message)
@@ -162,6 +161,7 @@ impl Connection {
                 return Ok(false);
             }
             self.session.drop_results();
+            self.client.follow(&self.session);
             (self.in_use, holds_memory) = (None, false);
         }
     }
@@ -173,10 +173,19 @@ impl Connection {
             let request = self.decode(message).await;
             let is_overtaken = self.session.is_authenticated() && self.inbox.has_reset();
             let mut step = self.session.step(request, is_overtaken, &mut self.outbox);
-            if let Step::Call(call) = step {
-                let result = self.call(call).await?;
-                step = self.session.finish(result, &mut self.outbox);
-            }
+            let step = loop {
+                step = match (step, self.session.need()) {
+                    (Step::Call(call), _) => {
+                        let result = self.call(call).await?;
+                        self.session.finish(result, &mut self.outbox)
+                    }
+                    (Step::Next, Some(need)) => {
+                        let next = self.fetch(need).await?;
+                        self.session.resume(next, &mut self.outbox)
+                    }
+                    (step, _) => break step,
+                };
+            };
             self.client.follow(&self.session);
             self.note_use();
             if step == Step::Close {
@@ -238,6 +247,22 @@ impl Connection {
         drop(answer);
         self.write(Bytes::from_static(unsent)).await?;
         Ok(result)
+    }
+
+    /// Sends the records so far, which is where a slow client holds its statement up, and then waits for more.
+    async fn fetch(&mut self, need: Need) -> io::Result<Result<Option<Box<Cursor>>, Failure>> {
+        self.flush().await?;
+        let (seams, mut unsent): (_, &[u8]) = (self.door.seams(), &[]);
+        // A statement may always have a part ready, so the socket comes first.
+        let next = tokio::select! {
+            biased;
+            reset = keep_alive(seams, &mut self.socket, Some(&mut self.inbox), &mut unsent) => {
+                reset.map(|()| Err(terminated("its result is incomplete")))?
+            }
+            next = self.client.fetch(need) => next,
+        };
+        self.write(Bytes::from_static(unsent)).await?;
+        Ok(next)
     }
 
     /// Fails if the client takes no bytes for too long.

@@ -26,6 +26,16 @@ pub fn unavailable(message: &str) -> Failure {
     Failure::new("Neo.TransientError.General.DatabaseUnavailable", message)
 }
 
+pub fn short_of_memory(cause: &dyn std::fmt::Display) -> Failure {
+    Failure::new("Neo.ClientError.Engram.QueryLimit", cause.to_string())
+}
+
+/// For a result that had to be held whole.
+pub fn unread(error: &engram_cypher::Error) -> Failure {
+    let next = "read or discard a large result before the next statement of its transaction";
+    short_of_memory(&format_args!("{next}: {error}"))
+}
+
 pub fn failure(status: &Status, circumstances: Circumstances) -> Failure {
     let Some(detail) = engram_proto::errors::detail(status) else {
         return Failure::outcome_unknown(status.message());

@@ -2,6 +2,7 @@
 
 pub(crate) mod guard;
 mod pipeline;
+mod results;
 mod services;
 
 pub(crate) use services::API_SERVICES;

@@ -109,6 +109,8 @@ mod custom {
     use engram_cluster::transport::connections::Connection;
 
     use super::*;
+    use crate::api::query::QueryReply;
+    use crate::doors::grpc::results;
 
     pub async fn pipeline(
         services: &Services,
@@ -197,13 +199,22 @@ mod custom {
             .await?
             .enter(&mut message)?;
         let caller = Principal::of(&head);
-        let result = Box::pin(services.query(message, call.deadline(), &caller)).await;
-        let reply = call.end(result)?;
+        let result = Box::pin(services.query(message, None, call.deadline(), &caller)).await;
+        let reply: QueryReply = call.end(result)?;
         let mut response = replies::with_size_hint(Response::new(reply.message));
         if let Some(memory) = reply.memory {
             response.extensions_mut().insert(memory);
         }
         Ok(response)
+    }
+
+    pub async fn stream_query(
+        services: &Services,
+        request: Request<QueryRequest>,
+    ) -> Reply<Answers<QueryResponse>> {
+        let (head, message) = split(request);
+        let messages = results::stream_query(services, head, message).await?;
+        Ok(Response::new(messages))
     }
 
     pub async fn list_spaces(
