@@ -65,7 +65,7 @@ mod text;
 pub use builder::{ClientBuilder, TlsOptions};
 pub use client::Client;
 pub use contact::Contact;
-pub use cypher::{Query, Tagged, Transaction, plain_json};
+pub use cypher::{Query, QueryStream, Tagged, Transaction, plain_json};
 pub use ends::{Checked, Ends, EndsPolicy};
 pub use error::{Error, ErrorKind, Outcome};
 pub use history::{DiffStream, WatchStream};

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::transport::{Channel, ClientTlsConfig, Endpoint};
 
 use crate::error::{Error, ErrorKind};
@@ -36,6 +37,8 @@ pub(crate) struct Pool {
     tls: Option<ClientTlsConfig>,
     source: Source,
     state: Mutex<State>,
+    /// Has one permit, for the stream of rows that may use the shared connections.
+    shared_stream: Arc<Semaphore>,
 }
 
 struct State {
@@ -74,6 +77,7 @@ impl Pool {
             loopback_only: false,
             tls,
             source,
+            shared_stream: Arc::new(Semaphore::new(1)),
             state: Mutex::new(State {
                 addresses,
                 current: 0,
@@ -162,6 +166,17 @@ impl Pool {
         {
             state.current = position;
         }
+    }
+
+    /// The connection for a stream of rows, and what the stream must hold. Two unread ones would use up the flow-control
+    /// window of a connection, and stall its other calls.
+    pub(crate) fn for_stream(&self, target: &Target) -> (Channel, Option<OwnedSemaphorePermit>) {
+        let permit = Arc::clone(&self.shared_stream).try_acquire_owned().ok();
+        let own = permit.is_none().then(|| self.connect(&target.address).ok());
+        (
+            own.flatten().unwrap_or_else(|| target.channel.clone()),
+            permit,
+        )
     }
 
     fn channel(&self, address: &str) -> Result<Channel, Error> {

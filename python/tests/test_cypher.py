@@ -31,6 +31,23 @@ def outside(shared_db, space_name):
     return shared_db.space(space_name)
 
 
+async def test_a_result_of_any_size_is_streamed_also_in_a_transaction(space):
+    async def numbers(source, text, **parameters):
+        records = source.query_stream(text, {"text": "x" * 16_384, **parameters})
+        return [it["i"] async for it in records]
+
+    wide = "UNWIND range(1, $last) AS i RETURN i, $text"
+    assert await numbers(space, wide, last=1_100) == list(range(1, 1_101))
+    with pytest.raises(eg.EngramError, match="ARITHMETIC_ERROR"):
+        await numbers(space, "UNWIND range(200, 0, -1) AS n RETURN 1 / n AS i, $text")
+    with pytest.raises(eg.EngramError, match="READ_ONLY"):
+        await numbers(space, "CREATE () RETURN 1 AS i")
+    async with space.transaction():
+        await space.query("CREATE ()")
+        assert len(await numbers(space, f"MATCH () {wide}", last=200)) == 200
+    assert (await space.query(COUNT)).rows == [[1]]
+
+
 async def test_a_result_has_nodes_relationships_and_paths(space):
     created = await space.query(
         "CREATE (:P {name: $name, _content: $text})-[:KNOWS {since: 2020}]->(:Q)",

@@ -2,6 +2,7 @@
 //!
 //! A statement has no request id, so one that may write is never repeated after an attempt of unknown outcome.
 
+mod stream;
 mod transaction;
 mod values;
 
@@ -10,6 +11,7 @@ use engram_proto::v1::cypher_client::CypherClient;
 use engram_types::transaction::DUPLICATES_STATEMENT;
 use tonic::transport::Channel;
 
+pub use self::stream::QueryStream;
 pub use self::transaction::Transaction;
 pub use self::values::{Tagged, plain_json};
 use crate::MESSAGE_BYTES_MAX;
@@ -91,6 +93,7 @@ impl From<String> for Query {
 
 impl SpaceClient {
     /// Runs one statement as a transaction of its own. It may take 60 s, unless a deadline was set for the client.
+    /// For a result of more than 16 MiB, use [`Self::query_stream`].
     ///
     /// # Errors
     /// See [`Error`]. After [`Outcome::Unknown`], running the statement again may apply it twice.

@@ -10,7 +10,7 @@ use tokio::sync::Mutex;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 
-use super::{Query, cypher, final_if_unknown, late_if_expired};
+use super::{Query, QueryStream, cypher, final_if_unknown, late_if_expired, stream};
 use crate::call::{Call, Route};
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::machine::{self, Deadline};
@@ -136,6 +136,41 @@ impl Transaction {
         let answer = answer.map_err(not_applied);
         state.ended_by = answer.as_ref().err().cloned();
         answer
+    }
+
+    /// As [`Self::query`], for a result of any size. Read it to its end before the next call: until then, and after it is
+    /// dropped early, the transaction can only be rolled back.
+    ///
+    /// # Errors
+    /// As [`Self::query`].
+    pub async fn query_stream(&self, query: impl Into<Query>) -> Result<QueryStream, Error> {
+        let home = &self.0.home;
+        let mut request = query.into().request;
+        request.space.clone_from(&home.space.name);
+        request.transaction.clone_from(&home.id);
+        let mut state = self.0.state.lock().await;
+        state.end(ended("the result of a statement was not read to its end"))?;
+        let (client, limit) = (
+            &home.space.client,
+            home.space.client.settings.query_deadline,
+        );
+        let send = |_, request| stream::open(client, &home.target, request, limit);
+        match home.call("query", request, limit, send).await {
+            Ok(opened) => Ok(QueryStream::new(
+                opened,
+                home.space.clone(),
+                Some(self.clone()),
+            )),
+            Err(error) => Err(state.ended_by.insert(not_applied(error)).clone()),
+        }
+    }
+
+    /// After the last part of a result, or its error.
+    pub(super) async fn end_stream(&self, error: Option<Error>) {
+        let mut state = self.0.state.lock().await;
+        if !state.is_released {
+            state.ended_by = error;
+        }
     }
 
     /// Applies all changes, or none.

@@ -99,6 +99,7 @@ class Transaction:
         self._inner = inner
 
     query = _blocking(AsyncTransaction.query)
+    query_stream = _iterating(AsyncTransaction.query_stream)
     commit = _blocking(AsyncTransaction.commit)
     rollback = _blocking(AsyncTransaction.rollback)
 
@@ -182,6 +183,7 @@ class Space:
     spread = _blocking(AsyncSpace.spread)
 
     query = _blocking(AsyncSpace.query)
+    query_stream = _iterating(AsyncSpace.query_stream)
 
     remember_many = _blocking(AsyncSpace.remember_many)
     associate_many = _blocking(AsyncSpace.associate_many)

@@ -22,6 +22,7 @@ mod older_names;
 mod reading;
 mod schema;
 mod shell;
+mod streams;
 mod support;
 mod tck;
 mod times;

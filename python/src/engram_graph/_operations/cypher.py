@@ -5,8 +5,8 @@ A statement has no request id, so one that may write is never repeated after an 
 
 import re
 import time
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from contextlib import aclosing, suppress
 from dataclasses import replace
 from functools import lru_cache
 from types import TracebackType
@@ -14,11 +14,13 @@ from typing import Any, Self, TypeVar
 
 from engram_graph._client import blocks
 from engram_graph._client.client import ATTEMPT_SECONDS, Client, Rpc, Safety, backoff
+from engram_graph._client.status import AttemptFailed
 from engram_graph._convert import text_of
 from engram_graph._cypher_values import put_parameters, value_of
 from engram_graph._operations.base import SpaceBase
 from engram_graph._proto import cypher_pb2 as pb
-from engram_graph.cypher import PlanOperator, QueryResult
+from engram_graph._proto import engram_pb2
+from engram_graph.cypher import PlanOperator, QueryResult, Record
 from engram_graph.errors import EngramError, InvalidError, Outcome, invalid
 
 T = TypeVar("T")
@@ -29,6 +31,7 @@ _WRITE = replace(_READ, safety=Safety.ONCE)
 _BEGIN = Rpc("Cypher/Begin", pb.BeginResponse, Safety.REPEATABLE)
 _COMMIT = Rpc("Cypher/Commit", pb.CommitResponse, Safety.ONCE)
 _ROLLBACK = Rpc("Cypher/Rollback", pb.RollbackResponse, Safety.READ)
+_STREAM = "CypherStreams/StreamQuery"
 
 # A word inside a string or a comment counts too, which only costs the retries.
 _WRITING_WORD = re.compile(
@@ -83,6 +86,50 @@ class AsyncTransaction:
                 raise
             self._ended_by = None
         return _result_of(answer)
+
+    async def query_stream(
+        self, text: str, /, parameters: Mapping[str, Any] | None = None, **more: Any
+    ) -> AsyncGenerator[Record, None]:
+        """Yields the records of a statement that only reads, however many there are.
+
+        Until the last has been read, the transaction can only be rolled back.
+        """
+        async with self._lock:
+            self._end("the result of a statement was not read to its end")
+            request = _request(text, parameters, more, True)
+            try:
+                await self._begin()
+            except EngramError as error:
+                self._ended_by = error
+                raise
+        request.space, request.transaction = self._request.space, self._request.transaction
+
+        def whole() -> Awaitable[pb.QueryResponse]:
+            return self._client.call_at(self._address, _READ, request, self._query_timeout)
+
+        try:
+            async with aclosing(_records_of(self._client, self._parts(request), whole)) as records:
+                async for record in records:
+                    yield record
+        except EngramError as error:
+            self._ended_by = error
+            raise
+        if not self._is_finished:
+            self._ended_by = None
+
+    async def _parts(self, request: pb.QueryRequest) -> AsyncGenerator[bytes, None]:
+        self._client.address()
+        stream = self._client.transport.stream(self._address, _STREAM)
+        try:
+            await stream.send(request.SerializeToString(), self._query_timeout)
+            await stream.finish()
+            while (raw := await stream.receive(self._query_timeout)) is not None:
+                yield raw
+        except AttemptFailed as failure:
+            failure.error.outcome = Outcome.NOT_APPLIED
+            raise failure.error from None
+        finally:
+            stream.cancel()
 
     async def commit(self) -> None:
         """Applies all changes or none. Raises TransactionConflictError if what it read has changed."""
@@ -159,7 +206,7 @@ class Cypher(SpaceBase):
         """Runs a Cypher statement: in the transaction of the block around it, or else in its own.
 
         Further keyword arguments are parameters too. `read_only` refuses a statement that can write.
-        It may take 60 seconds, unless a timeout was given.
+        It may take 60 seconds, unless a timeout was given. Beyond 16 MiB, use `query_stream`.
         """
         if (transaction := blocks.transaction_of(self._client, self.name)) is not None:
             joined: AsyncTransaction = transaction
@@ -172,6 +219,30 @@ class Cypher(SpaceBase):
             return _result_of(await self._read(rpc, request, timeout=self._query_timeout))
         except EngramError as error:
             raise _final_if_unknown(error) from None
+
+    async def query_stream(
+        self, text: str, /, parameters: Mapping[str, Any] | None = None, **more: Any
+    ) -> AsyncGenerator[Record, None]:
+        """Yields the records of a statement that only reads, however many there are.
+
+        The statement starts when the first is asked for, runs as fast as they are read, and is
+        cancelled when the iterator is closed. The timeout applies to each wait for the node.
+        """
+        if (transaction := blocks.transaction_of(self._client, self.name)) is not None:
+            joined: AsyncTransaction = transaction
+            records = joined.query_stream(text, _merged(parameters, more))
+        else:
+            request = _request(text, parameters, more, True)
+            request.space, request.consistency = self.name, self._consistency
+            if self._consistency == engram_pb2.CONSISTENCY_SESSION:
+                self._client.session.fill(request.token)
+            parts = self._read_stream(_STREAM, request, self._query_timeout)
+            records = _records_of(
+                self._client, parts, lambda: self._client.call(_READ, request, self._query_timeout)
+            )
+        async with aclosing(records):
+            async for record in records:
+                yield record
 
     def transaction(self) -> AsyncTransaction:
         """Returns a transaction on a space or a scope.
@@ -234,6 +305,33 @@ def _result_of(answer: pb.QueryResponse) -> QueryResult:
     counts = answer.changes
     changes = {name: counts[name] for name in sorted(counts)} if counts else {}
     return QueryResult(answer.columns[:], rows, changes, plan)
+
+
+async def _records_of(
+    client: Client,
+    parts: AsyncGenerator[bytes, None],
+    whole: Callable[[], Awaitable[pb.QueryResponse]],
+) -> AsyncGenerator[Record, None]:
+    """`whole` gets the result from a node before release 0.4, which does not stream."""
+    columns: list[str] = []
+    try:
+        async with aclosing(parts):
+            async for raw in parts:
+                part = pb.QueryResponse.FromString(raw)
+                client.session.merge(part.token)
+                result = _result_of(part)
+                result.columns = columns = columns or result.columns
+                for record in result:
+                    yield record
+    except EngramError as error:
+        # Such a node reserves the methods that it does not know for admins.
+        is_reserved = error.code == "ROLE_TOO_LOW" and "needs admin" in str(error)
+        if columns or not (is_reserved or error.code == "UNIMPLEMENTED"):
+            raise
+    else:
+        return
+    for record in _result_of(await whole()):
+        yield record
 
 
 def _final_if_unknown(error: EngramError) -> EngramError:

@@ -48,6 +48,20 @@ impl Output {
         }
     }
 
+    /// Prints a piece of an answer, and adds no newline. False once nothing reads it any more.
+    pub(crate) fn piece(self, text: &str) -> Result<bool, Failure> {
+        let mut out = stdout().lock();
+        let written = match (out.is_terminal(), self) {
+            (false, _) => out.write_all(text.as_bytes()),
+            (true, Self::Json) => out.write_all(escape_json(text).as_bytes()),
+            (true, _) => out.write_all(escape_lines(text).as_bytes()),
+        };
+        match written.and_then(|()| out.flush()) {
+            Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(false),
+            written => Ok(written.map(|()| true)?),
+        }
+    }
+
     /// Prints the error that ends a command to standard error.
     pub fn fail(self, failure: &Failure) {
         match self {

@@ -3,6 +3,7 @@
 mod cells;
 mod errors;
 mod parameters;
+mod parts;
 mod print;
 mod script;
 mod session;

@@ -23,11 +23,10 @@ pub(super) enum Format {
 
 impl Format {
     pub fn print(self, result: &v1::QueryResponse) -> Result<(), Failure> {
-        let remarks = || plan_table(&result.plan).into_iter().chain(changes(result));
         match self {
             Self::Json => Output::Json.stream(&[json(result).to_string()]).map(drop),
             Self::Table => {
-                let parts = Vec::from_iter(row_table(result).into_iter().chain(remarks()));
+                let parts = Vec::from_iter(row_table(result).into_iter().chain(remarks(result)));
                 match parts.is_empty() {
                     true => line("no rows, no changes"),
                     false => line(&parts.join("\n")),
@@ -35,9 +34,9 @@ impl Format {
             }
             Self::Csv => {
                 if !result.columns.is_empty() {
-                    verbatim(&csv_text(&result.columns, &mut plain_rows(result))?)?;
+                    verbatim(&csv_text(Some(&result.columns), &mut plain_rows(result))?)?;
                 }
-                remarks().for_each(|remark| note(&remark));
+                remarks(result).for_each(|remark| note(&remark));
                 Ok(())
             }
         }
@@ -52,12 +51,17 @@ impl Format {
     }
 }
 
-fn plain_rows(result: &v1::QueryResponse) -> impl Iterator<Item = Vec<Value>> {
+/// What follows the rows.
+pub(super) fn remarks(result: &v1::QueryResponse) -> impl Iterator<Item = String> + use<> {
+    plan_table(&result.plan).into_iter().chain(changes(result))
+}
+
+pub(super) fn plain_rows(result: &v1::QueryResponse) -> impl Iterator<Item = Vec<Value>> {
     let rows = result.rows.iter();
     rows.map(|row| row.values.iter().map(plain_json).collect())
 }
 
-fn json(result: &v1::QueryResponse) -> Value {
+pub(super) fn json(result: &v1::QueryResponse) -> Value {
     let mut value = json!({ "columns": result.columns });
     value["rows"] = plain_rows(result).collect();
     if !result.changes.is_empty() {
@@ -85,26 +89,34 @@ fn row_table(result: &v1::QueryResponse) -> Option<String> {
     }
     let headings = Vec::from_iter((0..result.columns.len()).map(|at| heading(result, at)));
     let mut is_cut = false;
-    let mut shown = |value: &v1::Value| {
+    let rows = result.rows.iter().map(|row| shown(row, &mut is_cut));
+    let text = table(&Vec::from_iter(headings.iter().map(String::as_str)), rows);
+    Some(format!("{text}\n{}", row_count(result.rows.len(), is_cut)))
+}
+
+/// The cells of a row in a table. Sets `is_cut` if one is shortened.
+pub(super) fn shown(row: &v1::QueryRow, is_cut: &mut bool) -> Vec<String> {
+    let cells = row.values.iter().map(|value| {
         let text = cell(value);
-        is_cut |= text.chars().nth(CELL_CHARACTERS_MAX).is_some();
+        *is_cut |= text.chars().nth(CELL_CHARACTERS_MAX).is_some();
         shorten(&text, CELL_CHARACTERS_MAX)
-    };
-    let rows = result.rows.iter();
-    let rows = rows.map(|row| row.values.iter().map(&mut shown).collect());
-    let mut text = table(&Vec::from_iter(headings.iter().map(String::as_str)), rows);
-    text += &match result.rows.len() {
-        1 => "\n1 row".to_owned(),
-        count => format!("\n{count} rows"),
+    });
+    cells.collect()
+}
+
+pub(super) fn row_count(count: usize, is_cut: bool) -> String {
+    let mut text = match count {
+        1 => "1 row".to_owned(),
+        count => format!("{count} rows"),
     };
     if is_cut {
         text += "; long values are cut, and --output json or csv shows them whole";
     }
-    Some(text)
+    text
 }
 
 /// A column of numbers is aligned to the right, for which [`table`] takes a leading `>`.
-fn heading(result: &v1::QueryResponse, at: usize) -> String {
+pub(super) fn heading(result: &v1::QueryResponse, at: usize) -> String {
     let mut name = shorten(&result.columns[at], CELL_CHARACTERS_MAX);
     if name.starts_with('>') {
         name = format!("`{name}`");

@@ -8,7 +8,7 @@ use super::errors::{failure, located};
 use super::parameters::{self, Parameters};
 use super::print::Format;
 use super::script::{Entry, Script};
-use super::{QueryArgs, cells};
+use super::{QueryArgs, cells, parts};
 use crate::terminal::failure::Failure;
 use crate::terminal::output::note;
 
@@ -88,22 +88,22 @@ impl Session {
     async fn run_statement(&mut self, entry: Entry<'_>) -> Result<ControlFlow<()>, Failure> {
         let query = self.query(entry.text);
         // The state stays `Failed` if the statement fails or is cancelled.
-        let result = match std::mem::replace(&mut self.state, State::Failed) {
+        match std::mem::replace(&mut self.state, State::Failed) {
             State::Idle => {
                 self.state = State::Idle;
-                self.space.query(query).await.map_err(failure)?
+                let stream = self.space.query_stream(query).await.map_err(failure)?;
+                parts::print(self.format, stream, failure, false).await?;
             }
             State::Open(transaction) => {
-                let result = transaction.query(query).await.map_err(rolled_back)?;
+                let stream = transaction.query_stream(query).await.map_err(rolled_back)?;
+                parts::print(self.format, stream, rolled_back, true).await?;
                 self.state = State::Open(transaction);
-                result
             }
             State::Failed => {
                 let message = "an earlier statement has failed, so the transaction was rolled back";
                 return Err(Failure::usage(message, ":rollback, and then begin again"));
             }
-        };
-        self.format.print(&result)?;
+        }
         Ok(ControlFlow::Continue(()))
     }
 

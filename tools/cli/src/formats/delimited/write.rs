@@ -17,11 +17,13 @@ pub(in crate::formats) enum Headings {
 
 /// Rows of JSON values as CSV. Null is an empty cell, and lists and objects are written as JSON.
 pub(crate) fn csv_text(
-    headings: &[String],
+    headings: Option<&[String]>,
     rows: &mut dyn Iterator<Item = Vec<Value>>,
 ) -> io::Result<String> {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    writer.write_record(headings.iter().map(|it| escape(it)))?;
+    if let Some(headings) = headings {
+        writer.write_record(headings.iter().map(|it| escape(it)))?;
+    }
     for row in rows {
         writer.write_record(row.iter().map(|value| match value {
             Value::Null => String::new(),
