@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 
 use super::board::{BoardError, Outgoing};
 use super::crew::Crew;
+use super::numbered::Numbered;
 use super::outcome::{HopStats, Top, most_activated};
 use super::parameters::{Normalization, SpreadParameters};
 use super::projection::{Edge, Projected, Projection};
@@ -27,10 +28,14 @@ use super::{Adjacency, OutEdge};
 use crate::edges::decayed;
 use crate::kernel::prefetch;
 use crate::limits::SPREAD_TARGETS_MAX;
+use crate::planted;
 use crate::types::{Decay, HashSlot, MemoryHash, SlotRange, Unit};
 
 /// One in so many vertices must be a target, counted with doubles, for a hop to be dense.
 const DENSE_SHARE: usize = 8;
+/// Edges of a dense hop below which its amounts are not worth [`Outlet::take_dense`].
+const OFFERED_EDGES_MIN: planted::Limit<u64> =
+    planted::limit(if cfg!(test) { 1 } else { 1_024 }, 1);
 /// Edges of one hop below which more threads are not worth their pieces.
 const CREW_EDGES_MIN: u64 = if cfg!(test) { 4 } else { 1 << 16 };
 /// Targets of one merging piece, at least.
@@ -141,9 +146,21 @@ impl Sink for Bucketed {
 }
 
 /// Takes what a hop sends to other partitions.
-pub(super) trait Outlet: FnMut(Outgoing) {}
+pub(super) trait Outlet {
+    fn send(&mut self, outgoing: Outgoing);
 
-impl<F: FnMut(Outgoing)> Outlet for F {}
+    /// Is offered the amounts of a dense hop first, by vertex. Sets those that it takes to 0, and returns their count.
+    fn take_dense(&mut self, _projected: &Projected, _amounts: &mut [u64]) -> u64 {
+        0
+    }
+}
+
+impl<F: FnMut(Outgoing)> Outlet for F {
+    #[inline]
+    fn send(&mut self, outgoing: Outgoing) {
+        self(outgoing);
+    }
+}
 
 /// What one hop sent.
 #[derive(Debug, Default)]
@@ -199,6 +216,27 @@ impl Engine {
             let vertex = self.number(arrival.target);
             self.arrive(vertex, arrival.amount);
         }
+    }
+
+    /// As [`Self::take`], with numbers of the projection.
+    pub(super) fn take_numbered(&mut self, arrivals: &Numbered) {
+        let Scratch {
+            next,
+            touched,
+            is_dense,
+            ..
+        } = &mut self.scratch;
+        if *is_dense {
+            let mut sink = Unlisted(next);
+            arrivals.for_each(|vertex, amount| sink.add(vertex, amount));
+        } else {
+            let mut sink = Listed { next, touched };
+            arrivals.for_each(|vertex, amount| sink.add(vertex, amount));
+        }
+    }
+
+    pub(super) fn projected(&self) -> &Projected {
+        &self.projected
     }
 
     /// Memories and edges that `hop` will look at, at most; `None` where some have to be read from
@@ -310,8 +348,10 @@ impl Engine {
         self.scratch.others.clear();
         self.scratch.expected = 0;
         if self.scratch.is_dense {
-            for vertex in 0..self.scratch.next.len() as u32 {
-                counted += self.count_one(adjacency, parameters, hop, vertex)?;
+            for block in self.scratch.blocks() {
+                for vertex in self.scratch.reached_in(block) {
+                    counted += self.count_one(adjacency, parameters, hop, vertex)?;
+                }
             }
         } else {
             for place in 0..self.scratch.touched.len() {
@@ -547,6 +587,9 @@ impl Engine {
             };
         }
         let mut sent = Sent::default();
+        if self.scratch.is_dense && followed >= OFFERED_EDGES_MIN.get() {
+            sent.outgoing = outlet.take_dense(&self.projected, &mut self.scratch.next) as usize;
+        }
         let mut place = |engine: &mut Self, vertex: u32| -> bool {
             let amount = engine.scratch.next[vertex as usize];
             if amount == 0 {
@@ -563,12 +606,14 @@ impl Engine {
                 best: None,
             };
             sent.outgoing += 1;
-            outlet(Outgoing { slot, arrival });
+            outlet.send(Outgoing { slot, arrival });
             false
         };
         if self.scratch.is_dense {
-            for vertex in 0..self.scratch.next.len() as u32 {
-                place(self, vertex);
+            for block in self.scratch.blocks() {
+                for vertex in self.scratch.reached_in(block) {
+                    place(self, vertex);
+                }
             }
         } else {
             let mut touched = std::mem::take(&mut self.scratch.touched);

@@ -11,13 +11,16 @@
 //! Nothing here does I/O except through [`Adjacency`], which the caller pins to one state of its
 //! partition for the length of the query.
 
+mod annex;
 mod board;
 mod coordinator;
 mod crew;
+mod dictionary;
 mod directed;
 mod engine;
 mod ledger;
 mod local;
+mod numbered;
 mod outcome;
 mod packed;
 mod parameters;

@@ -1,18 +1,23 @@
 //! A [`Frame`] whose arrivals stay encoded from the hop that sends them to the hop that takes them in.
 //!
 //! A large spread passes on an arrival for every few edges that it follows. As values, these take three times the memory
-//! and cost more than the edges. The bytes are those of [`Frame::encode`], so nodes of every release read them.
+//! and cost more than the edges. The bytes are those of [`Frame::encode`], so nodes of every release read them,
+//! unless an [`Annex`] follows.
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger::Cell;
+use super::annex::Annex;
+use super::ledger::{Cell, Cells, book};
 use super::outcome::HopStats;
 use super::wire::{
-    Arrival, Best, Frame, QueryId, Section, WireError, check_relation, decode_with, encode, take,
+    Arrival, Best, Frame, QueryId, Section, VERSION, WireError, check_relation, decode_with,
+    encode, take,
 };
 use crate::limits::SPREAD_FRAME_BYTES_MAX;
 use crate::types::{MemoryHash, NodeId, PartitionId};
 
+/// The format version of a frame with an annex, which nodes read since release 0.4.
+const ANNEXED_VERSION: u8 = 4;
 /// Room for a hash, an amount of 64 bits in groups of seven, and the byte that says "no predecessor".
 const PLAIN_BYTES: usize = 16 + 10 + 1;
 
@@ -118,16 +123,6 @@ pub(super) struct PackedSection {
     pub arrivals: Arrivals,
 }
 
-impl PackedSection {
-    pub fn cell(&self, remaining: u32) -> Cell {
-        Cell {
-            from: Some(self.from),
-            to: self.to,
-            remaining,
-        }
-    }
-}
-
 /// As [`Frame`], in which the fields are described.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[non_exhaustive]
@@ -144,13 +139,29 @@ pub struct PackedFrame {
     pub(super) stats: HopStats,
     #[serde(skip)]
     pub(super) sections: Vec<PackedSection>,
+    #[serde(skip)]
+    pub(super) annex: Annex,
 }
 
 impl PackedFrame {
-    /// How many it carries.
+    /// How many it carries. An entry of a dictionary counts as one.
     #[must_use]
     pub fn arrivals(&self) -> u64 {
-        self.sections.iter().map(|it| it.arrivals.len).sum()
+        self.sections.iter().map(|it| it.arrivals.len).sum::<u64>() + self.annex.items()
+    }
+
+    /// Books the activation that it carries.
+    pub(super) fn book(&self, cells: &mut Cells, remaining: u32) {
+        let named = (self.sections.iter()).map(|it| (it.from, it.to, it.arrivals.sum));
+        let numbered = (self.annex.arrivals.iter()).map(|it| (it.from, it.to, it.content.1.sum));
+        for (from, to, amount) in named.chain(numbered) {
+            let cell = Cell {
+                from: Some(from),
+                to,
+                remaining,
+            };
+            book(cells, cell, amount);
+        }
     }
 
     #[must_use]
@@ -163,21 +174,35 @@ impl PackedFrame {
             append(&mut bytes, &(from, to, arrivals.len));
             bytes.extend_from_slice(&arrivals.bytes);
         }
+        if !self.annex.is_empty() {
+            bytes[0] = ANNEXED_VERSION;
+            append(&mut bytes, &self.annex);
+        }
         bytes
     }
 
     /// # Errors
     /// When the bytes are too many, of another version, cut or malformed.
     pub fn decode(bytes: &[u8]) -> Result<Self, WireError> {
-        decode_with("spread frame", bytes, SPREAD_FRAME_BYTES_MAX, |bytes| {
-            let (mut frame, sections): (Self, usize) = take(bytes)?;
-            for _ in 0..sections {
-                let (from, to, len) = take(bytes)?;
-                let arrivals = Arrivals::take(bytes, len)?;
-                frame.sections.push(PackedSection { from, to, arrivals });
-            }
-            Ok(frame)
-        })
+        let has_annex = bytes.first() == Some(&ANNEXED_VERSION);
+        let version = if has_annex { ANNEXED_VERSION } else { VERSION };
+        decode_with(
+            ("spread frame", version),
+            bytes,
+            SPREAD_FRAME_BYTES_MAX,
+            |bytes| {
+                let (mut frame, sections): (Self, usize) = take(bytes)?;
+                for _ in 0..sections {
+                    let (from, to, len) = take(bytes)?;
+                    let arrivals = Arrivals::take(bytes, len)?;
+                    frame.sections.push(PackedSection { from, to, arrivals });
+                }
+                if has_annex {
+                    frame.annex = take(bytes)?;
+                }
+                Ok(frame)
+            },
+        )
     }
 }
 
@@ -200,6 +225,7 @@ impl From<Frame> for PackedFrame {
             emitted: frame.emitted,
             stats: frame.stats,
             sections: frame.sections.into_iter().map(pack).collect(),
+            annex: Annex::default(),
         }
     }
 }

@@ -17,13 +17,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::Adjacency;
+use super::annex::{Annex, Annexes, has_questions};
 use super::board::{BoardError, Outgoing};
 use super::crew::{Alone, Crew};
+use super::engine::Outlet;
 use super::ledger::{ByRemaining, Cell, Cells, book, book_remaining};
 use super::local::{Local, QUICK_MAX, is_quick, report};
 use super::outcome::{HopStats, add_hops};
 use super::packed::{Arrivals, PackedFrame, PackedSection};
 use super::plan::{Place, PlanError, SlotTable};
+use super::projection::Projected;
 use super::seen::Seen;
 use super::wire::{
     Arrival, Control, Frame, ParticipantPlan, Report, ReportEnd, SpreadMode, SpreadStart,
@@ -49,6 +52,8 @@ pub struct Participant<A> {
     inbox: BTreeMap<u32, BTreeMap<NodeId, PackedFrame>>,
     /// The frames to send, if the caller takes them from here instead of from each [`Step`].
     outbox: Option<Vec<(NodeId, PackedFrame)>>,
+    /// `None` sends all arrivals by hash.
+    annexes: Option<Annexes>,
     hops: Vec<HopStats>,
     lamport: u64,
     sequence: u64,
@@ -145,6 +150,64 @@ impl<E> From<BoardError<E>> for ParticipantError<E> {
     }
 }
 
+/// Sorts what one partition sends in a hop into the next frames.
+struct Sorter<'a> {
+    /// The partition, after its place among those of this node.
+    from: (usize, PartitionId),
+    remaining: u32,
+    participants: &'a [ParticipantPlan],
+    slots: &'a SlotTable,
+    sections: &'a mut Sections,
+    annexes: Option<&'a mut Annexes>,
+    /// Takes what goes to partitions that nobody serves.
+    sent: &'a mut Cells,
+    is_dense: bool,
+}
+
+impl Sorter<'_> {
+    /// After the hop: what went by hash brings the next page of a dictionary nearer.
+    fn count_named(&self, projected: &Projected) {
+        let Some(annexes) = self.annexes.as_deref().filter(|_| self.is_dense) else {
+            return;
+        };
+        for (node, sections) in self.participants.iter().zip(self.sections.iter()) {
+            let own = &sections[self.from.0 * node.partitions.len()..];
+            for (to, section) in node.partitions.iter().zip(own) {
+                annexes.count_named(projected, to, section.arrivals.len);
+            }
+        }
+    }
+}
+
+impl Outlet for &mut Sorter<'_> {
+    #[inline]
+    fn send(&mut self, Outgoing { slot, arrival }: Outgoing) {
+        let (index, from) = self.from;
+        match self.slots.place(slot) {
+            Place::At { node, partition } => {
+                let place = index * self.participants[node].partitions.len() + partition;
+                self.sections[node][place].arrivals.push(&arrival);
+            }
+            Place::Unreachable(to) => {
+                let cell = Cell {
+                    from: Some(from),
+                    to,
+                    remaining: self.remaining,
+                };
+                book(self.sent, cell, u128::from(arrival.amount));
+            }
+        }
+    }
+
+    fn take_dense(&mut self, projected: &Projected, amounts: &mut [u64]) -> u64 {
+        self.is_dense = true;
+        match &mut self.annexes {
+            Some(annexes) => annexes.number((self.from.1, projected), amounts, self.participants),
+            None => 0,
+        }
+    }
+}
+
 impl<A: Adjacency> Participant<A> {
     /// `partitions` are those that the plan gives to `node`, in any order.
     ///
@@ -170,6 +233,7 @@ impl<A: Adjacency> Participant<A> {
             pace: Pace::default(),
             inbox: BTreeMap::new(),
             outbox: None,
+            annexes: None,
             hops: Vec::new(),
             lamport: 0,
             sequence: 0,
@@ -192,6 +256,18 @@ impl<A: Adjacency> Participant<A> {
     #[doc(hidden)]
     pub fn keep_frames_packed(&mut self) {
         self.outbox.get_or_insert_default();
+    }
+
+    /// As [`Self::keep_frames_packed`], and dense hops address memories by their vertex numbers. Call it before
+    /// [`Self::begin`], and only if all participants are of release 0.4 or later.
+    #[doc(hidden)]
+    pub fn use_dictionaries(&mut self) {
+        self.keep_frames_packed();
+        let participants = self.start.participants.len();
+        // Only the frames from hop 2 on can have numbers.
+        if self.start.parameters.hops > 1 && (participants > 1 || self.partitions.len() > 1) {
+            self.annexes = Some(Annexes::new(participants));
+        }
     }
 
     #[doc(hidden)]
@@ -434,7 +510,7 @@ impl<A: Adjacency> Participant<A> {
         if !arrivals.all(|it| it.explained == if explain { it.len } else { 0 }) {
             return Err("its predecessors do not match the query");
         }
-        Ok(())
+        frame.annex.check(source, &self.partitions)
     }
 
     fn node(&self) -> NodeId {
@@ -484,12 +560,20 @@ impl<A: Adjacency> Participant<A> {
     fn consume(&mut self, frames: BTreeMap<NodeId, PackedFrame>) {
         for frame in frames.into_values() {
             let remaining = self.start.parameters.hops - frame.hop;
+            frame.book(&mut self.consumed, remaining);
+            if let Some(annexes) = &mut self.annexes
+                && let Some(node) =
+                    (self.start.participants.iter()).position(|it| it.node == frame.source)
+            {
+                annexes.receive(node, &frame.annex, &self.partitions);
+            }
+            for arrivals in &frame.annex.arrivals {
+                let mut locals = self.partitions.iter_mut();
+                if let Some(local) = locals.find(|it| it.partition == arrivals.to) {
+                    local.bench.take_numbered(&arrivals.content.1);
+                }
+            }
             for (index, section) in frame.sections.into_iter().enumerate() {
-                book(
-                    &mut self.consumed,
-                    section.cell(remaining),
-                    section.arrivals.sum,
-                );
                 // Sections of a frame go through this node's partitions again and again.
                 let place = index % self.partitions.len();
                 self.partitions[place].bench.take(section.arrivals.iter());
@@ -505,31 +589,35 @@ impl<A: Adjacency> Participant<A> {
 
     /// One hop at all partitions of this node; then frames for the next one, or the end.
     fn process(&mut self, hop: u32, step: &mut Step) -> Result<(), ParticipantError<A::Error>> {
-        if self.pace == Pace::Quick && !is_quick(&self.partitions, &self.start.parameters, hop) {
+        let asks = || hop == 0 && self.annexes.is_some() && has_questions(&self.partitions);
+        if self.pace == Pace::Quick
+            && (!is_quick(&self.partitions, &self.start.parameters, hop) || asks())
+        {
             self.phase = Phase::Held(Rest::Hop(hop));
             return Ok(());
+        }
+        if let (0, Some(annexes)) = (hop, &mut self.annexes) {
+            annexes.begin(&self.partitions, &self.start.participants);
         }
         let (mut sections, mut emitted) = (self.empty_sections(), 0);
         let (parameters, participants) = (&self.start.parameters, &self.start.participants);
         let remaining = parameters.hops.saturating_sub(hop + 1);
         for (index, local) in self.partitions.iter_mut().enumerate() {
-            let from = Some(local.partition);
-            let outlet = |Outgoing { slot, arrival }| match self.slots.place(slot) {
-                Place::At { node, partition } => {
-                    let place = index * participants[node].partitions.len() + partition;
-                    sections[node][place].arrivals.push(&arrival);
-                }
-                Place::Unreachable(to) => {
-                    let cell = Cell {
-                        from,
-                        to,
-                        remaining,
-                    };
-                    book(&mut self.sent, cell, u128::from(arrival.amount));
-                }
+            let mut sorter = Sorter {
+                from: (index, local.partition),
+                remaining,
+                participants,
+                slots: &self.slots,
+                sections: &mut sections,
+                annexes: self.annexes.as_mut(),
+                sent: &mut self.sent,
+                is_dense: false,
             };
-            let (stats, sent) =
-                (local.bench).process(&local.adjacency, parameters, hop, (&*self.crew, outlet))?;
+            let outlet = (&*self.crew as &dyn Crew, &mut sorter);
+            let (stats, sent) = (local.bench).process(&local.adjacency, parameters, hop, outlet)?;
+            if let Some(projected) = local.bench.projected() {
+                sorter.count_named(projected);
+            }
             add_hops(&mut self.hops, &[stats]);
             book_remaining(&mut self.rounding, remaining, u128::from(sent.rounding));
             emitted += sent.outgoing as u64 + sent.kept;
@@ -555,30 +643,27 @@ impl<A: Adjacency> Participant<A> {
         let remaining = self.start.parameters.hops - hop;
         for (place, sections) in sections.into_iter().enumerate() {
             let node = self.start.participants[place].node;
-            for section in &sections {
-                book(
-                    &mut self.sent,
-                    section.cell(remaining),
-                    section.arrivals.sum,
-                );
-            }
-            if self.excluded.contains(&node) {
-                continue;
-            }
-            self.sequence += 1;
+            let annexes = self.annexes.as_mut();
+            let annex = annexes.map_or_else(Annex::default, |it| it.take(place));
             let frame = PackedFrame {
                 query: self.start.query,
                 attempt: self.start.attempt,
                 source: self.node(),
                 hop,
                 lamport: self.lamport,
-                sequence: self.sequence,
+                sequence: self.sequence + 1,
                 credit: 0,
                 activated,
                 emitted,
                 stats,
                 sections,
+                annex,
             };
+            frame.book(&mut self.sent, remaining);
+            if self.excluded.contains(&node) {
+                continue;
+            }
+            self.sequence += 1;
             if node == self.node() {
                 self.inbox.entry(hop).or_default().insert(node, frame);
             } else if let Some(outbox) = &mut self.outbox {

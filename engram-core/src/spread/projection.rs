@@ -30,6 +30,7 @@ use parking_lot::Mutex;
 
 pub use self::builder::ProjectionBuilder;
 pub(crate) use self::saved::StoredProjection;
+use super::dictionary::{Dictionaries, Numbering};
 use super::scratch::Scratch;
 use super::split::Reciprocal;
 use crate::by_hash::find_in_buckets;
@@ -73,6 +74,8 @@ pub struct Projection {
     reverse_starts: Array<u32>,
     reverse: Array<u32>,
 
+    pub(super) numbering: Numbering,
+    pub(super) dictionaries: Dictionaries,
     scratch: Mutex<Vec<Scratch>>,
 }
 

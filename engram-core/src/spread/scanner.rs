@@ -220,7 +220,7 @@ impl Scanner {
                     best: None,
                 };
                 outgoing += 1;
-                outlet(Outgoing { slot, arrival });
+                outlet.send(Outgoing { slot, arrival });
             }
             if outgoing > SPREAD_TARGETS_MAX {
                 return None;

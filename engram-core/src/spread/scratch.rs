@@ -1,6 +1,11 @@
 //! Memory of one running query, by vertex number. Zero where nothing happened, so that it can be
 //! handed to the next query after what was touched is put back to zero.
 
+use std::ops::Range;
+
+/// Vertices that [`Scratch::reached_in`] looks through at once.
+const BLOCK: usize = u64::BITS as usize;
+
 /// See the module.
 #[derive(Debug, Default)]
 pub(super) struct Scratch {
@@ -42,6 +47,24 @@ impl Scratch {
         if self.keeps_sent {
             self.last_sent.resize(len, 0);
         }
+    }
+
+    pub(super) fn blocks(&self) -> Range<usize> {
+        0..self.next.len().div_ceil(BLOCK)
+    }
+
+    /// The vertices of a block that have arrivals. A branch for each vertex would be mispredicted often.
+    #[inline]
+    pub(super) fn reached_in(&self, block: usize) -> impl Iterator<Item = u32> + use<> {
+        let first = block * BLOCK;
+        let amounts = &self.next[first..self.next.len().min(first + BLOCK)];
+        let bit = |bits: u64, amount: &u64| bits << 1 | u64::from(*amount > 0);
+        let mut bits = amounts.iter().rev().fold(0, bit);
+        std::iter::from_fn(move || {
+            let vertex = (bits > 0).then(|| first as u32 + bits.trailing_zeros())?;
+            bits &= bits - 1;
+            Some(vertex)
+        })
     }
 
     /// Back to zero, for a graph of `vertices`.

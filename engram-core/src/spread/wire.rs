@@ -14,7 +14,7 @@ use crate::types::{
     EdgeContext, HashSlot, MemoryHash, MemoryId, NodeId, PartitionId, Relation, SlotRange,
 };
 
-const VERSION: u8 = 3;
+pub(super) const VERSION: u8 = 3;
 
 /// 128 random bits that name a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -261,7 +261,7 @@ pub(super) fn decode<T: DeserializeOwned>(
     bytes: &[u8],
     max: usize,
 ) -> Result<T, WireError> {
-    decode_with(what, bytes, max, take)
+    decode_with((what, VERSION), bytes, max, take)
 }
 
 /// Takes a value off the front of `bytes`.
@@ -273,7 +273,7 @@ pub(super) fn take<T: DeserializeOwned>(bytes: &mut &[u8]) -> Result<T, String> 
 
 /// Checks the length and the version, and that `take` leaves nothing.
 pub(super) fn decode_with<T>(
-    what: &'static str,
+    (what, expected): (&'static str, u8),
     bytes: &[u8],
     max: usize,
     take: impl FnOnce(&mut &[u8]) -> Result<T, String>,
@@ -289,7 +289,7 @@ pub(super) fn decode_with<T>(
     let Some((version, mut rest)) = bytes.split_first() else {
         return Err(malformed("it is empty".into()));
     };
-    if *version != VERSION {
+    if *version != expected {
         return Err(WireError::Version {
             what,
             found: *version,

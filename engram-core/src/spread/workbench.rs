@@ -4,8 +4,10 @@ use super::Adjacency;
 use super::board::{Board, BoardError};
 use super::crew::Crew;
 use super::engine::{Engine, Outlet, Sent};
+use super::numbered::Numbered;
 use super::outcome::{HopStats, most_activated};
 use super::parameters::SpreadParameters;
+use super::projection::Projected;
 use super::scanner::Scanner;
 use super::wire::{Arrival, TraceEntry};
 use crate::types::MemoryHash;
@@ -46,6 +48,22 @@ impl Workbench {
         }
     }
 
+    /// The arrays that it works on.
+    pub(super) fn projected(&self) -> Option<&Projected> {
+        match self {
+            Self::Plain(..) | Self::Store(_) => None,
+            Self::Arrays(engine) => Some(engine.projected()),
+        }
+    }
+
+    /// As [`Self::take`]. The numbers must be those of [`Self::projected`].
+    pub(super) fn take_numbered(&mut self, arrivals: &Numbered) {
+        match self {
+            Self::Plain(..) | Self::Store(_) => unreachable!("only arrays have vertex numbers"),
+            Self::Arrays(engine) => engine.take_numbered(arrivals),
+        }
+    }
+
     /// See [`Engine::ahead`].
     pub(super) fn ahead(&self, parameters: &SpreadParameters, hop: u32) -> Option<u64> {
         match self {
@@ -61,7 +79,7 @@ impl Workbench {
         adjacency: &A,
         parameters: &SpreadParameters,
         hop: u32,
-        (crew, outlet): (&dyn Crew, impl Outlet),
+        (crew, mut outlet): (&dyn Crew, impl Outlet),
     ) -> Result<(HopStats, Sent), BoardError<A::Error>> {
         match self {
             Self::Plain(board, arrivals) => {
@@ -73,7 +91,7 @@ impl Workbench {
                     kept: 0,
                     rounding,
                 };
-                outgoing.into_iter().for_each(outlet);
+                outgoing.into_iter().for_each(|it| outlet.send(it));
                 Ok((stats, sent))
             }
             Self::Arrays(engine) => engine.process(adjacency, parameters, hop, (crew, outlet)),

@@ -1,4 +1,5 @@
-//! A small spread involves only the nodes that it reaches, and answers as one partition does.
+//! A small spread involves only the nodes that it reaches, and a large one sends few bytes. Both answer as one partition
+//! does.
 
 use engram_client::{SpaceClient, types as v1};
 
@@ -50,19 +51,22 @@ async fn spread(space: &SpaceClient, seed: &str, explain: bool) -> v1::SpreadRes
 }
 
 async fn messages(rig: &Rig) -> f64 {
+    total(rig, "engram_spread_sent_messages_sum ").await
+}
+
+async fn total(rig: &Rig, metric: &str) -> f64 {
     let mut sum = 0.0;
     for node in 0..NODES {
         let text = http_get(&rig.cluster.addresses(node).unwrap().http, "/metrics").await;
         let lines = text.lines();
-        let mut values = lines.filter_map(|it| it.strip_prefix("engram_spread_sent_messages_sum "));
+        let mut values = lines.filter_map(|it| it.strip_prefix(metric));
         sum += values.next().map_or(0.0, |it| it.parse().unwrap());
     }
     sum
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_spread_asks_only_the_nodes_that_it_reaches() {
-    let mut rig = rig(NODES, 1, &[]).await;
+/// The space with a partition on each node, and one with a single partition.
+async fn spaces(rig: &Rig) -> (SpaceClient, SpaceClient) {
     let client = rig.client.with_deadline(LIMIT);
     let request = v1::CreateSpaceRequest {
         name: "whole".into(),
@@ -71,7 +75,13 @@ async fn a_spread_asks_only_the_nodes_that_it_reaches() {
         ..Default::default()
     };
     client.create_space(request).await.unwrap();
-    let (space, whole) = (client.space(SPACE), client.space("whole"));
+    (client.space(SPACE), client.space("whole"))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_spread_asks_only_the_nodes_that_it_reaches() {
+    let mut rig = rig(NODES, 1, &[]).await;
+    let (space, whole) = spaces(&rig).await;
     let tags = ["", "{a}", "{b}", "{c}", "{d}", "{e}", "{f}"];
     for tag in tags {
         tokio::join!(fill(&space, tag), fill(&whole, tag));
@@ -100,4 +110,83 @@ async fn a_spread_asks_only_the_nodes_that_it_reaches() {
         unharmed.contains(&true) && unharmed.contains(&false),
         "{unharmed:?}"
     );
+}
+
+/// Imports memories `m0`, `m1` and so on, and associations between such numbers.
+async fn import(space: &SpaceClient, memories: std::ops::Range<usize>, edges: &[(usize, usize)]) {
+    let memory = |number| v1::Memory {
+        id: format!("m{number}"),
+        ..Default::default()
+    };
+    let edge = |(from, to): &(usize, usize)| v1::ImportEdge {
+        from: format!("m{from}"),
+        to: format!("m{to}"),
+        relation: "near".into(),
+        ..Default::default()
+    };
+    let mut importer = space.importer();
+    importer
+        .send(memories.map(memory).collect(), Vec::new())
+        .await
+        .unwrap();
+    for batch in edges.chunks(1_000) {
+        importer
+            .send(Vec::new(), batch.iter().map(edge).collect())
+            .await
+            .unwrap();
+    }
+    importer.finish().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_spread_learns_to_send_few_bytes_and_sees_later_writes() {
+    const MEMORIES: usize = 1_000;
+    const HOPS: u32 = 16;
+    const SPREADS: usize = 10;
+    let rig = rig(NODES, 1, &[]).await;
+    let (space, whole) = spaces(&rig).await;
+    let import_both = async |memories: std::ops::Range<usize>, edges: Vec<(usize, usize)>| {
+        tokio::join!(
+            import(&space, memories.clone(), &edges),
+            import(&whole, memories, &edges)
+        );
+    };
+    let agree = async || {
+        let request = v1::SpreadRequest {
+            hops: HOPS,
+            limit: 2_000,
+            ..request_of("m5", false)
+        };
+        let (split, whole) = tokio::join!(space.spread(request.clone()), whole.spread(request));
+        let (split, whole) = (split.unwrap(), whole.unwrap());
+        assert_eq!(split.activated, whole.activated);
+        assert_eq!(split.activated_total, whole.activated_total);
+        split.activated_total
+    };
+    // Some associations lead to the memory that is written later.
+    let edges = (0..MEMORIES * 10).map(|it| (it / 10, it * 37 % (MEMORIES + 1)));
+    import_both(0..MEMORIES, edges.collect()).await;
+
+    // From hop 4 on, each node sends to nearly all memories of the other two. By hash, that takes 19 bytes or more each.
+    let bytes_max = ((HOPS as usize - 3) * 2 * MEMORIES * 13) as f64;
+    rig.wait("the spreads kept sending hashes", async || {
+        let before = total(&rig, "engram_spread_sent_bytes_sum ").await;
+        for _ in 0..SPREADS {
+            assert_eq!(agree().await, MEMORIES as u64);
+        }
+        let sent = total(&rig, "engram_spread_sent_bytes_sum ").await - before;
+        (sent / (SPREADS as f64) < bytes_max).then_some(())
+    })
+    .await;
+
+    // First beside the arrays, and then enough to have them built again.
+    for new in [MEMORIES..MEMORIES + 3, MEMORIES + 3..MEMORIES + 400] {
+        let edges = new
+            .clone()
+            .flat_map(|it| [(it % MEMORIES, it), (it, it / 2)]);
+        import_both(new.clone(), edges.collect()).await;
+        for _ in 0..SPREADS {
+            assert_eq!(agree().await, new.end as u64);
+        }
+    }
 }

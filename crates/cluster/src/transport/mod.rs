@@ -1,5 +1,5 @@
 //! How nodes reach each other: one shared HTTP/2 connection per node pair and direction, made
-//! through the network seam, and the Raft message streams on it.
+//! through the network seam, with the Raft message streams on it; and a second connection for short calls.
 //!
 //! [`Peers`] gives channels to whoever speaks gRPC to another node; [`connections`] bounds what the
 //! ports accept; [`Links`] and [`RaftService`] carry Raft messages for `consensus` and the heartbeats of
@@ -16,10 +16,12 @@ mod service;
 mod stamp;
 
 #[doc(hidden)]
-pub use calls::{CallHandler, CallService, CallStream};
+pub use calls::{CALLS_PREFACE, CallHandler, CallService, CallStream};
 pub use incoming::{Incoming, incoming};
 pub use link::{CallError, Link, Links};
 pub use pace::Pace;
+#[doc(hidden)]
+pub use peers::HTTP2_FRAME_BYTES;
 pub use peers::{MESSAGE_BYTES_MAX, Peers, UnknownNode};
 pub use service::{Pulse, RaftHandler, RaftService, SnapshotReceiver};
 pub use stamp::{CLUSTER_HEADER, PeerChannel, Stamp, cluster_text};

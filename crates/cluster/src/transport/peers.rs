@@ -16,8 +16,11 @@ use crate::seams::Seams;
 
 /// Greatest message on the peer port, in bytes: an entry of the greatest size and its frame.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
+/// Size of HTTP/2 frames between nodes. Each takes a system call, and the default is 16 KiB.
+#[doc(hidden)]
+pub const HTTP2_FRAME_BYTES: u32 = 256 << 10;
 /// A connection attempt is given up after this.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// An idle connection is probed at this interval, and closed when no answer comes in the other.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -45,6 +48,7 @@ struct Shared {
     seams: Seams,
     tls: Option<ClientTlsConfig>,
     local: NodeId,
+    cluster: Option<[u8; 16]>,
     stamp: Stamp,
     nodes: Mutex<BTreeMap<NodeId, Peer>>,
 }
@@ -58,7 +62,7 @@ struct Peer {
 struct Dialled {
     channel: PeerChannel,
     at: Duration,
-    /// On that channel, once it was asked for.
+    /// Opened when it is first asked for, and replaced with the channel.
     calls: Option<CallStream>,
 }
 
@@ -78,6 +82,7 @@ impl Peers {
                 seams,
                 tls,
                 local,
+                cluster,
                 stamp: Stamp::new(cluster),
                 nodes,
             }),
@@ -133,16 +138,21 @@ impl Peers {
     /// # Errors
     /// [`UnknownNode`] when no address was set.
     pub fn channel(&self, node: NodeId) -> Result<PeerChannel, UnknownNode> {
-        self.with_dialled(node, |dialled| dialled.channel.clone())
+        self.with_dialled(node, |dialled, _| dialled.channel.clone())
     }
 
-    /// The stream for short calls on that channel. `None` when no address was set.
+    /// The stream for short calls to a node. `None` when no address was set.
     #[doc(hidden)]
     #[must_use]
     pub fn calls(&self, node: NodeId) -> Option<CallStream> {
-        let stream = self.with_dialled(node, |Dialled { channel, calls, .. }| {
+        let stream = self.with_dialled(node, |Dialled { channel, calls, .. }, address| {
             calls.take_if(|it| it.is_broken());
-            let open = || CallStream::open(&self.shared.seams, channel.clone());
+            let open = || {
+                // Frames have only the TLS of the network seam.
+                let cluster = self.shared.cluster.filter(|_| self.shared.tls.is_none());
+                let in_frames = cluster.map(|cluster| (address.to_owned(), cluster));
+                CallStream::open(&self.shared.seams, channel.clone(), in_frames)
+            };
             calls.get_or_insert_with(open).clone()
         });
         stream.ok()
@@ -151,16 +161,17 @@ impl Peers {
     fn with_dialled<T>(
         &self,
         node: NodeId,
-        take: impl FnOnce(&mut Dialled) -> T,
+        take: impl FnOnce(&mut Dialled, &str) -> T,
     ) -> Result<T, UnknownNode> {
         let mut nodes = self.shared.nodes.lock();
         let peer = nodes.get_mut(&node).ok_or(UnknownNode(node))?;
         let address = &peer.address;
-        Ok(take(peer.channel.get_or_insert_with(|| Dialled {
+        let dialled = peer.channel.get_or_insert_with(|| Dialled {
             channel: self.channel_to(address),
             at: self.shared.seams.clock.monotonic(),
             calls: None,
-        })))
+        });
+        Ok(take(dialled, address))
     }
 
     /// What was asked at `asked_at` has no answer: whoever asks next gets a new connection. A network
@@ -194,6 +205,7 @@ impl Peers {
             .keep_alive_while_idle(true)
             .http2_max_concurrent_reset_streams(GIVEN_UP_CALLS_MAX)
             .http2_max_local_error_reset_streams(None)
+            .max_frame_size(HTTP2_FRAME_BYTES)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
         if let Some(tls) = &self.shared.tls {

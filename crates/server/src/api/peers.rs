@@ -8,7 +8,7 @@ use engram_cluster::transport::{CallHandler, CallService};
 use engram_proto::peer::forward_server::{Forward as _, ForwardServer};
 use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
-use engram_proto::peer::spread_rounds_server::{SpreadRounds as _, SpreadRoundsServer};
+use engram_proto::peer::spread_rounds_server::SpreadRoundsServer;
 use engram_proto::peer::spread_server::SpreadServer;
 use engram_proto::peer::volatile_server::VolatileServer;
 use engram_proto::peer::{call, call_answer};
@@ -19,14 +19,14 @@ use super::Services;
 use super::admin::disk::NodeDiskService;
 use super::base::Base;
 use super::base::access::StewardService;
-use super::graph::spread::{Rounds, SPREAD_MESSAGE_BYTES_MAX, SpreadService};
+use super::graph::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
 use super::query::QueryRoom;
 use super::query::bolt_routes::BoltAddressService;
 
 /// The methods that are also called over a stream.
 struct Streamed {
-    forward: Arc<ForwardService>,
-    rounds: Rounds,
+    forward: ForwardService,
+    spreads: SpreadService,
 }
 
 #[tonic::async_trait]
@@ -41,9 +41,22 @@ impl CallHandler for Streamed {
             call::Request::Confirm(it) => {
                 Response::Confirm(self.forward.confirm(Request::new(it)).await?.into_inner())
             }
-            call::Request::Round(it) => {
-                Response::Round(self.rounds.ask(Request::new(it)).await?.into_inner())
-            }
+            call::Request::Round(it) => Response::Round(self.spreads.answer_streamed(it).await?),
+        })
+    }
+}
+
+fn forward_service(services: &Services) -> ForwardService {
+    let here = services.router().here().clone();
+    ForwardService::new(here, Arc::clone(&services.for_peers.clocks))
+}
+
+impl Services {
+    /// Answers the short calls of other nodes.
+    pub(crate) fn call_handler(&self) -> Arc<dyn CallHandler> {
+        Arc::new(Streamed {
+            forward: forward_service(self),
+            spreads: SpreadService::new(self.for_peers.spreads.clone()),
         })
     }
 }
@@ -51,15 +64,8 @@ impl CallHandler for Streamed {
 /// Adds what other nodes call, besides Raft and the control plane.
 #[must_use]
 pub fn peer_services(routes: Routes, services: &Services) -> Routes {
-    let here = services.router().here().clone();
-    let clocks = Arc::clone(&services.for_peers.clocks);
-    let forward = Arc::new(ForwardService::new(here, clocks));
-    let streamed = Streamed {
-        forward: Arc::clone(&forward),
-        rounds: services.for_peers.spreads.rounds().clone(),
-    };
-    let calls = CallService::server(services.router().seams().clone(), Arc::new(streamed));
-    let forward = ForwardServer::from_arc(forward)
+    let calls = CallService::server(services.router().seams().clone(), services.call_handler());
+    let forward = ForwardServer::new(forward_service(services))
         .max_decoding_message_size(MESSAGE_BYTES_MAX)
         .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let overlay = OverlayServer::new(services.for_peers.overlay.clone())

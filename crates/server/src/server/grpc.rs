@@ -12,8 +12,8 @@ use bytes::Bytes;
 use engram_cluster::config::Config;
 use engram_cluster::seams::{BoxFuture, Listener as _, Seams};
 use engram_cluster::telemetry::Observed;
-use engram_cluster::transport::Incoming;
 use engram_cluster::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
+use engram_cluster::transport::{CALLS_PREFACE, CallService, HTTP2_FRAME_BYTES, Incoming};
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -95,19 +95,26 @@ pub fn client_port(
     #[cfg(feature = "rocksdb")]
     let service = HttpDoor::new(service, seams, services, config, gate.local_addr().ok());
     let service = MapResponse::new(service, |it| count_until_sent(it).map(Pieces::of));
-    let serve_one = or_framed(
-        one_by_one(server, service),
-        services.clone(),
-        limits.request_timeout,
-    );
+    let door = (services.clone(), limits.request_timeout);
+    let framed = move |incoming, connection, accepting| {
+        FramedDoor::serve(door.clone(), incoming, connection, accepting)
+    };
+    let serve_one = or_framed(one_by_one(server, service), PREFACE[0], framed);
     serve(seams.clone(), gate, serve_one, stops.clone())
 }
 
-/// Chooses the protocol of each connection by its first byte.
-fn or_framed(http: ServeOne, services: Services, timeout: Duration) -> ServeOne {
-    let http = Arc::new(Mutex::new(http));
+/// Gives the connections that begin with `first_byte` to `framed`, and all others to `http`.
+fn or_framed<F>(
+    http: ServeOne,
+    first_byte: u8,
+    framed: impl Fn(Incoming, Connection, CancellationToken) -> F + Send + Sync + 'static,
+) -> ServeOne
+where
+    F: Future<Output = std::io::Result<()>> + Send + 'static,
+{
+    let (http, framed) = (Arc::new(Mutex::new(http)), Arc::new(framed));
     Box::new(move |incoming, connection, accepting| {
-        let (http, services) = (Arc::clone(&http), services.clone());
+        let (http, framed) = (Arc::clone(&http), Arc::clone(&framed));
         Box::pin(async move {
             let ends = incoming.connect_info();
             // Later reads bypass so small a buffer.
@@ -117,12 +124,11 @@ fn or_framed(http: ServeOne, services: Services, timeout: Duration) -> ServeOne 
                 return Ok(());
             };
             let incoming = Incoming::new(Box::new(socket), ends.local_addr, remote);
-            if first != PREFACE[0] {
+            if first != first_byte {
                 let served = http.lock()(incoming, connection, accepting);
                 return served.await;
             }
-            let served = FramedDoor::serve((services, timeout), incoming, connection, accepting);
-            if let Err(error) = Box::pin(served).await {
+            if let Err(error) = Box::pin(framed(incoming, connection, accepting)).await {
                 tracing::debug!(%remote, %error, "a framed connection has ended");
             }
             Ok(())
@@ -147,11 +153,12 @@ fn guarded(
     }))
 }
 
-/// As [`client_port`], for the port on which nodes of `cluster` talk to each other.
+/// As [`client_port`], for the port on which nodes of `cluster` talk to each other. `calls` serves their short
+/// calls in frames.
 pub fn peer_port<S>(
     seams: &Seams,
     gate: Gate,
-    routes: S,
+    (routes, calls): (S, Option<CallService>),
     security: &Security,
     cluster: [u8; 16],
     stops: &Stops,
@@ -164,6 +171,7 @@ where
     let server = Server::builder()
         .initial_stream_window_size(Some(PEER_STREAM_WINDOW_BYTES))
         .initial_connection_window_size(Some(PEER_STREAM_WINDOW_BYTES * STREAMS_UNREAD_MAX))
+        .max_frame_size(HTTP2_FRAME_BYTES)
         .max_concurrent_streams(PEER_STREAMS_MAX)
         // Peers give calls up all the time, and those that waited out a break come at once: that is no
         // attack.
@@ -176,12 +184,14 @@ where
         tracing::debug_span!(parent: &span, "peer_request", path = request.uri().path())
     });
     let service = security.peer_guard(cluster).layer(routes);
-    serve(
-        seams.clone(),
-        gate,
-        one_by_one(server, service),
-        stops.clone(),
-    )
+    let mut serve_one = one_by_one(server, service);
+    // Frames rely on the listener to check certificates, so they are off where the guard has to.
+    if let Some(calls) = calls.filter(|_| security.peer_server().is_none()) {
+        let framed =
+            move |incoming, connection, _| calls.serve_frames(incoming, Some(connection), cluster);
+        serve_one = or_framed(serve_one, CALLS_PREFACE[0], framed);
+    }
+    serve(seams.clone(), gate, serve_one, stops.clone())
 }
 
 type Served = BoxFuture<Result<(), tonic::transport::Error>>;

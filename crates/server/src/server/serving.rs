@@ -8,6 +8,7 @@ use engram_cluster::control::service::ControlService;
 use engram_cluster::liveness::Heartbeats;
 use engram_cluster::seams::Listener;
 use engram_cluster::telemetry::Observed;
+use engram_cluster::transport::CallService;
 use engram_cluster::transport::connections::{Gate, Port};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
@@ -43,6 +44,8 @@ impl Parts {
         let stops = Stops::default();
         let cluster = self.member().cluster.0;
         let gate = self.gate(listener, Port::Peer);
+        let calls = CallService::new(self.seams.clone(), services.call_handler());
+        let routes = (routes, Some(calls));
         let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops);
         let (running, done) = mpsc::channel(1);
         self.spawn_port("peer-port", port, running);

@@ -71,7 +71,7 @@ impl Waiting<'_> {
             serving: end.clone(),
         };
         let peer_gate = gate(peer_port.lend().await, Port::Peer);
-        let routes = Routes::new(service);
+        let routes = (Routes::new(service), None);
         let served = grpc::peer_port(&seams, peer_gate, routes, self.security, NO_CLUSTER, &stops);
         seams.spawn("waiting-peer-port", served);
 

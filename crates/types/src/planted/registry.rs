@@ -778,6 +778,11 @@ pub const REGISTRY: &[Bug] = &[
         "overlays: a spread over arrays beside one over records",
     ),
     bug(
+        "spread-numbered-and-named",
+        "activation that a frame carries by vertex number stays in the arrays, and is sent by hash too",
+        "spread against the oracle: activation from nowhere",
+    ),
+    bug(
         "spread-push-doubled",
         "a push of an async spread that comes twice is counted twice",
         "spread against the oracle: activation from nowhere",

@@ -7,6 +7,7 @@ use parking_lot::Mutex;
 use super::{Edge, PROJECTION_MAX, Projection, ProjectionError, Reciprocal, SLOT_UNKNOWN, Source};
 use crate::by_hash::{buckets_of, find_in_buckets};
 use crate::planted;
+use crate::spread::dictionary::{Dictionaries, Numbering};
 use crate::types::{HashSlot, MemoryHash, Relation, Unit};
 
 /// Builds a [`Projection`] from vertices and then edges, both in the order of hashes: that in
@@ -164,6 +165,8 @@ impl ProjectionBuilder {
         }
         let (reverse_starts, reverse) = arrays.reverse();
         Projection {
+            numbering: Numbering::of(&arrays.names),
+            dictionaries: Dictionaries::default(),
             names: arrays.names.into(),
             buckets: arrays.buckets.into(),
             slots: arrays.slots.into(),

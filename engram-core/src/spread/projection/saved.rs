@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 
 use super::Projection;
 use crate::checkpoint::{Array, Block, Reader, Writer};
+use crate::spread::dictionary::{Dictionaries, Numbering};
 use crate::types::Relation;
 
 /// A projection that has not been read.
@@ -56,8 +57,11 @@ impl StoredProjection {
     /// Reads all arrays. `None` if one is damaged.
     pub fn open(&self) -> Option<Projection> {
         let mut blocks = self.blocks.iter();
+        let names: Array<[u8; 16]> = Array::of_block(blocks.next()?)?;
         Some(Projection {
-            names: Array::of_block(blocks.next()?)?,
+            numbering: Numbering::of(&names),
+            dictionaries: Dictionaries::default(),
+            names,
             buckets: Array::of_block(blocks.next()?)?,
             slots: Array::of_block(blocks.next()?)?,
             here: Array::of_block(blocks.next()?)?,

@@ -15,6 +15,7 @@ use super::graph::{Edge, Graph, Part, graphs, hash, id, parameters, seeds};
 use crate::types::{Decay, EdgeContext, MemoryHash, MemoryId, SlotRange};
 
 /// A part of a graph with arrays that were made before its last changes.
+#[derive(Clone)]
 pub(super) struct Projecting<'a> {
     part: Part<'a>,
     projected: Option<Arc<Projected>>,

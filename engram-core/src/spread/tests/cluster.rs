@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::super::{
-    Coordinator, Finished, Frame, Pace, Participant, ParticipantPlan, PartitionPlan, QueryId,
-    Received, Report, Seed, SpreadMode, SpreadParameters, SpreadPlan, SpreadStart,
+    Coordinator, Finished, Frame, Pace, PackedFrame, Participant, ParticipantPlan, PartitionPlan,
+    QueryId, Received, Report, Seed, SpreadMode, SpreadParameters, SpreadPlan, SpreadStart,
 };
 use super::arrays::{Projecting, Shuffled};
 use super::graph::{Graph, hash, id};
@@ -140,8 +140,20 @@ pub(super) fn run(graph: &Graph, plan: SpreadPlan, schedule: u64, bug: Bug) -> F
         1 => Arrays::Aged(0),
         _ => Arrays::Aged(schedule),
     };
+    let participant = |start, node| participant(graph, start, node, arrays);
+    run_with(plan, dice, bug, participant).0
+}
+
+/// Also returns the frames that participants have kept packed, with their receivers.
+pub(super) fn run_with<'a>(
+    plan: SpreadPlan,
+    mut dice: Dice,
+    bug: Bug,
+    participant: impl Fn(SpreadStart, NodeId) -> Participant<Projecting<'a>>,
+) -> (Finished, Vec<(NodeId, PackedFrame)>) {
     let mut coordinator = Coordinator::new(plan).expect("a sound plan");
     let mut nodes: BTreeMap<NodeId, Participant<Projecting<'_>>> = BTreeMap::new();
+    let mut packed = Vec::new();
     let starts = coordinator.starts().into_iter();
     let mut network: Vec<(NodeId, Message)> = starts
         .map(|(node, start)| (node, Message::Start(start.encode())))
@@ -159,7 +171,7 @@ pub(super) fn run(graph: &Graph, plan: SpreadPlan, schedule: u64, bug: Bug) -> F
             Message::Start(bytes) => {
                 let start = SpreadStart::decode(&bytes).expect("its own bytes");
                 let node = nodes.entry(to).or_insert_with(|| {
-                    let mut node = participant(graph, start, to, arrays);
+                    let mut node = participant(start, to);
                     node.set_pace([Pace::Whole, Pace::Quick][dice.below(2)]);
                     node
                 });
@@ -177,9 +189,15 @@ pub(super) fn run(graph: &Graph, plan: SpreadPlan, schedule: u64, bug: Bug) -> F
                 // The node keeps what comes before the start.
                 None => network.push((to, Message::Frame(bytes))),
                 Some(node) => {
-                    let mut frame = Frame::decode(&bytes).expect("its own bytes");
-                    tamper(&mut frame, bug);
-                    let step = node.on_frame(frame).expect("a sound frame");
+                    let step = match Frame::decode(&bytes) {
+                        Ok(mut frame) => {
+                            tamper(&mut frame, bug);
+                            node.on_frame(frame)
+                        }
+                        Err(_) => node
+                            .on_packed_frame(PackedFrame::decode(&bytes).expect("it has an annex")),
+                    };
+                    let step = step.expect("a sound frame");
                     assert_ne!(step.received, Received::Foreign);
                     send(&mut network, step);
                     go_on_later(&mut network, to, node);
@@ -192,12 +210,17 @@ pub(super) fn run(graph: &Graph, plan: SpreadPlan, schedule: u64, bug: Bug) -> F
                 }
             }
         }
+        let frames = nodes.get_mut(&to).map(Participant::take_packed_frames);
+        for (to, frame) in frames.unwrap_or_default() {
+            network.push((to, Message::Frame(frame.encode())));
+            packed.push((to, frame));
+        }
     }
     assert!(
         nodes.values().all(Participant::is_over),
         "a participant still waits"
     );
-    finished.expect("all reports came")
+    (finished.expect("all reports came"), packed)
 }
 
 fn go_on_later(

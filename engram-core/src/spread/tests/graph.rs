@@ -69,7 +69,7 @@ impl Graph {
 }
 
 /// A partition's view. It asserts that it is asked for its own memories only.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Part<'a> {
     pub(super) graph: &'a Graph,
     slots: SlotRange,

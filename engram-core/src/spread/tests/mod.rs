@@ -2,6 +2,7 @@
 
 mod arrays;
 mod cluster;
+mod dictionaries;
 mod directed;
 mod examples;
 mod graph;

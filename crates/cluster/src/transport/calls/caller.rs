@@ -1,19 +1,25 @@
 //! The caller's end of a stream.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_proto::peer::calls_client::CallsClient;
-use engram_proto::peer::{Call, call, call_answer};
+use engram_proto::peer::{Call, CallAnswer, call, call_answer};
 use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status};
 
+use super::frames::{ACCEPTED, PING, Reader, greeting, write_all};
+use super::watchdog::{Action, TICK, Watchdog};
 use super::{ANSWER_BYTES_MAX, QUEUED_MAX, REQUEST_BYTES_MAX};
-use crate::seams::Seams;
+use crate::seams::{Seams, Stream};
 use crate::telemetry;
 use crate::transport::PeerChannel;
+use crate::transport::peers::CONNECT_TIMEOUT;
 
 /// Clones share the stream. It ends when all are gone and their calls are answered.
 #[derive(Clone)]
@@ -27,6 +33,17 @@ struct State {
     next: u64,
     waiting: BTreeMap<u64, oneshot::Sender<call_answer::Response>>,
     end: Option<Status>,
+}
+
+impl State {
+    fn answer(&mut self, answer: CallAnswer) {
+        // The caller may just have given up.
+        if let Some(waiting) = self.waiting.remove(&answer.number) {
+            let unknown =
+                || call_answer::Response::Failure("its response has an unknown type".into());
+            drop(waiting.send(answer.response.unwrap_or_else(unknown)));
+        }
+    }
 }
 
 /// Cancels a call that is dropped before its answer.
@@ -44,13 +61,35 @@ impl Drop for Pending<'_> {
 }
 
 impl CallStream {
-    /// Calls may be made at once, and are sent when the stream is open.
-    pub(in crate::transport) fn open(seams: &Seams, channel: PeerChannel) -> Self {
+    /// Calls may be made at once, and are sent when the stream is open. With the node's address and its cluster,
+    /// frames are tried before the `channel`.
+    pub(in crate::transport) fn open(
+        seams: &Seams,
+        channel: PeerChannel,
+        in_frames: Option<(String, [u8; 16])>,
+    ) -> Self {
         let (queue, queued) = mpsc::channel(QUEUED_MAX);
         let state = Arc::new(Mutex::new(State::default()));
         let shared = Arc::clone(&state);
+        let (own_seams, pings) = (seams.clone(), queue.downgrade());
         seams.spawn("peer calls", async move {
-            let ended = Box::pin(read_answers(channel, queued, &shared)).await;
+            let seams = &own_seams;
+            let connection = match in_frames {
+                Some((address, cluster)) => {
+                    let connected =
+                        seams.timeout(CONNECT_TIMEOUT, connect(seams, &address, cluster));
+                    connected.await.ok().and_then(Result::ok)
+                }
+                None => None,
+            };
+            let ended = match connection {
+                Some(connection) => {
+                    let ended = exchange_frames(seams, connection, (queued, pings), &shared);
+                    (Box::pin(ended).await).map_err(|error| Status::unavailable(error.to_string()))
+                }
+                // If the node cannot be reached, this says why.
+                None => Box::pin(read_answers(channel, queued, &shared)).await,
+            };
             let closed = || Status::unavailable("the node has closed the stream");
             let mut state = shared.lock();
             state.end = Some(ended.err().unwrap_or_else(closed));
@@ -99,6 +138,60 @@ impl CallStream {
     }
 }
 
+async fn connect(seams: &Seams, address: &str, cluster: [u8; 16]) -> io::Result<Box<dyn Stream>> {
+    let mut connection = seams.net.connect(address).await?;
+    connection.write_all(&greeting(cluster)).await?;
+    connection.flush().await?;
+    match connection.read_u8().await? {
+        ACCEPTED => Ok(connection),
+        _ => Err(io::ErrorKind::Unsupported.into()),
+    }
+}
+
+async fn exchange_frames(
+    seams: &Seams,
+    connection: Box<dyn Stream>,
+    (mut queued, pings): (mpsc::Receiver<Call>, mpsc::WeakSender<Call>),
+    state: &Mutex<State>,
+) -> io::Result<()> {
+    let ((reader, writer), heard) = (tokio::io::split(connection), AtomicBool::new(false));
+    let reading = async {
+        let mut answers = Reader::new(reader, ANSWER_BYTES_MAX, &heard);
+        loop {
+            match answers.next().await {
+                Ok(answer) => state.lock().answer(answer),
+                Err(error) => return error,
+            }
+        }
+    };
+    let silence = async {
+        let (mut watchdog, mut last_call) = (Watchdog::default(), 0);
+        loop {
+            seams.clock.sleep(TICK).await;
+            let is_awaited = {
+                let state = state.lock();
+                std::mem::replace(&mut last_call, state.next) != state.next
+                    || !state.waiting.is_empty()
+            };
+            match watchdog.tick(heard.swap(false, Ordering::Relaxed), is_awaited) {
+                Action::Wait => {}
+                Action::Ping => {
+                    let (number, request) = (PING, None);
+                    // In a full queue, the calls that wait take its place.
+                    drop((pings.upgrade()).map(|it| it.try_send(Call { number, request })));
+                }
+                Action::Close => return,
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        written = write_all(writer, &mut queued) => written,
+        error = reading => Err(error),
+        () = silence => Err(io::Error::new(io::ErrorKind::TimedOut, "the node stopped answering")),
+    }
+}
+
 async fn read_answers(
     channel: PeerChannel,
     queued: mpsc::Receiver<Call>,
@@ -108,10 +201,7 @@ async fn read_answers(
     let opened = client.exchange(ReceiverStream::new(queued)).await?;
     let mut answers = opened.into_inner();
     while let Some(answer) = answers.message().await? {
-        let waiting = state.lock().waiting.remove(&answer.number);
-        let unknown = || call_answer::Response::Failure("its response has an unknown type".into());
-        // The caller may just have given up.
-        drop(waiting.map(|it| it.send(answer.response.unwrap_or_else(unknown))));
+        state.lock().answer(answer);
     }
     Ok(())
 }

@@ -1,15 +1,19 @@
 //! Short calls that change nothing share one stream to each node (ADR 0048). That saves the headers and the tasks of
-//! a gRPC call, and calls that are ready together travel in one message.
+//! a gRPC call, and calls that are ready together travel in one message. The stream has a connection in plain
+//! [`frames`] where the other node accepts one, and is a gRPC stream otherwise.
 //!
 //! What must hold: each call gets its own answer or an error, and a slow one delays no other. A call that its caller
 //! has given up is cancelled, as are all when their stream breaks.
 
 mod caller;
+mod frames;
 mod service;
 #[cfg(test)]
 mod tests;
+mod watchdog;
 
 pub use caller::CallStream;
+pub use frames::CALLS_PREFACE;
 pub use service::{CallHandler, CallService};
 
 /// The greatest answer of any method, with room for its envelope.

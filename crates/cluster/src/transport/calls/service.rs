@@ -1,26 +1,37 @@
-//! The receiver's end of a stream: the gRPC service `engram.peer.v1.Calls`.
+//! The receiver's end of a stream: in [frames](super::frames), or as the gRPC service `engram.peer.v1.Calls`.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use engram_proto::peer::calls_server::{Calls, CallsServer};
 use engram_proto::peer::{Call, CallAnswer, call, call_answer};
-use futures::StreamExt as _;
 use futures::stream::BoxStream;
+use futures::{FutureExt as _, StreamExt as _};
 use parking_lot::Mutex;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{ANSWER_BYTES_MAX, QUEUED_MAX};
-use crate::seams::Seams;
+use super::frames::{ACCEPTED, PING, Reader, greeting, write_all};
+use super::{ANSWER_BYTES_MAX, QUEUED_MAX, REQUEST_BYTES_MAX};
+use crate::seams::{BoxFuture, Seams};
+use crate::transport::Incoming;
+use crate::transport::connections::Connection;
 
 /// Calls of one stream that are being handled. Further ones wait unread.
 const RUNNING_MAX: usize = 4_096;
+/// A caller in frames that sends nothing for this long is gone: an idle one sends pings.
+const CALLER_SILENCE: Duration = Duration::from_secs(90);
 
 #[async_trait]
 pub trait CallHandler: Send + Sync + 'static {
+    /// Until it first waits, it runs in the task that reads the stream.
+    ///
     /// # Errors
     /// As the method that the request is for.
     async fn handle(&self, request: call::Request) -> Result<call_answer::Response, Status>;
@@ -33,51 +44,130 @@ pub struct CallService {
 }
 
 impl CallService {
+    #[must_use]
+    pub fn new(seams: Seams, handler: Arc<dyn CallHandler>) -> Self {
+        Self { seams, handler }
+    }
+
     /// Ready to be added to a tonic server.
     #[must_use]
     pub fn server(seams: Seams, handler: Arc<dyn CallHandler>) -> CallsServer<Self> {
-        CallsServer::new(Self { seams, handler }).max_encoding_message_size(ANSWER_BYTES_MAX)
+        CallsServer::new(Self::new(seams, handler)).max_encoding_message_size(ANSWER_BYTES_MAX)
     }
 
-    /// Starts a task for each call, until the stream ends.
-    async fn serve(self, mut calls: Streaming<Call>, answers: mpsc::Sender<CallAnswer>) {
-        let seats = Arc::new(Semaphore::new(RUNNING_MAX));
-        // Removing an entry cancels its call.
-        let running = Arc::new(Mutex::new(BTreeMap::<u64, oneshot::Sender<()>>::new()));
-        loop {
-            let (number, request) = match calls.message().await {
-                Ok(Some(Call { number, request })) => (number, request),
-                Ok(None) => return,
-                Err(_) => return running.lock().clear(),
-            };
-            let Some(request) = request else {
-                running.lock().remove(&number);
-                continue;
-            };
-            let Ok(seat) = Arc::clone(&seats).acquire_owned().await else {
-                return;
-            };
-            let (cancel, cancelled) = oneshot::channel();
-            running.lock().insert(number, cancel);
-            let (handler, running) = (Arc::clone(&self.handler), Arc::clone(&running));
-            let answers = answers.clone();
-            self.seams.spawn("peer call", async move {
-                let handled = tokio::select! {
-                    biased;
-                    handled = handler.handle(request) => Some(handled),
-                    _ = cancelled => None,
-                    () = answers.closed() => None,
-                };
-                running.lock().remove(&number);
-                if let Some(handled) = handled {
-                    let failure = |it: Status| call_answer::Response::Failure(it.message().into());
-                    let response = Some(handled.unwrap_or_else(failure));
-                    // The stream may be gone: the caller asks again.
-                    drop(answers.send(CallAnswer { number, response }).await);
+    /// Serves a connection that begins with [`CALLS_PREFACE`](super::CALLS_PREFACE), if its caller is of this cluster.
+    /// The listener has checked the caller's certificate.
+    #[must_use]
+    pub fn serve_frames(
+        &self,
+        mut incoming: Incoming,
+        connection: Option<Connection>,
+        cluster: [u8; 16],
+    ) -> BoxFuture<io::Result<()>> {
+        let service = self.clone();
+        Box::pin(async move {
+            let expected = greeting(cluster);
+            let mut given = vec![0; expected.len()];
+            incoming.read_exact(&mut given).await?;
+            if given != expected {
+                return Err(io::Error::other("it is of another cluster or version"));
+            }
+            let _in_use = connection.as_ref().map(Connection::call);
+            incoming.write_all(&[ACCEPTED]).await?;
+            incoming.flush().await?;
+            service.exchange_frames(incoming).await
+        })
+    }
+
+    async fn exchange_frames(self, incoming: Incoming) -> io::Result<()> {
+        let ((reader, writer), heard) = (tokio::io::split(incoming), AtomicBool::new(false));
+        let (answers, mut ready) = mpsc::channel(QUEUED_MAX);
+        let (clock, session) = (Arc::clone(&self.seams.clock), Session::new(self, answers));
+        let reading = async {
+            // The envelope of a request has a few bytes.
+            let mut calls = Reader::new(reader, 2 * REQUEST_BYTES_MAX, &heard);
+            loop {
+                match calls.next().await {
+                    Ok(call) => session.take(call).await,
+                    Err(error) => return error,
                 }
-                drop(seat);
-            });
+            }
+        };
+        let silence = async {
+            clock.sleep(CALLER_SILENCE).await;
+            while heard.swap(false, Ordering::Relaxed) {
+                clock.sleep(CALLER_SILENCE).await;
+            }
+        };
+        // Dropping `ready` cancels the calls that still run.
+        tokio::select! {
+            biased;
+            error = reading => Err(error),
+            written = write_all(writer, &mut ready) => written,
+            () = silence => Err(io::ErrorKind::TimedOut.into()),
         }
+    }
+}
+
+/// The calls of one stream.
+struct Session {
+    service: CallService,
+    answers: mpsc::Sender<CallAnswer>,
+    seats: Arc<Semaphore>,
+    /// Removing an entry cancels its call.
+    running: Arc<Mutex<BTreeMap<u64, oneshot::Sender<()>>>>,
+}
+
+impl Session {
+    fn new(service: CallService, answers: mpsc::Sender<CallAnswer>) -> Self {
+        Self {
+            service,
+            answers,
+            seats: Arc::new(Semaphore::new(RUNNING_MAX)),
+            running: Arc::default(),
+        }
+    }
+
+    /// Answers a call at once if it need not wait, and otherwise starts a task for it.
+    async fn take(&self, Call { number, request }: Call) {
+        let Some(request) = request else {
+            self.running.lock().remove(&number);
+            if number == PING {
+                let response = None;
+                drop(self.answers.send(CallAnswer { number, response }).await);
+            }
+            return;
+        };
+        let handler = Arc::clone(&self.service.handler);
+        let mut handling = Box::pin(async move {
+            let failure = |it: Status| call_answer::Response::Failure(it.message().into());
+            let response = Some(handler.handle(request).await.unwrap_or_else(failure));
+            CallAnswer { number, response }
+        });
+        // The seat comes first: a call that has begun may hold what others wait for.
+        let Ok(seat) = Arc::clone(&self.seats).acquire_owned().await else {
+            return;
+        };
+        if let Some(answer) = (&mut handling).now_or_never() {
+            // The stream may be gone: the caller asks again.
+            return drop(self.answers.send(answer).await);
+        }
+        let (cancel, cancelled) = oneshot::channel();
+        self.running.lock().insert(number, cancel);
+        let (running, answers) = (Arc::clone(&self.running), self.answers.clone());
+        self.service.seams.spawn("peer call", async move {
+            let answer = tokio::select! {
+                biased;
+                answer = handling => Some(answer),
+                _ = cancelled => None,
+                () = answers.closed() => None,
+            };
+            running.lock().remove(&number);
+            if let Some(answer) = answer {
+                drop(answers.send(answer).await);
+            }
+            drop(seat);
+        });
     }
 }
 
@@ -90,8 +180,17 @@ impl Calls for CallService {
         request: Request<Streaming<Call>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let (answers, ready) = mpsc::channel(QUEUED_MAX);
-        let serving = self.clone().serve(request.into_inner(), answers);
-        self.seams.spawn("peer calls", serving);
+        let (session, mut calls) = (Session::new(self.clone(), answers), request.into_inner());
+        self.seams.spawn("peer calls", async move {
+            loop {
+                let call = match calls.message().await {
+                    Ok(Some(call)) => call,
+                    Ok(None) => return,
+                    Err(_) => return session.running.lock().clear(),
+                };
+                session.take(call).await;
+            }
+        });
         Ok(Response::new(ReceiverStream::new(ready).map(Ok).boxed()))
     }
 }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use engram_core::types::NodeId;
 use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse, call, call_answer};
+use futures::StreamExt as _;
 use futures::future::join_all;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tonic::Status;
@@ -16,6 +18,14 @@ use crate::routing::fakes::system_seams;
 use crate::transport::{Peers, incoming};
 
 const NODE: NodeId = NodeId(2);
+const CLUSTER: [u8; 16] = [7; 16];
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Serves {
+    Frames,
+    Grpc,
+    Nothing,
+}
 
 /// Sends a round back, except "fail" and "hang". It counts the calls that begin to hang, and that are dropped then.
 struct Echo {
@@ -62,23 +72,32 @@ struct Rig {
 }
 
 #[allow(clippy::disallowed_methods, reason = "the test aborts a task")]
-async fn rig(has_service: bool) -> Rig {
+async fn rig(serves: Serves) -> Rig {
     let seams = system_seams();
     let echo = Arc::new(Echo {
         hung: Semaphore::new(0),
         dropped: Semaphore::new(0),
     });
-    let routes = match has_service {
-        true => Routes::new(CallService::server(seams.clone(), echo.clone())),
-        false => Routes::default(),
+    let routes = match serves {
+        Serves::Grpc => Routes::new(CallService::server(seams.clone(), echo.clone())),
+        Serves::Frames | Serves::Nothing => Routes::default(),
     };
     let listener = seams.net.listen("127.0.0.1:0").await.unwrap();
     let server = listener.local_addr().unwrap().to_string();
-    let serving = Server::builder().add_routes(routes);
-    tokio::spawn(serving.serve_with_incoming(incoming(listener)));
+    if serves == Serves::Frames {
+        let service = CallService::new(seams.clone(), echo.clone());
+        tokio::spawn(incoming(listener).for_each(move |accepted| {
+            tokio::spawn(service.serve_frames(accepted.unwrap(), None, CLUSTER));
+            std::future::ready(())
+        }));
+    } else {
+        let serving = Server::builder().add_routes(routes);
+        tokio::spawn(serving.serve_with_incoming(incoming(listener)));
+    }
     let mut near = seams.net.listen("127.0.0.1:0").await.unwrap();
     let mut far = seams.net.connect(&server).await.unwrap();
-    let peers = Peers::new(seams, None, NodeId(1), None);
+    let cluster = (serves == Serves::Frames).then_some(CLUSTER);
+    let peers = Peers::new(seams, None, NodeId(1), cluster);
     peers.set_address(NODE, near.local_addr().unwrap().to_string());
     let wire = tokio::spawn(async move {
         let (mut near, _) = near.accept().await.unwrap();
@@ -115,40 +134,70 @@ impl Rig {
 
 #[tokio::test]
 async fn each_call_gets_its_own_answer_and_one_that_is_given_up_is_cancelled() {
-    let rig = rig(true).await;
-    {
-        let mut hanging = pin!(rig.ask("hang"));
-        rig.until_it_hangs(&mut hanging).await;
-        let texts = Vec::from_iter((0..3 * QUEUED_MAX).map(|it| it.to_string()));
-        let answers = join_all(texts.iter().map(|it| rig.ask(it))).await;
-        assert!(answers.into_iter().eq(texts.into_iter().map(Ok).map(Some)));
-        assert_eq!(rig.ask("fail").await, Some(Err("as asked".into())));
-        assert_eq!(rig.echo.dropped.available_permits(), 0);
+    for server in [Serves::Frames, Serves::Grpc] {
+        let rig = rig(server).await;
+        {
+            let mut hanging = pin!(rig.ask("hang"));
+            rig.until_it_hangs(&mut hanging).await;
+            let texts = Vec::from_iter((0..3 * QUEUED_MAX).map(|it| it.to_string()));
+            let answers = join_all(texts.iter().map(|it| rig.ask(it))).await;
+            assert!(answers.into_iter().eq(texts.into_iter().map(Ok).map(Some)));
+            assert_eq!(rig.ask("fail").await, Some(Err("as asked".into())));
+            assert_eq!(rig.echo.dropped.available_permits(), 0);
+        }
+        rig.echo.dropped.acquire().await.unwrap().forget();
     }
-    rig.echo.dropped.acquire().await.unwrap().forget();
 }
 
 #[tokio::test]
 async fn a_broken_stream_ends_its_calls_on_both_sides_and_is_replaced() {
-    let rig = rig(true).await;
-    let mut hanging = pin!(rig.ask("hang"));
-    rig.until_it_hangs(&mut hanging).await;
-    let first = rig.peers.calls(NODE).unwrap();
-    rig.wire.abort();
-    assert!(hanging.await.unwrap().is_err());
-    rig.echo.dropped.acquire().await.unwrap().forget();
-    assert!(first.is_broken());
-    assert!(!rig.peers.calls(NODE).unwrap().is_broken());
-    rig.peers.set_address(NODE, rig.server.clone());
-    assert_eq!(rig.ask("again").await, Some(Ok("again".into())));
+    for server in [Serves::Frames, Serves::Grpc] {
+        let rig = rig(server).await;
+        let mut hanging = pin!(rig.ask("hang"));
+        rig.until_it_hangs(&mut hanging).await;
+        let first = rig.peers.calls(NODE).unwrap();
+        rig.wire.abort();
+        assert!(hanging.await.unwrap().is_err());
+        rig.echo.dropped.acquire().await.unwrap().forget();
+        assert!(first.is_broken());
+        assert!(!rig.peers.calls(NODE).unwrap().is_broken());
+        rig.peers.set_address(NODE, rig.server.clone());
+        assert_eq!(rig.ask("again").await, Some(Ok("again".into())));
+    }
 }
 
 #[tokio::test]
 async fn large_requests_and_nodes_of_earlier_releases_get_calls_of_their_own() {
     let large = "x".repeat(REQUEST_BYTES_MAX);
-    assert_eq!(rig(true).await.ask(&large).await, None);
-    let earlier = rig(false).await;
+    assert_eq!(rig(Serves::Frames).await.ask(&large).await, None);
+    let earlier = rig(Serves::Nothing).await;
     for _ in 0..2 {
         assert_eq!(earlier.ask("small").await, None);
     }
+}
+
+#[tokio::test]
+async fn a_node_that_knows_no_frames_gets_a_grpc_stream() {
+    let rig = rig(Serves::Grpc).await;
+    let peers = Peers::new(system_seams(), None, NodeId(1), Some(CLUSTER));
+    peers.set_address(NODE, rig.server.clone());
+    let rig = Rig { peers, ..rig };
+    assert_eq!(rig.ask("small").await, Some(Ok("small".into())));
+}
+
+#[tokio::test]
+async fn frames_carry_large_messages_and_end_at_a_wrong_cluster_or_length() {
+    let rig = rig(Serves::Frames).await;
+    let large = "x".repeat(REQUEST_BYTES_MAX - 100);
+    assert_eq!(rig.ask(&large).await, Some(Ok(large)));
+    let answer_to = async |bytes: Vec<u8>| {
+        let mut connection = system_seams().net.connect(&rig.server).await.unwrap();
+        connection.write_all(&bytes).await.unwrap();
+        let mut answer = Vec::new();
+        connection.read_to_end(&mut answer).await.unwrap();
+        answer
+    };
+    assert!(answer_to(frames::greeting([8; 16])).await.is_empty());
+    let too_long = [frames::greeting(CLUSTER), vec![0xff; 4]].concat();
+    assert_eq!(answer_to(too_long).await, [frames::ACCEPTED]);
 }

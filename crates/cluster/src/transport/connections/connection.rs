@@ -167,6 +167,18 @@ impl Socket {
         &self.connection
     }
 
+    fn after_write(
+        &mut self,
+        context: &mut Context<'_>,
+        written: Poll<io::Result<usize>>,
+    ) -> Poll<io::Result<usize>> {
+        let Poll::Ready(written) = written? else {
+            return self.poll_cut(context);
+        };
+        self.connection.wrote(written);
+        Poll::Ready(Ok(written))
+    }
+
     fn poll_cut<T>(&mut self, context: &mut Context<'_>) -> Poll<io::Result<T>> {
         ready!(self.cut.as_mut().poll(context));
         let cause = "the node closed the connection";
@@ -204,11 +216,23 @@ impl AsyncWrite for Socket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let Poll::Ready(written) = Pin::new(&mut self.stream).poll_write(context, bytes)? else {
-            return self.poll_cut(context);
-        };
-        self.connection.wrote(written);
-        Poll::Ready(Ok(written))
+        let written = Pin::new(&mut self.stream).poll_write(context, bytes);
+        self.after_write(context, written)
+    }
+
+    fn poll_write_vectored(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut self.stream).poll_write_vectored(context, slices);
+        self.after_write(context, written)
+    }
+
+    /// HTTP/2 then sends a large message in one write with its header. It also sends the trailers of a medium one in a
+    /// second write, so this pays only between nodes, whose streams have no trailers for each message.
+    fn is_write_vectored(&self) -> bool {
+        self.connection.0.port == Port::Peer && self.stream.is_write_vectored()
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -4,21 +4,22 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use engram_cluster::routing::{Deadline, Links, Pauses};
-use engram_cluster::seams::{BoxFuture, Seams};
+use engram_cluster::routing::{Deadline, Links, Pauses, Router};
+use engram_cluster::seams::Seams;
 use engram_cluster::transport::PeerChannel;
-use engram_core::spread::SpreadStart;
+use engram_core::spread::{QueryId, SpreadStart};
 use engram_core::types::{EdgeContext, NodeId, PartitionId};
-use engram_proto::peer::spread_client::SpreadClient;
+use engram_proto::peer::spread_rounds_server::SpreadRounds;
 use engram_proto::peer::spread_server::Spread;
 use engram_proto::peer::{
-    SpreadAnswer, SpreadFrameMessage, SpreadPosition, SpreadReportMessage, SpreadStartMessage,
+    SpreadAnswer, SpreadForgetRequest, SpreadFrameMessage, SpreadPosition, SpreadReportMessage,
+    SpreadRoundRequest, SpreadRoundResponse, SpreadStartMessage, call, call_answer,
 };
-use prost::Message;
 use tonic::{Request, Response, Status};
 
+use super::Registry;
+use super::letter::Letter;
 use super::part::{Views, Word};
-use super::{Registry, SPREAD_MESSAGE_BYTES_MAX};
 use crate::api::WAIT_MAX;
 
 /// How long a message is offered to a node that does not take it; and at most half of the time that is
@@ -28,12 +29,9 @@ const OFFER_WAIT: Duration = Duration::from_millis(2_500);
 /// How much longer an offer may take for the message's size.
 const ATTEMPT_BYTES_PER_MILLI: u64 = 16 << 10;
 
-type Call<M> =
-    fn(SpreadClient<PeerChannel>, M) -> BoxFuture<Result<Response<SpreadAnswer>, Status>>;
-
 /// Sends messages of spreads to other nodes.
 pub struct Messenger {
-    seams: Seams,
+    router: Router,
     links: Arc<dyn Links>,
     /// How long one offer may take before the message is offered again: a connection that hangs
     /// must not use up the query's time. The receiver knows doubled messages.
@@ -42,22 +40,66 @@ pub struct Messenger {
 
 impl Messenger {
     #[must_use]
-    pub fn new(seams: Seams, links: Arc<dyn Links>, attempt_wait: Duration) -> Self {
+    pub fn new(router: Router, links: Arc<dyn Links>, attempt_wait: Duration) -> Self {
         Self {
-            seams,
+            router,
             links,
             attempt_wait,
         }
+    }
+
+    fn seams(&self) -> &Seams {
+        self.router.seams()
     }
 
     pub(super) fn channel(&self, node: NodeId) -> Result<PeerChannel, String> {
         Ok(self.links.channel(node).ok_or("its address is not known")?)
     }
 
-    fn client(&self, node: NodeId) -> Result<SpreadClient<PeerChannel>, String> {
-        Ok(SpreadClient::new(self.channel(node)?)
-            .max_decoding_message_size(SPREAD_MESSAGE_BYTES_MAX)
-            .max_encoding_message_size(SPREAD_MESSAGE_BYTES_MAX))
+    /// `None` if the request needs a gRPC call of its own.
+    pub(super) async fn on_stream(
+        &self,
+        node: NodeId,
+        request: SpreadRoundRequest,
+    ) -> Option<Result<SpreadRoundResponse, Status>> {
+        let answer = self
+            .links
+            .calls(node)?
+            .call(call::Request::Round(request))
+            .await?;
+        Some(answer.and_then(|answer| match answer {
+            call_answer::Response::Round(response) => Ok(response),
+            _ => Err(Status::internal("its response is of another method")),
+        }))
+    }
+
+    /// Sends a letter once.
+    ///
+    /// # Errors
+    /// Why it was not taken.
+    async fn post(&self, node: NodeId, letter: Letter, wait: Duration) -> Result<(), String> {
+        let sent = async {
+            if self.router.here().spans_partitions()
+                && let Some(response) = self.on_stream(node, letter.to_round()).await
+            {
+                return Ok(response?.refused);
+            }
+            let channel = self.channel(node).map_err(Status::unavailable)?;
+            Box::pin(letter.call(channel)).await
+        };
+        match self.seams().timeout(wait, Box::pin(sent)).await {
+            Ok(Ok(refused)) if refused.is_empty() => Ok(()),
+            Ok(Ok(refused)) => Err(refused),
+            Ok(Err(status)) => Err(status.message().to_owned()),
+            Err(late) => Err(late.to_string()),
+        }
+    }
+
+    /// Tells a node to forget the rounds of a query. One that does not hear it forgets them at their deadline.
+    pub async fn forget(&self, node: NodeId, query: QueryId) {
+        let query = query.0.to_vec().into();
+        let letter = Letter::Forget(SpreadForgetRequest { query });
+        drop(self.post(node, letter, OFFER_WAIT).await);
     }
 
     /// Asks a node to take part. Not repeated: the coordinator starts another attempt.
@@ -77,12 +119,8 @@ impl Messenger {
             positions: positions_to_wire(&positions.positions),
             as_of_millis: positions.as_of_millis,
         };
-        let mut client = self.client(node)?;
-        taken(
-            self.seams
-                .timeout((wait / 2).min(OFFER_WAIT), Box::pin(client.start(message)))
-                .await,
-        )
+        self.post(node, Letter::Start(message), (wait / 2).min(OFFER_WAIT))
+            .await
     }
 
     /// Offers a word until it is taken. A node that takes none for [`OFFER_WAIT`] is as good as dead
@@ -96,9 +134,7 @@ impl Messenger {
         message: SpreadFrameMessage,
         deadline: Deadline,
     ) -> Result<(), String> {
-        let call: Call<SpreadFrameMessage> =
-            |mut to, it| Box::pin(async move { to.deliver(it).await });
-        self.send(node, message, call, deadline).await
+        self.send(node, Letter::Word(message), deadline).await
     }
 
     /// Offers a report until it is taken.
@@ -111,25 +147,14 @@ impl Messenger {
         message: SpreadReportMessage,
         deadline: Deadline,
     ) -> Result<(), String> {
-        let call: Call<SpreadReportMessage> =
-            |mut to, it| Box::pin(async move { to.report(it).await });
-        self.send(node, message, call, deadline).await
+        self.send(node, Letter::Report(message), deadline).await
     }
 
-    async fn send<M: Message + Clone>(
-        &self,
-        node: NodeId,
-        message: M,
-        call: Call<M>,
-        deadline: Deadline,
-    ) -> Result<(), String> {
-        let extra = Duration::from_millis(message.encoded_len() as u64 / ATTEMPT_BYTES_PER_MILLI);
-        let wait = (self.attempt_wait + extra).min(deadline.left(&self.seams) / 2);
-        self.offer(deadline, || async {
-            let sent = call(self.client(node)?, message.clone());
-            taken(self.seams.timeout(wait, sent).await)
-        })
-        .await
+    async fn send(&self, node: NodeId, letter: Letter, deadline: Deadline) -> Result<(), String> {
+        let extra = Duration::from_millis(letter.encoded_len() as u64 / ATTEMPT_BYTES_PER_MILLI);
+        let wait = (self.attempt_wait + extra).min(deadline.left(self.seams()) / 2);
+        self.offer(deadline, || self.post(node, letter.clone(), wait))
+            .await
     }
 
     /// Repeats an attempt with pauses; taking a message twice does no harm.
@@ -141,18 +166,18 @@ impl Messenger {
         deadline: Deadline,
         attempt: impl Fn() -> F + Send + Sync,
     ) -> Result<(), String> {
-        let wait = OFFER_WAIT.min(deadline.left(&self.seams) / 2);
-        let offered = Deadline::after(&self.seams, wait);
+        let wait = OFFER_WAIT.min(deadline.left(self.seams()) / 2);
+        let offered = Deadline::after(self.seams(), wait);
         let mut pauses = Pauses::default();
         loop {
             let reason = match attempt().await {
                 Ok(()) => return Ok(()),
                 Err(reason) => reason,
             };
-            if offered.has_passed(&self.seams) {
+            if offered.has_passed(self.seams()) {
                 return Err(reason);
             }
-            pauses.pause(&self.seams, offered).await;
+            pauses.pause(self.seams(), offered).await;
         }
     }
 }
@@ -178,20 +203,6 @@ pub(super) fn positions_of(
     positions.into_iter().map(position).collect()
 }
 
-fn taken<E: std::fmt::Display>(
-    answer: Result<Result<Response<SpreadAnswer>, Status>, E>,
-) -> Result<(), String> {
-    let answer = answer.map_err(|error| error.to_string())?;
-    let answer = answer
-        .map_err(|status| status.message().to_owned())?
-        .into_inner();
-    if answer.refused.is_empty() {
-        Ok(())
-    } else {
-        Err(answer.refused)
-    }
-}
-
 /// The receiving side.
 pub struct SpreadService {
     registry: Registry,
@@ -201,6 +212,25 @@ impl SpreadService {
     #[must_use]
     pub fn new(registry: Registry) -> Self {
         Self { registry }
+    }
+
+    /// Answers a round or a letter from the stream of short calls.
+    pub(in crate::api) async fn answer_streamed(
+        &self,
+        request: SpreadRoundRequest,
+    ) -> Result<SpreadRoundResponse, Status> {
+        let rounds = self.registry.rounds();
+        let answer = match Letter::from_round(&request)? {
+            None => return Ok(rounds.ask(Request::new(request)).await?.into_inner()),
+            Some(Letter::Start(it)) => self.start(Request::new(it)),
+            Some(Letter::Word(it)) => self.deliver(Request::new(it)),
+            Some(Letter::Report(it)) => self.report(Request::new(it)),
+            Some(Letter::Forget(it)) => SpreadRounds::forget(rounds, Request::new(it)),
+        };
+        Ok(SpreadRoundResponse {
+            refused: answer.await?.into_inner().refused,
+            ..Default::default()
+        })
     }
 }
 

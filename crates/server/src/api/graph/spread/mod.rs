@@ -16,6 +16,7 @@ mod directed;
 mod hybrid;
 mod inbox;
 mod lead;
+mod letter;
 mod messages;
 mod parameters;
 mod part;
@@ -31,7 +32,6 @@ pub(in crate::api) use hybrid::compare_answer;
 pub use messages::SpreadService;
 pub(in crate::api) use parameters::HOPS_DEFAULT;
 pub use registry::Registry;
-pub(in crate::api) use rounds::Rounds;
 
 /// Largest message of a spread, in bytes.
 pub const SPREAD_MESSAGE_BYTES_MAX: usize = 64 << 20;

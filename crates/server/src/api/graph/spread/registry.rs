@@ -182,7 +182,7 @@ impl Registry {
     #[must_use]
     pub fn new(router: Router, links: Arc<dyn Links>, attempt_wait: Duration) -> Self {
         let cores = router.seams().tasks.cores();
-        let messenger = Messenger::new(router.seams().clone(), links, attempt_wait);
+        let messenger = Messenger::new(router.clone(), links, attempt_wait);
         let hands = Arc::new(Hands::new(cores));
         Self {
             inner: Arc::new(Inner {

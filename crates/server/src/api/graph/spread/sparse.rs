@@ -14,9 +14,7 @@ use engram_core::spread::{
 };
 use engram_core::types::{NodeId, Release};
 use engram_proto::peer::spread_rounds_client::SpreadRoundsClient;
-use engram_proto::peer::{
-    SpreadForgetRequest, SpreadRoundRequest, SpreadRoundResponse, call, call_answer,
-};
+use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse};
 use futures::future::try_join_all;
 use tonic::Status;
 
@@ -49,12 +47,10 @@ impl Drop for Holders<'_> {
         if self.nodes.remove(&router.local()) {
             services.state.spreads.rounds().forget(self.query);
         }
-        // A node that is not told forgets the query at its deadline.
-        for mut client in self.nodes.iter().flat_map(|it| services.rounds_client(*it)) {
-            let (seams, query) = (router.seams().clone(), self.query.0.to_vec().into());
+        for node in std::mem::take(&mut self.nodes) {
+            let (spreads, query) = (services.state.spreads.clone(), self.query);
             router.seams().spawn("spread control", async move {
-                let told = Box::pin(client.forget(SpreadForgetRequest { query }));
-                drop(seams.timeout(ROUND_WAIT, told).await);
+                spreads.messenger().forget(node, query).await;
             });
         }
     }
@@ -177,13 +173,9 @@ impl GraphRoom {
         node: NodeId,
         request: SpreadRoundRequest,
     ) -> Result<SpreadRoundResponse, Status> {
-        if let Some(calls) = self.inner.links.calls(node) {
-            let answer = calls.call(call::Request::Round(request.clone())).await;
-            match answer.transpose()? {
-                Some(call_answer::Response::Round(response)) => return Ok(response),
-                Some(_) => return Err(Status::internal("its response is of another method")),
-                None => {}
-            }
+        let messenger = self.state.spreads.messenger();
+        if let Some(response) = messenger.on_stream(node, request.clone()).await {
+            return response;
         }
         let mut client = self.rounds_client(node).map_err(Status::unavailable)?;
         Ok(Box::pin(client.ask(request)).await?.into_inner())

@@ -1,0 +1,165 @@
+//! Arrivals by vertex number give the oracle's bits, whatever arrays the partitions have had before, and save bytes.
+
+use std::collections::BTreeMap;
+
+use proptest::prelude::*;
+
+use super::super::{
+    Coordinator, Finished, ONE, PackedFrame, Participant, ParticipantError, ReportEnd,
+    SpreadParameters, SpreadPlan, SpreadStart,
+};
+use super::arrays::Projecting;
+use super::cluster::{Arrays, Bug, Dice, layout, plan, run_with};
+use super::graph::{Graph, graphs, parameters, seeds};
+use super::layouts::oracle;
+use crate::types::{NodeId, PartitionId};
+
+/// Partitions whose arrays, and so their dictionaries, outlast a query.
+struct Cluster<'a> {
+    graph: &'a Graph,
+    partitions: BTreeMap<PartitionId, Projecting<'a>>,
+    /// It sends all arrivals by hash.
+    older_node: Option<NodeId>,
+}
+
+impl<'a> Cluster<'a> {
+    fn new(graph: &'a Graph) -> Self {
+        Self {
+            graph,
+            partitions: BTreeMap::new(),
+            older_node: None,
+        }
+    }
+
+    /// Gives new arrays to the partitions for which `choose` returns some.
+    fn rebuild(&mut self, plan: &SpreadPlan, mut choose: impl FnMut() -> Option<Arrays>) {
+        for place in plan.participants.iter().flat_map(|it| &it.partitions) {
+            let rebuilt = choose().map(|it| (place.partition, it.of(self.graph, place.slots)));
+            self.partitions.extend(rebuilt);
+        }
+    }
+
+    fn participant(&self, start: SpreadStart, node: NodeId) -> Participant<Projecting<'a>> {
+        let own = start.participants.iter().filter(|it| it.node == node);
+        let own = own.flat_map(|it| &it.partitions).map(|it| it.partition);
+        let parts = own.map(|it| (it, self.partitions[&it].clone())).collect();
+        let mut participant = Participant::new(start, node, parts).expect("a sound start");
+        if self.older_node != Some(node) {
+            participant.use_dictionaries();
+        }
+        participant
+    }
+
+    fn run(&self, plan: &SpreadPlan, schedule: u64) -> (Finished, Vec<(NodeId, PackedFrame)>) {
+        let participant = |start, node| self.participant(start, node);
+        run_with(plan.clone(), Dice(schedule), Bug::None, participant)
+    }
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(300))]
+
+    #[test]
+    fn numbers_give_the_same_bits_while_arrays_are_replaced(
+        graph in graphs(),
+        queries in prop::collection::vec((parameters(), seeds()), 12),
+        (partitions, nodes) in prop::sample::select(vec![(2, 2), (3, 3), (3, 1), (5, 2)]),
+        older_node in prop::option::weighted(0.2, Just(NodeId(2))),
+        schedule in any::<u64>(),
+    ) {
+        let (mut cluster, mut dice) = (Cluster { older_node, ..Cluster::new(&graph) }, Dice(schedule));
+        for (number, (rules, seeds)) in queries.into_iter().enumerate() {
+            let rules = SpreadParameters { explain: number == 7, ..rules };
+            let plan = plan(layout(partitions, nodes), rules.clone(), &seeds);
+            cluster.rebuild(&plan, || match dice.below(if number == 0 { 8 } else { 64 }) {
+                0 => Some(Arrays::None),
+                1..8 => Some(Arrays::Aged(dice.below(1_000) as u64)),
+                _ => None,
+            });
+            let (finished, _) = cluster.run(&plan, dice.below(1 << 30) as u64);
+            let (end, outcome) = oracle(&graph, &rules, &seeds);
+            prop_assert_eq!((finished.end, &finished.outcome), (end, &outcome));
+            if end == ReportEnd::Complete {
+                prop_assert!(finished.accounting.missing.is_empty());
+            }
+        }
+    }
+}
+
+/// Three hops reach all of its memories from every partition.
+fn dense() -> (Graph, SpreadPlan) {
+    const MEMORIES: usize = 90;
+    let edges = (0..MEMORIES)
+        .flat_map(|from| (1..30).map(move |it| (from, (from + it * 7) % MEMORIES, "r", 1.0)));
+    let rules = SpreadParameters {
+        hops: 3,
+        ..SpreadParameters::default()
+    };
+    let plan = plan(layout(3, 3), rules, &[(0, ONE)]);
+    (Graph::new(MEMORIES, &Vec::from_iter(edges)), plan)
+}
+
+/// Runs the plan until all pages are learned.
+fn learn(cluster: &Cluster<'_>, plan: &SpreadPlan) {
+    let truth = oracle(cluster.graph, &plan.parameters, &[(0, ONE)]).1;
+    for schedule in 0..60 {
+        assert_eq!(cluster.run(plan, schedule).0.outcome, truth);
+    }
+}
+
+#[test]
+fn dictionaries_replace_all_hashes_after_the_first_hop_until_the_arrays_differ() {
+    let (graph, plan) = dense();
+    let mut cluster = Cluster::new(&graph);
+    // The arrivals by hash, and the bytes of the frames.
+    let cost = |cluster: &Cluster<'_>| {
+        let frames = cluster.run(&plan, 1).1.into_iter();
+        let frames = frames.map(|(_, it)| it).filter(|it| it.hop > 1);
+        frames.fold((0, 0), |(named, bytes), it| {
+            let in_sections: u64 = it.sections.iter().map(|it| it.arrivals.len).sum();
+            (named + in_sections, bytes + it.encode().len())
+        })
+    };
+    cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
+    let (named, bytes) = cost(&cluster);
+    assert!(named > 300, "{named}");
+    learn(&cluster, &plan);
+    let learned = cost(&cluster);
+    assert!(
+        learned.0 == 0 && learned.1 < bytes / 2,
+        "{learned:?} after {bytes} bytes"
+    );
+
+    // Each partition now lacks the dictionaries of its earlier arrays, or meets another numbering.
+    let mut first = Some(Arrays::Aged(2));
+    cluster.rebuild(&plan, || first.take());
+    assert!(cost(&cluster).0 > named / 4);
+    learn(&cluster, &plan);
+}
+
+#[test]
+fn numbers_of_other_arrays_are_refused() {
+    let (graph, plan) = dense();
+    let mut cluster = Cluster::new(&graph);
+    cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
+    learn(&cluster, &plan);
+    let mut frames = cluster.run(&plan, 1).1.into_iter();
+    let (node, frame) = frames.find(|(_, it)| it.hop == 2).unwrap();
+    let starts = Coordinator::new(plan.clone()).unwrap().starts();
+    let (_, start) = starts.into_iter().find(|(to, _)| *to == node).unwrap();
+    let deliver = |cluster: &Cluster<'_>| {
+        let mut participant = cluster.participant(start.clone(), node);
+        participant.on_packed_frame(frame.clone()).map(drop)
+    };
+    assert_eq!(deliver(&cluster), Ok(()));
+    let larger = Graph {
+        there: vec![true; 2 * graph.there.len()],
+        ..graph.clone()
+    };
+    for (graph, arrays) in [(&graph, Arrays::None), (&larger, Arrays::Aged(0))] {
+        let mut other = Cluster::new(graph);
+        other.rebuild(&plan, || Some(arrays));
+        let refused = deliver(&other);
+        assert!(matches!(refused, Err(ParticipantError::BadFrame { .. })));
+    }
+}
