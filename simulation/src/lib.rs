@@ -20,6 +20,7 @@ pub mod commits;
 mod detaches;
 mod documents;
 pub mod edit;
+mod fragments;
 pub mod gossip;
 pub mod history;
 #[cfg(all(test, feature = "planted"))]

@@ -12,7 +12,9 @@ use rand::{RngExt as _, SeedableRng as _};
 use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
-use crate::{commits, detaches, documents, imports, keys, quotas, scopes, swarm, transactions};
+use crate::{
+    commits, detaches, documents, fragments, imports, keys, quotas, scopes, swarm, transactions,
+};
 
 const FAULTS: u32 = 3;
 const FAULT_EVERY: Duration = Duration::from_secs(2);
@@ -49,6 +51,11 @@ pub const ALL: &[Scenario] = &[
         name: "documents",
         bugs: &["repairs-are-not-resumed"],
         run: documents::run,
+    },
+    Scenario {
+        name: "fragments",
+        bugs: &["gather-forgets-reads", "removed-ends-exist"],
+        run: fragments::run,
     },
     Scenario {
         name: "imports",

@@ -1,15 +1,19 @@
 //! A statement that is ready to run.
 
+use crate::budget::Budget;
 use crate::check::{Checked, check};
-use crate::error::Result;
-use crate::execute::{run_command, run_program};
+use crate::error::{Error, ErrorKind, Result};
+use crate::execute::{run_command, run_fragment, run_program};
 use crate::options::Options;
 use crate::outcome::{Outcome, PlanNode};
-use crate::plan::{self, Sources};
+use crate::plan::{self, Program, Sources};
 use crate::procedures::{Procedure, Signature};
+use crate::store::Store;
+use crate::store::pushdown::{Part, Partitions, Task};
 use crate::syntax;
 use crate::syntax::ast::{self, Body, ClauseKind, CommandKind, Mode};
-use crate::transaction::Graph;
+use crate::transaction::{Buffer, Graph};
+use crate::value::Value;
 
 /// A parsed and checked statement. It depends on no store and no parameters, so it can be cached by its text.
 #[derive(Debug)]
@@ -131,21 +135,20 @@ impl Prepared {
         if let Some(name) = self.parameters().iter().find(is_missing) {
             return Err(plan::missing_parameter(name));
         }
-        let sources = Sources {
-            graph: &graph,
-            budget: graph.budget,
-            parameters: &options.parameters,
-            procedures: &self.procedures,
-            text: &self.text,
-            writes: self.would_write(),
-            mode,
-        };
+        let sources = self.sources(&graph, options);
         match &self.statement.body {
             Body::Query(query) => {
-                let program = plan::plan_query(query, sources)?;
+                let program = plan_with(graph.store.partitions(), (query, sources))?;
                 // Rows show nodes as they are at the end of the statement, so only a read can hand them over earlier.
                 let sink = options.sink.filter(|_| !self.would_write());
-                run_program(&program, graph, options, &self.procedures, mode, sink)
+                run_program(
+                    &program,
+                    graph,
+                    options,
+                    &self.procedures,
+                    (&self.text, mode),
+                    sink,
+                )
             }
             Body::Command(command) => {
                 let settings = plan::plan_value(settings(&command.kind), sources)?;
@@ -161,6 +164,40 @@ impl Prepared {
         }
     }
 
+    fn sources<'q>(&'q self, graph: &'q Graph<'_>, options: &'q Options<'_>) -> Sources<'q> {
+        Sources {
+            graph,
+            budget: graph.budget,
+            parameters: &options.parameters,
+            procedures: &self.procedures,
+            text: &self.text,
+            writes: self.would_write(),
+            mode: self.statement.mode,
+        }
+    }
+
+    /// Fills a page of a job in one part. `rows` has the task, the values of its input rows, and their count. Under
+    /// `PROFILE` it returns the rows of each operator.
+    #[doc(hidden)]
+    pub fn run_fragment(
+        &self,
+        (store, part): (&dyn Store, &dyn Part),
+        options: &Options<'_>,
+        rows: (Task, &[Value], usize),
+    ) -> Result<Vec<u64>> {
+        let Body::Query(query) = &self.statement.body else {
+            return Err(Error::new(
+                ErrorKind::Store,
+                "FragmentRefused",
+                "a command has no fragments",
+            ));
+        };
+        let (budget, mut buffer) = (Budget::new(options), Buffer::default());
+        let graph = Graph::new(store, &mut buffer, &budget, options.limits)?;
+        let program = plan::plan_query(query, self.sources(&graph, options))?;
+        run_fragment(&program, (graph, part), options, rows, self.statement.mode)
+    }
+
     fn command_plan(&self, command: &ast::Command) -> PlanNode {
         let text = self
             .text
@@ -173,6 +210,21 @@ impl Prepared {
             children: Vec::new(),
         }
     }
+}
+
+fn plan_with<'q>(
+    partitions: Option<&dyn Partitions>,
+    (query, sources): (&'q ast::Query, Sources<'q>),
+) -> Result<Program> {
+    let Some(partitions) = partitions else {
+        return plan::plan_query(query, sources);
+    };
+    if sources.mode == Mode::Profile {
+        partitions.count_traffic();
+    }
+    let mut program = None;
+    partitions.plan(&mut || plan::plan_query(query, sources).map(|it| program = Some(it)))?;
+    Ok(program.unwrap_or_else(|| unreachable!("the planner has run")))
 }
 
 /// The `OPTIONS` of a command.

@@ -51,6 +51,12 @@ pub fn enable() {
     ENABLED.store(true, Ordering::Relaxed);
 }
 
+/// Restores the usual limits, for a run that counts what a release would send. It must precede any use of the engine.
+#[doc(hidden)]
+pub fn disable() {
+    ENABLED.store(false, Ordering::Relaxed);
+}
+
 #[doc(hidden)]
 #[must_use]
 #[inline(always)]

@@ -58,6 +58,9 @@ struct Scale {
     /// Only check the bound on the messages of spreads
     #[arg(long)]
     spreads_only: bool,
+    /// Only check the bounds on the bytes and rounds of statements
+    #[arg(long)]
+    statements_only: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]

@@ -6,6 +6,7 @@
 
 pub(crate) mod costs;
 pub mod spreads;
+pub mod statements;
 mod workload;
 
 use std::sync::Arc;

@@ -5,14 +5,17 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, Consumer, Partial, Task, Texts};
 use super::entities::IdOrder;
+use super::pushdown::Merging;
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::functions::{Aggregation, Aggregator, GraphFunction, Kind};
 use crate::plan::expression::{Expr, Slot};
+use crate::plan::fragments::Fragment;
 use crate::plan::operator::{Aggregate, AggregateCall};
 use crate::store::Store;
+use crate::store::pushdown::{Form, Part};
 use crate::value::{NodeId, Value};
 
 /// Enough for a type and the labels of both ends.
@@ -26,8 +29,16 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let Aggregate { keys, calls } = aggregate;
-        let mut state = Aggregating::new(self.budget, aggregate, Aggregator::new)?;
-        self.feed(input, &mut state)?;
+        let is_unordered =
+            |it: &AggregateCall| Aggregator::can_be_unordered(it.aggregation, it.distinct);
+        let (budget, reduced) = (
+            self.budget,
+            calls.iter().all(is_unordered).then_some(Form::Groups),
+        );
+        let state = self.feed_new(input, reduced, |form| match form {
+            Some(Form::Groups) => Aggregating::new(budget, aggregate, Aggregator::unordered),
+            _ => Aggregating::new(budget, aggregate, Aggregator::new),
+        })?;
         let mut aggregators = state.aggregators.into_iter();
         for key in state.groups.keys() {
             self.budget.work(1)?;
@@ -44,6 +55,29 @@ impl<'a> Executor<'a> {
 
     /// The group of each row of a batch, if the keys can be computed on its columns.
     pub(super) fn group_batch(
+        &self,
+        keys: &[(Slot, Expr)],
+        batch: &Batch<'_>,
+        groups: &mut Groups<'_>,
+    ) -> Result<Option<Vec<usize>>> {
+        let numbers = self.number_batch(keys, batch, groups)?;
+        if let Some((worker, numbers)) = self.worker.zip(numbers.as_ref())
+            && !keys.is_empty()
+        {
+            groups.note_origins(numbers, batch.nodes(worker.origin).unwrap_or_default());
+        }
+        Ok(numbers)
+    }
+
+    /// The group of the current row, which has this key. Leaves `key` empty.
+    #[inline]
+    pub(super) fn group_row(&self, key: &mut Vec<Value>, groups: &mut Groups<'_>) -> Result<usize> {
+        let number = groups.number(key)?;
+        groups.note_origins(&[number], self.origin().as_slice());
+        Ok(number)
+    }
+
+    fn number_batch(
         &self,
         keys: &[(Slot, Expr)],
         batch: &Batch<'_>,
@@ -187,6 +221,14 @@ impl<'a, 'v> Aggregating<'a, 'v> {
         Ok(state)
     }
 
+    /// Its aggregators must be unordered.
+    pub fn emit(mut self, part: &dyn Part) -> Result<()> {
+        let (calls, mut aggregators) = (self.aggregate.calls.len(), self.aggregators.drain(..));
+        self.groups.emit(part, |_, record| {
+            record.extend(aggregators.by_ref().take(calls).map(Aggregator::export));
+        })
+    }
+
     /// Gives new groups their aggregators.
     #[inline]
     fn add_aggregators(&mut self) -> Result<()> {
@@ -210,7 +252,7 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
             for (_, key) in keys {
                 self.values.push(executor.evaluate(key)?);
             }
-            first = self.groups.number(&mut self.values)? * calls.len();
+            first = executor.group_row(&mut self.values, &mut self.groups)? * calls.len();
             self.add_aggregators()?;
         }
         for (call, aggregator) in calls.iter().zip(&mut self.aggregators[first..]) {
@@ -282,5 +324,40 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
             }
         }
         order.check()
+    }
+}
+
+impl<'a: 'v, 'v> Merging<'a, 'v> for Aggregating<'a, 'v> {
+    fn take_record(
+        &mut self,
+        executor: &mut Executor<'a>,
+        _: &Fragment<'_>,
+        form: Form,
+        record: &mut Vec<Value>,
+    ) -> Result<()> {
+        let (Aggregate { keys, calls }, mut first) = (self.aggregate, 0);
+        if !keys.is_empty() {
+            self.values.extend(record.drain(..keys.len()));
+            first = self.groups.number(&mut self.values)? * calls.len();
+            self.add_aggregators()?;
+        }
+        let (order, mut operands) = (IdOrder::new(&executor.graph), &record[..]);
+        for (call, aggregator) in calls.iter().zip(&mut self.aggregators[first..]) {
+            let count = if form == Form::Groups {
+                1
+            } else {
+                call.arguments.len()
+            };
+            let own = operands.split_off(..count).unwrap_or_default();
+            self.held.grow(match (form, own) {
+                (Form::Groups, [exported]) => aggregator.absorb(exported, &order)?,
+                _ => aggregator.add(own, &order)?,
+            })?;
+        }
+        order.check()
+    }
+
+    fn is_certain(&self) -> bool {
+        self.aggregators.iter().all(Aggregator::is_certain)
     }
 }

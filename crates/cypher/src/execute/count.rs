@@ -4,13 +4,16 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, Consumer, Partial, Task, positions};
 use super::expand::relationships_in;
+use super::pushdown::Merging;
 use super::table::{ENTRY_BYTES, Groups};
-use super::{Executor, Flow, Input, Sink, proceed};
+use super::{Executor, Flow, Input, Sink, proceed, type_error};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::counting::scanned_label;
 use crate::plan::expression::Slot;
+use crate::plan::fragments::Fragment;
 use crate::plan::operator::{Branch, Count, Op};
+use crate::store::pushdown::{Form, Part};
 use crate::store::{Direction, NO_HANDLE, Store, Way};
 use crate::transaction::{narrow, widen};
 use crate::value::operators::integer_overflow;
@@ -33,11 +36,16 @@ impl<'a> Executor<'a> {
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let unique = self.scanned(input).and_then(|it| it.unique_slot());
-        let mut state = Counting::new(self.budget, count, unique)?;
-        match self.counted_by_store(count, input) {
-            Some(total) => state.add(0, total as i64)?,
-            None => self.feed(input, &mut state)?,
-        }
+        let budget = self.budget;
+        let new = |_| Counting::new(budget, count, unique);
+        let state = match self.counted_by_store(count, input) {
+            Some(total) => {
+                let mut state = new(None)?;
+                state.add(0, total as i64)?;
+                state
+            }
+            None => self.feed_new(input, Some(Form::Groups), new)?,
+        };
         for (key, total) in state.groups.keys().zip(state.totals) {
             self.budget.work(1)?;
             for ((slot, _), value) in count.keys.iter().zip(key) {
@@ -53,7 +61,7 @@ impl<'a> Executor<'a> {
     }
 
     /// The count of all relationships of some types, if the store has a counter for it.
-    fn counted_by_store(&self, count: &Count, input: Input<'_>) -> Option<u64> {
+    pub(super) fn counted_by_store(&self, count: &Count, input: Input<'_>) -> Option<u64> {
         let ([], [branch], None) = (&count.keys[..], &count.branches[..], input.source) else {
             return None;
         };
@@ -255,8 +263,14 @@ impl<'a, 'v> Counting<'a, 'v> {
         Ok(state)
     }
 
+    pub fn emit(&self, part: &dyn Part) -> Result<()> {
+        (self.groups).emit(part, |group, record| {
+            record.push(Value::Int(self.totals[group]))
+        })
+    }
+
     #[inline]
-    fn add(&mut self, group: usize, rows: i64) -> Result<()> {
+    pub fn add(&mut self, group: usize, rows: i64) -> Result<()> {
         if group >= self.totals.len() {
             self.totals.resize(self.groups.len(), 0);
             self.held.cover(size_of_val(&*self.totals))?;
@@ -277,7 +291,7 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
                 for (_, expr) in &self.count.keys {
                     self.key.push(executor.evaluate(expr)?);
                 }
-                let group = self.groups.number(&mut self.key)?;
+                let group = executor.group_row(&mut self.key, &mut self.groups)?;
                 self.add(group, rows)
             }
         }
@@ -316,5 +330,26 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
             }
         }
         Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Merging<'a, 'v> for Counting<'a, 'v> {
+    fn take_record(
+        &mut self,
+        _: &mut Executor<'a>,
+        _: &Fragment<'_>,
+        _: Form,
+        record: &mut Vec<Value>,
+    ) -> Result<()> {
+        let rows = match record.pop().unwrap_or_default() {
+            Value::Int(rows) => rows,
+            other => return Err(type_error("a count", &other)),
+        };
+        let group = if record.is_empty() {
+            0
+        } else {
+            self.groups.number(record)?
+        };
+        self.add(group, rows)
     }
 }

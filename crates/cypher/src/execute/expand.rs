@@ -4,7 +4,7 @@ use super::{Executor, Flow, Input, Sink, proceed, type_error};
 use crate::error::Result;
 use crate::plan::expression::Slot;
 use crate::plan::operator::{Hop, PathParts, Scan, Target};
-use crate::store::{Neighbor, Store};
+use crate::store::{Direction, Neighbor, Store};
 use crate::value::{NodeId, Path, RelationshipId, Value};
 
 /// From this many relationships on, an expansion considers an index lookup of its other end.
@@ -56,7 +56,8 @@ impl<'a> Executor<'a> {
         found: &mut Vec<Neighbor>,
     ) -> Result<()> {
         found.clear();
-        match seek {
+        // A seek changes no row, and a fragment has no lookups.
+        match seek.filter(|_| self.worker.is_none()) {
             Some(seek) => self.neighbors_or_seek(hop, seek, found),
             None => self.neighbors(hop, found),
         }
@@ -108,11 +109,28 @@ impl<'a> Executor<'a> {
                 candidates.into_iter().try_for_each(|it| {
                     self.graph
                         .relationships_between(from, it, hop.direction, &hop.types, found)
-                })
+                })?;
+                match hop.direction {
+                    Direction::Both => self.put_outgoing_first(from, found),
+                    _ => Ok(()),
+                }
             }
             None if known_degree.is_some() => self.neighbors(hop, found),
             None => Ok(()),
         }
+    }
+
+    /// That is the order of a list of relationships.
+    fn put_outgoing_first(&self, from: NodeId, found: &mut Vec<Neighbor>) -> Result<()> {
+        let mut incoming = Vec::new();
+        for neighbor in std::mem::take(found) {
+            match self.graph.ends(neighbor.relationship)?.start == from {
+                true => found.push(neighbor),
+                false => incoming.push(neighbor),
+            }
+        }
+        found.append(&mut incoming);
+        Ok(())
     }
 
     /// The nodes that a scan yields, unless there are more than `count_max`.

@@ -16,6 +16,7 @@ mod lists;
 mod nested;
 mod output;
 mod paths;
+mod pushdown;
 mod rows;
 mod scan;
 mod shortest;
@@ -31,6 +32,8 @@ pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
 use self::lists::MemberSet;
 use self::output::Results;
+pub(crate) use self::pushdown::run_fragment;
+use self::pushdown::{Pushdown, Worker};
 use self::table::Table;
 use self::value_join::ValueJoin;
 use crate::budget::Budget;
@@ -91,6 +94,10 @@ struct Executor<'a> {
     is_read: &'a [bool],
     /// Whether it runs a piece of another executor's scan.
     is_piece: bool,
+    /// Set if other nodes run fragments for it.
+    pushdown: Option<Box<Pushdown<'a>>>,
+    /// Set if it runs a fragment for another node.
+    worker: Option<&'a Worker<'a>>,
     row: Vec<Value>,
     /// The values of [`Expr::Once`](plan::expression::Expr::Once).
     constants: FxHashMap<Slot, Value>,
@@ -112,7 +119,7 @@ pub(crate) fn run_program<'a>(
     graph: Graph<'a>,
     options: &'a Options<'a>,
     procedures: &'a [Signature],
-    mode: Mode,
+    (text, mode): (&'a str, Mode),
     sink: Option<&dyn RowSink>,
 ) -> Result<Outcome> {
     let mut outcome = Outcome {
@@ -126,6 +133,8 @@ pub(crate) fn run_program<'a>(
         executor.columns = executor.graph.store.columns();
     }
     if mode != Mode::Explain {
+        let partitions = executor.graph.store.partitions();
+        executor.pushdown = partitions.map(|it| Box::new(Pushdown::new(it, program, text)));
         let slots: Vec<Slot> = program.columns.iter().map(|it| it.1).collect();
         let mut results = Results::new(executor.budget, &slots, sink);
         let ran = executor.result(program, &mut results);
@@ -134,7 +143,9 @@ pub(crate) fn run_program<'a>(
         outcome.counters = executor.graph.counters;
     }
     if mode != Mode::Run {
-        outcome.plan = Some(plan::explain(program, executor.row_counts.as_deref()));
+        let traffic = executor.pushdown.map(|it| it.describe());
+        let rows = executor.row_counts.as_deref();
+        outcome.plan = Some(plan::explain(program, rows, &traffic.unwrap_or_default()));
     }
     Ok(outcome)
 }
@@ -155,8 +166,10 @@ impl<'a> Executor<'a> {
             program,
             is_read: &program.is_read,
             is_piece: false,
-            // The last slot is for `optional_batch`.
-            row: vec![Value::Null; program.is_read.len() + 1],
+            pushdown: None,
+            worker: None,
+            // The last two slots are for the origins of a fragment and for `optional_batch`.
+            row: vec![Value::Null; program.is_read.len() + 2],
             constants: FxHashMap::default(),
             member_sets: FxHashMap::default(),
             hubs: FxHashMap::default(),
@@ -245,6 +258,9 @@ impl<'a> Executor<'a> {
 
     /// Gives each row of the input to `sink`.
     fn produce(&mut self, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+        if let Some(fragment) = self.pushed(input) {
+            return self.produce_pushed(fragment, input, sink);
+        }
         if let Some(pipeline) = self.scanned(input) {
             return self.stream(&pipeline, &mut |it, batch| it.each_row(&batch, sink));
         }

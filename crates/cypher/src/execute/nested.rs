@@ -7,14 +7,17 @@ use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::{Error, ErrorKind, Result};
 use crate::options::COMMIT_TOO_LARGE;
 use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
+use crate::plan::hints::Pace;
 use crate::plan::operator::{Batches, HashJoin, Operator, Plan, Prefetch};
 use crate::store::Store;
-use crate::transaction::Changes;
+use crate::transaction::{Changes, narrow};
 use crate::value::{NodeId, Value};
 
 /// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
 pub(super) const PREFETCH_ROWS_MAX: usize = 1024;
 const PREFETCH_ROWS_MIN: usize = 64;
+/// A fragment fetches single values instead of records, so it takes more rows.
+const FRAGMENT_PREFETCH_ROWS_MAX: usize = 16 << 10;
 /// The rows of a transaction in `IN TRANSACTIONS` without `OF n ROWS`.
 const DEFAULT_BATCH_ROWS: usize = 1000;
 
@@ -131,6 +134,13 @@ impl<'a> Executor<'a> {
         })
     }
 
+    pub(super) fn prefetch_rows_max(&self) -> usize {
+        match self.worker {
+            Some(_) => FRAGMENT_PREFETCH_ROWS_MAX,
+            None => PREFETCH_ROWS_MAX,
+        }
+    }
+
     /// The last row of a batch is the current one, so replaying a batch leaves the slots as earlier operators set them.
     pub(super) fn prefetch(
         &mut self,
@@ -138,19 +148,33 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let mut table = Table::new(self.budget, prefetch.saved.len());
-        let (mut nodes, mut rows_max) = (Vec::new(), PREFETCH_ROWS_MIN);
+        let (worker, most) = (self.worker, self.prefetch_rows_max());
+        let hint = worker
+            .zip(input.consumer)
+            .and_then(|(it, own)| it.hint(own, Pace::Rows));
+        let origin = worker.map(|it| it.origin);
+        let saved = Vec::from_iter(prefetch.saved.iter().copied().chain(origin));
+        let mut table = Table::new(self.budget, saved.len());
+        let mut nodes = Vec::new();
+        // A page is as long as its statement can use.
+        let mut rows_max = worker.map_or(PREFETCH_ROWS_MIN, |_| PREFETCH_ROWS_MAX);
         let mut flush = |it: &mut Self, table: &mut Table<'a>, nodes: &mut Vec<NodeId>| {
             nodes.sort_unstable();
             nodes.dedup();
-            match &prefetch.relationships {
+            match (&prefetch.relationships, worker.zip(hint.as_ref())) {
                 _ if nodes.is_empty() => {}
-                Some((direction, types)) => {
+                (_, Some((worker, hint))) => {
+                    let nodes = Vec::from_iter(nodes.iter().map(|it| narrow(it.0)));
+                    for (_, wants) in hint.wants.iter().filter(|it| it.0 == prefetch.node) {
+                        worker.part.fetch(&nodes, wants, hint.reach)?;
+                    }
+                }
+                (Some((direction, types)), None) => {
                     it.graph.prefetch_relationships(nodes, *direction, types)?
                 }
-                None => it.graph.prefetch_nodes(nodes)?,
+                (None, None) => it.graph.prefetch_nodes(nodes)?,
             }
-            let flow = it.replay(table, &prefetch.saved, sink);
+            let flow = it.replay(table, &saved, sink);
             table.clear();
             nodes.clear();
             flow
@@ -159,11 +183,11 @@ impl<'a> Executor<'a> {
             if let Value::Node(node) = it.row[prefetch.node] {
                 nodes.push(node);
             }
-            let _ = table.save(&it.row, &prefetch.saved)?;
+            let _ = table.save(&it.row, &saved)?;
             if table.len() < rows_max {
                 return Ok(Flow::Continue);
             }
-            rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX);
+            rows_max = (rows_max * 4).min(most);
             flush(it, &mut table, &mut nodes)
         }));
         flush(self, &mut table, &mut nodes)

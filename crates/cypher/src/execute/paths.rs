@@ -3,7 +3,6 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::expand::relationships_in;
-use super::nested::PREFETCH_ROWS_MAX;
 use super::table::ENTRY_BYTES;
 use super::{Executor, Flow, Sink, proceed};
 use crate::error::Result;
@@ -161,7 +160,7 @@ impl<'a> Executor<'a> {
         nodes: impl Iterator<Item = NodeId>,
     ) -> Result<()> {
         if self.graph.wants_prefetch() {
-            for batch in Vec::from_iter(nodes).chunks(PREFETCH_ROWS_MAX) {
+            for batch in Vec::from_iter(nodes).chunks(self.prefetch_rows_max()) {
                 self.graph
                     .prefetch_relationships(batch, walk.direction, &walk.hop.types)?;
             }

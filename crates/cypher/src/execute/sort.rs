@@ -6,11 +6,14 @@ use engram_types::value::Cell;
 
 use super::batch::{Batch, Consumer, Partial, Task, positions};
 use super::entities::IdOrder;
+use super::pushdown::Merging;
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::Budget;
 use crate::error::Result;
+use crate::plan::fragments::Fragment;
 use crate::plan::operator::Sort;
+use crate::store::pushdown::Form;
 use crate::value::Value;
 use crate::value::cell::order_alike;
 
@@ -33,9 +36,9 @@ impl<'a> Executor<'a> {
         let table = match self.first_rows(sort, end, input)? {
             Some(table) => table,
             None => {
-                let mut state = Sorting::new(self.budget, sort, end, None);
-                self.feed(input, &mut state)?;
-                state.table
+                let budget = self.budget;
+                let new = |_| Ok(Sorting::new(budget, sort, end, None));
+                self.feed_new(input, Some(Form::First(end)), new)?.table
             }
         };
         for at in self
@@ -52,7 +55,7 @@ impl<'a> Executor<'a> {
     }
 
     /// At least the first `end` rows, if the store knows which nodes of the input's scan come first.
-    fn first_rows(
+    pub(super) fn first_rows(
         &mut self,
         sort: &Sort,
         end: usize,
@@ -99,7 +102,7 @@ impl<'a> Executor<'a> {
     }
 
     /// A merge sort, because the standard library's sorts cannot be interrupted and their comparisons cannot fail.
-    fn sorted_positions(&self, sort: &Sort, table: &Table<'_>) -> Result<Vec<usize>> {
+    pub(super) fn sorted_positions(&self, sort: &Sort, table: &Table<'_>) -> Result<Vec<usize>> {
         let mut held = self.budget.reserve();
         held.grow(2 * size_of::<usize>() * table.len())?;
         let mut positions: Vec<usize> = (0..table.len()).collect();
@@ -128,7 +131,7 @@ pub(super) struct Sorting<'a, 'v> {
     sort: &'v Sort,
     /// The position after the last row that is wanted.
     end: usize,
-    table: Table<'a>,
+    pub table: Table<'a>,
     /// The keys that a later row must beat, once `end` rows are known.
     bound: Option<Vec<Value>>,
     keys: Vec<Value>,
@@ -159,6 +162,17 @@ impl<'a, 'v> Sorting<'a, 'v> {
         }
     }
 
+    /// Takes the current row, whose keys it has.
+    #[inline]
+    fn keep_row(&mut self, executor: &Executor<'a>) -> Result<()> {
+        if !self.beats_bound(executor, &self.keys)? {
+            return Ok(());
+        }
+        let saved = self.sort.saved.iter().map(|&slot| &executor.row[slot]);
+        self.table.push(self.keys.iter().chain(saved))?;
+        self.cut_if_long(executor)
+    }
+
     fn cut_if_long(&mut self, executor: &Executor<'a>) -> Result<()> {
         let (sort, table) = (self.sort, &self.table);
         if table.len().saturating_sub(SLACK_ROWS) / 2 >= self.end {
@@ -183,12 +197,7 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
         for (key, _) in &self.sort.keys {
             self.keys.push(executor.evaluate(key)?);
         }
-        if !self.beats_bound(executor, &self.keys)? {
-            return Ok(());
-        }
-        let saved = self.sort.saved.iter().map(|&slot| &executor.row[slot]);
-        self.table.push(self.keys.iter().chain(saved))?;
-        self.cut_if_long(executor)
+        self.keep_row(executor)
     }
 
     fn task(&self) -> Option<Task<'v>> {
@@ -240,5 +249,23 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
         };
         batch.retain(&positions((0..batch.len).map(may_beat)));
         Ok(())
+    }
+}
+
+impl<'a: 'v, 'v> Merging<'a, 'v> for Sorting<'a, 'v> {
+    fn take_record(
+        &mut self,
+        executor: &mut Executor<'a>,
+        fragment: &Fragment<'_>,
+        _: Form,
+        record: &mut Vec<Value>,
+    ) -> Result<()> {
+        let mut values = record.drain(..);
+        self.keys.clear();
+        self.keys.extend(values.by_ref().take(self.sort.keys.len()));
+        for (slot, value) in fragment.passed_on.iter().zip(values) {
+            executor.row[*slot] = value;
+        }
+        self.keep_row(executor)
     }
 }

@@ -11,6 +11,7 @@ use super::{Executor, Flow};
 use crate::budget::{Budget, Reservation};
 use crate::error::Result;
 use crate::plan::expression::Slot;
+use crate::store::pushdown::Part;
 use crate::value::Value;
 use crate::value::cell::{group_hash, plain};
 
@@ -150,6 +151,8 @@ pub(super) struct Groups<'a> {
     width: usize,
     /// The last key and its number. Equal keys tend to come in runs.
     last: Option<(Vec<Value>, usize)>,
+    /// In a fragment: the origin of each key's first row.
+    origins: Vec<u32>,
     budget: &'a Budget<'a>,
     held: Reservation<'a>,
 }
@@ -176,6 +179,7 @@ impl<'a> Groups<'a> {
             keys: Vec::new(),
             width: 0,
             last: None,
+            origins: Vec::new(),
             budget,
             held: budget.reserve(),
         }
@@ -266,6 +270,35 @@ impl<'a> Groups<'a> {
         self.numbers
             .insert_unique(spread(hash), (hash, number), |it| spread(it.0));
         Ok(number as usize)
+    }
+
+    /// Notes the origins of rows that have just got these numbers.
+    #[inline]
+    pub fn note_origins(&mut self, numbers: &[usize], origins: &[u32]) {
+        if self.origins.len() < self.len() {
+            for (number, origin) in numbers.iter().zip(origins) {
+                if *number == self.origins.len() {
+                    self.origins.push(*origin);
+                }
+            }
+        }
+    }
+
+    /// Makes a record of each key and what `rest` appends to it.
+    pub fn emit(
+        &self,
+        part: &dyn Part,
+        mut rest: impl FnMut(usize, &mut Vec<Value>),
+    ) -> Result<()> {
+        let mut record = Vec::new();
+        for (number, key) in self.keys().enumerate() {
+            self.budget.work(1)?;
+            record.clear();
+            record.extend_from_slice(key);
+            rest(number, &mut record);
+            part.emit(self.origins.get(number).copied(), &record)?;
+        }
+        Ok(())
     }
 
     /// Empties it, and returns its keys one after another.

@@ -7,6 +7,7 @@ mod aggregate;
 mod aggregator;
 mod call;
 mod conversion;
+mod float_sum;
 mod graph;
 mod list;
 mod math;

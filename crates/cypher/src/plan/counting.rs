@@ -21,9 +21,11 @@ impl Planner<'_> {
             return (Op::CountNodes(label, call.slot), details.collect());
         }
         let (mut branches, mut details) = (Vec::<Branch>::new(), Vec::new());
-        // A remote store gains more from reading in batches.
-        let is_local = !self.sources.graph.wants_prefetch();
-        while is_local && let Some(mut last) = last_branch(plan) {
+        // Without fragments, a remote store gains more from reading in batches.
+        let graph = self.sources.graph;
+        let has_degrees = !graph.wants_prefetch() || graph.runs_fragments();
+        let mut prefetch = None;
+        while has_degrees && let Some(mut last) = last_branch(plan) {
             let hangs_from_it = |it: &Branch| it.from == last.node;
             // An optional branch without matches still counts one row, in which all that hangs from it is null.
             let is_needed = read.contains(&last.node)
@@ -42,7 +44,11 @@ impl Planner<'_> {
             branches.insert(0, last.branch);
             details.insert(0, last.details);
             plan.truncate(plan.len() - last.operators);
+            let is_for_lists = |it: &mut Operator| matches!(&it.op, Op::Prefetch(it) if it.relationships.is_some());
+            prefetch = plan.pop_if(is_for_lists);
         }
+        // That of the first branch serves all.
+        plan.extend(prefetch);
         let count = Count {
             keys: aggregate.keys,
             branches,
@@ -116,16 +122,20 @@ struct LastBranch {
 }
 
 fn last_branch(plan: &[Operator]) -> Option<LastBranch> {
-    let (conditions, operators) = match &plan.last()?.op {
+    let last_before = |end: usize| plan[..end].iter().rposition(|it| !it.is_prefetch());
+    let last = last_before(plan.len())?;
+    let (conditions, at) = match &plan[last].op {
         Op::Optional(inner, _) => {
-            let mut last = last_branch(inner).filter(|it| it.operators == inner.len())?;
-            (last.branch.is_optional, last.operators) = (true, 1);
-            return Some(last);
+            let prefetches = inner.iter().take_while(|it| it.is_prefetch()).count();
+            let mut branch =
+                last_branch(inner).filter(|it| prefetches + it.operators == inner.len())?;
+            (branch.branch.is_optional, branch.operators) = (true, plan.len() - last);
+            return Some(branch);
         }
-        Op::Filter(conditions) => (&conditions[..], 2),
-        _ => (&[][..], 1),
+        Op::Filter(conditions) => (&conditions[..], last_before(last)?),
+        _ => (&[][..], last),
     };
-    let at = plan.len().checked_sub(operators)?;
+    let operators = plan.len() - at;
     let Op::Expand(hop, _) = &plan[at].op else {
         return None;
     };

@@ -4,24 +4,42 @@ use super::Program;
 use super::operator::{LookupKey, Op, Operator, Plan, Target};
 use crate::outcome::{self, PlanNode};
 
-/// `rows` has the count of each operator, if the plan ran.
-pub(crate) fn explain(program: &Program, rows: Option<&[u64]>) -> outcome::Plan {
-    describe(&program.plan, &program.is_read, rows)
+/// `rows` has the count of each operator, if the plan ran. Each of `added` follows the operator with its number, or the
+/// whole plan.
+pub(crate) fn explain(
+    program: &Program,
+    rows: Option<&[u64]>,
+    added: &[(Option<usize>, PlanNode)],
+) -> outcome::Plan {
+    let mut plan = describe(&program.plan, &program.is_read, (rows, added));
+    plan.extend(
+        added
+            .iter()
+            .filter(|it| it.0.is_none())
+            .map(|it| it.1.clone()),
+    );
+    plan
 }
 
-fn describe(plan: &[Operator], is_read: &[bool], rows: Option<&[u64]>) -> outcome::Plan {
-    let nodes = plan.iter().map(|operator| {
+fn describe(
+    plan: &[Operator],
+    is_read: &[bool],
+    (rows, added): (Option<&[u64]>, &[(Option<usize>, PlanNode)]),
+) -> outcome::Plan {
+    let nodes = plan.iter().flat_map(|operator| {
         let subqueries = operator.subqueries.iter().map(|it| &it.plan);
         let children = children(&operator.op).into_iter().chain(subqueries);
-        PlanNode {
+        let node = PlanNode {
             operator: name(&operator.op, is_read),
             details: operator.details.clone(),
             estimated_rows: operator.estimated_rows,
             rows: rows.map(|it| it[operator.number]),
             children: (children.filter(|it| !it.is_empty()))
-                .map(|it| describe(it, is_read, rows))
+                .map(|it| describe(it, is_read, (rows, added)))
                 .collect(),
-        }
+        };
+        let following = added.iter().filter(|it| it.0 == Some(operator.number));
+        std::iter::once(node).chain(following.map(|it| it.1.clone()))
     });
     nodes.collect()
 }

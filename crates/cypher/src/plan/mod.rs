@@ -8,11 +8,14 @@ mod compile;
 pub(crate) mod counting;
 mod explain;
 pub(crate) mod expression;
+pub(crate) mod fragments;
+pub(crate) mod hints;
 pub(crate) mod operator;
 mod pattern;
 mod projection;
 mod subqueries;
 mod updates;
+mod walk;
 
 use std::sync::Arc;
 
@@ -43,6 +46,7 @@ pub(crate) struct Program {
     pub operator_count: usize,
     /// Whether it draws no random number and waits for no task, so that other threads can run parts of it.
     pub is_pure: bool,
+    pub writes: bool,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -190,6 +194,7 @@ impl<'q> Planner<'q> {
             is_read,
             operator_count: self.operator_count,
             is_pure: self.random_calls == 0 && !self.may_wait,
+            writes: self.sources.writes,
         }
     }
 

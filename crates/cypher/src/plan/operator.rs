@@ -27,6 +27,12 @@ pub(crate) struct Operator {
     pub subqueries: Vec<Arc<Subquery>>,
 }
 
+impl Operator {
+    pub fn is_prefetch(&self) -> bool {
+        matches!(self.op, Op::Prefetch(_))
+    }
+}
+
 pub(crate) enum Op {
     Scan(Scan),
     Lookup(Lookup),

@@ -5,6 +5,8 @@
 //! them at commit.
 
 mod columns;
+#[doc(hidden)]
+pub mod pushdown;
 mod selection;
 mod topology;
 
@@ -239,6 +241,18 @@ pub trait Store {
     #[doc(hidden)]
     fn columns(&self) -> Option<&dyn Columns> {
         None
+    }
+
+    /// Set if other nodes have parts of the graph, and run fragments of plans on them.
+    #[doc(hidden)]
+    fn partitions(&self) -> Option<&dyn pushdown::Partitions> {
+        None
+    }
+
+    /// Whether the statement's store has [`Self::partitions`]. The store of a part says so too.
+    #[doc(hidden)]
+    fn runs_fragments(&self) -> bool {
+        self.partitions().is_some()
     }
 
     /// Whether reads cost a round trip. Only then does the executor gather rows into batches and send the two hints

@@ -282,6 +282,10 @@ impl Store for Graph<'_> {
         }
     }
 
+    fn runs_fragments(&self) -> bool {
+        self.store.runs_fragments()
+    }
+
     fn wants_prefetch(&self) -> bool {
         self.store.wants_prefetch()
     }

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::support::{Ask as _, create, memory};
-use super::{conflicts, layouts, transactions};
+use super::{conflicts, layouts, pushdown, transactions};
+use crate::hosts::http_get;
 use crate::rig::LIMIT;
 
 const ROOT_TOKEN: &str = "dummy-root-token";
@@ -321,4 +322,33 @@ async fn on_three_nodes() {
     Box::pin(conflicts::relationships_are_found_by_value(&facts)).await;
     Box::pin(a_key_leaves_transactions_to_others(cluster)).await;
     Box::pin(a_scan_needs_no_memory_for_what_it_has_read(cluster)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn statements_run_where_the_data_is() {
+    let cluster = Cluster::start().await;
+    let mut spaces = Vec::new();
+    for (name, partitions, replicas, doors) in
+        [("here", 1, 3, 1), ("one", 1, 1, 2), ("five", 5, 1, 1)]
+    {
+        pushdown::fill(&create(&cluster.root, name, partitions, replicas).await).await;
+        spaces.extend(cluster.doors(name, ROOT_TOKEN).into_iter().take(doors));
+    }
+    pushdown::profile_shows_the_traffic(&spaces[3]).await;
+    let declined = async || {
+        let mut sum = 0.0;
+        for node in 0..NODES {
+            let text = http_get(&cluster.nodes.addresses(node).unwrap().http, "/metrics").await;
+            let mut values = text
+                .lines()
+                .filter_map(|it| it.strip_prefix("engram_query_fragments_declined_total "));
+            sum += values.next().map_or(0.0, |it| it.parse().unwrap());
+        }
+        sum
+    };
+    pushdown::compare(&spaces, &declined).await;
+    for space in [0, 1, 3] {
+        pushdown::change(&spaces[space]).await;
+    }
+    pushdown::compare(&spaces, &declined).await;
 }

@@ -19,6 +19,7 @@ mod indexes;
 mod layouts;
 mod limits;
 mod older_names;
+mod pushdown;
 mod reading;
 mod schema;
 mod shell;

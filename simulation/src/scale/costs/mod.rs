@@ -18,7 +18,7 @@ const SIZES: [u64; 2] = [100, 1_000];
 const CALLS: usize = 4;
 /// In this time the followers apply a write.
 const DRAIN: Duration = Duration::from_millis(30);
-const HEARTBEAT: Duration = Duration::from_millis(500);
+pub(super) const HEARTBEAT: Duration = Duration::from_millis(500);
 
 /// The name of each count, and by how many percent it may differ. Bytes and messages vary with ids and timing.
 const COLUMNS: [(&str, u64); 4] = [

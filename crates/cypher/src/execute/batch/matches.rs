@@ -16,18 +16,22 @@ const VISITED_DEGREE_MAX: usize = 2_048;
 const VISITED_PER_ROW_MAX: usize = 64;
 const CHAINED_OPERATORS_MAX: usize = 8;
 
-/// The conditions of a filter at the start of a plan, and the rest of the plan.
+/// The conditions of a filter at the start of a plan, and the rest of the plan. Prefetches around it are left out.
 fn split_filter(plan: &[Operator]) -> (&[Expr], &[Operator]) {
-    match plan {
+    match skip_prefetches(plan) {
         [
             Operator {
                 op: Op::Filter(conditions),
                 ..
             },
             rest @ ..,
-        ] => (conditions, rest),
-        _ => (&[], plan),
+        ] => (conditions, skip_prefetches(rest)),
+        plan => (&[], plan),
     }
+}
+
+fn skip_prefetches(plan: &[Operator]) -> &[Operator] {
+    &plan[plan.iter().take_while(|it| it.is_prefetch()).count()..]
 }
 
 impl<'a: 'v, 'v> Executor<'a> {
@@ -98,7 +102,8 @@ impl<'a: 'v, 'v> Executor<'a> {
     /// For each row, the matches of a plan of expansions and filters.
     fn count_chains(&self, plan: &'v [Operator], batch: &Batch<'v>) -> Option<Vec<u32>> {
         let is_step = |it: &Operator| {
-            matches!(it.op, Op::Expand(_, None) | Op::Filter(_)) && it.subqueries.is_empty()
+            matches!(it.op, Op::Expand(_, None) | Op::Filter(_) | Op::Prefetch(_))
+                && it.subqueries.is_empty()
         };
         let mut marked = (plan.len() <= CHAINED_OPERATORS_MAX && plan.iter().all(is_step))
             .then(|| batch.clone())?;
@@ -177,6 +182,8 @@ impl<'a: 'v, 'v> Executor<'a> {
         batch: &Batch<'v>,
     ) -> Option<Vec<Cell<'v>>> {
         let cell: fn(u32) -> Cell<'v> = match subquery.result {
+            // `PROFILE` counts the rows of its operators.
+            _ if self.row_counts.is_some() => return None,
             SubqueryResult::Exists => |count| Cell::Boolean(count > 0),
             SubqueryResult::Count => |count| Cell::Integer(count.into()),
             SubqueryResult::Collect(_) | SubqueryResult::First(_) => return None,

@@ -11,6 +11,7 @@ mod matches;
 mod operators;
 mod parallel;
 mod pipeline;
+mod seeds;
 mod similarity;
 mod texts;
 

@@ -21,19 +21,43 @@ impl<'a: 'v, 'v> Executor<'a> {
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
         let Some((last, before)) = operators.split_last() else {
-            return sink(self, first.clone());
+            if self.worker.is_none() {
+                return sink(self, first.clone());
+            }
+            for slice in first.slices() {
+                proceed!(sink(self, slice));
+            }
+            return Ok(Flow::Continue);
         };
+        if let Some(worker) = self.worker {
+            return self.produce_fetched(worker, (before, last), first, sink);
+        }
         // An expansion's batches start as small as the first one.
         let mut size = first.len.max(1);
-        self.produce_batches(before, first, &mut |it, batch| match &last.op {
-            Op::Expand(hop, seek) => {
-                it.expand_batch((hop, seek.as_deref()), &batch, &mut size, sink)
-            }
-            Op::Filter(conditions) => it.filter_batch(conditions, batch, sink),
-            Op::Project(items) => it.project_batch(items, batch, sink),
-            Op::Optional(plan, _) => it.optional_batch(plan, &batch, sink),
-            _ => unreachable!("a pipeline has no other operator"),
+        self.produce_batches(before, first, &mut |it, batch| {
+            it.step(&last.op, batch, &mut size, sink)
         })
+    }
+
+    /// Gives `sink` the batches that an operator makes of one. An expansion makes them of about `size` rows.
+    pub(super) fn step(
+        &mut self,
+        op: &'v Op,
+        batch: Batch<'v>,
+        size: &mut usize,
+        sink: BatchSink<'_, 'a, 'v>,
+    ) -> Result<Flow> {
+        match op {
+            Op::Expand(hop, seek) => {
+                let seek = seek.as_deref().filter(|_| self.worker.is_none());
+                self.expand_batch((hop, seek), &batch, size, sink)
+            }
+            Op::Filter(conditions) => self.filter_batch(conditions, batch, sink),
+            Op::Project(items) => self.project_batch(items, batch, sink),
+            Op::Optional(plan, _) => self.optional_batch(plan, &batch, sink),
+            Op::Prefetch(_) => sink(self, batch),
+            _ => unreachable!("a pipeline has no other operator"),
+        }
     }
 
     /// Fewer than `count` only at the end of the scan.
@@ -278,7 +302,7 @@ impl<'a: 'v, 'v> Executor<'a> {
 }
 
 impl Batch<'_> {
-    fn bind(&mut self, hop: &Hop, relationships: &[u32], nodes: &[u32]) {
+    pub(super) fn bind(&mut self, hop: &Hop, relationships: &[u32], nodes: &[u32]) {
         self.columns
             .push((hop.slot, Column::Relationships(relationships.to_vec())));
         if let Target::Bind(slot) = hop.to {

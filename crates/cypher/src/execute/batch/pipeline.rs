@@ -1,5 +1,6 @@
 //! Decides which operators of a plan run on batches.
 
+use super::{Batch, Column};
 use crate::execute::{Executor, Input};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
 use crate::plan::operator::{Op, Operator, Relation, Scan, Seek, Sort, Target};
@@ -91,6 +92,7 @@ impl Bound {
             Op::Optional(plan, _) if !is_optional => {
                 plan.len() <= OPERATORS_MAX && plan.iter().all(|it| self.admit(&it.op, true))
             }
+            Op::Prefetch(_) => true,
             _ => false,
         }
     }
@@ -145,7 +147,7 @@ fn first_step(operators: &[Operator]) -> usize {
     let is_step = |it: &&Operator| {
         matches!(
             it.op,
-            Op::Expand(..) | Op::Filter(_) | Op::Project(_) | Op::Optional(..)
+            Op::Expand(..) | Op::Filter(_) | Op::Project(_) | Op::Optional(..) | Op::Prefetch(_)
         )
     };
     operators.len()
@@ -163,6 +165,25 @@ fn multiplies_rows(steps: &[Operator]) -> bool {
         Op::Optional(plan, _) => multiplies_rows(plan),
         _ => false,
     })
+}
+
+impl Batch<'_> {
+    /// How many of the first steps can take it. A prefetch stays with the operator that it serves.
+    pub(super) fn admitted(&self, steps: &[Operator]) -> usize {
+        let mut bound = Bound::default();
+        for (slot, column) in &self.columns {
+            match column {
+                Column::Nodes(_) => bound.nodes.push(*slot),
+                Column::Relationships(_) => bound.relationships.push(*slot),
+                Column::Cells(_) | Column::Values(..) => bound.projected.push(*slot),
+            }
+        }
+        let first = steps.iter().take(OPERATORS_MAX);
+        match first.take_while(|it| bound.admit(&it.op, false)).count() {
+            all if all == steps.len() => all,
+            some => (steps[..some].iter().rposition(|it| !it.is_prefetch())).map_or(0, |it| it + 1),
+        }
+    }
 }
 
 impl Input<'_> {

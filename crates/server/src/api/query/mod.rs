@@ -84,6 +84,7 @@ struct Queries {
     lone_reads: lone_reads::LoneReads,
     places: places::Places,
     streams: places::Places,
+    workers: store::Workers,
     turns: turns::Turns,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
@@ -104,6 +105,7 @@ impl Queries {
             memory: Arc::new(pool),
             lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
+            workers: store::Workers::default(),
             turns: turns::Turns::default(),
             transactions: transactions::Registry::default(),
             tag_seed: OnceLock::new(),

@@ -185,6 +185,21 @@ impl Snapshot {
         }
     }
 
+    /// A space of one partition, which is in this view.
+    pub fn of_view(space: SpaceRecord, view: Arc<GraphView>) -> Self {
+        let part = Part {
+            place: space.partitions[0],
+            summary: view.summary(),
+            home: Home::Unpacked(view),
+        };
+        Self {
+            space,
+            parts: vec![part],
+            positions: Positions::default(),
+            unsettled: OnceLock::from(Vec::new()),
+        }
+    }
+
     pub fn is_local(&self) -> bool {
         self.parts.iter().all(|part| part.view().is_some())
     }
@@ -259,16 +274,6 @@ impl Snapshot {
         Ok(answers
             .filter_map(|it| it.or_else(|| remote.next()))
             .collect())
-    }
-
-    /// Blocks.
-    pub fn ask_all(
-        &self,
-        link: &Link,
-        question: &GraphQuestion,
-    ) -> Result<Vec<GraphAnswer>, Error> {
-        let questions = (0..self.parts.len()).map(|part| (part, question.clone()));
-        self.ask_each(link, questions.collect())
     }
 }
 

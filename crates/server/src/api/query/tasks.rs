@@ -9,7 +9,7 @@ use engram_cluster::routing::{Deadline, ReadAt, Refusal};
 use engram_core::partition::GraphView;
 use futures::FutureExt as _;
 
-use super::QueryRoom;
+use super::{QueryRoom, store};
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::unfit;
 use crate::api::base::views::{Address, VIEW_LOST};
@@ -38,6 +38,7 @@ impl QueryRoom {
     async fn serve_task(self, task: Bytes, deadline: Deadline) -> Result<Bytes, Refusal> {
         let (kind, body) = (task.first().copied(), task.slice(task.len().min(1)..));
         match kind {
+            Some(store::PUSHDOWN) => store::serve_pushdown(self, body, deadline).await,
             _ => Err(Refusal::Invalid("unknown kind of task".into())),
         }
     }

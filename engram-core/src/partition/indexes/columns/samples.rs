@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::names::Name;
 use crate::transaction::Heading;
@@ -13,7 +14,7 @@ use crate::types::MemoryHash;
 const SAMPLES_KEPT: usize = 64;
 
 /// The edges of the first nodes of a label, in the order of hashes.
-#[derive(Default)]
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct EdgeSample {
     pub by_type: BTreeMap<String, u64>,
     pub nodes: usize,

@@ -1,5 +1,6 @@
 //! A version as one snapshot reads it: in its scope, and at its time.
 
+mod boundary;
 mod crossings;
 mod embeddings;
 mod joined;
@@ -57,6 +58,7 @@ pub struct ColumnView {
 pub struct Summaries {
     /// The nodes that have all of some labels.
     counts: Mutex<Vec<(Vec<Name>, usize)>>,
+    boundary: boundary::Boundary,
     crossings: Mutex<Vec<Arc<crossings::Crossings>>>,
     rankings: Mutex<Vec<ranking::Ranking>>,
     pub(super) embeddings: Mutex<Option<Arc<embeddings::EmbeddingColumn>>>,
@@ -140,7 +142,7 @@ impl ColumnView {
 
     /// How many nodes the base has. They are its first vertices.
     #[inline]
-    fn stored_nodes(&self) -> u32 {
+    pub fn stored_nodes(&self) -> u32 {
         self.version.base.nodes.len()
     }
 
@@ -149,22 +151,23 @@ impl ColumnView {
         self.stored_nodes()..self.version.base.vertices()
     }
 
-    fn new_vertices(&self) -> Range<u32> {
+    /// The vertices that the base lacks.
+    pub fn new_vertices(&self) -> Range<u32> {
         self.version.base.vertices()..self.vertex_end()
     }
 
     /// The nodes of the base that are gone.
-    fn removed_nodes(&self) -> &[u32] {
+    pub fn removed_nodes(&self) -> &[u32] {
         self.version.members(Name::NODE).removed
     }
 
     /// One more than the highest number of a vertex.
-    fn vertex_end(&self) -> u32 {
+    pub fn vertex_end(&self) -> u32 {
         self.version.base.vertices() + self.version.delta.new_vertex_count
     }
 
     /// One more than the highest number of an edge.
-    fn edge_end(&self) -> u32 {
+    pub fn edge_end(&self) -> u32 {
         self.version.base.edges() + self.version.delta.new_edge_count
     }
 

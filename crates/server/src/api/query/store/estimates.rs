@@ -12,6 +12,8 @@ use engram_cypher::store::{Direction, Token};
 use parking_lot::Mutex;
 
 use super::EngineStore;
+use super::matches::GUESSED_COUNT;
+use super::pushdown::Subject;
 
 /// A sample doubles from so many nodes until it has enough edges, or the most nodes.
 const SAMPLE_NODES_FIRST: usize = 32;
@@ -49,6 +51,13 @@ impl EngineStore {
         kind: Option<Token>,
     ) -> Result<u64> {
         let of = |heading| {
+            let subjects: [&dyn Fn() -> Subject; 2] = [
+                &|| Subject::Sample(self.sample_subject(label, heading)),
+                &|| Subject::Matches(self.lookup_of(label.as_slice())),
+            ];
+            if subjects.map(|it| self.postpones(it)).contains(&true) {
+                return Ok(GUESSED_COUNT);
+            }
             let sample = self.sample(label, heading)?;
             Ok(match kind {
                 Some(kind) => {
@@ -82,9 +91,12 @@ impl EngineStore {
                 let names = self.names_in(direct, label.as_slice()).clone();
                 direct.view.sample((&names, heading), take)?
             }
-            None => self.shared_sample(&lookup, heading)?,
+            None => match self.kept_sample(self.sample_subject(label, heading), take)? {
+                Some(sample) => sample,
+                None => self.shared_sample(&lookup, heading)?,
+            },
         };
-        let (nodes, sampled) = (self.count(lookup)?, sample.nodes.max(1) as u64);
+        let (nodes, sampled) = (self.estimate_matches(lookup)?, sample.nodes.max(1) as u64);
         let mut by_type = sample.by_type.clone();
         by_type
             .values_mut()
@@ -132,15 +144,23 @@ impl EngineStore {
                 .map(|(hash, part)| (part, hash)),
         );
         let (mut sample, mut edges) = (EdgeSample::default(), 0);
+        let counted = self.count_types_in_parts(&places, heading)?;
         while sample.nodes < places.len() && edges < SAMPLE_EDGES {
             let end = (2 * sample.nodes).max(SAMPLE_NODES_FIRST).min(places.len());
-            self.count_types(&places[sample.nodes..end], heading, &mut |kind, count| {
+            let step = sample.nodes..end;
+            let mut add = |kind: &str, count| {
                 edges += count;
                 match sample.by_type.get_mut(kind) {
                     Some(total) => *total += count as u64,
                     None => drop(sample.by_type.insert(kind.to_owned(), count as u64)),
                 }
-            })?;
+            };
+            match &counted {
+                Some(all) => {
+                    (all.iter().filter(|it| step.contains(&it.0))).for_each(|it| add(&it.1, it.2))
+                }
+                None => self.count_types(&places[step], heading, &mut add)?,
+            }
             sample.nodes = end;
         }
         let is_full = sample.nodes < places.len() || sample.nodes == SAMPLE_NODES_MAX;

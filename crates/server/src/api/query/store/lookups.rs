@@ -105,6 +105,28 @@ pub fn passes(test: &ValueTest, cell: Cell<'_>) -> bool {
     }
 }
 
+fn is_scan(lookup: &Lookup) -> bool {
+    matches!(lookup.property, None | Some((_, ValueTest::Exists)))
+}
+
+/// Whether a range has replaced an equality.
+fn is_narrowed(selection: &Selection, lookup: &Lookup) -> bool {
+    matches!(lookup.property, Some((_, ValueTest::Between(..))))
+        && (selection.predicates.iter())
+            .any(|it| !is_node_field(it.key) && matches!(value_test(&it.test), ValueTest::OneOf(_)))
+}
+
+/// Whether the nodes of a selection are in the order of their hashes even if they are few.
+pub fn keeps_hash_order(selection: &Selection, lookup: &Lookup) -> bool {
+    matches!(lookup.property, Some((_, ValueTest::OneOf(_))))
+        || is_scan(lookup)
+            && selection
+                .predicates
+                .iter()
+                .any(|it| it.test.values().is_some())
+        || is_narrowed(selection, lookup)
+}
+
 impl EngineStore {
     pub(super) fn lookup_of(&self, labels: &[Token]) -> Lookup {
         Lookup {
@@ -230,11 +252,7 @@ impl EngineStore {
 
     fn select_by_properties(&self, selection: &Selection) -> Result<Nodes<'_>> {
         let lookup = self.lookup(selection)?;
-        let is_scan = matches!(lookup.property, None | Some((_, ValueTest::Exists)));
-        let is_narrowed = matches!(lookup.property, Some((_, ValueTest::Between(..))))
-            && selection.predicates.iter().any(|it| {
-                !is_node_field(it.key) && matches!(value_test(&it.test), ValueTest::OneOf(_))
-            });
+        let (is_scan, is_narrowed) = (is_scan(&lookup), is_narrowed(selection, &lookup));
         let mut predicates = selection.predicates.iter();
         match predicates.find_map(|it| Some((it.key, it.test.values()?))) {
             Some((key, values)) if is_scan => {
@@ -306,7 +324,7 @@ impl EngineStore {
     }
 
     /// As [`Self::next_nodes`], from the columns.
-    fn column_page(
+    pub(super) fn column_page(
         &self,
         lookup: &Lookup,
         after: Option<MemoryHash>,
@@ -364,7 +382,7 @@ impl EngineStore {
     }
 
     /// Whether there are so many matches that testing the column is faster than sorting those of the index.
-    fn is_wide(&self, lookup: &Lookup) -> Result<bool> {
+    pub(super) fn is_wide(&self, lookup: &Lookup) -> Result<bool> {
         let comparisons = match &lookup.property {
             // The index takes a key with a dot for a path.
             Some((key, _)) if key.contains('.') => return Ok(false),

@@ -9,22 +9,42 @@ use engram_cypher::{Result, Store as _};
 
 use super::EngineStore;
 use super::lookups::COUNTS_KEPT;
+use super::pushdown::Subject;
 
-const TESTED_NODES: usize = 512;
+pub const TESTED_NODES: usize = 512;
 /// A lookup with fewer matches among them is counted.
-const SAMPLED_MATCHES_MIN: u64 = 12;
+pub const SAMPLED_MATCHES_MIN: u64 = 12;
 /// So is one with more values.
 const SAMPLED_VALUES_MAX: usize = 16;
+/// What the planner is told while it only collects its questions: a key finds one node, and anything else many.
+pub const GUESSED_COUNT: u64 = 1 << 20;
+
+/// The key and the test of a lookup whose matches may be estimated.
+pub fn sampled_test(lookup: &Lookup) -> Option<(&str, &ValueTest)> {
+    match &lookup.property {
+        Some((_, ValueTest::OneOf(values))) if values.len() > SAMPLED_VALUES_MAX => None,
+        // The index takes a key with a dot for a path.
+        Some((key, test)) if !key.contains('.') => Some((key, test)),
+        _ => None,
+    }
+}
 
 impl EngineStore {
     pub(super) fn estimate_matches(&self, lookup: Lookup) -> Result<u64> {
+        if self.postpones(|| Subject::Matches(lookup.clone())) {
+            return Ok(match lookup.property {
+                Some((_, ValueTest::OneOf(_))) => 1,
+                _ => GUESSED_COUNT,
+            });
+        }
+        let is_surveyed = self.surveyed(&lookup)?.is_some();
         if lookup.property.is_none() {
             return self.count(lookup);
         }
         if let Some(known) = self.known_matches(&lookup) {
             return Ok(known);
         }
-        let matches = if self.direct.is_some() && self.may_be_common(&lookup)? {
+        let matches = if is_surveyed || self.direct.is_some() && self.may_be_common(&lookup)? {
             (self.sampled_matches(&lookup)?).map_or_else(|| self.count(lookup.clone()), Ok)?
         } else {
             match self.count(lookup.clone())? {
@@ -64,7 +84,7 @@ impl EngineStore {
     }
 
     /// Spares the lookup of a key its sample.
-    fn may_be_common(&self, lookup: &Lookup) -> Result<bool> {
+    pub(super) fn may_be_common(&self, lookup: &Lookup) -> Result<bool> {
         let anywhere = Lookup {
             property: lookup.property.clone(),
             ..Lookup::default()
@@ -74,13 +94,8 @@ impl EngineStore {
 
     /// `None` if they have to be counted.
     fn sampled_matches(&self, lookup: &Lookup) -> Result<Option<u64>> {
-        let (key, test) = match &lookup.property {
-            Some((_, ValueTest::OneOf(values))) if values.len() > SAMPLED_VALUES_MAX => {
-                return Ok(None);
-            }
-            // The index takes a key with a dot for a path.
-            Some((key, test)) if !key.contains('.') => (key, test),
-            _ => return Ok(None),
+        let Some((key, test)) = sampled_test(lookup) else {
+            return Ok(None);
         };
         let all = Lookup {
             property: None,
@@ -95,9 +110,21 @@ impl EngineStore {
             first.truncate(TESTED_NODES);
             self.passing(&first, self.token(key)?, test)?.len()
         } else {
+            let found = match self.surveyed(lookup)? {
+                Some(parts) => Vec::from_iter(parts.iter().flat_map(|it| &it.leading).copied()),
+                None => Vec::from_iter(
+                    self.page(lookup, None, TESTED_NODES)?
+                        .0
+                        .iter()
+                        .map(|it| it.0),
+                ),
+            };
+            if (found.len() as u64) < SAMPLED_MATCHES_MIN {
+                return Ok(None);
+            }
             let first = self.page(&all, None, TESTED_NODES)?.0;
-            let found = self.page(lookup, None, TESTED_NODES)?.0;
-            found.partition_point(|it| Some(it) <= first.get(TESTED_NODES - 1))
+            let last = first.get(TESTED_NODES - 1).map(|it| it.0);
+            found.into_iter().filter(|it| Some(*it) <= last).count()
         } as u64;
         // The planner takes the size of the label to mean that the values were not compared.
         let most = nodes - u64::from(*test != ValueTest::Exists);

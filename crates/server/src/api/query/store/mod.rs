@@ -14,6 +14,7 @@ mod lookups;
 mod matches;
 mod nodes;
 mod observed;
+mod pushdown;
 mod ranking;
 mod read_keys;
 mod regions;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion, JoinedColumns};
 use engram_cypher::schema::Schema;
+use engram_cypher::store::pushdown::Partitions;
 use engram_cypher::store::{
     Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,
     Topology, scan_names,
@@ -42,6 +44,8 @@ use self::columns::Direct;
 use self::decoded::Decoded;
 pub use self::estimates::SharedSamples;
 use self::observed::{Observed, Read};
+use self::pushdown::Pushdown;
+pub use self::pushdown::{KIND as PUSHDOWN, Workers, serve as serve_pushdown};
 pub use self::regions::Region;
 use super::link::Link;
 use super::memory::Grant;
@@ -77,6 +81,7 @@ pub struct EngineStore {
     batch_reads: RefCell<BatchReads>,
     /// The types and keys by which relationships are looked up without a declared index.
     unindexed: RefCell<FxHashSet<(Token, Token)>>,
+    pushdown: Pushdown,
     memory: Grant,
 }
 
@@ -95,6 +100,7 @@ impl EngineStore {
             has_begun: false,
             batch_reads: RefCell::default(),
             unindexed: RefCell::default(),
+            pushdown: Pushdown::default(),
             handles: RefCell::default(),
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
@@ -104,6 +110,7 @@ impl EngineStore {
     /// May block. To be called before each statement; the first call decides what handles are. Positions last for one
     /// snapshot, so they do not serve a statement that `moves` to later ones.
     pub fn begin_statement(&mut self, moves: bool) -> Result<()> {
+        self.begin_pushdown(moves);
         if !std::mem::replace(&mut self.has_begun, true)
             && !moves
             && let Some(view) = self.joined_columns()?
@@ -183,11 +190,15 @@ impl EngineStore {
     }
 
     pub fn ask(&self, part: usize, question: GraphQuestion) -> Result<GraphAnswer> {
+        if self.counts_questions() {
+            return (self.ask_each(vec![(part, question)])?.pop()).ok_or_else(|| self.unfit());
+        }
         self.snapshot().ask(&self.link, part, question)
     }
 
     pub fn ask_all(&self, question: &GraphQuestion) -> Result<Vec<GraphAnswer>> {
-        self.snapshot().ask_all(&self.link, question)
+        let parts = 0..self.snapshot().parts.len();
+        self.ask_each(parts.map(|part| (part, question.clone())).collect())
     }
 
     /// Asks each part about its items, until it has answered for all. The answers are in the order of the items.
@@ -219,7 +230,7 @@ impl EngineStore {
                 let asked = group.iter().map(|at| items[*at].1.clone());
                 (items[group[0]].0, question(asked.collect()))
             });
-            let replies = self.snapshot().ask_each(&self.link, questions.collect())?;
+            let replies = self.ask_each(questions.collect())?;
             for (group, reply) in groups.into_iter().zip(replies) {
                 let reply = unpack(reply).filter(|it| !it.is_empty());
                 for (at, answer) in group.iter().zip(reply.ok_or_else(|| self.unfit())?) {
@@ -307,10 +318,10 @@ impl Store for EngineStore {
     }
 
     fn estimate(&self, selection: &Selection) -> Result<u64> {
-        match self.element_ids_of(selection) {
+        self.told(match self.element_ids_of(selection) {
             Some(ids) => Ok(ids.len() as u64),
             None => self.estimate_matches(self.lookup(selection)?),
-        }
+        })
     }
 
     fn surely_exceeds(&self, selection: &Selection, count: usize) -> Result<bool> {
@@ -323,7 +334,7 @@ impl Store for EngineStore {
     }
 
     fn estimate_relationships(&self, kind: Option<Token>) -> Result<u64> {
-        self.estimate_all(kind)
+        self.told(self.estimate_all(kind))
     }
 
     fn estimate_incident(
@@ -332,7 +343,7 @@ impl Store for EngineStore {
         direction: Direction,
         kind: Token,
     ) -> Result<Option<u64>> {
-        self.estimate_at(Some(label), direction, Some(kind))
+        self.told(self.estimate_at(Some(label), direction, Some(kind)))
             .map(Some)
     }
 
@@ -450,6 +461,10 @@ impl Store for EngineStore {
 
     fn columns(&self) -> Option<&dyn Columns> {
         self.direct.as_ref().map(|_| self as _)
+    }
+
+    fn partitions(&self) -> Option<&dyn Partitions> {
+        self.pushdown.is_on.then_some(self)
     }
 
     fn wants_prefetch(&self) -> bool {

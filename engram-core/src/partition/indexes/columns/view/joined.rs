@@ -11,7 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 use super::crossings::{Crossings, Dangling};
 use super::{ColumnView, Name, counted};
-use crate::partition::indexes::columns::samples::{EdgeSample, SampleKey};
+use crate::partition::indexes::columns::samples::EdgeSample;
 use crate::transaction::Heading;
 use crate::types::MemoryHash;
 use crate::value::Cell;
@@ -310,11 +310,7 @@ impl JoinedColumns {
         take: impl FnOnce() -> Result<EdgeSample, E>,
     ) -> Result<Arc<EdgeSample>, E> {
         let places = self.parts.iter().enumerate().map(|(part, view)| {
-            let key = SampleKey {
-                labels: [view.shown, label.get(part).copied().unwrap_or(Name::NODE)],
-                heading,
-                parts: self.parts.len(),
-            };
+            let key = view.sample_key((label.get(part).copied(), heading, self.parts.len()));
             (&view.version.samples, key)
         });
         let kept = Vec::from_iter(places.clone().map(|(samples, key)| samples.get(key)));

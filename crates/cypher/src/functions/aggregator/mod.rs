@@ -1,12 +1,16 @@
 //! The running state of one aggregating function over one group of rows.
 
+mod unordered;
+
 use std::cmp::Ordering;
 
 use engram_types::value::Cell;
 use hashbrown::HashTable;
 use rustc_hash::FxHashSet;
 
+use self::unordered::Sum;
 use super::Aggregation;
+use super::float_sum::Compensated;
 use crate::temporal::Duration;
 use crate::value::EntityOrder;
 use crate::value::cell::{group_hash, order_alike, plain};
@@ -59,6 +63,10 @@ enum State {
         integers: i128,
         floats: Vec<f64>,
     },
+    /// A sum whose rows come in any order.
+    Sum(Sum),
+    /// Its rows came in any order, and their order may matter.
+    Uncertain,
     Extreme {
         best: Value,
         charged_bytes: usize,
@@ -127,6 +135,7 @@ impl Aggregator {
             State::Count | State::Extreme { .. } | State::Collected(_) => true,
             State::Total(total) => self.seen.is_none() && total.durations.is_none(),
             State::Addends { .. } | State::Spread { .. } | State::Percentile { .. } => false,
+            State::Sum(_) | State::Uncertain => false,
         }
     }
 
@@ -188,6 +197,8 @@ impl Aggregator {
                 return Ok(usize::from(is_new) * size_of::<Value>());
             }
             (Cell::Integer(it), State::Addends { integers, .. }, _) => *integers += i128::from(it),
+            (Cell::Integer(it), State::Sum(sum), _) => sum.integers += i128::from(it),
+            (Cell::Float(it), State::Sum(sum), _) => sum.add_float(it),
             (Cell::Float(it), State::Addends { floats, .. }, _) => {
                 floats.push(it);
                 self.count += 1;
@@ -248,7 +259,12 @@ impl Aggregator {
         entities: &dyn EntityOrder,
     ) -> Result<usize> {
         match &mut self.state {
-            State::Count => {}
+            State::Count | State::Uncertain => {}
+            State::Sum(sum) => match value {
+                Value::Int(it) => sum.integers += i128::from(*it),
+                Value::Float(it) => sum.add_float(*it),
+                _ => self.state = State::Uncertain,
+            },
             State::Total(total) => total.add(value, self.count == 1)?,
             State::Addends { integers, .. } if let Value::Int(it) = value => {
                 *integers += i128::from(*it)
@@ -298,7 +314,11 @@ impl Aggregator {
             State::Count => Ok(Value::Int(self.count)),
             State::Total(total) if self.aggregation == Aggregation::Sum => total.sum(),
             State::Total(total) => total.mean(self.count),
-            State::Addends { .. } => unreachable!("a partial aggregator is only merged"),
+            State::Sum(sum) if self.aggregation == Aggregation::Sum => sum.into_total().sum(),
+            State::Sum(sum) => sum.into_total().mean(self.count),
+            State::Addends { .. } | State::Uncertain => {
+                unreachable!("a partial aggregator is only merged, and an uncertain one dropped")
+            }
             State::Extreme { best, .. } => Ok(best),
             State::Collected(values) => Value::list(values),
             State::Spread { squares, .. } => {
@@ -363,8 +383,7 @@ fn at_percentile(mut values: Vec<Value>, percentile: f64, aggregation: Aggregati
 #[derive(Debug, Default)]
 pub(super) struct Total {
     integers: i128,
-    /// The sum, and what rounding has lost from it.
-    floats: Option<(f64, f64)>,
+    floats: Option<Compensated>,
     durations: Option<Box<Duration>>,
 }
 
@@ -390,19 +409,11 @@ impl Total {
 
     #[inline]
     fn add_float(&mut self, value: f64) {
-        let (sum, lost) = self.floats.get_or_insert_default();
-        let next = *sum + value;
-        *lost += if sum.abs() >= value.abs() {
-            (*sum - next) + value
-        } else {
-            (value - next) + *sum
-        };
-        *sum = next;
+        self.floats.get_or_insert_default().add(value);
     }
 
     fn as_float(&self) -> f64 {
-        let (sum, lost) = self.floats.unwrap_or_default();
-        self.integers as f64 + if sum.is_finite() { sum + lost } else { sum }
+        self.integers as f64 + self.floats.unwrap_or_default().total()
     }
 
     pub fn sum(self) -> Result<Value> {

@@ -1,0 +1,264 @@
+//! One round of questions to the parts of a snapshot, with one message for each node, and the serving of such a message.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use engram_cluster::routing::{Deadline, MESSAGE_BYTES_MAX, ReadError, Refusal};
+use engram_core::scope::Scope;
+use engram_cypher::store::pushdown::Traffic;
+use engram_cypher::{Prepared, Result};
+use futures::FutureExt as _;
+use futures::future::{BoxFuture, try_join_all};
+use tokio::sync::Semaphore;
+
+use super::messages::{Answer, Layout, Message, Question, Site};
+use super::{pages, survey};
+use crate::api::base::access::Principal;
+use crate::api::base::failure::Failure;
+use crate::api::base::token::Freshness;
+use crate::api::base::views::Address;
+use crate::api::query::QueryRoom;
+use crate::api::query::link::Link;
+use crate::api::query::snapshot::Snapshot;
+use crate::api::query::store::EngineStore;
+use crate::api::query::tasks::Kind;
+
+pub const KIND: Kind = 0;
+/// Nodes of two versions may plan a statement differently.
+const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
+/// The pages that one node fills at once. Each holds a thread while it waits for answers, which need threads too.
+const FRAGMENTS_MAX: usize = 64;
+/// What the answers of one node may take together, and its questions.
+pub const NODE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 2;
+
+/// The places for the pages of one node.
+pub struct Workers(Arc<Semaphore>);
+
+impl Default for Workers {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(FRAGMENTS_MAX)))
+    }
+}
+
+/// The answers of some parts, and the bytes of their messages.
+type Answered = (Vec<(usize, Vec<Answer>)>, usize);
+
+impl Layout {
+    pub fn site(&self, part: usize) -> Option<&Site> {
+        let at = self.sites.binary_search_by_key(&part, |it| it.part);
+        self.sites.get(at.ok()?)
+    }
+
+    /// The most parts that share a node, and so a message.
+    pub fn parts_per_node(&self) -> usize {
+        let mut counts = BTreeMap::<_, usize>::new();
+        for site in &self.sites {
+            *counts.entry(site.address.map(|it| it.node)).or_default() += 1;
+        }
+        counts.into_values().max().unwrap_or(1)
+    }
+
+    fn with_sites(&self, sites: Vec<Site>) -> Self {
+        Self {
+            space: self.space.clone(),
+            scope: self.scope.clone(),
+            parts: self.parts,
+            sites,
+        }
+    }
+}
+
+/// Blocks. `asked` has the questions of each part, and the result as many answers.
+pub fn exchange(
+    link: &Link,
+    layout: &Arc<Layout>,
+    asked: Vec<Vec<Question>>,
+    traffic: &Cell<Traffic>,
+) -> Result<Vec<Vec<Answer>>> {
+    let declined = |it: &Vec<Question>| Vec::from_iter(it.iter().map(|_| Answer::Declined));
+    let mut answers = Vec::from_iter(asked.iter().map(declined));
+    let (mut by_node, mut work) = (BTreeMap::<_, (Address, Vec<_>)>::new(), Vec::new());
+    for (part, questions) in asked.into_iter().enumerate().filter(|it| !it.1.is_empty()) {
+        match layout.site(part).map(|it| (it.view.is_some(), it.address)) {
+            Some((true, _)) if !questions.iter().any(Question::is_nested) => {
+                let own = answer_all(link, (layout, part), &questions, None);
+                answers[part] = own.map_err(|it| link.fail(it))?;
+            }
+            Some((true, _)) => {
+                let own = answer_off_thread(link.clone(), Arc::clone(layout), part, questions);
+                work.push(own.map(move |it| Ok((vec![(part, it?)], 0))).boxed());
+            }
+            Some((false, Some(address))) => {
+                let node = by_node.entry(address.node).or_insert((address, Vec::new()));
+                node.1.push((part, questions));
+            }
+            _ => {}
+        }
+    }
+    let is_remote = !by_node.is_empty();
+    work.extend(by_node.into_values().map(|it| send(link, layout, it)));
+    if work.is_empty() {
+        return Ok(answers);
+    }
+    // A node that runs out of time says no more than that it has not answered.
+    let answered = (link.wait(|_| try_join_all(work)))
+        .or_else(|error| link.check_interrupt().and(Err(error)))?;
+    let (mut total, mut nested) = (traffic.get(), 0);
+    for (parts, bytes) in answered {
+        total.bytes += bytes as u64;
+        for (part, given) in parts {
+            for answer in &given {
+                if let Answer::Page(page) = answer {
+                    (nested, total.bytes) = (page.rounds.max(nested), total.bytes + page.bytes);
+                }
+            }
+            if let Some(own) = answers.get_mut(part).filter(|it| it.len() == given.len()) {
+                *own = given;
+            }
+        }
+    }
+    total.rounds += u64::from(is_remote) + nested;
+    traffic.set(total);
+    Ok(answers)
+}
+
+/// A message or an answer that is too large counts as declined.
+fn send(
+    link: &Link,
+    layout: &Layout,
+    (to, asked): (Address, Vec<(usize, Vec<Question>)>),
+) -> BoxFuture<'static, Result<Answered, Failure>> {
+    let mut questions = asked.iter().flat_map(|it| &it.1);
+    let tells_all =
+        questions.any(Question::is_nested) && (layout.sites.iter()).all(|it| it.address.is_some());
+    let sites =
+        (layout.sites.iter()).filter(|site| tells_all || asked.iter().any(|it| it.0 == site.part));
+    let layout = layout.with_sites(sites.cloned().collect());
+    let head = [&[KIND], VERSION.as_bytes()].concat();
+    let (task, link) = (
+        postcard::to_extend(&Message { layout, asked }, head),
+        link.clone(),
+    );
+    Box::pin(async move {
+        let Some(task) = task
+            .ok()
+            .filter(|it| it.len() <= NODE_BYTES_MAX + NODE_BYTES_MAX / 2)
+        else {
+            return Ok(Answered::default());
+        };
+        let sent = task.len();
+        let reply = link
+            .services
+            .send_task(to, task.into(), link.deadline)
+            .await?;
+        Ok((
+            postcard::from_bytes(&reply).unwrap_or_default(),
+            sent + reply.len(),
+        ))
+    })
+}
+
+pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<Bytes, Refusal> {
+    let message = task.strip_prefix(VERSION.as_bytes());
+    let Some(Message { mut layout, asked }) = message.and_then(|it| postcard::from_bytes(it).ok())
+    else {
+        return Ok(Bytes::new());
+    };
+    for site in &mut layout.sites {
+        if let Some(address) = site.address.filter(|it| it.node == room.router().local()) {
+            site.view = Some(room.kept_view(address)?);
+        }
+    }
+    // The node of the statement has checked its caller.
+    let nobody = Principal::of(&tonic::Request::new(()));
+    let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), &nobody, deadline);
+    let layout = Arc::new(layout);
+    let answers = asked.into_iter().map(|(part, questions)| {
+        answer_off_thread(link.clone(), Arc::clone(&layout), part, questions)
+            .map(move |it| it.map(|it| (part, it)))
+    });
+    let answers = try_join_all(answers).await;
+    let answers = answers.map_err(|it| Refusal::Stopped(it.to_string()))?;
+    let reply = postcard::to_stdvec(&answers).ok();
+    Ok(reply
+        .filter(|it| it.len() < MESSAGE_BYTES_MAX - (1 << 10))
+        .unwrap_or_default()
+        .into())
+}
+
+async fn answer_off_thread(
+    link: Link,
+    layout: Arc<Layout>,
+    part: usize,
+    questions: Vec<Question>,
+) -> Result<Vec<Answer>, Failure> {
+    let (services, mut statement, mut place) = (&link.services, None, None);
+    if let [Question::Page(request)] = &questions[..] {
+        statement = services.prepared(request.text.clone()).await.ok();
+    }
+    if questions.iter().any(Question::is_nested) {
+        place = Arc::clone(&services.queries.workers.0)
+            .acquire_owned()
+            .await
+            .ok();
+    }
+    let seams = link.seams().clone();
+    let answers = seams.blocking(move || {
+        let _place = place;
+        answer_all(&link, (&layout, part), &questions, statement.as_deref())
+    });
+    answers.await
+}
+
+/// Blocks. Fails only if a part cannot be reached. Any other error is for the statement's own executor to find.
+fn answer_all(
+    link: &Link,
+    (layout, part): (&Arc<Layout>, usize),
+    questions: &[Question],
+    statement: Option<&Prepared>,
+) -> Result<Vec<Answer>, Failure> {
+    let answer = || -> Result<Option<Vec<Answer>>> {
+        let Some(own) = own_store(link, layout, part)? else {
+            return Ok(None);
+        };
+        let answers = questions
+            .iter()
+            .map(|question| match (question, statement) {
+                (Question::Outline, _) => own.outline().map(Answer::Outline),
+                _ if own.direct.is_none() => Ok(Answer::Declined),
+                (Question::Page(request), Some(statement)) => {
+                    pages::fill((&own, layout, part), statement, request)
+                        .map(|it| Answer::Page(Box::new(it)))
+                }
+                (Question::CountTypes(nodes, heading), _) => {
+                    survey::count_types((&own, layout, part), nodes, *heading)
+                }
+                _ => own.answer_part(question, layout.parts),
+            });
+        let answers = answers.collect::<Result<_>>()?;
+        own.snapshot().check().map_err(|it| link.fail(it))?;
+        Ok(Some(answers))
+    };
+    match answer().map_err(|it| link.cause_of(it)) {
+        Ok(Some(answers)) => Ok(answers),
+        Err(failure @ Failure::Read(ReadError::Unavailable { .. })) => Err(failure),
+        _ => Ok(questions.iter().map(|_| Answer::Declined).collect()),
+    }
+}
+
+/// A store that shows one part of this node as if it were the whole graph.
+fn own_store(link: &Link, layout: &Layout, part: usize) -> Result<Option<EngineStore>> {
+    let Some((site, Some(view))) = layout.site(part).map(|it| (it, it.view.clone())) else {
+        return Ok(None);
+    };
+    let Ok(scope) = layout.scope.as_deref().map(Scope::new).transpose() else {
+        return Ok(None);
+    };
+    let mut space = layout.space.clone();
+    space.partitions = vec![site.place];
+    let snapshot = Snapshot::of_view(space.narrowed_to(scope.as_ref()), view);
+    let mut store = EngineStore::new(link.clone(), snapshot, false);
+    store.begin_statement(false).map(|()| Some(store))
+}

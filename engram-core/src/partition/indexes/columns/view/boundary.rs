@@ -1,0 +1,177 @@
+//! The ends of a partition's edges that are no nodes of it, for a statement that has no other partition's columns.
+//!
+//! What a reader derives here depends only on bases, so it outlasts writes. The reader corrects it by the deltas.
+
+use std::sync::{Arc, OnceLock};
+
+use parking_lot::Mutex;
+
+use super::{ColumnView, Name, counted};
+use crate::partition::indexes::columns::samples::{EdgeSample, SampleKey};
+use crate::transaction::Heading;
+use crate::types::{HashSlot, MemoryHash, SlotRange};
+use crate::value::Cell;
+
+const NO_SLOT: u16 = u16::MAX;
+/// Deriving the slots pays for a statement that meets one edge for so many ends.
+const ENDS_PER_EDGE: usize = 16;
+/// The replicas of a partition, its branches and its past states have different bases.
+const BASES_KEPT_PER_PART: usize = 3;
+
+/// Names the base of a partition, among all nodes.
+pub type BaseId = u64;
+
+#[derive(Default)]
+pub(super) struct Boundary {
+    id: OnceLock<BaseId>,
+    ends: OnceLock<Ends>,
+    /// For the base of another partition, the ends in its slots that it lacks.
+    absent: Mutex<Vec<(SlotRange, BaseId, Arc<[u32]>)>>,
+}
+
+struct Ends {
+    /// For each vertex of the base that is no node: its slot, if it is in another partition.
+    slots: Vec<u16>,
+    /// Those of them that have edges of their own.
+    sources: Vec<u32>,
+}
+
+impl ColumnView {
+    /// The same view, which takes both ends of every edge to exist.
+    #[must_use]
+    pub fn with_all_ends(&self) -> Self {
+        Self {
+            shows_all_ends: true,
+            ..self.clone()
+        }
+    }
+
+    /// Whether no scope hides a node.
+    pub fn is_whole(&self) -> bool {
+        self.is_universal(self.shown)
+    }
+
+    /// `draw` gives random bits at the first call for a base.
+    pub fn base_id(&self, draw: impl FnOnce() -> BaseId) -> BaseId {
+        *self.version.summaries.boundary.id.get_or_init(draw)
+    }
+
+    /// Whether the base has this node. It may be among [`Self::removed_nodes`].
+    pub fn is_in_base(&self, hash: MemoryHash) -> bool {
+        self.version.base.nodes.find(hash).is_some()
+    }
+
+    /// The edges of these types, whatever has become of their ends.
+    pub fn count_listed_edges(&self, types: &[Name]) -> u64 {
+        let counts = counted(types).iter().map(|it| self.version.counts(*it));
+        counts.map(|it| u64::from(it.all)).sum()
+    }
+
+    /// How many edges a statement must meet before it is worth going through the ends of the base.
+    pub fn edges_worth_ends(&self) -> usize {
+        self.stored_ends().len() / ENDS_PER_EDGE
+    }
+
+    fn ends(&self) -> &Ends {
+        self.version.summaries.boundary.ends.get_or_init(|| {
+            let base = &self.version.base;
+            let (column, [out, into]) = (
+                base.edge_table.column(Name::SLOT),
+                [Heading::Out, Heading::In].map(|it| &base.adjacency[it as usize]),
+            );
+            let slot = |vertex| match into.of(vertex).first().map(|it| column.get(*it)) {
+                Some(Cell::Integer(slot)) => slot as u16,
+                _ => NO_SLOT,
+            };
+            Ends {
+                slots: self.stored_ends().map(slot).collect(),
+                sources: (self.stored_ends().filter(|it| !out.of(*it).is_empty())).collect(),
+            }
+        })
+    }
+
+    /// The slot of a vertex, if an edge leads to it and another partition would have it.
+    pub fn foreign_slot(&self, vertex: u32) -> Option<HashSlot> {
+        let known = (self.version.summaries.boundary.ends.get()).and_then(|it| {
+            it.slots
+                .get(vertex.checked_sub(self.stored_nodes())? as usize)
+        });
+        if let Some(slot) = known {
+            return (*slot != NO_SLOT).then_some(HashSlot(*slot));
+        }
+        let edges = self.version.edges(vertex, Heading::In);
+        let is_there = |it: &&u32| edges.removed.binary_search(it).is_err();
+        self.remote_slot(*edges.stored.iter().find(is_there).or(edges.added.first())?)
+    }
+
+    /// The ends of the base that another partition would have in these slots, or without them in no other.
+    pub fn stored_ends_in(&self, slots: Option<SlotRange>) -> Vec<u32> {
+        let fits = |slot: u16| slots.map_or(slot == NO_SLOT, |it| it.contains(HashSlot(slot)));
+        let ends = self.stored_ends().zip(&self.ends().slots);
+        ends.filter(|it| fits(*it.1)).map(|it| it.0).collect()
+    }
+
+    /// The vertices in these slots of another partition whose hashes lie between two, these included.
+    pub fn ends_between(&self, [low, high]: [MemoryHash; 2], slots: SlotRange) -> Vec<u32> {
+        let (hashes, first) = (&self.version.base.other_ends.sorted, self.stored_nodes());
+        let range = hashes.partition_point(|it| MemoryHash(*it) < low)
+            ..hashes.partition_point(|it| MemoryHash(*it) <= high);
+        let known = &self.ends().slots;
+        let stored = range.filter(|it| slots.contains(HashSlot(known[*it])));
+        let added = self.new_vertices().filter(|it| {
+            (low..=high).contains(&self.hash(*it))
+                && self.foreign_slot(*it).is_some_and(|it| slots.contains(it))
+        });
+        stored.map(|it| first + it as u32).chain(added).collect()
+    }
+
+    /// What [`Self::keep_absent_ends`] was given for this base of another partition.
+    pub fn absent_ends(&self, slots: SlotRange, base: BaseId) -> Option<Arc<[u32]>> {
+        let kept = self.version.summaries.boundary.absent.lock();
+        let found = kept.iter().find(|it| (it.0, it.1) == (slots, base));
+        found.map(|it| Arc::clone(&it.2))
+    }
+
+    pub fn keep_absent_ends(&self, slots: SlotRange, base: BaseId, ends: Arc<[u32]>) {
+        let (mut kept, mut others) = (self.version.summaries.boundary.absent.lock(), 0);
+        kept.retain(|it| {
+            let overlaps = it.0.start < slots.end && slots.start < it.0.end;
+            others += usize::from(overlaps);
+            !overlaps || others < BASES_KEPT_PER_PART
+        });
+        kept.insert(0, (slots, base, ends));
+    }
+
+    /// Whether it is certain that the source of every edge exists. It spends about as much as visiting so many edges.
+    pub fn shows_all_sources(&self, edges: usize) -> bool {
+        let is_derived = self.version.summaries.boundary.ends.get().is_some();
+        if !self.is_whole() || !is_derived && edges < self.edges_worth_ends() {
+            return false;
+        }
+        let (sources, removed) = (&self.ends().sources, self.removed_nodes());
+        let suspects = sources.iter().chain(removed).copied();
+        sources.len() + removed.len() + self.new_vertices().len() <= edges
+            && (suspects.chain(self.new_vertices()))
+                .all(|it| self.shows(it) || self.version.edges(it, Heading::Out).len() == 0)
+    }
+
+    /// The samples of a graph of so many partitions that no change here has touched. Without a label, those of all nodes.
+    pub fn kept_samples(&self, key: (Option<Name>, Heading, usize)) -> Vec<Arc<EdgeSample>> {
+        self.version.samples.get(self.sample_key(key))
+    }
+
+    pub fn keep_sample(&self, key: (Option<Name>, Heading, usize), sample: Arc<EdgeSample>) {
+        self.version.samples.keep(self.sample_key(key), sample);
+    }
+
+    pub(super) fn sample_key(
+        &self,
+        (label, heading, parts): (Option<Name>, Heading, usize),
+    ) -> SampleKey {
+        SampleKey {
+            labels: [self.shown, label.unwrap_or(Name::NODE)],
+            heading,
+            parts,
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Statements that run where the data is (ADR 0065), on partitions with one replica each, whose nodes fail.
+//!
+//! What must hold: each read of `reads.cypher` gives the rows, their order and the error that one partition gives, also
+//! after nodes were forgotten and have come back. And beside transfers, a sum over all partitions sees none by half.
+
+use std::time::Duration;
+
+use engram_client::{ErrorKind, Query, SpaceClient, types as v1};
+use futures::FutureExt as _;
+use futures::future::{Either, select};
+use rand::RngExt as _;
+
+use crate::scenario::{self, Healing, retry};
+use crate::world::ClientContext;
+
+const WHOLE: &str = "whole";
+const PARTS: &str = "parts";
+const READS_PER_ROUND: usize = 12;
+const SUMS_PER_ROUND: usize = 12;
+const CALL_LIMIT: Duration = Duration::from_secs(20);
+/// A scan of fewer than 256 nodes has another order.
+const SIZES: [i64; 2] = [45, 270];
+
+const TRANSFER: &str = "MATCH (a:Item {_id: $from}), (b:Item {_id: $to})
+    SET a.balance = coalesce(a.balance, 0) - 1, b.balance = coalesce(b.balance, 0) + 1";
+const SUM: &str = "MATCH (a:Item) WHERE a.n < 4 RETURN sum(a.balance)";
+
+/// Statements are separated by empty lines.
+fn statements(file: &str) -> Vec<&str> {
+    file.split("\n\n").map(str::trim).collect()
+}
+
+struct Layouts {
+    context: ClientContext,
+    spaces: [SpaceClient; 2],
+    size: i64,
+}
+
+impl Layouts {
+    async fn write(&self, text: &str) -> Result<(), String> {
+        for space in &self.spaces {
+            let write = || space.query(Query::new(text).parameter("size", self.size));
+            retry(&self.context.clock, write).await?;
+        }
+        Ok(())
+    }
+
+    /// Its incoming relationships stay, and show again if it comes back.
+    async fn forget(&self, id: &str) -> Result<(), String> {
+        for space in &self.spaces {
+            retry(&self.context.clock, || space.forget(id)).await?;
+        }
+        Ok(())
+    }
+
+    /// The rows, or the error of the statement itself.
+    async fn read(
+        &self,
+        space: &SpaceClient,
+        text: &str,
+    ) -> Result<Result<Vec<v1::QueryRow>, String>, String> {
+        let read = || {
+            space.query(text).map(|answer| match answer {
+                Err(error) if error.kind == ErrorKind::Invalid => Ok(Err(error.to_string())),
+                answer => answer.map(|it| Ok(it.rows)),
+            })
+        };
+        retry(&self.context.clock, read).await
+    }
+
+    async fn compare(&self, text: &str) -> Result<(), String> {
+        let [whole, parts] = &self.spaces;
+        match (self.read(whole, text).await?, self.read(parts, text).await?) {
+            (expected, found) if expected == found => Ok(()),
+            (expected, found) => Err(format!("{text} gives {found:?} instead of {expected:?}")),
+        }
+    }
+
+    /// The balances start at 0, and only one space gets them.
+    async fn sum_beside_transfers(&self) -> Result<(), String> {
+        let (space, clock) = (&self.spaces[1], &self.context.clock);
+        let transfers = async {
+            for turn in 0_u32.. {
+                let [from, to] = [turn, turn + 1].map(|it| format!("i{}", it % 4));
+                let transfer = Query::new(TRANSFER)
+                    .parameter("from", from)
+                    .parameter("to", to);
+                if Box::pin(space.query(transfer)).await.is_err() {
+                    clock.sleep(Duration::from_millis(100)).await;
+                }
+            }
+        };
+        let sums = async {
+            for _ in 0..SUMS_PER_ROUND {
+                let rows = self.read(space, SUM).await??;
+                if rows[0].values != [v1::Value::from(serde_json::json!(0))] {
+                    return Err(format!("beside transfers, the balances add up to {rows:?}"));
+                }
+            }
+            Ok(())
+        };
+        match select(Box::pin(sums), Box::pin(transfers)).await {
+            Either::Left((outcome, _)) => outcome,
+            Either::Right(_) => Ok(()),
+        }
+    }
+
+    async fn work(mut self, healing: Healing) -> Result<(), String> {
+        let (reads, mut round) = (statements(include_str!("reads.cypher")), 0);
+        for text in statements(include_str!("graph.cypher")) {
+            self.write(text).await?;
+        }
+        while round < 2 || !healing.has_begun() {
+            round += 1;
+            for _ in 0..READS_PER_ROUND {
+                let text = reads[self.context.rng.random_range(0..reads.len())];
+                self.compare(text).await?;
+            }
+            let [gone, back] = [(); 2].map(|()| self.context.rng.random_range(4..12));
+            self.forget(&format!("i{gone}")).await?;
+            self.write(&format!(
+                "MERGE (a:Item {{_id: 'i{back}'}}) SET a.n = {back} MERGE (b:Item {{_id: 'new{round}'}})
+                 MERGE (a)-[:JUMP]->(b) MERGE (b)-[:NEXT]->(a)"
+            ))
+            .await?;
+            self.compare("MATCH (:Item)-[r]->(:Item) RETURN type(r), count(r)")
+                .await?;
+        }
+        self.sum_beside_transfers().await
+    }
+}
+
+pub fn run(seed: u64) -> Vec<String> {
+    let spaces = [(WHOLE, 1), (PARTS, 2 + (seed % 4) as u32)];
+    let mut plan = scenario::plan(seed, &spaces, scenario::draw_fault);
+    plan.spaces[1].replicas = 1;
+    scenario::play(&plan, |world, healing| {
+        let context = world.client(0);
+        let client = context.client.with_deadline(CALL_LIMIT);
+        let layouts = Layouts {
+            spaces: [WHOLE, PARTS].map(|it| client.space(it)),
+            size: SIZES[usize::from(seed.is_multiple_of(5))],
+            context,
+        };
+        layouts.work(healing)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn several_partitions_give_the_rows_of_one() {
+        assert_eq!(scenario::violations(run, 2), [""; 0]);
+    }
+}
