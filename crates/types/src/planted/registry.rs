@@ -293,6 +293,11 @@ pub const REGISTRY: &[Bug] = &[
         "one cluster: after a restart it also pledges to a founder that lost its data directory",
     ),
     bug(
+        "gather-forgets-reads",
+        "a statement that writes does not record what its fragments read on the partitions",
+        "fragments: a statement commits on what another has changed",
+    ),
+    bug(
         "get-ignores-locks",
         "a plain read does not wait for the locks of prepared transactions",
         "transactions: a get misses an acknowledged commit",
@@ -596,6 +601,11 @@ pub const REGISTRY: &[Bug] = &[
         "removal-without-barrier",
         "a removal takes its context from a leader that may not have applied everything yet",
         "edges: evidence acknowledged before the removal survives it",
+    ),
+    bug(
+        "removed-ends-exist",
+        "a fragment follows an edge to a node that another partition has deleted",
+        "fragments: rows differ from those of the statement without fragments",
     ),
     bug(
         "repairs-are-not-resumed",

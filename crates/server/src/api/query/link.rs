@@ -35,6 +35,7 @@ pub struct Call {
     cancelled: CancellationToken,
     only_reads: AtomicBool,
     needs_cut: AtomicBool,
+    awaits_columns: AtomicBool,
     /// While the statement works on its thread.
     place: Mutex<Place>,
     has_committed: AtomicBool,
@@ -110,6 +111,7 @@ impl Link {
             cancelled: CancellationToken::new(),
             only_reads: AtomicBool::new(false),
             needs_cut: AtomicBool::new(false),
+            awaits_columns: AtomicBool::new(false),
             place: Mutex::default(),
             has_committed: AtomicBool::new(false),
             is_first_attempt: AtomicBool::new(false),
@@ -192,6 +194,15 @@ impl Link {
 
     pub fn needs_cut(&self) -> bool {
         self.needs_cut.load(Ordering::Relaxed)
+    }
+
+    pub fn set_awaits_columns(&self, awaits: bool) {
+        self.awaits_columns.store(awaits, Ordering::Relaxed);
+    }
+
+    /// Whether the statement starts again if it fails because another node is still building columns.
+    pub fn awaits_columns(&self) -> bool {
+        self.awaits_columns.load(Ordering::Relaxed) && !self.is_streaming()
     }
 
     /// Whether rows have left the node, so that the statement cannot be repeated.

@@ -22,6 +22,8 @@ const RECORDS_PER_MICROSECOND: usize = 10;
 /// The first attempt gets at most this share of the call's time, and the second at least.
 const ATTEMPT_SHARE: u32 = 4;
 const POLL_PERIOD: Duration = Duration::from_millis(10);
+/// Columns that another node builds show only when the statement asks that node.
+const REMOTE_POLL_PERIOD: Duration = Duration::from_millis(100);
 
 /// Runs a statement that only reads, as a transaction of its own.
 pub async fn read_alone<R: Reply>(
@@ -60,10 +62,21 @@ pub async fn read_alone<R: Reply>(
         running = Running::open(link, space, false, settle).await?;
     }
     let lacks_columns = pending.iter().any(PendingColumns::is_pending);
-    let outcome = running.execute_alone(statement).await;
-    outcome
-        .map(|it| it.0)
-        .map_err(|it| with_cause(it, lacks_columns))
+    let share = link.deadline.left(link.seams()) / ATTEMPT_SHARE;
+    loop {
+        let space = running.space();
+        link.set_awaits_columns(link.deadline.left(link.seams()) > share + REMOTE_POLL_PERIOD);
+        let outcome = running.execute_alone(statement).await;
+        let is_repeated = link.awaits_columns();
+        link.set_awaits_columns(false);
+        match outcome {
+            Err(Failure::Query(QueryFailure::ColumnsPending)) if is_repeated => {}
+            Err(failure) => return Err(with_cause(failure, lacks_columns)),
+            Ok(done) => return Ok(done.0),
+        }
+        link.seams().clock.sleep(REMOTE_POLL_PERIOD).await;
+        running = Running::open(link, space, false, settle).await?;
+    }
 }
 
 fn with_cause(failure: Failure, lacks_columns: bool) -> Failure {

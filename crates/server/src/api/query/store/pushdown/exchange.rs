@@ -174,6 +174,7 @@ pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<B
     // The node of the statement has checked its caller.
     let nobody = Principal::of(&tonic::Request::new(()));
     let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), &nobody, deadline);
+    link.note_only_reads();
     let layout = Arc::new(layout);
     let answers = asked.into_iter().map(|(part, questions)| {
         answer_off_thread(link.clone(), Arc::clone(&layout), part, questions)

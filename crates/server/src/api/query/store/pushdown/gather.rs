@@ -79,7 +79,7 @@ impl EngineStore {
         }
         let Some(parts) = self.surveyed(&lookup)? else {
             let is_building = (self.pushdown.outlines.borrow().iter()).any(|it| it.is_building);
-            return match is_building && size > RECORD_SCAN_NODES_MAX && false {
+            return match is_building && size > RECORD_SCAN_NODES_MAX && self.link.awaits_columns() {
                 true => Err(self.link.fail(QueryFailure::ColumnsPending)),
                 false => Ok(None),
             };
