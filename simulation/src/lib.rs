@@ -15,6 +15,7 @@
 //!
 //! What must hold: a seed run twice gives the same trace, on any machine.
 
+mod algorithms;
 pub mod bootstrap;
 pub mod commits;
 mod detaches;

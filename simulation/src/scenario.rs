@@ -13,7 +13,8 @@ use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
 use crate::{
-    commits, detaches, documents, fragments, imports, keys, quotas, scopes, swarm, transactions,
+    algorithms, commits, detaches, documents, fragments, imports, keys, quotas, scopes, swarm,
+    transactions,
 };
 
 const FAULTS: u32 = 3;
@@ -31,6 +32,11 @@ pub struct Scenario {
 }
 
 pub const ALL: &[Scenario] = &[
+    Scenario {
+        name: "algorithms",
+        bugs: &["algorithm-"],
+        run: algorithms::run,
+    },
     Scenario {
         name: "commits",
         // Its cases name them: `commits::aimed_seed`.

@@ -44,7 +44,7 @@ pub(super) fn components_along(
 
 /// Halves the path on its way.
 #[inline]
-fn find_root(parents: &mut [u32], mut node: u32) -> u32 {
+pub(super) fn find_root(parents: &mut [u32], mut node: u32) -> u32 {
     while parents[node as usize] != node {
         let grandparent = parents[parents[node as usize] as usize];
         parents[node as usize] = grandparent;

@@ -22,6 +22,12 @@ pub struct Graph {
     pub(super) relationships: Vec<RelationshipId>,
 }
 
+pub(super) fn invalid_weight() -> Error {
+    let message =
+        "a weight is negative, NaN or too large; name another weightProperty, or null for none";
+    Error::new(ErrorKind::Argument, "NumberOutOfRange", message)
+}
+
 impl Graph {
     /// The graph of a store's arrays, and the node of each number.
     pub fn from_topology(topology: Topology) -> Result<(Self, Vec<NodeId>)> {
@@ -35,8 +41,7 @@ impl Graph {
         // The undirected graph counts each weight twice.
         let doubled_sum = 2.0 * weights.iter().sum::<f64>();
         if !doubled_sum.is_finite() || weights.iter().any(|weight| *weight < 0.0) {
-            let message = "a weight is negative, NaN or too large; name another weightProperty, or null for none";
-            return Err(Error::new(ErrorKind::Argument, "NumberOutOfRange", message));
+            return Err(invalid_weight());
         }
         if weights.iter().all(|weight| *weight == 1.0) {
             weights = Vec::new();

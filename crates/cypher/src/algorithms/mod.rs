@@ -8,6 +8,8 @@ mod graph;
 mod leiden;
 mod page_rank;
 mod paths;
+#[doc(hidden)]
+pub mod sharded;
 #[cfg(test)]
 mod tests;
 

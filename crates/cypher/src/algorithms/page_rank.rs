@@ -3,7 +3,7 @@
 use super::{Graph, Meter};
 use crate::{Error, ErrorKind, Result};
 
-const SWEEPS_MAX: usize = 10_000;
+pub(super) const SWEEPS_MAX: usize = 10_000;
 
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -40,10 +40,14 @@ pub fn page_rank(graph: &Graph, settings: &PageRank, meter: &mut dyn Meter) -> R
                 .collect());
         }
     }
+    Err(no_convergence())
+}
+
+pub(super) fn no_convergence() -> Error {
     let message = format!(
         "PageRank did not converge in {SWEEPS_MAX} sweeps; lower dampingFactor or raise tolerance"
     );
-    Err(Error::new(ErrorKind::Limit, "NoConvergence", message))
+    Error::new(ErrorKind::Limit, "NoConvergence", message)
 }
 
 /// The place of each node in a sweep. With nodes of equal in-degree side by side, the processor predicts where the

@@ -9,22 +9,22 @@ use super::*;
 use crate::store::Topology;
 use crate::{Error, ErrorKind, NodeId, RelationshipId};
 
-type Edge = (usize, usize, f64);
+pub(super) type Edge = (usize, usize, f64);
 
 /// Fails once either allowance is used up.
-struct Allowance {
+pub(super) struct Allowance {
     bytes: usize,
     work: Cell<usize>,
 }
 
-fn allowance(bytes: usize, work: usize) -> Allowance {
+pub(super) fn allowance(bytes: usize, work: usize) -> Allowance {
     Allowance {
         bytes,
         work: Cell::new(work),
     }
 }
 
-fn unlimited() -> Allowance {
+pub(super) fn unlimited() -> Allowance {
     allowance(usize::MAX, usize::MAX)
 }
 
@@ -49,7 +49,7 @@ impl Meter for Allowance {
 }
 
 /// Each relationship is the position of its edge in `edges`.
-fn topology(count: usize, edges: &[Edge]) -> Topology {
+pub(super) fn topology(count: usize, edges: &[Edge]) -> Topology {
     let mut order: Vec<usize> = (0..edges.len()).collect();
     order.sort_by_key(|edge| edges[*edge].0);
     Topology {
@@ -66,12 +66,12 @@ fn topology(count: usize, edges: &[Edge]) -> Topology {
     }
 }
 
-fn graph(count: usize, edges: &[Edge]) -> Graph {
+pub(super) fn graph(count: usize, edges: &[Edge]) -> Graph {
     Graph::from_topology(topology(count, edges)).unwrap().0
 }
 
 /// Graphs with loops, parallel edges and weights of 0. Half of them are unweighted.
-fn graphs() -> impl Strategy<Value = (usize, Vec<Edge>)> {
+pub(super) fn graphs() -> impl Strategy<Value = (usize, Vec<Edge>)> {
     (1..12_usize, prop_oneof![Just(1..2_u8), Just(0..4_u8)]).prop_flat_map(|(count, weights)| {
         (
             Just(count),

@@ -3,8 +3,9 @@
 use rustc_hash::FxHashSet;
 
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
+use crate::algorithms::sharded::{self, Handles, InProcess, Key, Relations, Shard, Shards, Ways};
 use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
-use crate::error::{Result, invalid};
+use crate::error::{Error, Result, invalid};
 use crate::store::{Projection, Token};
 use crate::value::{Map, NodeId, Path, Value, excerpt};
 
@@ -15,6 +16,7 @@ const WEIGHT: &str = "weightProperty";
 const DAMPING: &str = "dampingFactor";
 const TOLERANCE: &str = "tolerance";
 const SOURCES: &str = "sourceNodes";
+const METHOD: &str = "method";
 const RESOLUTION: &str = "resolution";
 const COST_MAX: &str = "maxCost";
 const PATHS: &str = "paths";
@@ -57,7 +59,7 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
                 "component",
                 FieldType::Integer,
             ),
-            call: |arguments, context| components(arguments, context, algorithms::weak_components),
+            call: weak_components,
         },
         BuiltIn {
             signature: per_node(
@@ -115,7 +117,7 @@ impl Meter for Context<'_, '_> {
 fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
     let config = Config::new(
         &arguments[0],
-        &[DIRECTION, WEIGHT, DAMPING, TOLERANCE, SOURCES],
+        &[DIRECTION, WEIGHT, DAMPING, TOLERANCE, SOURCES, METHOD],
     )?;
     let defaults = PageRank::default();
     let damping = config.number(DAMPING, "at least 0 and less than 1", |it| {
@@ -128,20 +130,103 @@ fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
         Value::Node(node) => Some(*node),
         _ => None,
     })?;
+    let is_partitioned =
+        config.setting(METHOD, "'gathered' or 'partitioned'", |value| {
+            match value.as_str()?.to_ascii_lowercase().as_str() {
+                "gathered" => Some(false),
+                "partitioned" => Some(true),
+                _ => None,
+            }
+        })?;
     // A search that found no sources must not turn into the ranking of the whole graph.
     if sources.is_empty() && config.map.contains_key(SOURCES) {
         return Ok(Rows::new());
     }
-    let (graph, nodes) = config.load(&config.weighted_projection(context)?, context)?;
     let settings = PageRank {
         damping: damping.unwrap_or(defaults.damping),
         tolerance: tolerance.unwrap_or(defaults.tolerance),
-        sources: numbers_of(&sources, &nodes)?,
+        ..defaults
     };
+    match is_partitioned {
+        Some(true) => partitioned_page_rank(&config, &settings, &sources, context),
+        _ => gathered_page_rank(&config, settings, &sources, context).map_err(suggest_partitioned),
+    }
+}
+
+fn gathered_page_rank(
+    config: &Config,
+    mut settings: PageRank,
+    sources: &[NodeId],
+    context: &mut Context<'_, '_>,
+) -> Result<Rows> {
+    let (graph, nodes, _) = config.load(&config.weighted_projection(context)?, context)?;
+    settings.sources = numbers_of(sources, &nodes)?;
     let scores = algorithms::page_rank(&graph, &settings, context)?;
     rows(&nodes, context, |number, node| {
         vec![node, scores[number].into()]
     })
+}
+
+fn suggest_partitioned(error: Error) -> Error {
+    if !matches!(error.code(), "MemoryLimit" | "TooManyNodes") {
+        return error;
+    }
+    let cause = error.message().split(';').next().unwrap_or_default();
+    let message = format!(
+        "{cause}; add `{METHOD}: 'partitioned'`, which does not gather the graph on one node, or select fewer \
+         `{LABELS}` and `{TYPES}`"
+    );
+    Error::new(error.kind(), error.code(), message)
+}
+
+fn partitioned_page_rank<'a>(
+    config: &Config,
+    settings: &PageRank,
+    sources: &[NodeId],
+    context: &mut Context<'_, 'a>,
+) -> Result<Rows> {
+    let (projection, ways) = (config.weighted_projection(context)?, config.ways()?);
+    let mut loaded = None;
+    if let Some(store) = context.sharded() {
+        let keys = Vec::from_iter(sources.iter().map(|it| store.key(*it)));
+        let shards = store.load(&projection, false, context)?;
+        loaded = shards.map(|it| (it, Handles::Of(store), keys));
+    }
+    let (shards, handles, mut sources) = match loaded {
+        Some(loaded) => loaded,
+        None => {
+            let (shard, nodes) = Shard::of(context.topology(&projection)?, context)?;
+            let keys = numbers_of(sources, &nodes)?.into_iter().map(Key::from);
+            let shards: Box<dyn Shards + 'a> = Box::new(InProcess::new(vec![shard]));
+            (shards, Handles::Listed(nodes), keys.collect())
+        }
+    };
+    sources.sort_unstable();
+    sources.dedup();
+    let settings = sharded::Settings {
+        damping: settings.damping,
+        tolerance: settings.tolerance,
+        ways,
+        sources,
+        top: context.top,
+    };
+    let rows = sharded::page_rank((shards, handles), &settings, context)?;
+    context.stream = Some(rows.ok_or_else(not_in_graph)?);
+    Ok(Rows::new())
+}
+
+fn weak_components(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let projection = Config::new(&arguments[0], &[])?.projection(context)?;
+    if let Some(store) = context.sharded().filter(|it| it.is_spread())
+        && let Some(shards) = store.load(&projection, false, context)?
+    {
+        context.stream = Some(sharded::weak_components(
+            (shards, Handles::Of(store)),
+            context,
+        )?);
+        return Ok(Rows::new());
+    }
+    components(arguments, context, algorithms::weak_components)
 }
 
 fn components(
@@ -150,7 +235,7 @@ fn components(
     algorithm: fn(&Graph, &mut dyn Meter) -> Result<Vec<u32>>,
 ) -> Result<Rows> {
     let config = Config::new(&arguments[0], &[])?;
-    let (graph, nodes) = config.load(&config.projection(context)?, context)?;
+    let (graph, nodes, _) = config.load(&config.projection(context)?, context)?;
     let components = algorithm(&graph, context)?;
     rows(&nodes, context, |number, node| {
         vec![node, Value::Int(components[number].into())]
@@ -162,7 +247,7 @@ fn communities(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Row
     let resolution = config.number(RESOLUTION, "finite and at least 0", |it| {
         (0.0..f64::INFINITY).contains(&it)
     })?;
-    let (graph, nodes) = config.load(&config.weighted_projection(context)?, context)?;
+    let (graph, nodes, _) = config.load(&config.weighted_projection(context)?, context)?;
     let found = algorithms::communities(&graph, resolution.unwrap_or(1.0), context)?;
     rows(&nodes, context, |number, node| {
         vec![
@@ -193,7 +278,7 @@ fn shortest_paths(
         with_relationships: with_paths,
         ..config.weighted_projection(context)?
     };
-    let (graph, nodes) = config.load(&projection, context)?;
+    let (graph, nodes, relations) = config.load(&projection, context)?;
     let number_of = |node| numbers_of(&[node], &nodes).map(|numbers| numbers[0]);
     let search = PathSearch {
         source: number_of(source)?,
@@ -210,7 +295,10 @@ fn shortest_paths(
         let hops = if with_paths { tree.hops(end) } else { 0 };
         context.charge(ROW_BYTES + size_of::<Path>() + hops * 2 * size_of::<NodeId>())?;
         context.work(1 + hops)?;
-        let path = with_paths.then(|| tree.path(end, &graph, &nodes));
+        let mut path = with_paths.then(|| tree.path(end, &graph, &nodes));
+        if let (Some(path), Some(relations)) = (&mut path, &relations) {
+            relations.resolve(path, &nodes)?;
+        }
         rows.push(vec![
             nodes[end as usize].into(),
             tree.cost(end).into(),
@@ -243,11 +331,15 @@ fn numbers_of(wanted: &[NodeId], nodes: &[NodeId]) -> Result<Vec<u32>> {
         .map(|(number, _)| number)
         .collect();
     if numbers.len() < wanted.len() {
-        return Err(invalid(format!(
-            "a given node is deleted or has none of the `{LABELS}`; add one of its labels"
-        )));
+        return Err(not_in_graph());
     }
     Ok(numbers)
+}
+
+fn not_in_graph() -> Error {
+    invalid(format!(
+        "a given node is deleted or has none of the `{LABELS}`; add one of its labels"
+    ))
 }
 
 /// The last argument of each procedure.
@@ -334,25 +426,43 @@ impl Config {
         })
     }
 
-    /// The graph in the configured direction, and the node of each number.
-    fn load(
+    fn ways(&self) -> Result<Ways> {
+        let ways = self.setting(DIRECTION, "'OUTGOING', 'INCOMING' or 'BOTH'", |value| {
+            let (forward, backward) = match value.as_str()?.to_ascii_uppercase().as_str() {
+                "OUTGOING" => (true, false),
+                "INCOMING" => (false, true),
+                "BOTH" => (true, true),
+                _ => return None,
+            };
+            Some(Ways { forward, backward })
+        })?;
+        Ok(ways.unwrap_or(Ways::FORWARD))
+    }
+
+    /// The graph in the configured direction, the node of each number, and for a graph that was gathered from shards
+    /// the way to its relationships.
+    fn load<'a>(
         &self,
         projection: &Projection,
-        context: &mut Context<'_, '_>,
-    ) -> Result<(Graph, Vec<NodeId>)> {
-        type Orient = fn(Graph, &mut dyn Meter) -> Result<Graph>;
-        let outgoing: Orient = |graph, _| Ok(graph);
-        let orient =
-            self.setting::<Orient>(DIRECTION, "'OUTGOING', 'INCOMING' or 'BOTH'", |value| {
-                match value.as_str()?.to_ascii_uppercase().as_str() {
-                    "OUTGOING" => Some(outgoing),
-                    "INCOMING" => Some(|graph, meter| graph.reversed(meter)),
-                    "BOTH" => Some(|graph, meter| graph.undirected(meter)),
-                    _ => None,
-                }
-            })?;
-        let (graph, nodes) = Graph::from_topology(context.topology(projection)?)?;
-        Ok((orient.unwrap_or(outgoing)(graph, context)?, nodes))
+        context: &mut Context<'_, 'a>,
+    ) -> Result<(Graph, Vec<NodeId>, Option<Relations<'a>>)> {
+        let ways = self.ways()?;
+        let (topology, relations) = if let Some(store) =
+            context.sharded().filter(|it| it.is_spread())
+            && let Some(shards) = store.load(projection, true, context)?
+        {
+            let gathered = sharded::gather(shards, store, projection.with_relationships, context)?;
+            (gathered.0, Some(gathered.1))
+        } else {
+            (context.topology(projection)?, None)
+        };
+        let (graph, nodes) = Graph::from_topology(topology)?;
+        let graph = match (ways.forward, ways.backward) {
+            (_, false) => graph,
+            (false, true) => graph.reversed(context)?,
+            (true, true) => graph.undirected(context)?,
+        };
+        Ok((graph, nodes, relations))
     }
 }
 
@@ -437,6 +547,69 @@ mod tests {
     }
 
     #[test]
+    fn both_methods_of_page_rank_give_the_same_rows_within_the_tolerance() {
+        let configs = [
+            "",
+            ", weightProperty: 'km', direction: 'INCOMING'",
+            ", sourceNodes: [d, a, d], direction: 'BOTH'",
+            ", labels: 'Absent'",
+            ", labels: 'Absent', sourceNodes: a",
+            ", weightProperty: 'toll'",
+        ];
+        let returned = [
+            "node.name, round(score, 7)",
+            "round(sum(score), 7)",
+            "node.name ORDER BY score DESC SKIP 1 LIMIT 2",
+            "node.name AS name ORDER BY round(score, 7), name DESC LIMIT 1",
+        ];
+        for (config, returned) in configs
+            .iter()
+            .flat_map(|it| returned.map(|rest| (it, rest)))
+        {
+            let rows = |method| {
+                call(
+                    &format!("pageRank({{method: '{method}'{config}}}) YIELD node, score"),
+                    returned,
+                )
+            };
+            assert_eq!(
+                rows("partitioned"),
+                rows("gathered"),
+                "{config}: {returned}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_limit_keeps_the_rows_that_tie_and_those_that_a_filter_needs() {
+        let tied = "pageRank({method: 'partitioned', dampingFactor: 0}) YIELD node, score";
+        assert_eq!(
+            call(
+                tied,
+                "node.name AS name ORDER BY score DESC, name DESC LIMIT 1"
+            ),
+            "'e'"
+        );
+        let filtered = "pageRank({method: 'partitioned'}) YIELD node, score WHERE node.name = 'e'";
+        assert_eq!(
+            call(filtered, "node.name ORDER BY score DESC LIMIT 1"),
+            "'e'"
+        );
+    }
+
+    #[test]
+    fn a_graph_that_is_too_large_to_gather_names_the_other_method() {
+        let store = MemoryStore::new();
+        rows(&store, "UNWIND range(1, 1000) AS n CREATE ()").unwrap();
+        let mut options = crate::Options::new(0, &|| 0);
+        options.limits.memory_bytes_max = 50_000;
+        let statement = crate::prepare("CALL engram.pageRank() YIELD score RETURN sum(score)", &[]);
+        let error = store.run(&statement.unwrap(), &options).unwrap_err();
+        assert_eq!(error.code(), "MemoryLimit");
+        assert!(error.message().contains("method: 'partitioned'"), "{error}");
+    }
+
+    #[test]
     fn communities_follow_the_weights() {
         let found = call(
             "communities() YIELD community, modularity",
@@ -452,6 +625,7 @@ mod tests {
             "labels: [1]",
             "direction: 'UP'",
             "dampingFactor: 1",
+            "method: 'fast'",
             "labels: 'Absent', sourceNodes: a",
         ];
         for config in configs {

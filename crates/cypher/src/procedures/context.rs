@@ -1,5 +1,6 @@
 //! What a running procedure can reach.
 
+use crate::algorithms::sharded::{NodeRows, Sharded, Top};
 use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
 use crate::schema::EntityKind;
@@ -20,6 +21,10 @@ pub struct Context<'c, 'a> {
     graph: &'c mut Graph<'a>,
     held: Reservation<'a>,
     writes: bool,
+    /// The rows that the statement can use, if it sorts them by their second column and takes the first.
+    pub(crate) top: Option<Top>,
+    /// Rows that are read as the statement takes them, in place of those that the procedure returns.
+    pub(super) stream: Option<NodeRows<'a>>,
 }
 
 impl<'c, 'a> Context<'c, 'a> {
@@ -29,7 +34,21 @@ impl<'c, 'a> Context<'c, 'a> {
             graph,
             held,
             writes,
+            top: None,
+            stream: None,
         }
+    }
+
+    /// With the procedure's memory, which lasts as long as the rows.
+    pub(crate) fn into_stream(self) -> Option<(NodeRows<'a>, Reservation<'a>)> {
+        let Self { stream, held, .. } = self;
+        stream.map(|it| (it, held))
+    }
+
+    /// `None` if the transaction has writes, which no shard shows.
+    pub(super) fn sharded(&self) -> Option<&'a dyn Sharded> {
+        let store = self.graph.store;
+        store.sharded().filter(|_| !self.has_pending_writes())
     }
 
     /// The graph with the transaction's writes.

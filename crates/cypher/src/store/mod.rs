@@ -17,6 +17,7 @@ pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
 #[doc(hidden)]
 pub use selection::Relevant;
 pub use selection::{Predicate, Selection, Test};
+pub(crate) use topology::too_many_nodes;
 pub use topology::{Projection, Topology, gather_topology, scan_names};
 
 use crate::error::Result;
@@ -360,6 +361,12 @@ pub trait Store {
         progress: &mut dyn FnMut(usize) -> Result<()>,
     ) -> Result<Topology> {
         gather_topology(self, projection, progress)
+    }
+
+    /// The same graph for algorithms that run where its parts are.
+    #[doc(hidden)]
+    fn sharded(&self) -> Option<&dyn crate::algorithms::sharded::Sharded> {
+        None
     }
 }
 

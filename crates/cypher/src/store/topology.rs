@@ -49,11 +49,7 @@ pub fn gather_topology<S: Store + ?Sized>(
 ) -> Result<Topology> {
     let nodes = projected_nodes(store, &projection.labels, progress)?;
     if u32::try_from(nodes.len()).is_err() {
-        return Err(Error::new(
-            ErrorKind::Limit,
-            "TooManyNodes",
-            "an algorithm takes fewer than 2^32 nodes; restrict it to some labels",
-        ));
+        return Err(too_many_nodes());
     }
     let numbers: FxHashMap<NodeId, u32> = nodes.iter().copied().zip(0..).collect();
     let mut topology = Topology::default();
@@ -80,6 +76,11 @@ pub fn gather_topology<S: Store + ?Sized>(
     }
     topology.nodes = nodes;
     Ok(topology)
+}
+
+pub(crate) fn too_many_nodes() -> Error {
+    let message = "an algorithm takes fewer than 2^32 nodes; restrict it to some labels";
+    Error::new(ErrorKind::Limit, "TooManyNodes", message)
 }
 
 fn projected_nodes<S: Store + ?Sized>(

@@ -23,6 +23,11 @@ pub const REGISTRY: &[Bug] = &[
         "acknowledged writes: a power cut takes entries that a majority was said to have",
     ),
     bug(
+        "algorithm-fetch-ignores-round",
+        "a node that asks for the messages of a round gets the newest ones, which may be of the next",
+        "algorithms: rows that differ from those of one partition",
+    ),
+    bug(
         "applied-index-apart",
         "the applied position is written before the state that belongs to it",
         "equal digests: a crash between the two skips an entry on one replica",

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::support::{Ask as _, create, memory};
-use super::{conflicts, layouts, pushdown, transactions};
+use super::{algorithms, conflicts, layouts, pushdown, transactions};
 use crate::hosts::http_get;
 use crate::rig::LIMIT;
 
@@ -306,6 +306,20 @@ async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
     space.run("CALL db.awaitIndexes()").await;
     let all = "CALL db.index.fulltext.queryNodes('whole', '*:*') YIELD node RETURN count(*)";
     assert_eq!(space.one(all).await, 300);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn algorithms_on_three_nodes() {
+    let cluster = &Cluster::start().await;
+    let doors = |space: &str| cluster.doors(space, ROOT_TOKEN);
+    for (name, partitions, replicas) in [("whole", 1, 3), ("spread", 4, 1), ("large", 3, 1)] {
+        create(&cluster.root, name, partitions, replicas).await;
+    }
+    Box::pin(algorithms::every_state_gives_the_rows_of_one_partition(
+        doors,
+    ))
+    .await;
+    Box::pin(algorithms::a_graph_need_not_fit_one_node(&doors("large"))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

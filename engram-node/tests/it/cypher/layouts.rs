@@ -31,6 +31,10 @@ const STATEMENTS: &[&str] = &[
     "CALL db.index.fulltext.queryRelationships('notes', 'jump AND 2*', {limit: 9}) YIELD relationship AS r, score
      RETURN r, score",
     "CALL engram.pageRank() YIELD node, score RETURN node.n, score",
+    "CALL engram.pageRank({method: 'partitioned', tolerance: 1e-4}) YIELD node, score RETURN node.n, score",
+    "CALL engram.pageRank({method: 'partitioned', tolerance: 1e-4, relationshipTypes: 'NEXT', direction: 'INCOMING'})
+     YIELD node, score RETURN node.n, score ORDER BY score DESC, node.n LIMIT 5",
+    "CALL engram.weakComponents({relationshipTypes: 'JUMP'}) YIELD component RETURN component",
     "CALL engram.strongComponents({relationshipTypes: 'JUMP'}) YIELD node, component RETURN node.n, component",
     "CALL engram.weakComponents({labels: 'Even'}) YIELD node, component RETURN node.n, component",
     "CALL engram.communities({weightProperty: 'cost'}) YIELD node, community RETURN node.n, community",

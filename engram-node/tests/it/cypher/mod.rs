@@ -1,6 +1,7 @@
 //! Cypher on real nodes, through the command line, its shell and the Rust client.
 
 mod across;
+mod algorithms;
 mod batches;
 mod both_sides;
 mod client;

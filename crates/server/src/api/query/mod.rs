@@ -12,6 +12,7 @@
 //! What must hold: a caller without the role `write` runs no statement that can write; a statement that fails has
 //! changed nothing, unless its error says otherwise.
 
+mod algorithms;
 pub(super) mod bolt_routes;
 mod catch_up;
 mod changes;
@@ -75,6 +76,7 @@ use super::stands_on;
 
 /// What the statements of one node share.
 struct Queries {
+    algorithms: algorithms::Jobs,
     prepared: statements::Cache,
     samples: store::SharedSamples,
     /// The cores that large scans share.
@@ -97,6 +99,7 @@ impl Queries {
     pub fn new(memory: MemoryBudget) -> Self {
         let pool = memory::Pool::new(memory);
         Self {
+            algorithms: algorithms::Jobs::default(),
             prepared: statements::Cache::default(),
             samples: store::SharedSamples::default(),
             hands: OnceLock::new(),

@@ -39,6 +39,7 @@ impl QueryRoom {
         let (kind, body) = (task.first().copied(), task.slice(task.len().min(1)..));
         match kind {
             Some(store::PUSHDOWN) => store::serve_pushdown(self, body, deadline).await,
+            Some(super::algorithms::TASK) => Box::pin(self.serve_algorithm(body, deadline)).await,
             _ => Err(Refusal::Invalid("unknown kind of task".into())),
         }
     }

@@ -95,6 +95,10 @@ impl Table {
 }
 
 impl<'a> Column<'a> {
+    pub fn is_empty(&self) -> bool {
+        self.chunks.is_empty()
+    }
+
     #[inline]
     pub fn get(&self, row: u32) -> Cell<'a> {
         self.chunk_of(row)

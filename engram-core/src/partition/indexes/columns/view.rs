@@ -1,6 +1,7 @@
 //! A version as one snapshot reads it: in its scope, and at its time.
 
 mod boundary;
+mod bulk;
 mod crossings;
 mod embeddings;
 mod joined;

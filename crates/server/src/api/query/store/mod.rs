@@ -542,4 +542,8 @@ impl Store for EngineStore {
         }
         Ok(topology)
     }
+
+    fn sharded(&self) -> Option<&dyn engram_cypher::algorithms::sharded::Sharded> {
+        Some(self)
+    }
 }

@@ -1,13 +1,18 @@
-//! A part of the graph as arrays, for algorithms. Where it can, it copies the engine's columns and makes no handles for edges.
+//! A part of the graph as arrays or as shards, for algorithms. Where it can, it copies the engine's columns and makes no
+//! handles for edges.
 
 use engram_core::transaction::Heading;
+use engram_core::types::{MemoryHash, Relation};
+use engram_cypher::algorithms::Meter;
+use engram_cypher::algorithms::sharded::{InProcess, Key, Sharded, Shards};
 use engram_cypher::store::{Projection, Topology, gather_topology};
-use engram_cypher::{NodeId, Result};
+use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashMap;
 
 use super::EngineStore;
 use super::caches::WEIGHT_TOKEN;
 use super::columns::Direct;
+use crate::api::query::algorithms::{OnNodes, Plan, load};
 
 /// A node's share of the arrays and of the table of numbers.
 const NODE_BYTES: usize = 56;
@@ -114,5 +119,98 @@ impl EngineStore {
         }
         nodes.dedup();
         Ok(nodes)
+    }
+
+    /// Observes a projection by its labels and types. Returns `false` instead if the transaction can still list its
+    /// reads one by one, which conflicts with fewer writes.
+    fn observe_whole(&self, projection: &Projection) -> Result<bool> {
+        let labels =
+            (0..projection.labels.len().max(1)).map(|at| projection.labels.get(at).copied());
+        let lookups = Vec::from_iter(labels.map(|it| self.lookup_of(it.as_slice())));
+        if self.is_observing() {
+            let mut largest = 0;
+            for lookup in &lookups {
+                largest = largest.max(self.count(lookup.clone())?);
+            }
+            if self.can_observe(largest) {
+                return Ok(false);
+            }
+            self.stop_listing();
+        }
+        lookups.iter().for_each(|it| self.observe_lookup(None, it));
+        self.observe_types(&projection.types);
+        // A conflict would otherwise show only after the algorithm has run.
+        if !self.link.has_committed() {
+            self.check_settled()?;
+        }
+        Ok(true)
+    }
+
+    fn load_here(&self, plan: &Plan, meter: &mut dyn Meter) -> Result<Option<InProcess>> {
+        let mut columns = Vec::new();
+        for part in 0..plan.homes.len() {
+            columns.extend(self.columns_of(part)?);
+        }
+        if columns.len() < plan.homes.len() {
+            return Ok(None);
+        }
+        let views = Vec::from_iter((0..).zip(columns.iter().map(|it| &**it)));
+        Ok(load(plan, &views, meter)?.map(|it| InProcess::new(vec![it])))
+    }
+}
+
+impl Sharded for EngineStore {
+    fn is_spread(&self) -> bool {
+        !self.snapshot().is_local()
+    }
+
+    fn load(
+        &self,
+        projection: &Projection,
+        is_ordered: bool,
+        meter: &mut dyn Meter,
+    ) -> Result<Option<Box<dyn Shards + '_>>> {
+        let is_spread = self.is_spread();
+        let has_tasks =
+            || self.snapshot().views().next().is_some() && self.link.services.spans_partitions();
+        if is_spread && !has_tasks() || !self.observe_whole(projection)? {
+            return Ok(None);
+        }
+        let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
+        let plan = Plan {
+            labels: handles.names(&projection.labels),
+            types: handles.names(&projection.types),
+            weight: projection.weight.map(|it| handles.name(it).to_string()),
+            is_ordered,
+            with_relations: projection.with_relationships,
+            homes: snapshot
+                .parts
+                .iter()
+                .map(|it| (it.place.slots.start, 0))
+                .collect(),
+        };
+        Ok(match is_spread {
+            true => OnNodes::open(&self.link, &snapshot, plan)?.map(|it| Box::new(it) as _),
+            false => self.load_here(&plan, meter)?.map(|it| Box::new(it) as _),
+        })
+    }
+
+    fn key(&self, node: NodeId) -> Key {
+        Key::from_be_bytes(self.place_of(node).1.0)
+    }
+
+    fn handles(&self, nodes: &mut dyn Iterator<Item = (u16, Key)>) -> Result<Vec<NodeId>> {
+        let mut handles = self.handles.borrow_mut();
+        let found =
+            nodes.map(|(part, key)| handles.node(part.into(), MemoryHash(key.to_be_bytes())));
+        let found = Vec::from_iter(found);
+        drop(handles);
+        self.account().map(|()| found)
+    }
+
+    fn relationship(&self, [start, end]: [NodeId; 2], relation: &str) -> Result<RelationshipId> {
+        let relation = Relation::new(relation).ok_or_else(|| self.unfit())?;
+        let neighbor = (self.handles.borrow_mut()).neighbor((start, Heading::Out), end, &relation);
+        self.account().map(|()| neighbor.relationship)
     }
 }
