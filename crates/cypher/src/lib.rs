@@ -52,6 +52,8 @@ pub use memory::MemoryStore;
 pub use options::RowSink;
 pub use options::{COMMIT_TOO_LARGE, Databases, Options};
 pub use outcome::{Outcome, Output};
+#[doc(hidden)]
+pub use plan::point::Point;
 pub use statement::{Prepared, prepare};
 pub use store::Store;
 pub use transaction::{Changes, Transaction};

@@ -123,6 +123,12 @@ impl Prepared {
             .any(|it| matches!(it, ClauseKind::Subquery(it) if it.in_transactions.is_some()))
     }
 
+    /// What it demands of its node, if it concerns a single one.
+    #[doc(hidden)]
+    pub fn point(&self, parameters: &crate::value::Map) -> Option<plan::point::Point<'_>> {
+        plan::point::point_of(&self.statement, parameters)
+    }
+
     /// The parameters that it needs, in order of their names.
     pub fn parameters(&self) -> &[String] {
         &self.checked.parameters

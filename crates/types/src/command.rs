@@ -22,7 +22,7 @@ use crate::model::{
 use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
 use crate::text::{MemoryText, VectorKey};
-use crate::transaction::{Claimed, Commit, Prepare, TransactionId};
+use crate::transaction::{Claimed, Commit, DirectoryCommand, Prepare, TransactionId};
 
 /// One entry of a partition's log. Each applied command, whatever its outcome, takes one sequence.
 #[derive(Clone, Debug, PartialEq)]
@@ -74,7 +74,8 @@ pub enum PartitionCommand {
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum InternalCommand {
-    /// Answers `DONE`, `CONFLICT`, or why an operation cannot apply.
+    /// Answers `DONE`, `CONFLICT`, or why an operation cannot apply. While the directory of unique values is open, `DONE`
+    /// is followed by [`OpOutcome::unclaimed`] with the digests that have to be entered.
     Prepare(Box<Prepare>),
     /// Ends a transaction at its home, where the first decision stands. Answers `DONE` if it is committed, `CONFLICT` if
     /// it is aborted, and `COMMIT_UNKNOWN` if the partition has forgotten it.
@@ -88,6 +89,8 @@ pub enum InternalCommand {
     /// Notes that memories of the space may get a property `_id`. `is_complete`: all other partitions have noted that, so
     /// this one may store such memories. Answers `DONE`.
     AnnounceIdProperties { is_complete: bool },
+    /// Changes the partition's part of the directory of unique values.
+    Directory(DirectoryCommand),
     /// Gives the vector index the codes that the cluster map of this index names.
     #[serde(skip)]
     SetCodes { codes: IndexCodes, map_index: u64 },
@@ -104,6 +107,7 @@ pub enum InternalOutcome {
     Locked(TransactionId),
     CommitUnknown,
     Unannounced,
+    Unlisted(u64),
 }
 
 /// Operations of one client request. Each applies or is rejected by itself.

@@ -20,6 +20,7 @@ impl InternalCommand {
             | Self::Resolve { .. }
             | Self::DeleteDecisions(_)
             | Self::AnnounceIdProperties { .. }
+            | Self::Directory(_)
             | Self::Claimed(_) => Release::FOURTH,
         }
     }
@@ -165,6 +166,25 @@ impl OpOutcome {
                 if expected == UNCLAIMED =>
             {
                 found.chars().map(|it| u8::try_from(it).ok()).collect()
+            }
+            _ => None,
+        }
+    }
+
+    /// The command has to wait until the directory of this epoch is closed. Nothing was applied or recorded.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unlisted(epoch: u64) -> Self {
+        Self::History(HistoryOutcome::Internal(InternalOutcome::Unlisted(epoch)))
+    }
+
+    /// The inverse of [`Self::unlisted`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn directory_epoch(&self) -> Option<u64> {
+        match self {
+            Self::History(HistoryOutcome::Internal(InternalOutcome::Unlisted(epoch))) => {
+                Some(*epoch)
             }
             _ => None,
         }

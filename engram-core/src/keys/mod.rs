@@ -85,6 +85,8 @@ const LOCK: u8 = 0x14;
 const PREPARED: u8 = 0x15;
 const DECISION: u8 = 0x16;
 const ID_PROPERTIES: u8 = 0x17;
+const DIRECTORY: u8 = 0x18;
+const DIRECTORY_ENTRY: u8 = 0x19;
 
 const EDGE: u8 = 0x00;
 const REVERSE: u8 = 0x01;
@@ -165,6 +167,14 @@ pub fn state(partition: PartitionId) -> Vec<u8> {
 
 pub(crate) fn id_properties(partition: PartitionId) -> Vec<u8> {
     metadata(partition, ID_PROPERTIES, &[])
+}
+
+pub(crate) fn directory(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, DIRECTORY, &[])
+}
+
+pub(crate) fn directory_entry(partition: PartitionId, digest: u128) -> Vec<u8> {
+    metadata(partition, DIRECTORY_ENTRY, &[&digest.to_be_bytes()])
 }
 
 /// All metadata of all partitions of a store.

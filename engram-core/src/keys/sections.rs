@@ -104,6 +104,8 @@ sections! {
         HistoryTotals: metadata(history::TOTALS),
         SplitState: metadata(split::STATE),
         IdProperties: metadata(super::ID_PROPERTIES),
+        Directory: metadata(super::DIRECTORY),
+        DirectoryEntries: metadata(super::DIRECTORY_ENTRY),
     }
     LogEntry {
         Installing: metadata(super::INSTALLING),

@@ -103,6 +103,7 @@ impl<'a> Kind<'a> {
             | Section::Loaded
             | Section::Reembed
             | Section::IdProperties
+            | Section::Directory
             | Section::HistorySettings
             | Section::HistoryTotals
             | Section::SyncSettings
@@ -118,6 +119,7 @@ impl<'a> Kind<'a> {
             | Section::Journal
             | Section::Marks
             | Section::Installing
+            | Section::DirectoryEntries
             | Section::SplitState => Self::Local,
             // Their kinds go one way as a whole.
             Section::Clients

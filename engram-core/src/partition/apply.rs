@@ -231,6 +231,11 @@ impl Partition {
         if matches!(effect.writes, Writes::Own) && step.lacks_announcement()? {
             effect = Effect::turned_back(OpOutcome::UNANNOUNCED);
         }
+        if matches!(effect.writes, Writes::Own)
+            && let Some(unlisted) = self.unlisted_gain(&step, applier, command)
+        {
+            effect = Effect::turned_back(unlisted);
+        }
         let Effect {
             outcomes,
             table,
@@ -326,6 +331,9 @@ impl Partition {
             };
         }
         published.has_id_properties |= last.changes.announces_id_properties;
+        if let Some(directory) = &last.changes.directory {
+            published.directory = Arc::clone(directory);
+        }
         published.purges = applier.purges;
         published.reembed = Arc::clone(&applier.reembed);
         published.history = last.history.clone();

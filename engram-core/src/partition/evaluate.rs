@@ -12,6 +12,7 @@ use super::{Applier, ApplyError, Partition};
 use crate::command::{
     InternalCommand, Op, OpOutcome, OverlayDelta, PartitionCommand, Rejection, Write,
 };
+use crate::keys;
 use crate::planted;
 use crate::storage::StorageError;
 use crate::types::{Hlc, MarkId};
@@ -123,8 +124,13 @@ impl Partition {
                 Effect::of(outcome, table, Writes::Own)
             }
             InternalCommand::Prepare(prepare) => {
-                let (outcome, table) = self.apply_prepare(step, applier, prepare)?;
-                Effect::of(outcome, table, Writes::Nothing)
+                let mut entries = Vec::new();
+                let (outcome, table) = self.apply_prepare(step, applier, prepare, &mut entries)?;
+                let must_enter = outcome == OpOutcome::DONE && self.directory().is_open();
+                let mut effect = Effect::of(outcome, table, Writes::Nothing);
+                let entries = must_enter.then(|| OpOutcome::unclaimed(&keys::encode(&entries)));
+                effect.outcomes.extend(entries.map(|it| (1, it)));
+                effect
             }
             InternalCommand::Decide { id, commit } | InternalCommand::Resolve { id, commit } => {
                 let ended = self.end_transaction(step, applier, (*id, stamp), *commit)?;
@@ -145,6 +151,10 @@ impl Partition {
             InternalCommand::AnnounceIdProperties { is_complete } => {
                 step.announce_id_properties(*is_complete)?;
                 Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
+            }
+            InternalCommand::Directory(command) => {
+                let outcome = self.apply_directory(step, stamp, command)?;
+                Effect::of(outcome, TableChange::default(), Writes::Nothing)
             }
             InternalCommand::Claimed(claimed) => {
                 if step.unlock(claimed.reservation)?.is_some() {

@@ -95,6 +95,8 @@ pub use reads::view::{
     PartitionView, ReadError,
 };
 pub use records::ConflictRecord;
+#[doc(hidden)]
+pub use records::directory::{Directory, DirectoryEntry, DirectoryStage};
 pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
 #[doc(hidden)]
 pub use records::locks::{Decision, Lock, Locks};
@@ -105,9 +107,10 @@ pub use records::stream::StreamError;
 pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 #[doc(hidden)]
 pub use transaction::{
-    Claim, ClaimAnswer, Duplicate, DuplicateAnswer, DuplicateQuestion, GraphAnswer, GraphEdge,
-    GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor, Standing, StoredSchema,
-    ValueHolders, WholeEdge, WholeMemory, WholeRecord,
+    Claim, ClaimAnswer, DirectoryStatus, Duplicate, DuplicateAnswer, DuplicateQuestion, Excerpt,
+    Excerpted, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
+    ScannedValues, Sought, Standing, StoredSchema, ValueHolders, WholeEdge, WholeMemory,
+    WholeRecord, home_slot,
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};
 pub use transfer::load::LoadState;
@@ -219,6 +222,7 @@ struct Published {
     decisions: Decisions,
     /// Properties named `_id` were announced.
     has_id_properties: bool,
+    directory: Arc<Directory>,
     loaded: Option<LoadRecord>,
     /// The storage as it was, while a load comes into it and once this object is retired.
     frozen: Option<Arc<dyn Reader>>,

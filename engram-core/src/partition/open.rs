@@ -482,6 +482,7 @@ impl Partition {
             locks: applier.locks.clone(),
             decisions: Decisions::new(),
             has_id_properties: false,
+            directory: Arc::default(),
             loaded: None,
             frozen: None,
             reembed: Arc::clone(&applier.reembed),
@@ -657,6 +658,7 @@ impl Partition {
         published.split = split;
         published.decisions = read_decisions(reader, id)?;
         published.has_id_properties = super::transaction::announcement(reader, id)?.is_some();
+        published.directory = Arc::new(super::Directory::read(reader, id)?);
         published.loaded = read::record(reader, metadata, &keys::loaded(id), "the load")?;
         Ok((partition, (cache, restored)))
     }

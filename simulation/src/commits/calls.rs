@@ -206,6 +206,14 @@ impl Caller {
                 a,
                 a,
             ),
+            Op::Find => ("MATCH (a:Cell {value: $contested}) RETURN a.value", 0, 0),
+            Op::Upsert => ("MERGE (a:Cell {value: $contested}) RETURN a.value", 0, 0),
+            Op::Swap(a, b) => (
+                "MATCH (a {_id: $a}), (b {_id: $b}) WITH a, b, a.value AS first \
+                 SET a.value = b.value, b.value = first RETURN a.value, b.value",
+                a,
+                b,
+            ),
             Op::Link(a, b) => (
                 "MATCH (a {_id: $a}), (b {_id: $b}) MERGE (a)-[:Cell]->(b) RETURN 1",
                 a,
@@ -247,8 +255,11 @@ impl Caller {
                     found.map(|it| value_of(it.properties.get(VALUE))),
                 ));
             }
-            Op::Put(cell, value) => return self.put(cell, value).await,
-            Op::PlainClaim(cell) => return self.put(cell, CONTESTED).await,
+            Op::Put(cell, value) => return self.put(self.id(cell), value).await,
+            Op::PlainClaim(cell) => return self.put(self.id(cell), CONTESTED).await,
+            Op::ClaimInScope => {
+                return self.put(format!("{{{}}}cell", self.label), CONTESTED).await;
+            }
             Op::Forget(cell) | Op::Purge(cell) => {
                 let request = v1::ForgetRequest {
                     id: self.id(cell),
@@ -296,9 +307,9 @@ impl Caller {
         Ok(rows(&space.query(self.statement(op)).await?))
     }
 
-    async fn put(&self, cell: Cell, value: i64) -> Result<Answer, Error> {
+    async fn put(&self, id: String, value: i64) -> Result<Answer, Error> {
         let memory = v1::Memory {
-            id: self.id(cell),
+            id,
             labels: vec![self.label.clone()],
             properties: [(VALUE.to_owned(), number(value))].into(),
             ..Default::default()

@@ -19,6 +19,8 @@ pub enum Lane {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     Sent,
+    /// A few ticks later, when it may have read but not yet committed.
+    Underway,
     /// Its statements are answered. It commits after its rivals.
     Executed,
     /// A partition has its lock, and the coordinator stalls.
@@ -58,6 +60,8 @@ pub struct Case {
     pub bugs: &'static [&'static str],
     pub is_scoped: bool,
     pub setup: &'static [Op],
+    /// After the setup, every node uses the directory of unique values.
+    pub is_listed: bool,
     pub first: Lane,
     pub rivals: &'static [Lane],
     pub audit: &'static [Op],
@@ -81,6 +85,7 @@ const TRANSFER: Case = Case {
     bugs: &[],
     is_scoped: false,
     setup: &[Put(0, 100), Put(1, 200)],
+    is_listed: false,
     first: Transaction(&[Transfer(0, 1)]),
     rivals: &[],
     audit: &[Scan],
@@ -101,6 +106,13 @@ const TOGETHER: Case = Case {
     stage: Stage::Sent,
     millis: 0,
     ..TRANSFER
+};
+
+const LISTED: Case = Case {
+    setup: &[Put(0, 100), Put(1, 200), Constrain],
+    is_listed: true,
+    audit: &[Find, Scan],
+    ..TOGETHER
 };
 
 /// Every seed begins with one of these, in turn.
@@ -288,6 +300,51 @@ pub const AIMED: &[Case] = &[
         first: Transaction(&[Constrain]),
         rivals: &[Calls(&[Put(0, 300), Claim(2)]), Calls(&[Put(1, 400)])],
         ..OVERTAKEN
+    },
+    Case {
+        bugs: &["directory-entry-skipped"],
+        first: Calls(&[Claim(2), Find, Forget(2), PlainClaim(3), Find]),
+        rivals: &[Calls(&[Find, Find])],
+        ..LISTED
+    },
+    Case {
+        bugs: &["commit-ignores-directory"],
+        first: Calls(&[Upsert]),
+        rivals: &[Calls(&[Claim(2)]), Calls(&[PlainClaim(3)])],
+        stage: Stage::Underway,
+        harm: Harm::Pause(Coordinator),
+        millis: 400,
+        ..LISTED
+    },
+    Case {
+        bugs: &["excerpt-ignores-locks"],
+        setup: &[Put(0, CONTESTED), Put(1, 200), Constrain],
+        first: Transaction(&[Swap(0, 1)]),
+        rivals: &[Calls(&[Find]), Calls(&[Upsert])],
+        stage: Stage::Acknowledged,
+        millis: 400,
+        ..LISTED
+    },
+    Case {
+        bugs: &["directory-stays-open"],
+        first: Calls(&[ClaimInScope, Find]),
+        rivals: &[Calls(&[Find, Find])],
+        ..LISTED
+    },
+    Case {
+        setup: &[Put(0, CONTESTED), Put(1, 200), Constrain],
+        first: Calls(&[Swap(0, 1), Swap(0, 1), Forget(0)]),
+        rivals: &[Calls(&[Find; 4]), Calls(&[Upsert; 3])],
+        ..LISTED
+    },
+    // The directory is filled meanwhile.
+    Case {
+        is_listed: false,
+        first: Transaction(&[Claim(2)]),
+        rivals: &[Calls(&[Find; 6]), Calls(&[Find, Upsert, Find])],
+        stage: Stage::Prepared,
+        millis: 400,
+        ..LISTED
     },
 ];
 

@@ -5,19 +5,21 @@ mod tests;
 
 use std::time::Duration;
 
+use engram_core::partition::DirectoryStage;
 use engram_serializability::WRONG_ERRORS;
 use rand::RngExt as _;
 use tokio::sync::oneshot;
 
 use super::calls::{Caller, slot_of};
 use super::cases::{Case, Harm, Lane, Role, Stage, choose};
-use super::model::{Call, Outcome, is_serializable};
-use super::{CALL_LIMIT, Pending, Run, SPACE};
+use super::model::{Call, Op, Outcome, is_serializable};
+use super::{CALL_LIMIT, Pending, RETRY_PAUSE, Run, SPACE, TICK};
 use crate::plan::{Fault, Host};
 use crate::split::Split;
 use crate::world::Task;
 
 const JUMP_MILLIS_MAX: i64 = 30_000;
+const UNDERWAY_TICKS: std::ops::Range<u32> = 3..9;
 
 /// The host of each [`Role`].
 type Cast = [Host; 3];
@@ -87,6 +89,9 @@ impl Run {
                 _ => Ok(()),
             };
         }
+        if case.is_listed && !self.await_directory(caller)? && self.episodes == 1 {
+            return Err("the directory of unique values is not filled".into());
+        }
         for host in self.hosts() {
             self.world.stall(host, Task::Recovery);
         }
@@ -138,6 +143,34 @@ impl Run {
         self.insist("the cells cannot be read", || routed(case.audit))
     }
 
+    /// Sends lookups through every node until the directory lists the caller's label and the nodes have noticed.
+    fn await_directory(&mut self, caller: &Caller) -> Result<bool, String> {
+        let (ends, mut was_complete) = (self.world.now() + 2 * CALL_LIMIT, false);
+        while self.world.now() < ends {
+            for host in self.hosts() {
+                let reader = Caller {
+                    history: Default::default(),
+                    ..caller.clone()
+                };
+                let (found, _) = self.send(&reader, host, Lane::Calls(&[Op::Find]));
+                self.require("a call does not end", |_| found.get().is_some())?;
+            }
+            if was_complete {
+                return self.pause(RETRY_PAUSE / 4).map(|()| true);
+            }
+            self.pause(RETRY_PAUSE + RETRY_PAUSE / 4)?;
+            let replicas = self.world.open_replicas().into_iter();
+            let mut directories = replicas
+                .filter(|it| it.serves_reads())
+                .map(|it| it.directory());
+            was_complete = directories.all(|it| {
+                it.stage == DirectoryStage::Complete
+                    && it.keys.iter().any(|key| key.label == caller.label)
+            });
+        }
+        Ok(false)
+    }
+
     /// Takes the first transaction to the stage, or to its end if it has no such stage. Returns its gate if that is shut.
     fn advance(
         &mut self,
@@ -151,10 +184,14 @@ impl Run {
         }
         let (first, gate) = self.send(caller, host, case.first);
         let gate = (case.stage == Stage::Executed).then_some(gate);
+        if case.stage == Stage::Underway {
+            let ticks = self.context.rng.random_range(UNDERWAY_TICKS);
+            self.pause(TICK * ticks)?;
+        }
         self.until(CALL_LIMIT, |run| {
             first.get().is_some()
                 || match case.stage {
-                    Stage::Sent => true,
+                    Stage::Sent | Stage::Underway => true,
                     Stage::Executed => {
                         let history = caller.history.lock();
                         let call = history.calls.get(case.setup.len());

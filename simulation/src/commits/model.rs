@@ -9,6 +9,9 @@ pub type Answer = Vec<i64>;
 pub const AMOUNT: i64 = 7;
 /// The value for which merges and claims race.
 pub const CONTESTED: i64 = 5;
+/// The nodes of [`Op::Upsert`] and [`Op::ClaimInScope`].
+const UPSERTED: Cell = 10;
+const IN_SCOPE: Cell = 11;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Op {
@@ -26,6 +29,12 @@ pub enum Op {
     Constrain,
     /// Creates the cell with the contested value, unless the constraint forbids it.
     Claim(Cell),
+    /// Looks the contested value up.
+    Find,
+    /// Merges a node with the contested value and a drawn id.
+    Upsert,
+    /// Exchanges the values of two cells.
+    Swap(Cell, Cell),
     Link(Cell, Cell),
     Detach(Cell),
     /// Sets the second cell to the number of the first one's relationships.
@@ -38,6 +47,8 @@ pub enum Op {
     Get(Cell),
     Put(Cell, i64),
     PlainClaim(Cell),
+    /// Gives the contested value to a memory within a scope, where the constraint does not hold.
+    ClaimInScope,
     /// Gives a memory in the other partition the cell's id as its property `_id`.
     Alias(Cell),
     Forget(Cell),
@@ -85,6 +96,15 @@ impl State {
                 all.extend((op == Op::Backup).then_some(self.edges.len() as i64));
                 return all;
             }
+            Op::Upsert if !is_taken => return self.set(UPSERTED, CONTESTED),
+            Op::Find | Op::Upsert => {
+                return Vec::from_iter(self.values.values().copied().filter(|it| *it == CONTESTED));
+            }
+            Op::Swap(a, b) if self.has(a) && self.has(b) => {
+                let (of_a, of_b) = (self.values[&a], self.values[&b]);
+                return [self.set(a, of_b), self.set(b, of_a)].concat();
+            }
+            Op::ClaimInScope => return self.set(IN_SCOPE, CONTESTED),
             Op::Merge(_) if is_taken => {}
             Op::Claim(_) | Op::PlainClaim(_) if is_taken && self.is_unique => {}
             Op::Merge(cell) | Op::Claim(cell) | Op::PlainClaim(cell) => {
@@ -118,7 +138,12 @@ impl State {
                 self.values.remove(&cell);
                 self.edges.retain(|it| it.0 != cell);
             }
-            Op::Transfer(..) | Op::Link(..) | Op::Detach(_) | Op::SetExpiry | Op::Noise(_) => {}
+            Op::Transfer(..)
+            | Op::Swap(..)
+            | Op::Link(..)
+            | Op::Detach(_)
+            | Op::SetExpiry
+            | Op::Noise(_) => {}
         }
         Answer::new()
     }

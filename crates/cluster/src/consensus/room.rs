@@ -11,7 +11,7 @@ use engram_core::device_sync::SyncCommand;
 use engram_core::history::HistoryCommand;
 use engram_core::split::SplitCommand;
 use engram_core::storage::{DiskRoom, Fullness};
-use engram_core::transaction::EdgeEdit;
+use engram_core::transaction::{DirectoryCommand, EdgeEdit};
 use engram_core::types::GroupId;
 use engram_proto::convert::decode_group_command;
 use parking_lot::Mutex;
@@ -41,6 +41,14 @@ pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
             | InternalCommand::Resolve { .. }
             | InternalCommand::AnnounceIdProperties { .. }
             | InternalCommand::DeleteDecisions(_) => None,
+            InternalCommand::Directory(command) => matches!(
+                command,
+                DirectoryCommand::Enter {
+                    scanned: Some(_),
+                    ..
+                }
+            )
+            .then_some(Fullness::Full),
             InternalCommand::Commit(_)
             | InternalCommand::Prepare(_)
             | InternalCommand::Claimed(_) => {

@@ -13,7 +13,7 @@ use super::ports::LinkError;
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
 use super::splits::SPLIT;
-use super::transactions::{is_futile_to_repeat, is_unannounced};
+use super::transactions::{blocking_directory, is_futile_to_repeat, is_unannounced};
 use super::{Deadline, Pauses, Router};
 use crate::control::PartitionRecord;
 
@@ -126,6 +126,13 @@ impl Router {
                 Ok(Ok(applied)) if is_unannounced(&applied) => {
                     cause = "the first write of a property `_id` needs all partitions".to_owned();
                     match self.announce_id_properties(place, deadline).await {
+                        Ok(()) => pause = false,
+                        Err(refusal) => cause = format!("{cause}: {refusal}"),
+                    }
+                }
+                Ok(Ok(applied)) if let Some(epoch) = blocking_directory(&applied) => {
+                    cause = "closing the directory of unique values needs all partitions".into();
+                    match self.close_directory(place, epoch, deadline).await {
                         Ok(()) => pause = false,
                         Err(refusal) => cause = format!("{cause}: {refusal}"),
                     }

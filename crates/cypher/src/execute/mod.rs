@@ -13,6 +13,7 @@ mod entities;
 mod evaluate;
 mod expand;
 mod lists;
+mod look_ahead;
 mod nested;
 mod output;
 mod paths;
@@ -311,6 +312,7 @@ impl<'a> Executor<'a> {
             Op::Count(count) => self.count(count, input, sink),
             Op::HashJoin(join) => self.hash_join(join, input, sink),
             Op::Prefetch(prefetch) => self.prefetch(prefetch, input, sink),
+            Op::LookAhead(it) => self.look_ahead(it, input, sink),
             Op::Filter(conditions) => self.filter(conditions, input, sink),
             Op::Project(items) => self.project(items, input, sink),
             Op::Distinct(slots) => self.distinct(slots, input, sink),
@@ -350,6 +352,7 @@ impl<'a> Executor<'a> {
             | Op::Count(_)
             | Op::HashJoin(_)
             | Op::Prefetch(_)
+            | Op::LookAhead(_)
             | Op::Filter(_)
             | Op::Project(_)
             | Op::Distinct(_)

@@ -15,7 +15,7 @@ use crate::value::{NodeId, Value};
 
 /// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
 pub(super) const PREFETCH_ROWS_MAX: usize = 1024;
-const PREFETCH_ROWS_MIN: usize = 64;
+pub(super) const PREFETCH_ROWS_MIN: usize = 64;
 /// A fragment fetches single values instead of records, so it takes more rows.
 const FRAGMENT_PREFETCH_ROWS_MAX: usize = 16 << 10;
 /// The rows of a transaction in `IN TRANSACTIONS` without `OF n ROWS`.
@@ -260,6 +260,7 @@ impl<'a> Executor<'a> {
         let counters = self.graph.counters;
         loop {
             let mut rows = Table::new(self.budget, batches.saved.len());
+            self.look_ahead_of_plan(&batches.body, (input, part.clone(), slots))?;
             for at in part.clone() {
                 self.budget.work(1)?;
                 self.load(input.row(at), slots);

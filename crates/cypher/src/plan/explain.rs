@@ -83,6 +83,7 @@ fn name(op: &Op, is_read: &[bool]) -> &'static str {
         Op::HashJoin(it) if it.build_keys.is_empty() => "CartesianProduct",
         Op::HashJoin(_) => "HashJoin",
         Op::Prefetch(_) => "Prefetch",
+        Op::LookAhead(_) => "LookAhead",
         Op::Filter(_) => "Filter",
         Op::Project(_) => "Projection",
         Op::Unwind(..) => "Unwind",

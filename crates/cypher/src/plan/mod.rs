@@ -10,8 +10,10 @@ mod explain;
 pub(crate) mod expression;
 pub(crate) mod fragments;
 pub(crate) mod hints;
+pub(crate) mod look_ahead;
 pub(crate) mod operator;
 mod pattern;
+pub(crate) mod point;
 mod projection;
 mod subqueries;
 mod updates;
@@ -289,6 +291,7 @@ impl<'q> Planner<'q> {
     fn push(&mut self, op: Op, details: impl FnOnce(&Self) -> String) {
         if self.sources.graph.wants_prefetch() {
             self.prefetch_for_nested_plans(&op);
+            self.look_ahead_for(&op);
         }
         self.append(op, details);
     }

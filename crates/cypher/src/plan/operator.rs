@@ -47,6 +47,7 @@ pub(crate) enum Op {
     Path(PathParts),
     HashJoin(Box<HashJoin>),
     Prefetch(Prefetch),
+    LookAhead(LookAhead),
     Filter(Vec<Expr>),
     Project(Vec<(Slot, Expr)>),
     Unwind(Expr, Slot),
@@ -268,6 +269,12 @@ pub(crate) struct Prefetch {
     pub node: Slot,
     /// The relationships to fetch; without them, the node itself.
     pub relationships: Option<(Direction, Vec<Token>)>,
+    pub saved: Vec<Slot>,
+}
+
+/// Gathers rows, and tells the store what the next operator will look up for them.
+pub(crate) struct LookAhead {
+    pub lookup: super::look_ahead::RowLookup,
     pub saved: Vec<Slot>,
 }
 

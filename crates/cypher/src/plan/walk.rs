@@ -72,7 +72,7 @@ impl<'p> Walker<'_, 'p> {
                 self.plan(&join.build);
                 self.exprs(join.build_keys.iter().chain(&join.probe_keys));
             }
-            Op::Prefetch(_) | Op::Eager(_) => {}
+            Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) => {}
             Op::Filter(conditions) => self.exprs(conditions),
             Op::Project(items) => self.items(items),
             Op::Unwind(list, slot) => {

@@ -256,7 +256,7 @@ pub trait Store {
         self.partitions().is_some()
     }
 
-    /// Whether reads cost a round trip. Only then does the executor gather rows into batches and send the two hints
+    /// Whether reads cost a round trip. Only then does the executor gather rows into batches and send the hints
     /// below.
     fn wants_prefetch(&self) -> bool {
         false
@@ -264,6 +264,12 @@ pub trait Store {
 
     /// The labels or properties of these nodes are about to be read.
     fn prefetch_nodes(&self, _nodes: &[NodeId]) -> Result<()> {
+        Ok(())
+    }
+
+    /// For each of some rows, the nodes with these labels are about to be looked up by a value of each key.
+    #[doc(hidden)]
+    fn prefetch_lookups(&self, _labels: &[Token], _keys: &[(Token, Vec<Value>)]) -> Result<()> {
         Ok(())
     }
 

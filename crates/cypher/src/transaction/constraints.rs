@@ -13,6 +13,9 @@ use crate::schema::{Definition, EntityKind, Schema};
 use crate::store::{Direction, Predicate, RELATIONSHIP_FIELDS, Selection, Store, Test, Token};
 use crate::value::{NodeId, RelationshipId, Value};
 
+/// The written entities whose values a remote store looks up together.
+const CHECKS_AHEAD: usize = 1024;
+
 /// A unique constraint in tokens.
 struct Unique {
     schema: Arc<Schema>,
@@ -94,7 +97,10 @@ impl Graph<'_> {
             written.push(Entity::Relationship(RelationshipId(handle)));
         }
         let (mut covering, mut holders) = (Covering::default(), Holders::default());
-        for entity in written {
+        for (at, &entity) in written.iter().enumerate() {
+            if at % CHECKS_AHEAD == 0 && written.len() > 1 && self.store.wants_prefetch() {
+                self.prefetch_checks(&written[at..written.len().min(at + CHECKS_AHEAD)])?;
+            }
             self.budget.work(1 + covering.constraints.len())?;
             if !self.is_deleted(entity) {
                 self.find_constraints(entity, &mut covering)?;
@@ -106,6 +112,37 @@ impl Graph<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Tells the store the values that the checks of these nodes will look up.
+    fn prefetch_checks(&self, written: &[Entity]) -> Result<()> {
+        let (mut covering, mut held) = (Covering::default(), self.budget.reserve());
+        let mut lookups = Vec::<(Token, Vec<(Token, Vec<Value>)>)>::new();
+        for &entity in written {
+            if matches!(entity, Entity::Relationship(_)) || self.is_deleted(entity) {
+                continue;
+            }
+            self.find_constraints(entity, &mut covering)?;
+            self.budget.work(1 + covering.constraints.len())?;
+            for unique in &covering.constraints {
+                let Some(values) = self.constrained_values(unique, entity)? else {
+                    continue;
+                };
+                held.grow(size_of_val(&*values))?;
+                let known = lookups.iter().position(|(label, keys)| {
+                    *label == unique.label && keys.iter().map(|it| &it.0).eq(&unique.keys)
+                });
+                let at = known.unwrap_or_else(|| {
+                    let keys = unique.keys.iter().map(|it| (*it, Vec::new()));
+                    lookups.push((unique.label, keys.collect()));
+                    lookups.len() - 1
+                });
+                for ((_, all), value) in lookups[at].1.iter_mut().zip(values) {
+                    all.push(value);
+                }
+            }
+        }
+        (lookups.iter()).try_for_each(|(label, keys)| self.store.prefetch_lookups(&[*label], keys))
     }
 
     /// A relationship is stored with its start node, and is in that node's scope.

@@ -96,10 +96,14 @@ readers! {
     peer::TextQuery;
     "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
+    "directory": base::directory::filling::StatusQuery => engram_core::partition::DirectoryStatus, Record;
+    "directory-values": base::directory::filling::ValuesQuery => engram_core::partition::ScannedValues, Record;
     "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, RecordInProtobuf;
+    "excerpt": base::directory::ExcerptQuery => engram_core::partition::Excerpted, Record;
     "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
     "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
     "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
+    "plain-ids": base::directory::filling::PlainIdsQuery => bool, Record;
     "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;

@@ -113,6 +113,11 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: two nodes with one unique value",
     ),
     bug(
+        "commit-ignores-directory",
+        "a commit at the home of a value overlooks that another partition has entered the value",
+        "commits: no serial order explains the answers",
+    ),
+    bug(
         "commit-ignores-locks",
         "a commit within one partition does not test its reads against locks",
         "transactions: write skew, or a stale read",
@@ -178,6 +183,16 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: only some parts of a transaction apply",
     ),
     bug(
+        "directory-entry-skipped",
+        "a writer does not enter its unique values in the directory",
+        "commits: no serial order explains the answers",
+    ),
+    bug(
+        "directory-stays-open",
+        "a write that no constraint has checked gains a value that the directory lists",
+        "commits: no serial order explains the answers",
+    ),
+    bug(
         "drained-node-leads",
         "a drained node keeps its leaderships, as it keeps its replicas",
         "liveness: a drained node leads although another one could",
@@ -206,6 +221,11 @@ pub const REGISTRY: &[Bug] = &[
         "entries-by-own-release",
         "a primary writes entries of its own release although the upgrade is not finished",
         "upgrades: a replica stops at an entry that it does not read",
+    ),
+    bug(
+        "excerpt-ignores-locks",
+        "a lookup by a unique key overlooks a prepared transaction that brings the value",
+        "commits: no serial order explains the answers",
     ),
     bug(
         "exchange-takes-all-for-equal",

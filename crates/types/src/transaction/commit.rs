@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Lookup;
 use crate::command::Write;
-use crate::model::{EdgeKey, MemoryHash, Value};
+use crate::model::{EdgeKey, MemoryHash, Value, Values};
 
 /// Applies wholly, or not at all. Its one outcome is recorded under the request id of `write`.
 #[derive(Clone, Debug, PartialEq)]
@@ -65,6 +65,8 @@ pub enum Observation {
     Label(MemoryHash, String),
     /// Whether properties named `_id` were announced. Since release 0.4.
     IdProperties,
+    /// Which memories have a label and these unique values, and what the directory says of them. Since release 0.4.
+    Unique(String, Values),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -76,7 +78,6 @@ pub enum Heading {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Values;
     use crate::record::encode;
 
     #[test]

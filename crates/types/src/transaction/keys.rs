@@ -161,6 +161,12 @@ impl Observation {
             Self::Between(from, to) => keys.push(ConflictKey::pair(*from, *to)),
             Self::Edge(key) => keys.push(ConflictKey::pair(key.from, key.to)),
             Self::IdProperties => keys.push(ConflictKey::ID_PROPERTIES),
+            Self::Unique(label, values) => {
+                for (key, value) in values {
+                    let test = ValueTest::OneOf(vec![value.clone()]);
+                    KeyGroup::nodes(None, Some(label)).push_test(key, &test, keys);
+                }
+            }
         }
     }
 }

@@ -2,12 +2,15 @@
 
 mod across;
 mod commit;
+mod directory;
 mod keys;
 mod lookup;
 mod schema;
 
 pub use across::{ClaimVerdict, Claimed, Prepare, TransactionId};
 pub use commit::{Commit, EdgeEdit, Heading, Observation, Premises};
+#[doc(hidden)]
+pub use directory::DirectoryCommand;
 #[doc(hidden)]
 pub use keys::{
     CONFLICT_KEYS_MAX, ConflictKey, KeyGroup, KeySet, ReadKeys, Verdict, WriteKeys, each_or_any,

@@ -4,6 +4,8 @@
 
 use std::sync::LazyLock;
 
+use serde::{Deserialize, Serialize};
+
 use crate::command::Op;
 use crate::filter::Filter;
 use crate::model::{HashSlot, Memory, MemoryHash, SlotRange, Value, Values};
@@ -151,7 +153,8 @@ pub fn remove_inherited(own: &mut Values, of_space: &Values) {
 }
 
 /// No two memories with the label, or edges of that type, have the same values under all of the keys.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+/// Field order is its format.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct UniqueKey {
     pub name: String,
     pub is_on_edges: bool,

@@ -20,6 +20,7 @@ mod tracker;
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 pub(super) use edge_map::EdgeMap;
 pub use ring::ChangePin;
@@ -31,6 +32,7 @@ use super::indexes::attributes::MemoryChange;
 use super::indexes::columns::NewRecords;
 use super::indexes::text_index::TextChange;
 use super::overlay::edge_of;
+use super::records::directory::Directory;
 use super::records::history::Entry;
 use super::records::{LoadRecord, MemoryRecord, VectorRecord};
 use crate::by_hash::ByHash;
@@ -50,6 +52,8 @@ pub struct ChangeSet {
     /// The writer that the change feed shows for a transaction across partitions.
     pub transaction: Option<ClientId>,
     pub announces_id_properties: bool,
+    /// The directory of unique values, if the command has changed it.
+    pub directory: Option<Arc<Directory>>,
 
     /// Boxed: most commands have one, and the map takes room for eleven.
     pub memories: BTreeMap<MemoryHash, Box<Touched<MemoryRecord>>>,

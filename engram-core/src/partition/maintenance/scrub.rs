@@ -257,6 +257,8 @@ impl Share {
             | Section::Loaded
             | Section::HistoryTotals
             | Section::SplitState
+            | Section::Directory
+            | Section::DirectoryEntries
             | Section::OverlayClosed
             | Section::ReverseEdges
             | Section::Overlay => return None,

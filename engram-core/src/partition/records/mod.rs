@@ -3,6 +3,7 @@
 
 pub(super) mod borrowed;
 pub(super) mod digest;
+pub(super) mod directory;
 pub(super) mod history;
 pub(super) mod locks;
 pub(super) mod numbered;

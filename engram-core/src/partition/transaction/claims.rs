@@ -10,8 +10,8 @@ use crate::planted;
 use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::{
-    ClaimVerdict, ConflictKey, KeyGroup, Lookup, ReadKeys, TransactionId, UniqueKey, ValueTest,
-    WriteKeys,
+    ClaimVerdict, ConflictKey, KeyGroup, Lookup, Observation, ReadKeys, TransactionId, UniqueKey,
+    ValueTest, WriteKeys,
 };
 use crate::types::{Memory, MemoryHash, Values};
 use crate::value::{PropertiesRef, ValueRef};
@@ -55,6 +55,41 @@ fn test_for(key: &str, value: ValueRef<'_>) -> (String, ValueTest) {
 }
 
 impl Claim {
+    /// Outside all scopes.
+    #[must_use]
+    pub fn new(label: String, values: Values) -> Self {
+        Self {
+            scope: None,
+            label,
+            values,
+        }
+    }
+
+    #[must_use]
+    pub fn label(&self) -> &str {
+        &self.label
+    }
+
+    #[must_use]
+    pub fn values(&self) -> &Values {
+        &self.values
+    }
+
+    pub(super) fn is_scoped(&self) -> bool {
+        self.scope.is_some()
+    }
+
+    pub(super) fn is_under(&self, constraint: &UniqueKey) -> bool {
+        let keys = &constraint.keys;
+        self.label == constraint.label
+            && keys.iter().all(|it| self.values.contains_key(it))
+            && self.values.keys().all(|it| keys.contains(it))
+    }
+
+    pub(super) fn observation(&self) -> Observation {
+        Observation::Unique(self.label.clone(), self.values.clone())
+    }
+
     /// `None` if the constraint does not cover the memory.
     pub(super) fn of(memory: &Memory, constraint: &UniqueKey) -> Option<Self> {
         let label = memory.labels.get(&constraint.label)?;

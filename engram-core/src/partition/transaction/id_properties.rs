@@ -12,7 +12,7 @@ use crate::planted;
 use crate::storage::{Family, Reader, StorageError};
 use crate::types::{PartitionId, Release, SlotRange};
 
-const ID_PROPERTY: &str = "_id";
+pub(super) const ID_PROPERTY: &str = "_id";
 
 /// Whether the announcement is complete; `None` if there was none.
 pub fn announcement(reader: &dyn Reader, id: PartitionId) -> Result<Option<bool>, StorageError> {

@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 
-use super::GraphView;
+use super::{Claim, GraphView};
 use crate::keys::{self, KeyRange};
 use crate::partition::indexes::columns::{ColumnView, Name};
 use crate::partition::records::borrowed::BorrowedMemory;
@@ -23,7 +23,7 @@ pub(super) fn digest_of(value: &impl Serialize) -> u128 {
     digest::of_record(&[], &keys::encode(value), &[])
 }
 
-fn memory_digest(version: Option<u64>, shows_version: bool) -> u128 {
+pub(super) fn memory_digest(version: Option<u64>, shows_version: bool) -> u128 {
     version.map_or(0, |it| if shows_version { u128::from(it) + 1 } else { 1 })
 }
 
@@ -68,6 +68,9 @@ impl GraphView {
                 u128::from(self.exists(*memory)) + u128::from(self.has_label(*memory, label))
             }
             Observation::IdProperties => u128::from(self.has_id_properties),
+            Observation::Unique(label, values) => {
+                self.observe_unique(&Claim::new(label.clone(), values.clone()))?
+            }
             Observation::Lookup(lookup) => {
                 let hashes = self.rows(lookup)?.into_iter();
                 let hashes = hashes.map(|row| u128::from_be_bytes(self.attributes.hash(row).0));

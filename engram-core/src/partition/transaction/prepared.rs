@@ -71,15 +71,24 @@ impl Partition {
         lock.or(decision.filter(|_| !planted!("seal-ignores-decisions")))
     }
 
+    /// `entries` gets the digests that the coordinator has to enter in the directory.
     pub(in crate::partition) fn apply_prepare(
         &self,
         step: &mut Step<'_>,
         applier: &Applier,
         prepare: &Prepare,
+        entries: &mut Vec<u128>,
     ) -> Result<(OpOutcome, TableChange), StorageError> {
         let (write, id) = (&prepare.write, TransactionId::of(&prepare.write));
         let unchanged = |outcome| Ok((outcome, TableChange::default()));
         if step.locks.get(id).is_some() {
+            let directory = self.directory();
+            if directory.is_open() {
+                let mut trial = step.again(applier);
+                self.apply_prepared(&mut trial, prepare)?;
+                // A lock that the directory would turn back is older than that, so the scan waits for it.
+                *entries = directory.entries_of(&trial).unwrap_or_default();
+            }
             return unchanged(OpOutcome::DONE);
         }
         let Admission::Known(known) = applier.requests.admit(step.reader, id.client, id.counter)?
@@ -96,7 +105,10 @@ impl Partition {
         if step.awaits_model(write) {
             return unchanged(OpOutcome::ModelChanging);
         }
-        let outcome = self.try_lock(step, applier, prepare)?;
+        let outcome = self.try_lock(step, applier, prepare, entries)?;
+        if outcome.directory_epoch().is_some() {
+            return unchanged(outcome);
+        }
         let change =
             step.record_outcome(applier, (id, write.stamp), known, (PREPARED, &outcome))?;
         Ok((outcome, change))
@@ -108,6 +120,7 @@ impl Partition {
         step: &mut Step<'_>,
         applier: &Applier,
         prepare: &Prepare,
+        entries: &mut Vec<u128>,
     ) -> Result<OpOutcome, StorageError> {
         if step.locks.len() >= LOCKS_PER_PARTITION_MAX
             || step.keeps_decision(prepare) && self.decision_count() >= DECISIONS_PER_PARTITION_MAX
@@ -122,6 +135,10 @@ impl Partition {
         }
         if outcome != OpOutcome::DONE {
             return Ok(outcome);
+        }
+        match self.directory().entries_of(&trial) {
+            Ok(digests) => *entries = digests,
+            Err(unlisted) => return Ok(unlisted),
         }
         let mut lock = Lock {
             id: TransactionId::of(write),

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod drivers;
+mod keys;
 mod limits;
 mod protocol;
 mod replies;

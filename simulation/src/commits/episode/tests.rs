@@ -7,7 +7,6 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use super::super::cases::AIMED;
-use super::super::model::Op;
 use super::super::{FINISH_LIMIT, plan};
 use super::*;
 use crate::thread::on_own_thread;

@@ -1,5 +1,7 @@
 //! What one call costs three nodes, in counts that do not depend on the machine. `costs.txt` records them.
 
+#[cfg(test)]
+mod keys;
 mod operations;
 
 use std::collections::BTreeMap;

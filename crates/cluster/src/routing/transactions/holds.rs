@@ -46,6 +46,7 @@ impl Kind {
                     InternalCommand::Decide { .. }
                     | InternalCommand::Resolve { .. }
                     | InternalCommand::DeleteDecisions(_)
+                    | InternalCommand::Directory(_)
                     | InternalCommand::Claimed(_),
                 ),
             ) => Self::Exempt,

@@ -4,6 +4,7 @@
 //! waiting    reads and writes that meet a lock wait for it
 //! recovery   ends the locks of lost coordinators, and deletes decisions
 //! announce   tells all partitions before one stores a property `_id`
+//! directory  closes the directory of unique values for a write that it cannot follow
 //! holds      a leader keeps a partition still for a moment
 //! queues     contenders for one record run in turn
 //! leases     how another node gets a hold or a turn, and loses it
@@ -13,6 +14,7 @@
 //! losing either costs a retry, never a wrong answer.
 
 mod announce;
+mod directory;
 mod holds;
 mod leases;
 mod queues;
@@ -22,6 +24,7 @@ mod tests;
 mod waiting;
 
 pub(super) use self::announce::is_unannounced;
+pub(super) use self::directory::blocking_directory;
 pub(super) use self::leases::LeaseRequest;
 pub use self::leases::{HOLD_MAX, Hold, HoldTerms, Lease, TRANSACTION_TURN_MAX};
 pub use self::queues::{QUEUED_KEYS_MAX, Queues};

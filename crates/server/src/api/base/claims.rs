@@ -1,7 +1,8 @@
 //! A plain write that gains unique values in a space of several partitions (ADR 0055).
 //!
 //! ```text
-//! turned back with its claims -> reserve them in its partition -> ask all partitions -> write with their verdicts
+//! turned back with its claims -> reserve them in its partition -> enter them in the directory, if that is open
+//! -> ask all partitions -> write with their verdicts
 //! ```
 //!
 //! What must hold: every partition is asked after the reservation, and the verdicts count only while that lasts. So of two
@@ -19,6 +20,7 @@ use engram_core::transaction::{ClaimVerdict, Claimed, Prepare, TransactionId};
 use engram_core::types::HashSlot;
 
 use super::Base;
+use super::directory::digests_in;
 use super::failure::Failure;
 use super::partition_read::PartitionRead;
 use super::reads::linearizable;
@@ -198,7 +200,15 @@ impl Claimant<'_> {
         }
     }
 
-    /// `None` if the partition takes no locks at the moment.
+    async fn enter(&self, reserved: &Applied) -> Result<(), Refusal> {
+        if digests_in(reserved)?.is_none() {
+            return Ok(());
+        }
+        let entries = Vec::from_iter(self.claims.keys().map(|it| (*it, self.place.id)));
+        (self.base.enter_gains(self.place, entries, self.deadline)).await
+    }
+
+    /// `None` if the partition takes no locks at the moment, or the home of a value takes no entry.
     async fn reserve(&self) -> Result<Option<TransactionId>, Failure> {
         let write = write_of(self.base.requester(None)?, Vec::new());
         let id = TransactionId::of(&write);
@@ -218,7 +228,11 @@ impl Claimant<'_> {
             .first()
             .is_some_and(|it| it.1 == OpOutcome::DONE)
         {
-            return Ok(Some(id));
+            if self.enter(&applied).await.is_ok() {
+                return Ok(Some(id));
+            }
+            self.release(id).await;
+            return Ok(None);
         }
         self.base
             .router()

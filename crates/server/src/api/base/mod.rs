@@ -8,6 +8,7 @@ pub(super) mod claims;
 pub(super) mod controls;
 pub(super) mod cuts;
 mod devices;
+pub(super) mod directory;
 mod disks;
 mod exists;
 pub(super) mod extensions;
@@ -75,6 +76,7 @@ struct State {
     requests: Arc<Semaphore>,
     own: admission::OwnRequests,
     cuts: cuts::Cuts,
+    known: directory::Known,
     is_removed: AtomicBool,
     /// Set if the node serves a pack, and nothing else.
     pack: OnceLock<packed::ServedPack>,
@@ -87,6 +89,7 @@ impl Base {
             requests: Arc::new(Semaphore::new(REQUESTS_IN_FLIGHT_MAX)),
             own: Default::default(),
             cuts: cuts::Cuts::default(),
+            known: directory::Known::default(),
             is_removed: AtomicBool::new(false),
             pack: OnceLock::new(),
         };

@@ -77,7 +77,7 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
     let mut builder = Builder {
         store,
         draft: Draft {
-            space: store.snapshot().space.clone(),
+            space: store.snapshot().whole_space(),
             validation: Validation::Across(Vec::new()),
             catch_up: None,
             edges: Vec::with_capacity(changes.stored_relationships.len()),

@@ -1,6 +1,6 @@
 //! Commits a transaction across partitions: lock the writes, check the reads, decide (ADR 0064).
 //!
-//! What must hold: the check begins after every part is prepared. The coordinator aborts parts by itself only if no
+//! What must hold: the check begins after every part is prepared, and its unique values are entered. The coordinator aborts parts by itself only if no
 //! request to commit can reach the home's log. It stores nothing, so recovery can end whatever it leaves.
 
 use std::time::Duration;
@@ -21,6 +21,7 @@ use tokio::sync::oneshot;
 use super::commit::{check_size, committed_at};
 use super::link::Link;
 use crate::api::WAIT_DEFAULT;
+use crate::api::base::directory::{Entry, digests_in};
 use crate::api::base::failure::{Failure, InputError, QueryFailure};
 use crate::api::base::token::Positions;
 use crate::api::base::views::Pin;
@@ -51,11 +52,14 @@ struct Coordinator {
     /// One for each place.
     prepares: Vec<PartitionCommand>,
     reads: Vec<(Pin, ReadKeys)>,
+    /// Of the latest attempt.
+    entries: Vec<Entry>,
 }
 
 /// A partition's answer to `Prepare`.
 enum Vote {
-    Prepared(Sequence),
+    /// With what has to be entered in the directory of unique values.
+    Prepared(Sequence, Vec<Entry>),
     /// A hold or a split has turned it away, which is no conflict.
     Deferred,
     Failed(Failure),
@@ -96,6 +100,7 @@ pub async fn commit_across(
         places,
         prepares,
         reads,
+        entries: Vec::new(),
     };
     // In a task, because a client that goes away would otherwise leave its locks to recovery.
     let (done, outcome) = oneshot::channel();
@@ -118,7 +123,13 @@ impl Coordinator {
                 None => id = self.await_admission().await?,
             }
         };
-        if let Err(conflict) = self.check(id).await {
+        let entries = std::mem::take(&mut self.entries);
+        let entered = (self.link.services).enter_gains(self.places[0], entries, self.link.deadline);
+        let checked = match entered.await {
+            Ok(()) => self.check(id).await,
+            Err(_) => Err(QueryFailure::Conflict.into()),
+        };
+        if let Err(conflict) = checked {
             self.resolve(id, false, &self.places).await;
             return Err(conflict);
         }
@@ -141,7 +152,7 @@ impl Coordinator {
             votes.push(async move { (at, voted.await) });
         }
         let mut prepared = vec![Sequence(0); self.places.len()];
-        let (mut locked, mut releases) = (Vec::new(), Vec::new());
+        let (mut locked, mut releases, mut entries) = (Vec::new(), Vec::new(), Vec::new());
         let (mut until, mut is_aborted, mut failure) = (None, false, None);
         while !votes.is_empty() {
             let next = if locked.is_empty() {
@@ -153,11 +164,14 @@ impl Coordinator {
                     .left(seams);
                 seams.timeout(wait, votes.next()).await.ok().flatten()
             };
-            is_aborted |= !matches!(next, Some((_, (Vote::Prepared(_), _))));
+            is_aborted |= !matches!(next, Some((_, (Vote::Prepared(..), _))));
             if let Some((at, (vote, may_be_locked))) = next {
                 locked.extend(may_be_locked.then_some(self.places[at]));
                 match vote {
-                    Vote::Prepared(sequence) => prepared[at] = sequence,
+                    Vote::Prepared(sequence, own) => {
+                        prepared[at] = sequence;
+                        entries.extend(own);
+                    }
                     Vote::Deferred => {}
                     Vote::Failed(cause) => failure = failure.or(Some(cause)),
                 }
@@ -168,7 +182,7 @@ impl Coordinator {
             }
         }
         drop(votes);
-        self.prepares = prepares;
+        (self.prepares, self.entries) = (prepares, entries);
         if !is_aborted {
             return Ok(Some(prepared));
         }
@@ -337,10 +351,25 @@ async fn vote(link: &Link, place: PartitionRecord, command: &mut PartitionComman
             let ops = command.write().map_or(&[][..], |it| &it.ops[..]);
             Vote::Failed(exceeded_limit(ops).into())
         }
-        _ => committed_at(router, place, answer).map_or_else(Vote::Failed, Vote::Prepared),
+        _ => {
+            let digests = answer.as_ref().map_or(Ok(None), digests_in);
+            match (committed_at(router, place, answer), digests) {
+                (Ok(sequence), Ok(digests)) => {
+                    let entries = digests.into_iter().flatten().map(|it| (it, place.id));
+                    Vote::Prepared(sequence, entries.collect())
+                }
+                (Ok(_), Err(unreadable)) => {
+                    return (
+                        Vote::Failed(Failure::Internal(unreadable.to_string())),
+                        true,
+                    );
+                }
+                (Err(failure), _) => Vote::Failed(failure),
+            }
+        }
     };
     let may_be_locked =
-        matches!(vote, Vote::Prepared(_)) || command.write().is_some_and(|it| it.retried);
+        matches!(vote, Vote::Prepared(..)) || command.write().is_some_and(|it| it.retried);
     (vote, may_be_locked)
 }
 

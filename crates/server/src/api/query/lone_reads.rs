@@ -1,7 +1,7 @@
-//! Predicts which read-only transactions have a single statement, from the earlier ones that began with the same text.
+//! Predicts which transactions have a single statement, from the earlier ones that began with the same text.
 //!
-//! The node can repeat a first statement after a conflict, so such a transaction needs no cut and delays no writer. After a
-//! wrong prediction the later statements are still checked: they may conflict, but never see a torn state.
+//! The node can repeat a first statement after a conflict, so such a reader needs no cut and delays no writer. A statement
+//! about one node needs no snapshot at all. After a wrong prediction the later statements are still checked: they may conflict, but never see a torn state.
 
 use std::collections::BTreeMap;
 

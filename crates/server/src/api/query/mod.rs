@@ -28,6 +28,7 @@ mod link;
 mod lone_reads;
 mod memory;
 mod places;
+mod point;
 mod procedures;
 mod reply;
 mod rereads;
@@ -289,8 +290,13 @@ impl QueryRoom {
             false => Settle::Later,
         };
         let (mut response, draft) = loop {
-            let running = Running::open(link, space, true, settle).await?;
-            let executed = running.execute_alone::<R>(statement).await?;
+            let executed = match point::execute_point::<R>(link, &space, statement).await? {
+                Some(executed) => executed,
+                None => {
+                    let running = Running::open(link, space, true, settle).await?;
+                    running.execute_alone::<R>(statement).await?
+                }
+            };
             match &executed.1 {
                 Some(draft) if turn.must_queue(link) => space = draft.space.clone(),
                 _ => break executed,

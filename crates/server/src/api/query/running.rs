@@ -56,20 +56,37 @@ impl Running {
     ) -> Result<Box<Self>, Failure> {
         let snapshot = Snapshot::open(link, space, settle).await?;
         let observes = may_write || !snapshot.is_settled();
-        Ok(Box::new(Self {
+        let mut running = Self::on(link, snapshot, may_write, observes);
+        running.could_be_cut =
+            settle != Settle::Cut && matches!(link.freshness, Freshness::Linearizable);
+        Ok(running)
+    }
+
+    pub fn on(link: &Link, snapshot: Snapshot, may_write: bool, observes: bool) -> Box<Self> {
+        Box::new(Self {
             store: EngineStore::new(link.clone(), snapshot, observes),
             transaction: Transaction::new(),
             memory: Memory::new(&link.services),
             may_write,
             has_answered: false,
             can_catch_up: true,
-            could_be_cut: settle != Settle::Cut
-                && matches!(link.freshness, Freshness::Linearizable),
-        }))
+            could_be_cut: false,
+        })
     }
 
     pub fn space(&self) -> SpaceRecord {
-        self.store.snapshot().space.clone()
+        self.store.snapshot().whole_space()
+    }
+
+    pub fn is_on_excerpt(&self) -> bool {
+        self.store.snapshot().excerpt().is_some()
+    }
+
+    /// Goes on from an excerpt to a full snapshot, for a further statement.
+    pub async fn widen(mut self: Box<Self>, link: &Link) -> Result<Box<Self>, Failure> {
+        let snapshot = Snapshot::reopen(link, &self.space(), Settle::Now).await?;
+        self.store.link = link.clone();
+        (self.off_thread(move |mut running| running.store.widen(snapshot).map(|()| running))).await
     }
 
     pub fn token(&self) -> v1::SessionToken {

@@ -94,14 +94,13 @@ impl SessionTransaction {
         let mut contender = None;
         let open = match &mut self.open {
             Some(open) => {
-                if target.is_read_only {
-                    (services.queries.lone_reads).note_further_statement(open.opening);
-                }
+                (services.queries.lone_reads).note_further_statement(open.opening);
                 open
             }
             none => {
+                let is_lone = services.queries.lone_reads.is_lone(opening);
                 let purpose = if target.is_read_only {
-                    match services.queries.lone_reads.is_lone(opening) {
+                    match is_lone {
                         true => Purpose::ReadsOnce,
                         false => Purpose::Reads,
                     }
@@ -118,7 +117,8 @@ impl SessionTransaction {
                         false => Purpose::WritesIfPossible,
                     }
                 };
-                let id = services.open_transaction(name.to_owned(), purpose, deadline, caller);
+                let expected = (purpose, is_lone.then_some(&statement));
+                let id = services.open_transaction(name.to_owned(), expected, deadline, caller);
                 none.insert(Open {
                     id: Box::pin(id).await?,
                     purpose,
@@ -152,7 +152,7 @@ impl SessionTransaction {
             let changed = services.change_databases(changes, deadline, caller);
             return changed.await.map(|()| None);
         };
-        if open.purpose == Purpose::Reads {
+        if matches!(open.purpose, Purpose::Reads | Purpose::WritesIfPossible) {
             services.queries.lone_reads.note_commit(open.opening);
         }
         let request = v1::TransactionRequest {

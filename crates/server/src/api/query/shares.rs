@@ -32,6 +32,14 @@ fn parts_of(places: &[PartitionRecord], op: &Op) -> Range<usize> {
 
 /// May block.
 pub fn validation(store: &EngineStore, draft: &Draft) -> Result<Validation, Error> {
+    if let Some((_, excerpt)) = store.snapshot().excerpt() {
+        let slots = store.snapshot().parts[0].place.slots;
+        let mut ops = draft.ops.iter().chain(&draft.revised);
+        return match draft.edges.is_empty() && ops.all(|it| slots.contains(it.home())) {
+            true => Ok(Validation::Within(excerpt.premises.clone(), None)),
+            false => Err(store.unfit()),
+        };
+    }
     let (places, mut part, mut known) = (&draft.space.partitions, 0, None);
     if places.len() > 1 {
         let mut reads = store.read_keys()?;

@@ -4,7 +4,9 @@ use std::sync::{Arc, OnceLock};
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::ReadAt;
-use engram_core::partition::{GraphAnswer, GraphQuestion, GraphSummary, GraphView};
+use engram_core::partition::{
+    Excerpt, GraphAnswer, GraphQuestion, GraphSummary, GraphView, Sought,
+};
 use engram_core::planted;
 use engram_core::transaction::{ReadKeys, WriteKeys};
 use engram_core::types::{Decay, HashSlot, Sequence};
@@ -13,8 +15,9 @@ use engram_pack::Pack;
 use futures::future::try_join_all;
 
 use super::link::Link;
+use super::point::Fetched;
 use crate::api::base::failure::{Failure, QueryFailure};
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::views::{View, unavailable};
 
@@ -37,6 +40,8 @@ enum Home {
     Replica(View),
     Pack(Arc<Pack>),
     Unpacked(Arc<GraphView>),
+    /// With all partitions of the space.
+    Excerpt(Box<Fetched>, Vec<PartitionRecord>),
 }
 
 /// When a snapshot learns which of its keys are unsettled.
@@ -157,11 +162,11 @@ impl Snapshot {
         }
     }
 
-    /// One for each part, unless the snapshot is of a pack.
+    /// One for each part, unless the snapshot is of a pack or an excerpt.
     pub fn views(&self) -> impl Iterator<Item = &View> {
         self.parts.iter().filter_map(|part| match &part.home {
             Home::Replica(view) => Some(view),
-            Home::Pack(_) | Home::Unpacked(_) => None,
+            Home::Pack(_) | Home::Unpacked(_) | Home::Excerpt(..) => None,
         })
     }
 
@@ -200,6 +205,45 @@ impl Snapshot {
         }
     }
 
+    /// The space as if it had only the partition of the excerpt.
+    pub fn of_excerpt(space: &SpaceRecord, mut fetched: Fetched) -> Self {
+        let (mut space, excerpt) = (space.clone(), &fetched.excerpt);
+        let all = std::mem::replace(&mut space.partitions, vec![fetched.place]);
+        let summary = GraphSummary {
+            state: excerpt.premises.state,
+            sequence: excerpt.sequence,
+            now_millis: excerpt.premises.now_millis,
+            fingerprint: None,
+        };
+        Self {
+            space,
+            positions: std::mem::take(&mut fetched.positions),
+            parts: vec![Part {
+                place: fetched.place,
+                summary,
+                home: Home::Excerpt(Box::new(fetched), all),
+            }],
+            unsettled: OnceLock::from(Vec::new()),
+        }
+    }
+
+    #[inline]
+    pub fn excerpt(&self) -> Option<(&Sought, &Excerpt)> {
+        match &self.parts.first()?.home {
+            Home::Excerpt(fetched, _) => Some((&fetched.sought, &*fetched.excerpt)),
+            _ => None,
+        }
+    }
+
+    /// Its space, with the partitions that an excerpt leaves out.
+    pub fn whole_space(&self) -> SpaceRecord {
+        let mut space = self.space.clone();
+        if let Some(Home::Excerpt(_, all)) = self.parts.first().map(|it| &it.home) {
+            space.partitions.clone_from(all);
+        }
+        space
+    }
+
     pub fn is_local(&self) -> bool {
         self.parts.iter().all(|part| part.view().is_some())
     }
@@ -230,6 +274,8 @@ impl Snapshot {
             (view.answer(question)).map_err(|it| link.fail(part.unreadable(&it)))
         };
         match &part.home {
+            Home::Excerpt(fetched, _) => (fetched.answer(&question))
+                .ok_or_else(|| link.fail(unfit("a question about an excerpt"))),
             Home::Unpacked(view) => answer(view, &question),
             Home::Replica(view) => match view.local() {
                 Some(view) => answer(view, &question),
@@ -278,13 +324,13 @@ impl Snapshot {
 }
 
 impl Part {
-    /// `None` if another node or a pack has it.
+    /// `None` if another node, a pack or an excerpt has it.
     #[inline]
     pub fn view(&self) -> Option<&GraphView> {
         match &self.home {
             Home::Replica(view) => view.local().map(|it| &**it),
             Home::Unpacked(view) => Some(view),
-            Home::Pack(_) => None,
+            Home::Pack(_) | Home::Excerpt(..) => None,
         }
     }
 

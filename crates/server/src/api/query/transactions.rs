@@ -12,6 +12,7 @@ use engram_proto::v1;
 use parking_lot::Mutex;
 
 use super::link::Link;
+use super::point::{open_point, unless_beyond_excerpt};
 use super::rereads::Rereads;
 use super::running::Running;
 use super::snapshot::Settle;
@@ -110,17 +111,17 @@ impl QueryRoom {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<v1::BeginResponse, Failure> {
-        let id = self.open_transaction(request.space, Purpose::Writes, deadline, caller);
+        let id = self.open_transaction(request.space, (Purpose::Writes, None), deadline, caller);
         Ok(v1::BeginResponse {
             transaction: id.await?,
         })
     }
 
-    /// Returns its id.
+    /// Returns its id. `lone` is its first statement, if that is probably the only one.
     pub(super) async fn open_transaction(
         &self,
         name: String,
-        purpose: Purpose,
+        (purpose, lone): (Purpose, Option<&Statement>),
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<String, Failure> {
@@ -138,6 +139,11 @@ impl QueryRoom {
                     self.check_writable(&space, &name).map(|()| true)?
                 }
             };
+            if let Some(statement) = lone
+                && let Some(running) = open_point(&link, &space, statement, may_write).await?
+            {
+                return Ok(running);
+            }
             // No statement conflicts in a cut. Without one, only the first can be repeated.
             let settle = match purpose {
                 Purpose::Reads => Settle::Cut,
@@ -201,7 +207,7 @@ impl QueryRoom {
 
     pub(super) async fn execute_borrowed<R: Reply>(
         &self,
-        (running, mut borrowed): (Box<Running>, Borrowed<'_>),
+        (mut running, mut borrowed): (Box<Running>, Borrowed<'_>),
         space: &str,
         mut statement: Statement,
         deadline: Deadline,
@@ -222,8 +228,12 @@ impl QueryRoom {
         if let Some(contender) = &mut borrowed.contender {
             contender.statements += 1;
         }
+        if running.has_answered && running.is_on_excerpt() {
+            running = Box::pin(running.widen(&link)).await?;
+        }
         let contender = borrowed.contender.as_mut().filter(|it| it.turn.is_some());
-        let executed = match running.has_answered || running.is_settled() && contender.is_none() {
+        let is_final = running.is_settled() && !running.is_on_excerpt() && contender.is_none();
+        let executed = match running.has_answered || is_final {
             true => running.execute(&link, statement).await,
             false => Box::pin(self.execute_first(running, &link, statement, contender)).await,
         };
@@ -246,6 +256,7 @@ impl QueryRoom {
         }
         let mut turn = contender.and_then(|it| it.turn.as_mut());
         loop {
+            let is_on_excerpt = running.is_on_excerpt();
             let executed = running.execute(link, statement.clone()).await;
             let settle = if let Some(turn) = &mut turn
                 && turn.must_queue(link)
@@ -254,6 +265,11 @@ impl QueryRoom {
                 Box::pin(turn.queue(link.deadline)).await;
                 rereads = Rereads::new(link);
                 Settle::Now
+            } else if is_on_excerpt {
+                match unless_beyond_excerpt(link, executed)? {
+                    Some(executed) => return Ok(executed),
+                    None => Settle::Now,
+                }
             } else {
                 match executed {
                     Ok(executed) => return Ok(executed),

@@ -32,6 +32,9 @@ pub async fn read_alone<R: Reply>(
     statement: &Statement,
     settle: Settle,
 ) -> Result<R, Failure> {
+    if let Some((response, _)) = super::point::execute_point(link, &space, statement).await? {
+        return Ok(response);
+    }
     let mut running = Running::open(link, space, false, settle).await?;
     let pending = running.pending_columns();
     if !pending.is_empty() {

@@ -382,6 +382,7 @@ pub struct Caches {
     pub neighbors: FxHashMap<ListKey, Arc<[Neighbor]>>,
     /// By labels and key.
     pub tables: FxHashMap<(Vec<Token>, Token), Table>,
+    pub looked_up: super::looked_up::LookedUp,
     /// Bytes held by these caches.
     pub bytes: usize,
     /// What `bytes` was after the last trim.
@@ -424,6 +425,7 @@ impl Caches {
             self.floods += u32::from(self.bytes - self.trimmed_bytes > room / 2);
             (self.records, self.embeddings, self.edges, self.neighbors) = Default::default();
             (self.tables, self.by_value, self.stored_by_value, self.bytes) = Default::default();
+            self.looked_up = Default::default();
         }
         self.trimmed_bytes = self.bytes;
     }

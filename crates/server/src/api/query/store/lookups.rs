@@ -210,6 +210,9 @@ impl EngineStore {
     }
 
     pub(super) fn select(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        if let Some(found) = self.selected_in_excerpt(selection)? {
+            return Ok(Box::new(found.into_iter().map(Ok)));
+        }
         if (selection.relevant.as_ref()).is_some_and(|it| self.observe_relevant(it)) {
             return Ok(self.unobserved(|| self.scan(self.lookup_of(&[]), Vec::new())));
         }
@@ -227,14 +230,18 @@ impl EngineStore {
             .iter()
             .filter_map(|it| self.plain_to_stored(it.as_str()?).ok());
         let stored = Vec::from_iter(stored);
-        let mut found = Vec::new();
-        // Watching all parts for the property would make every write by id a transaction across partitions.
-        if let Some(first) = stored.first()
-            && self.observed.is_some()
-            && self.snapshot().parts.len() > 1
-            && self.has_conflict_keys()
-            && self.sum(&GraphQuestion::IdProperties(as_property.clone()))? == 0
+        let is_known = matches!((ids, &stored[..]), ([_], [id]) if self.is_looked_up(id));
+        let (mut found, is_split) = (Vec::new(), self.snapshot().parts.len() > 1);
+        if is_known && !is_split {
+            self.observe_lookup(Some(0), &as_property);
+        } else if let Some(first) = stored.first()
+            && (is_known
+                || is_split
+                    && self.observed.is_some()
+                    && self.has_conflict_keys()
+                    && self.sum(&GraphQuestion::IdProperties(as_property.clone()))? == 0)
         {
+            // Watching all parts for the property would make every write by id a transaction across partitions.
             self.observe_id_properties(self.part_with(first));
         } else {
             let scan = || self.scan(as_property.clone(), Vec::new());
@@ -251,6 +258,9 @@ impl EngineStore {
     }
 
     fn select_by_properties(&self, selection: &Selection) -> Result<Nodes<'_>> {
+        if let Some(found) = self.selected_ahead(selection) {
+            return Ok(Box::new(found.into_iter().map(Ok)));
+        }
         let lookup = self.lookup(selection)?;
         let (is_scan, is_narrowed) = (is_scan(&lookup), is_narrowed(selection, &lookup));
         let mut predicates = selection.predicates.iter();
@@ -435,7 +445,7 @@ impl EngineStore {
         Ok(labels)
     }
 
-    fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<u32> {
+    pub(super) fn handles_of(&self, found: Vec<(MemoryHash, usize)>, labels: &[Token]) -> Vec<u32> {
         let labels = if self.direct.is_some() { &[] } else { labels };
         let mut handles = self.handles.borrow_mut();
         let nodes = found.into_iter().map(|(hash, part)| {

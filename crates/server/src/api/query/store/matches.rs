@@ -31,6 +31,9 @@ pub fn sampled_test(lookup: &Lookup) -> Option<(&str, &ValueTest)> {
 
 impl EngineStore {
     pub(super) fn estimate_matches(&self, lookup: Lookup) -> Result<u64> {
+        if let Some((_, excerpt)) = self.snapshot().excerpt() {
+            return Ok(excerpt.nodes.len() as u64);
+        }
         if self.postpones(|| Subject::Matches(lookup.clone())) {
             return Ok(match lookup.property {
                 Some((_, ValueTest::OneOf(_))) => 1,

@@ -10,6 +10,8 @@ mod columns;
 mod decoded;
 mod edge_lookups;
 mod estimates;
+mod excerpts;
+mod looked_up;
 mod lookups;
 mod matches;
 mod nodes;
@@ -473,6 +475,10 @@ impl Store for EngineStore {
 
     fn prefetch_nodes(&self, nodes: &[NodeId]) -> Result<()> {
         self.load_records(nodes)
+    }
+
+    fn prefetch_lookups(&self, labels: &[Token], keys: &[(Token, Vec<Value>)]) -> Result<()> {
+        self.look_up_ahead(labels, keys)
     }
 
     fn prefetch_relationships(

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use engram_core::kernel::normalise;
+use engram_core::limits::HASH_SLOTS;
 use engram_core::partition::{GraphAnswer, GraphNode, GraphQuestion};
 use engram_core::scope::{id_in, split_id};
 use engram_core::transaction::{Observation, SCHEMA_ID};
@@ -65,6 +66,11 @@ impl EngineStore {
         let places = Vec::from_iter(ids.iter().map(place));
         (places.iter())
             .for_each(|(part, hash)| self.observe_in(*part, || Observation::Exists(*hash)));
+        if let [(_, hash)] = places[..]
+            && let Some(known) = self.caches.borrow().looked_up.by_id.get(&hash)
+        {
+            return Ok(vec![*known]);
+        }
         self.existing(&places)
     }
 
@@ -287,12 +293,13 @@ impl EngineStore {
     /// small transaction writes one partition.
     fn draw_nearby_id(&self) -> Arc<str> {
         let (snapshot, mut id) = (self.snapshot(), self.draw_id());
-        if snapshot.parts.len() == 1 || self.caches.borrow().drawn.len() >= NEARBY_IDS {
+        let is_whole = snapshot.parts.len() == 1 && snapshot.excerpt().is_none();
+        if is_whole || self.caches.borrow().drawn.len() >= NEARBY_IDS {
             return id;
         }
         let first = *(self.caches.borrow_mut().first_slot).get_or_insert(HashSlot::of(&id));
         let slots = snapshot.parts[snapshot.part_of(first)].place.slots;
-        for _ in 0..DRAWS_PER_PART * snapshot.parts.len() {
+        for _ in 0..DRAWS_PER_PART * usize::from(HASH_SLOTS / (slots.end - slots.start)) {
             if slots.contains(HashSlot::of(&id)) {
                 break;
             }

@@ -1,0 +1,352 @@
+//! What lookups by a unique key or an id cost, one at a time and under `UNWIND`, and that their answers stay right when
+//! the directory of unique values cannot follow a write.
+
+use engram_client::{Client, Query, plain_json, types as v1};
+use engram_core::partition::DirectoryStage;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::plan::Host;
+use crate::thread::on_own_thread;
+
+const SPACE: &str = "people";
+const PEOPLE: u64 = 1_000;
+const CONSTRAINT: &str = "CREATE CONSTRAINT numbers FOR (p:Person) REQUIRE p.number IS UNIQUE";
+const LOOKUP: &str = "MATCH (p:Person {number: $n}) RETURN p._id";
+const BY_ID: &str = "MATCH (p {_id: $id}) RETURN p.number";
+const MERGE: &str =
+    "MERGE (p:Person {number: $n}) SET p.seen = coalesce(p.seen, 0) + 1 RETURN p.seen";
+/// More than a node waits for before it looks for a directory.
+const WARM_UP_STATEMENTS: u64 = 40;
+/// The messages of one question to another node and its answer.
+const EXCHANGE: u64 = 4;
+
+/// Each node has one partition, and the client asks only the first node.
+struct People {
+    world: World,
+    client: Client,
+}
+
+struct Cost {
+    column: Value,
+    messages: u64,
+    entries: u64,
+}
+
+fn with_people(nodes: usize, test: fn(&mut People)) {
+    crate::run::warm_up();
+    on_own_thread(1, move || {
+        let mut plan = plan(nodes);
+        plan.options.heartbeat = HEARTBEAT;
+        let mut world = World::new(&plan);
+        world.start().unwrap();
+        let create = move |client: Client| async move {
+            let request = v1::CreateSpaceRequest {
+                name: SPACE.into(),
+                dimension: 2,
+                partitions: nodes as u32,
+                replicas: 1,
+                ..Default::default()
+            };
+            client.create_space(request).await?;
+            Ok(client.space(SPACE))
+        };
+        prepare(&mut world, nodes, create).unwrap();
+        let client = world.pinned_client(0, Host(0), 4 * PAUSE);
+        let mut people = People { world, client };
+        let create = "UNWIND range(1, $n) AS n CREATE (:Person {_id: 'p' + n, number: n})";
+        people.run(create, PEOPLE);
+        test(&mut people);
+    });
+}
+
+impl People {
+    fn call<F>(&mut self, call: impl FnOnce(Client) -> F) -> Result<Value, String>
+    where
+        F: Future<Output = Result<Value, engram_client::Error>> + Send + 'static,
+    {
+        finish(&mut self.world, Box::pin(call(self.client.clone())))
+    }
+
+    /// Returns the first column.
+    fn query(&mut self, space: &'static str, text: &str, n: u64) -> Result<Value, String> {
+        let query = Query::new(text).parameter("n", n);
+        let query = query.parameter("id", format!("p{n}"));
+        self.call(|client| async move {
+            let rows = Box::pin(client.space(space).query(query)).await?.rows;
+            Ok(rows.iter().map(|it| plain_json(&it.values[0])).collect())
+        })
+    }
+
+    fn run(&mut self, text: &str, n: u64) -> Value {
+        self.query(SPACE, text, n).expect(text)
+    }
+
+    fn remember(&mut self, id: &str, number: u64) -> Result<Value, String> {
+        let memory = v1::Memory {
+            id: id.into(),
+            labels: vec!["Person".into()],
+            values: [("number".to_owned(), json!(number).into())].into(),
+            ..Default::default()
+        };
+        self.call(|client| async move {
+            let stored = Box::pin(client.space(SPACE).remember(memory)).await;
+            stored.map(|_| Value::Null)
+        })
+    }
+
+    fn cost(&mut self, text: &str, n: u64) -> Cost {
+        let sent = |world: &World| world.coverage().get("messages between nodes");
+        let (entries, messages) = (log_entries(&self.world), sent(&self.world));
+        let column = self.run(text, n);
+        wait(&mut self.world, DRAIN);
+        Cost {
+            column,
+            messages: sent(&self.world) - messages,
+            entries: log_entries(&self.world) - entries,
+        }
+    }
+
+    /// Over several numbers, so that some are not at their home and most homes are on other nodes. Background work falls
+    /// into a few calls, so the two highest counts are left out.
+    fn most(&mut self, text: &str, first: u64, expected: impl Fn(u64) -> Value) -> (u64, u64) {
+        let (mut messages, mut entries) = (Vec::new(), Vec::new());
+        for n in first..first + 12 {
+            let cost = self.cost(text, n);
+            assert_eq!(cost.column, expected(n), "{text} for {n}");
+            messages.push(cost.messages);
+            entries.push(cost.entries);
+        }
+        let [messages, entries] = [messages, entries].map(|mut all| {
+            all.sort_unstable();
+            all[all.len() - 3]
+        });
+        (messages, entries)
+    }
+
+    fn complete_partitions(&self) -> usize {
+        let replicas = self.world.open_replicas().into_iter();
+        let serving = replicas.filter(|it| it.serves_reads());
+        serving
+            .filter(|it| it.directory().stage == DirectoryStage::Complete)
+            .count()
+    }
+
+    /// Looks people up until so many partitions have a complete directory.
+    fn await_directory(&mut self, partitions: usize) {
+        let until = self.world.now() + 12 * PAUSE;
+        while self.complete_partitions() != partitions {
+            assert!(self.world.now() < until, "the directory is not filled");
+            for n in 1..=WARM_UP_STATEMENTS {
+                assert_eq!(self.run(LOOKUP, n), json!([format!("p{n}")]));
+            }
+            wait(&mut self.world, HEARTBEAT);
+        }
+    }
+
+    fn holders(&mut self, n: u64) -> Value {
+        self.run(&format!("{LOOKUP} ORDER BY p._id"), n)
+    }
+}
+
+fn at_most_two_partitions_are_asked(people: &mut People) {
+    people.run(CONSTRAINT, 0);
+    people.await_directory(people.world.nodes());
+    for n in 1..=WARM_UP_STATEMENTS {
+        people.run(BY_ID, n);
+    }
+    wait(&mut people.world, PAUSE);
+    let costs = [
+        ("an id", people.most(BY_ID, 1, |n| json!([n])), (1, 0)),
+        (
+            "a missing value",
+            people.most(LOOKUP, 2_000, |_| json!([])),
+            (1, 0),
+        ),
+        (
+            "a value",
+            people.most(LOOKUP, 1, |n| json!([format!("p{n}")])),
+            (2, 0),
+        ),
+        (
+            "a merge that creates",
+            people.most(MERGE, 2_000, |_| json!([1])),
+            (2, 1),
+        ),
+        (
+            "a merge of what it created",
+            people.most(MERGE, 2_000, |_| json!([2])),
+            (2, 1),
+        ),
+        (
+            "a merge that matches",
+            people.most(MERGE, 1, |_| json!([1])),
+            (3, 1),
+        ),
+    ];
+    for (what, (messages, entries), (exchanges, logged)) in costs {
+        assert!(
+            messages <= exchanges * EXCHANGE,
+            "{what}: {messages} messages"
+        );
+        assert_eq!(entries, logged, "{what}");
+    }
+}
+
+#[test]
+fn a_statement_by_a_key_asks_at_most_two_of_nine_partitions() {
+    with_people(9, at_most_two_partitions_are_asked);
+}
+
+#[test]
+fn a_thousand_lookups_take_a_few_rounds() {
+    with_people(3, |people| {
+        let rows = "UNWIND range(1, $n) AS i";
+        let lookups = [
+            "MATCH (p:Person {number: i})",
+            "OPTIONAL MATCH (p:Person {number: i})",
+            "MATCH (p {_id: 'p' + i})",
+            "MATCH (p) WHERE elementId(p) = 'p' + i",
+            "MERGE (p:Person {number: i}) SET p.seen = i",
+            "MERGE (p:Pet {number: i})",
+            "MERGE (p {_id: 'q' + i}) SET p.number = i",
+            "CALL (i) { MERGE (p:Plant {number: i}) RETURN p } IN TRANSACTIONS",
+        ];
+        for is_constrained in [false, true] {
+            if is_constrained {
+                people.run(CONSTRAINT, 0);
+                people.run("MATCH (p) WHERE NOT p:Person DELETE p", 0);
+            }
+            for lookup in lookups {
+                let cost = people.cost(&format!("{rows} {lookup} RETURN sum(p.number)"), PEOPLE);
+                assert_eq!(cost.column, json!([PEOPLE * (PEOPLE + 1) / 2]), "{lookup}");
+                // A round asks two other nodes.
+                assert!(
+                    cost.messages <= 30 * 2 * EXCHANGE,
+                    "{lookup}: {}",
+                    cost.messages
+                );
+            }
+        }
+        let cost = people.cost(&format!("{rows} CREATE (:Person {{number: -i}})"), PEOPLE);
+        assert!(
+            cost.messages <= 30 * 2 * EXCHANGE,
+            "checks: {}",
+            cost.messages
+        );
+        let twice =
+            format!("{rows} MERGE (p:Person {{number: 5000 + i % 7}}) RETURN count(DISTINCT p)");
+        assert_eq!(people.run(&twice, PEOPLE), json!([7]));
+        let taken = format!("{rows} CREATE (:Person {{number: 999 + i}})");
+        assert!(
+            people
+                .query(SPACE, &taken, PEOPLE)
+                .unwrap_err()
+                .contains("numbers")
+        );
+    });
+}
+
+#[test]
+fn the_directory_follows_checked_writes_and_loses_stale_entries() {
+    with_people(3, |people| {
+        people.run(CONSTRAINT, 0);
+        people.await_directory(3);
+        let batch = "UNWIND range($n, $n + 9) AS i CREATE (:Person {_id: 'p' + i, number: i})";
+        people.run(batch, 2_000);
+        people.run(
+            "MATCH (p:Person) WHERE 100 <= p.number < 110 SET p.number = p.number + 1910",
+            0,
+        );
+        for n in 2_020..2_030 {
+            people.remember(&format!("p{n}"), n).unwrap();
+            // Its entry names a partition that never gets the value.
+            people.remember(&format!("twin{n}"), n).unwrap_err();
+        }
+        for n in 2_000..2_030 {
+            let id = if (2_010..2_020).contains(&n) {
+                n - 1_910
+            } else {
+                n
+            };
+            assert_eq!(people.holders(n), json!([format!("p{id}")]));
+        }
+        for n in 100..110 {
+            assert_eq!(people.holders(n), json!([]));
+        }
+        let (messages, entries) = people.most(LOOKUP, 2_018, |n| {
+            json!([format!("p{}", if n < 2_020 { n - 1_910 } else { n })])
+        });
+        assert!(
+            messages <= 2 * EXCHANGE && entries == 0,
+            "{messages} messages, {entries} entries"
+        );
+        let taken = "CREATE (:Person {number: $n})";
+        assert!(
+            people
+                .query(SPACE, taken, 2_000)
+                .unwrap_err()
+                .contains("numbers")
+        );
+        assert_eq!(people.complete_partitions(), 3);
+    });
+}
+
+#[test]
+fn a_write_that_the_directory_cannot_follow_closes_it() {
+    with_people(3, |people| {
+        people.run(CONSTRAINT, 0);
+        people.await_directory(3);
+        let branch = |client: Client| async move {
+            let created = Box::pin(client.space(SPACE).create_branch("idea")).await;
+            created.map(|_| Value::Null)
+        };
+        people.call(branch).unwrap();
+        let create = "UNWIND range($n, $n + 5) AS i CREATE (:Person {_id: 'p' + i, number: i})";
+        people.query("people@idea", create, 2_000).unwrap();
+        let merge = |client: Client| async move {
+            let request = v1::MergeRequest {
+                source: "people@idea".into(),
+                target: SPACE.into(),
+                ..Default::default()
+            };
+            Box::pin(client.merge(request)).await.map(|_| Value::Null)
+        };
+        people.call(merge).unwrap();
+        assert_eq!(people.complete_partitions(), 0);
+        let finds_all = |people: &mut People| {
+            for n in (1..7).chain(2_000..2_006) {
+                assert_eq!(people.holders(n), json!([format!("p{n}")]));
+            }
+        };
+        finds_all(people);
+        people.await_directory(3);
+        finds_all(people);
+
+        let split = |client: Client| async move {
+            let request = v1::SplitSpaceRequest {
+                name: SPACE.into(),
+                partitions: 6,
+                ..Default::default()
+            };
+            Box::pin(client.split_space(request))
+                .await
+                .map(|_| Value::Null)
+        };
+        people.call(split).unwrap();
+        people.await_directory(6);
+        finds_all(people);
+
+        // The constraint of the space does not hold within a scope.
+        people.remember("{tenant}p500", 500).unwrap();
+        assert_eq!(people.complete_partitions(), 0);
+        assert_eq!(people.holders(500), json!(["p500", "{tenant}p500"]));
+        people.run("MATCH (p {_id: '{tenant}p500'}) DELETE p", 0);
+        people.await_directory(6);
+
+        people.run("DROP CONSTRAINT numbers", 0);
+        assert_eq!(people.complete_partitions(), 0);
+        people.remember("twin", 500).unwrap();
+        assert_eq!(people.holders(500), json!(["p500", "twin"]));
+    });
+}
