@@ -78,7 +78,10 @@ impl Request {
 /// Variant order is part of the peer protocol.
 #[derive(Serialize, Deserialize)]
 pub enum Reply {
-    Done(Totals),
+    /// With the bytes that it has fetched from other shards.
+    Done(Totals, usize),
+    /// A later snapshot will have the columns.
+    ColumnsPending,
     /// The columns are missing, or do not tell a weight.
     CannotLoad,
     OutOfTime,
@@ -336,10 +339,15 @@ impl QueryRoom {
                     .map_err(|it| Refusal::Storage(it.to_string()))?;
                 columns.extend(found.map(|it| (*part, it)));
             }
-            let loaded = match columns.len() == views.len() {
-                true => load(&plan, &columns, &mut meter),
-                false => Ok(None),
-            };
+            if columns.len() < views.len() {
+                return Ok(
+                    match views.iter().any(|it| it.1.pending_columns().is_some()) {
+                        true => Reply::ColumnsPending,
+                        false => Reply::CannotLoad,
+                    },
+                );
+            }
+            let loaded = load(&plan, &columns, &mut meter);
             for (_, view) in &views {
                 view.check()
                     .map_err(|it| Refusal::Storage(it.to_string()))?;
@@ -349,7 +357,7 @@ impl QueryRoom {
                 Ok(None) => return Ok(Reply::CannotLoad),
                 Err(error) => return reply_to(&error),
             }
-            Ok(Reply::Done(Totals::default()))
+            Ok(Reply::Done(Totals::default(), 0))
         };
         seams.blocking(work).await
     }
@@ -384,7 +392,7 @@ impl QueryRoom {
                 Some(worker) => worker.step(&order, &inbox, &mut meter),
                 None => return Err(lost()),
             };
-            job.memory.lock().fetched_bytes = 0;
+            let fetched_bytes = std::mem::take(&mut job.memory.lock().fetched_bytes);
             let (totals, outbox) = match stepped {
                 Ok(stepped) => stepped,
                 Err(error) => return reply_to(&error),
@@ -395,7 +403,7 @@ impl QueryRoom {
                 outbox.into_iter().map(Bytes::from).collect(),
             );
             sent.round = round;
-            Ok(Reply::Done(totals))
+            Ok(Reply::Done(totals, fetched_bytes))
         };
         self.router().seams().blocking(work).await
     }

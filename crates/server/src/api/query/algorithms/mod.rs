@@ -11,6 +11,7 @@
 mod jobs;
 mod load;
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use bytes::Bytes;
 use engram_core::types::NodeId;
 use engram_cypher::algorithms::Meter;
 use engram_cypher::algorithms::sharded::{Order, Shards, Totals, add_totals};
+use engram_cypher::store::pushdown::Traffic;
 use engram_cypher::{Error, ErrorKind, Result};
 use engram_proto::convert::decode_record;
 use futures::future::try_join_all;
@@ -33,8 +35,10 @@ use crate::api::base::reads::unfit;
 use crate::api::base::views::{Address, View};
 
 /// One shard on each node that keeps a view of the snapshot.
-pub struct OnNodes {
+pub struct OnNodes<'t> {
     link: Link,
+    /// What `PROFILE` shows.
+    traffic: &'t Cell<Traffic>,
     job: JobId,
     /// A view of each shard.
     shards: Arc<[Address]>,
@@ -44,9 +48,14 @@ pub struct OnNodes {
     _views: Vec<View>,
 }
 
-impl OnNodes {
+impl<'t> OnNodes<'t> {
     /// Blocks while each node loads its shard. `None` if one cannot.
-    pub fn open(link: &Link, snapshot: &Snapshot, mut plan: Plan) -> Result<Option<Self>> {
+    pub fn open(
+        link: &Link,
+        snapshot: &Snapshot,
+        mut plan: Plan,
+        traffic: &'t Cell<Traffic>,
+    ) -> Result<Option<Self>> {
         let views = snapshot.views().map(|it| it.clone().expiring());
         let views = (views.collect::<Result<Vec<_>, Failure>>()).map_err(|it| link.fail(it))?;
         let mut nodes = BTreeMap::<NodeId, Vec<(u16, Address)>>::new();
@@ -64,6 +73,7 @@ impl OnNodes {
         }
         let this = Self {
             link: link.clone(),
+            traffic,
             job: link.seams().random_id(),
             shards: nodes.values().map(|parts| parts[0].1).collect(),
             rounds: 0,
@@ -84,8 +94,14 @@ impl OnNodes {
         let mut all = Totals::default();
         for (reply, shard) in replies.iter().zip(self.shards.iter()) {
             match decode_record(reply) {
-                Ok(Reply::Done(totals)) => all = add_totals(all, totals),
-                Ok(Reply::CannotLoad) => return Ok(None),
+                Ok(Reply::Done(totals, bytes)) => {
+                    all = add_totals(all, totals);
+                    self.note_traffic(0, bytes);
+                }
+                Ok(Reply::ColumnsPending) if self.link.awaits_columns() => {
+                    return Err(self.link.fail(QueryFailure::ColumnsPending));
+                }
+                Ok(Reply::CannotLoad | Reply::ColumnsPending) => return Ok(None),
                 Ok(Reply::OutOfTime) => return Err(self.link.fail(QueryFailure::Timeout)),
                 Ok(Reply::OutOfMemory(message)) => {
                     let message = format!("node {}: {message}", shard.node);
@@ -98,12 +114,31 @@ impl OnNodes {
     }
 
     fn send(&self, tasks: Vec<(Address, Bytes)>) -> Result<Vec<Bytes>> {
+        let local = self.link.services.router().local();
+        let sizes = Vec::from_iter(
+            tasks
+                .iter()
+                .map(|(to, task)| (to.node != local).then_some(task.len())),
+        );
         let replies = self.link.wait(|link| async move {
             let send = |(to, task)| link.services.send_task(to, task, link.deadline);
             try_join_all(tasks.into_iter().map(send)).await
         });
         // A node that is silent until the deadline has not lost its snapshot.
-        replies.map_err(|it| self.link.check_interrupt().err().unwrap_or(it))
+        let replies = replies.map_err(|it| self.link.check_interrupt().err().unwrap_or(it))?;
+        let bytes = sizes
+            .iter()
+            .zip(&replies)
+            .filter_map(|(sent, reply)| Some((*sent)? + reply.len()));
+        self.note_traffic(1, bytes.sum());
+        Ok(replies)
+    }
+
+    fn note_traffic(&self, rounds: u64, bytes: usize) {
+        let mut traffic = self.traffic.get();
+        traffic.rounds += rounds;
+        traffic.bytes += bytes as u64;
+        self.traffic.set(traffic);
     }
 
     fn unfit(&self) -> Error {
@@ -111,7 +146,7 @@ impl OnNodes {
     }
 }
 
-impl Shards for OnNodes {
+impl Shards for OnNodes<'_> {
     fn count(&self) -> usize {
         self.shards.len()
     }
@@ -144,7 +179,7 @@ impl Shards for OnNodes {
     }
 }
 
-impl Drop for OnNodes {
+impl Drop for OnNodes<'_> {
     /// Does not wait for the answers. If a request is lost, the job ends with its snapshot.
     fn drop(&mut self) {
         let (seams, task) = (self.link.seams(), Request::Close.task(self.job));

@@ -190,7 +190,8 @@ impl Sharded for EngineStore {
                 .collect(),
         };
         Ok(match is_spread {
-            true => OnNodes::open(&self.link, &snapshot, plan)?.map(|it| Box::new(it) as _),
+            true => OnNodes::open(&self.link, &snapshot, plan, &self.pushdown.traffic)?
+                .map(|it| Box::new(it) as _),
             false => self.load_here(&plan, meter)?.map(|it| Box::new(it) as _),
         })
     }

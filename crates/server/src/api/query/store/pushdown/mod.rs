@@ -49,7 +49,7 @@ pub struct Pushdown {
     /// What the planner was told, and whether it is still asking.
     estimates: RefCell<Vec<u64>>,
     is_planning: Cell<bool>,
-    traffic: Cell<Traffic>,
+    pub(super) traffic: Cell<Traffic>,
     /// Whether a [`GraphQuestion`] counts too, for which it is encoded again.
     counts_questions: Cell<bool>,
 }
