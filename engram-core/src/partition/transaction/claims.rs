@@ -134,6 +134,12 @@ impl Claim {
         view.find(&lookup.unwrap_or_default())
     }
 
+    /// About what [`Self::candidates`] costs.
+    pub(super) fn index_entries(&self, view: &GraphView) -> usize {
+        let entries = self.lookups().map(|it| view.attributes.entries_for(&it));
+        entries.min().unwrap_or(0)
+    }
+
     /// Two reservations meet by this key alone, so claims that share only one of their values do not wait.
     fn exact_key(&self) -> ConflictKey {
         ConflictKey::record(MemoryHash(self.digest().to_be_bytes()))

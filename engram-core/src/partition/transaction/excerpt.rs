@@ -3,9 +3,12 @@
 //!
 //! What must hold: an answer comes from one state, and none is given while a lock may change it.
 
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
-use super::directory::listable_keys;
+use super::cached::Cached;
+use super::directory::{home_slot, listable_keys};
 use super::id_properties::ID_PROPERTY;
 use super::observe::digest_of;
 use super::{Claim, GraphNode, GraphView};
@@ -20,6 +23,8 @@ use crate::types::{MemoryHash, MemoryId, Sequence};
 
 /// The nodes in an excerpt. A sync or a restore can bring duplicates, and more of them are left to a full snapshot.
 const EXCERPT_NODES_MAX: usize = 4;
+/// A value that the attribute index has more often, under any label, is looked up on a thread that may block.
+const CACHED_INDEX_ENTRIES_MAX: usize = 64;
 /// The memories, and the bytes of their contents, that one page of the scan for a directory reads.
 const SCANNED_MEMORIES_MAX: planted::Limit = planted::limit(8_192, 3);
 const SCANNED_BYTES_MAX: usize = 32 << 20;
@@ -106,9 +111,12 @@ impl GraphView {
                     .map(|it| (hash, it)),
             );
         }
+        let digest = claim.digest();
+        let is_home = self.view.state.slots.contains(home_slot(digest));
+        let entry = is_home.then(|| DirectoryEntry::read(reader, partition, digest));
         Ok(Listing {
             directory: Directory::read(reader, partition)?,
-            entry: DirectoryEntry::read(reader, partition, claim.digest())?,
+            entry: entry.transpose()?.flatten(),
             holders,
         })
     }
@@ -126,7 +134,27 @@ impl Partition {
     /// When storage or an index cannot be read.
     #[doc(hidden)]
     pub fn excerpt(&self, sought: &Sought, for_write: bool) -> Result<Excerpted, StorageError> {
-        let now = self.record_view();
+        Self::excerpt_of(&self.record_view(), sought, for_write)
+    }
+
+    /// The same, if it takes only a few small records that are in memory. It does not block.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn cached_excerpt(&self, sought: &Sought, for_write: bool) -> Option<Excerpted> {
+        let mut now = self.record_view();
+        if matches!(sought, Sought::Unique(it) if it.index_entries(&now) > CACHED_INDEX_ENTRIES_MAX)
+        {
+            return None;
+        }
+        now.view.reader = Arc::new(Cached::new(Arc::clone(&now.view.reader)));
+        Self::excerpt_of(&now, sought, for_write).ok()
+    }
+
+    fn excerpt_of(
+        now: &GraphView,
+        sought: &Sought,
+        for_write: bool,
+    ) -> Result<Excerpted, StorageError> {
         let (now_millis, locks) = (now.view.now_millis, now.locks());
         let is_locked = |hash: MemoryHash| locks.iter().any(|it| it.holds_memory(hash));
         let (mut observed, mut epoch, mut entry) = (Vec::new(), 0, None);

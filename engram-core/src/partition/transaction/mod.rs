@@ -1,5 +1,6 @@
 //! Transactions (ADR 0050): a partition as a query reads it, and the commit that validates those reads.
 
+mod cached;
 mod changed;
 mod check;
 mod claims;

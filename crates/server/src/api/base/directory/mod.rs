@@ -48,6 +48,10 @@ impl PartitionRead for ExcerptQuery {
         Ok(excerpt.map_err(ReadError::from)?)
     }
 
+    fn answer_within(&self, partition: &Partition, _: usize) -> Option<Excerpted> {
+        partition.cached_excerpt(&self.sought, self.for_write)
+    }
+
     /// It reports the locks that concern it.
     fn awaits(&self, _: &Lock) -> bool {
         false
