@@ -72,7 +72,8 @@ impl CallService {
             if given != expected {
                 return Err(io::Error::other("it is of another cluster or version"));
             }
-            let _in_use = connection.as_ref().map(Connection::call);
+            // A full port may evict it, so that it never keeps out a connection that Raft needs.
+            let _in_use = connection.as_ref().map(Connection::stream);
             incoming.write_all(&[ACCEPTED]).await?;
             incoming.flush().await?;
             service.exchange_frames(incoming).await
