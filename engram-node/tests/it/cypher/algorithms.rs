@@ -77,7 +77,7 @@ pub async fn every_state_gives_the_rows_of_one_partition(doors: impl Fn(&str) ->
 
 /// A statement has 16 MiB on each of three nodes, and all statements of a node have twice that.
 pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
-    const NODES: usize = 60_000;
+    const NODES: usize = 75_000;
     for start in (0..NODES).step_by(5000) {
         let fill =
             format!("UNWIND range({start}, {start} + 4999) AS n CREATE ({{_id: toString(n)}})");

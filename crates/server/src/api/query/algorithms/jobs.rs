@@ -34,7 +34,7 @@ use crate::api::query::tasks::Kind;
 pub const TASK: Kind = 4;
 
 /// The shards of algorithms that one node works on at once.
-const JOBS_MAX: usize = 4096;
+const SHARDS_MAX: usize = 4096;
 /// A longer message between two shards takes several requests.
 const PAGE_BYTES: Limit = limit(4 << 20, 256);
 const SWEEP_EVERY: Duration = Duration::from_secs(3);
@@ -318,9 +318,9 @@ impl QueryRoom {
         let table = &self.queries.algorithms.0;
         {
             let mut table = table.lock();
-            if table.len() >= JOBS_MAX {
+            if table.len() >= SHARDS_MAX {
                 return Err(Refusal::Overloaded(format!(
-                    "it runs {JOBS_MAX} algorithms"
+                    "it runs {SHARDS_MAX} algorithms"
                 )));
             }
             table.insert(id, Arc::clone(&job));
