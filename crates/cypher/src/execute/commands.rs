@@ -22,7 +22,7 @@ pub(crate) fn run_command<'a>(
     options: &'a Options<'a>,
 ) -> Result<Outcome> {
     let mut executor = Executor::new(settings, graph, options, &[]);
-    let settings = executor.result(settings)?;
+    let settings = executor.run_into_table(&settings.plan, &[settings.columns[0].1])?;
     let settings = &settings.row(0)[0];
     match command {
         CommandKind::CreateIndex { kind, definition } => {

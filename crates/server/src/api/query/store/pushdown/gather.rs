@@ -143,7 +143,7 @@ impl EngineStore {
         })
     }
 
-    fn page_bytes(&self) -> usize {
+    fn page_bytes(&self, form: Form) -> usize {
         let (snapshot, local) = (self.snapshot(), self.link.services.router().local());
         let mut nodes = Vec::from_iter(
             snapshot
@@ -156,7 +156,9 @@ impl EngineStore {
             .map(<[_]>::len)
             .max()
             .unwrap_or(1);
-        let here = self.memory.cache_bytes_max() / 2 / nodes.len();
+        // A stream of rows keeps its pages for as long as its reader pauses.
+        let share = if matches!(form, Form::Rows) { 16 } else { 2 };
+        let here = self.memory.cache_bytes_max() / share / nodes.len();
         (here.min(NODE_BYTES_MAX / 2 / per_node).max(PAGE_BYTES_MIN)).min(PAGE_BYTES_MAX.get())
     }
 }
@@ -188,7 +190,7 @@ impl<'s> Gather<'s> {
             lists_reads: false,
             after: None,
             records_max: job.records_wanted.unwrap_or(usize::MAX).max(1),
-            bytes_max: store.page_bytes(),
+            bytes_max: store.page_bytes(job.task.form),
         };
         let mut streams = Vec::with_capacity(rows.len());
         for rows in rows {

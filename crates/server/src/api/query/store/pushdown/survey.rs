@@ -2,7 +2,6 @@
 //!
 //! What must hold: every estimate is the one that a single partition gives, because the order of rows follows the plan.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
 use engram_core::partition::EdgeSample;
@@ -32,7 +31,7 @@ pub enum Finding {
     /// A part has no columns, or is of another version.
     Declined,
     /// By part.
-    Matches(Rc<[Matches]>),
+    Matches(Arc<[Matches]>),
     /// The sample that all parts keep.
     Sample(Option<Arc<EdgeSample>>),
 }
@@ -105,7 +104,7 @@ impl EngineStore {
     pub(in crate::api::query::store) fn surveyed(
         &self,
         lookup: &Lookup,
-    ) -> Result<Option<Rc<[Matches]>>> {
+    ) -> Result<Option<Arc<[Matches]>>> {
         if !self.pushdown.is_on {
             return Ok(None);
         }
