@@ -116,6 +116,20 @@ pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
         assert_eq!(open.one(first).await, 0);
     }
     assert_eq!(doors[2].one(best).await, "0");
+    let all = "PROFILE CALL engram.pageRank({method: 'partitioned'})
+                  YIELD score RETURN count(score)";
+    let plan = doors[0].run(all).await.plan;
+    let network = plan
+        .iter()
+        .find(|it| it.name == "Network")
+        .expect("traffic");
+    let bytes: usize = network.details.rsplit(' ').next().unwrap().parse().unwrap();
+    // Two thirds of the rows come from other nodes, each in 26 bytes.
+    assert!(
+        (17 * NODES..20 * NODES).contains(&bytes),
+        "{}",
+        network.details
+    );
 
     // The transaction has read the whole graph, although no read of it is listed.
     let count = "CALL engram.weakComponents() YIELD component RETURN count(*), max(component)";
