@@ -76,8 +76,8 @@ fn is_unknown_method(status: &Status) -> bool {
 }
 
 impl SpaceClient {
-    /// As [`Self::query`], for a result of any size. The time that the node waits for the caller to read does not count
-    /// towards the deadline. A node before release 0.4 answers with one part of up to 16 MiB.
+    /// As [`Self::query`], for a result of any size. The deadline limits the node's work for each part, and not
+    /// the whole stream. A node before release 0.4 answers with one part of up to 16 MiB.
     ///
     /// # Errors
     /// As [`Self::query`]. The call is repeated only until the first part has arrived.

@@ -1,6 +1,8 @@
 //! Results that are streamed: their size, slow readers, and the ways to end them.
 
+use engram_bolt::packstream::encode;
 use engram_core::storage::RocksOptions;
+use engram_cypher::{Map, Value};
 use engram_node::harness::wait::until;
 use engram_node::seams::os;
 
@@ -61,6 +63,20 @@ async fn a_result_may_exceed_the_memory_of_all_statements_and_ends_with_its_erro
         records > 0 && summary.contains("ArithmeticError"),
         "{summary}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_timeout_of_a_driver_ends_a_stream_that_it_keeps_reading() {
+    let node = Node::start(&[]).await;
+    let mut wire = node.client();
+    wire.query("RETURN 1");
+    let limit = Value::Map(Map::from_iter([("tx_timeout", Value::Int(1_000))]));
+    let mut statement = run(ENDLESS);
+    statement.pop();
+    statement.extend(encode(&limit));
+    wire.send(&[&statement, PULL_ALL]);
+    let answers = [count(&mut wire).1, count(&mut wire).1].concat();
+    assert!(answers.contains("TransactionTimedOut"), "{answers}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 //! Hands the rows of a read to its client while the statement runs, and waits when the client is slow (ADR 0068).
 //!
 //! What must hold: rows leave only if all reads so far show one moment; a statement that waits has no place among those
-//! that execute, and its deadline stands still.
+//! that execute. Its deadline limits the work for each part, and not the wait.
 
 use std::cell::OnceCell;
 use std::ops::ControlFlow;
@@ -37,6 +37,8 @@ pub struct Delivery<'a> {
     outlet: &'a Outlet,
     /// Whether the statement can begin again on a cut.
     may_take_cut: bool,
+    /// The time that it may work for each part.
+    work_time: Duration,
     /// Among the node's streams, from the first part on.
     place: OnceCell<Place>,
 }
@@ -49,9 +51,10 @@ impl<'a> Delivery<'a> {
         may_take_cut: bool,
     ) -> Option<Self> {
         Some(Self {
+            outlet: statement.outlet.as_ref()?,
             store,
             statement: &statement.prepared,
-            outlet: statement.outlet.as_ref()?,
+            work_time: store.link.work_left(),
             may_take_cut,
             place: OnceCell::new(),
         })
@@ -94,9 +97,10 @@ impl<'a> Delivery<'a> {
         Ok(())
     }
 
+    /// It queues for its place again even if the reader is fast, so that other statements get their turn.
     fn wait_for_reader(&self) -> Result<(), Error> {
         let link = &self.store.link;
-        let (seams, work_left) = (link.seams(), link.work_left());
+        let seams = link.seams();
         let mut patience = Deadline::after(seams, READER_IDLE_MAX);
         link.leave_place();
         loop {
@@ -116,7 +120,7 @@ impl<'a> Delivery<'a> {
                 return Err(too_slow(&format!("was not read for {seconds} s")));
             }
         }
-        link.set_work_left(work_left);
+        link.set_work_left(self.work_time);
         link.wait(|link| async move { link.take_place().await })
     }
 }
@@ -155,9 +159,7 @@ impl RowSink for Delivery<'_> {
             self.begin()?;
         }
         self.keep_open()?;
-        if !self.outlet.parts.has_room() {
-            self.wait_for_reader()?;
-        }
+        self.wait_for_reader()?;
         let sent = self.outlet.parts.put(part, self.statement, store);
         sent.map(ControlFlow::Continue)
     }

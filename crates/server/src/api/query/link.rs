@@ -64,7 +64,7 @@ pub struct Timing {
 
 struct Streaming {
     timing: Timing,
-    /// The deadline of the call, postponed by the time spent waiting for the reader.
+    /// When the next part must be ready.
     work_ends: Mutex<Deadline>,
 }
 
@@ -223,7 +223,7 @@ impl Link {
         postponed.unwrap_or(self.timing.deadline).left(self.seams())
     }
 
-    /// After a wait for the reader.
+    /// Has no effect before the stream has begun.
     pub fn set_work_left(&self, left: Duration) {
         if let Some(streaming) = self.streaming.get() {
             *streaming.work_ends.lock() = Deadline::after(self.seams(), left);

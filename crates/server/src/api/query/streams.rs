@@ -36,8 +36,6 @@ pub(super) struct Signals {
 
 /// Hides the form in which the door wants its parts. Only the statement sends, so room that it has seen stays.
 pub(super) trait Parts: Send + Sync {
-    fn has_room(&self) -> bool;
-
     /// Also returns when the reader has gone.
     fn room(&self) -> BoxFuture<()>;
 
@@ -51,10 +49,6 @@ enum Item<R, T> {
 }
 
 impl<R: Reply, T: Send + 'static> Parts for mpsc::Sender<Item<R, T>> {
-    fn has_room(&self) -> bool {
-        self.capacity() > 0
-    }
-
     fn room(&self) -> BoxFuture<()> {
         let sender = self.clone();
         Box::pin(async move { drop(sender.reserve().await) })

@@ -48,6 +48,8 @@ pub struct Client {
     transaction: Option<(Arc<Mutex<SessionTransaction>>, Option<Deadline>)>,
     /// The statement that has yet to produce its last rows, with its database. Dropping it cancels the statement.
     running: Option<(Rest<Box<Cursor>, Ended>, String)>,
+    /// The end of the time that the client gave the latest statement, or its transaction.
+    statement_ends: Option<Deadline>,
     /// Whether the key was valid at some time since the connection last waited for its client.
     pub is_confirmed: bool,
 }
@@ -126,6 +128,7 @@ impl Client {
             }),
             transaction: None,
             running: None,
+            statement_ends: None,
             is_confirmed: false,
         }
     }
@@ -194,6 +197,7 @@ impl Client {
         let (caller, began) = (Arc::clone(&self.caller), self.now());
         let (target, ends) = caller.prepare(settings).await?;
         let name = target.database.clone();
+        self.statement_ends = ends;
         let first = stream(self.caller.door.seams(), |outlet| {
             async move { caller.run(statement, outlet, &target, ends).await }.boxed()
         });
@@ -206,6 +210,7 @@ impl Client {
         let (transaction, ends) = self.transaction.clone().expect("it has begun");
         let mut transaction = transaction.lock_owned().await;
         let name = transaction.target().database.clone();
+        self.statement_ends = ends;
         let first = stream(self.caller.door.seams(), |outlet| {
             async move {
                 caller
@@ -272,6 +277,9 @@ impl Client {
 
     async fn next_part(&mut self) -> Result<Box<Cursor>, Failure> {
         let (rest, database) = self.running.take().expect("a statement is running");
+        if (self.statement_ends).is_some_and(|it| it.has_passed(self.caller.door.seams())) {
+            return Err(errors::timed_out());
+        }
         let lost = || errors::unavailable("the statement ended before its last row");
         let progress = rest.next().await.ok_or_else(lost)?;
         self.cursor(progress, database)
