@@ -28,7 +28,8 @@ impl RowSink for Parts {
 /// The number of parts, and all rows.
 fn in_parts(store: &MemoryStore, text: &str, last: usize) -> (usize, Result<Vec<Vec<Output>>>) {
     let (sink, mut options) = (Parts(RefCell::default(), last), options());
-    (options.sink, options.limits.memory_bytes_max) = (Some(&sink), 6 << 20);
+    options.sink = Some(&sink);
+    options.limits.memory_bytes_max = 6 << 20;
     let outcome = attempt(store, text, &options);
     let parts = sink.0.take();
     let count = parts.len();
