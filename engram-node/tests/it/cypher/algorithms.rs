@@ -63,9 +63,8 @@ pub async fn every_state_gives_the_rows_of_one_partition(doors: impl Fn(&str) ->
     spread[0].create_tag("old").await.unwrap();
     spread[0].create_branch("idea").await.unwrap();
     let before = Box::pin(a_change_shows_alike(&whole, &spread)).await;
-    for revision in ["spread@old", "spread@idea"] {
-        assert_eq!(answers(&doors(revision)[0]).await, before, "{revision}");
-    }
+    assert_eq!(answers(&spread[0].as_of("old")).await, before);
+    assert_eq!(answers(&doors("spread@idea")[0]).await, before);
     let (whole, spread) = (whole.scope("ann"), doors("spread{ann}"));
     whole.run(FILL).await;
     spread[0].run(FILL).await;
