@@ -40,7 +40,7 @@ async fn a_result_that_fits_no_message_arrives_in_parts() {
         assert!(found == all && last.changes.len() == changes, "{text}");
     }
 
-    let failing = format!("{TEXT} UNWIND range(200, 0, -1) AS i RETURN 1 / i, text");
+    let failing = format!("{TEXT} UNWIND range(1100, 0, -1) AS i RETURN 1 / i, text");
     let mut stream = space.query_stream(failing.as_str()).await.unwrap();
     while stream.next().await.map(|it| it.expect("no end")).is_ok() {}
     assert_eq!(stream.next().await.unwrap_err().code, "ARITHMETIC_ERROR");
