@@ -39,7 +39,7 @@ async def test_a_result_of_any_size_is_streamed_also_in_a_transaction(space):
     wide = "UNWIND range(1, $last) AS i RETURN i, $text"
     assert await numbers(space, wide, last=1_100) == list(range(1, 1_101))
     with pytest.raises(eg.EngramError, match="ARITHMETIC_ERROR"):
-        await numbers(space, "UNWIND range(1100, 0, -1) AS n RETURN 1 / n AS i, $text")
+        await numbers(space, "UNWIND range(30000, 0, -1) AS n RETURN 1 / n AS i")
     with pytest.raises(eg.EngramError, match="READ_ONLY"):
         await numbers(space, "CREATE () RETURN 1 AS i")
     async with space.transaction():

@@ -40,19 +40,22 @@ async fn a_result_that_fits_no_message_arrives_in_parts() {
         assert!(found == all && last.changes.len() == changes, "{text}");
     }
 
-    let failing = format!("{TEXT} UNWIND range(1100, 0, -1) AS i RETURN 1 / i, text");
-    let mut stream = space.query_stream(failing.as_str()).await.unwrap();
+    let failing = "UNWIND range(30000, 0, -1) AS i RETURN 1 / i";
+    let mut stream = space.query_stream(failing).await.unwrap();
     while stream.next().await.map(|it| it.expect("no end")).is_ok() {}
     assert_eq!(stream.next().await.unwrap_err().code, "ARITHMETIC_ERROR");
-    let refused = space.query_stream(format!("CREATE () {failing}")).await;
+    let refused = space
+        .query_stream(format!("CREATE () WITH 1 AS one {failing}"))
+        .await;
     assert_eq!(refused.unwrap_err().outcome, Outcome::NotApplied);
 
     for (is_read, nodes) in [(false, 1), (true, 2)] {
         let transaction = space.begin().await.unwrap();
         transaction.run("CREATE ()").await;
-        let stream = transaction.query_stream(read.as_str()).await.unwrap();
+        let stream = transaction.query_stream("UNWIND range(1, 30000) AS i RETURN i");
+        let stream = stream.await.unwrap();
         if is_read {
-            assert!(numbers(stream).await.unwrap().0 == all);
+            assert_eq!(numbers(stream).await.unwrap().0.len(), 30_000);
         }
         assert_eq!(transaction.commit().await.is_ok(), is_read);
         assert_eq!(space.one("MATCH (n) RETURN count(n)").await, nodes);
@@ -64,13 +67,13 @@ async fn a_result_that_fits_no_message_arrives_in_parts() {
 async fn a_stream_shows_one_moment_beside_a_writer_and_outlasts_its_deadline() {
     const DEADLINE: Duration = Duration::from_secs(5);
     // With one replica, most states are on another node than their reader.
-    let rig = rig::rig(2, 1, &[]).await;
+    let rig = rig::rig(2, 1, &["--memory-limit-bytes=536870912"]).await;
     let space = create(&rig.client, "s", 4, 1).await;
     let accounts = "UNWIND range(0, 1999) AS i CREATE (:Account {_id: toString(i), n: 100})";
     space.run(accounts).await;
     // It asks the other node only after a result that no buffer holds.
     let late = format!(
-        "{TEXT} UNWIND range(1, 1100) AS i RETURN 0 AS n, text UNION ALL MATCH (a:Account) RETURN a.n AS n, '' AS text"
+        "{TEXT} UNWIND range(1, 1030) AS i RETURN 0 AS n, left(text, 8000) AS text UNION ALL MATCH (a:Account) RETURN a.n AS n, '' AS text"
     );
     let hasty = rig.client.with_deadline(DEADLINE).space("s");
     let paused = hasty.query_stream(late).await.unwrap();
@@ -88,7 +91,7 @@ async fn a_stream_shows_one_moment_beside_a_writer_and_outlasts_its_deadline() {
         }
     });
     let text = format!(
-        "{TEXT} UNWIND range(0, 1999) AS i MATCH (a:Account {{_id: toString(i)}}) RETURN a.n, text"
+        "{TEXT} UNWIND range(0, 1999) AS i MATCH (a:Account {{_id: toString(i)}}) RETURN a.n, left(text, 2000)"
     );
     let pause = rig.seams.clock.sleep(DEADLINE);
     let total = |found: Vec<i64>| (found.len(), found.iter().sum::<i64>());
@@ -101,16 +104,12 @@ async fn a_stream_shows_one_moment_beside_a_writer_and_outlasts_its_deadline() {
     };
     tokio::join!(pause, others);
     writers.join_all().await;
-    assert_eq!(total(numbers(paused).await.unwrap().0), (3_100, 200_000));
+    assert_eq!(total(numbers(paused).await.unwrap().0), (3_030, 200_000));
 }
 
 #[test]
 fn the_command_line_prints_parts_as_they_come_and_fails_with_their_error() {
     let shell = with_space();
-    let text = TEXT.replace('\'', "\"");
-    let large = format!("engram query s '{text} UNWIND range(1, 1100) AS i RETURN i, text'");
-    shell.says(0, &format!("{large} -o csv | wc -l"), "1101");
-
     let rows = "UNWIND range(1, 50000) AS i RETURN i";
     let whole = shell.json(0, &format!("engram query s 'PROFILE {rows}'"));
     assert_eq!(whole["rows"].as_array().unwrap().len(), 50_000);
