@@ -14,7 +14,7 @@ use crate::api::memories::cypher_values::plain_scalar;
 /// If a batch finds more nodes for each value, its rows are looked up one by one, and each then has a batch of its own.
 const NODES_PER_VALUE_MAX: usize = 16;
 /// A longer text is looked up by itself, which bounds the size of a question.
-const VALUE_BYTES_MAX: usize = 1 << 10;
+const LOOKED_UP_BYTES_MAX: usize = 1 << 10;
 
 #[derive(Default)]
 pub struct LookedUp {
@@ -39,7 +39,7 @@ impl EngineStore {
             let caches = self.caches.borrow();
             let known = caches.looked_up.by_value.get(&(labels.to_vec(), *key));
             let is_new = |it: &&Value| {
-                it.size_bytes() <= VALUE_BYTES_MAX
+                it.size_bytes() <= LOOKED_UP_BYTES_MAX
                     && !known.is_some_and(|all| all.contains_key(*it))
             };
             let wanted = values.iter().filter(is_new);

@@ -31,7 +31,8 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 /// The pages that one node fills at once. Each holds a thread while it waits for answers, which need threads too.
 const FRAGMENTS_MAX: usize = 64;
 /// What the answers of one node may take together, and its questions.
-pub const NODE_BYTES_MAX: usize = MESSAGE_BYTES_MAX / 2;
+pub const NODE_BYTES_MAX: usize = 8 << 20;
+const _: () = assert!(2 * NODE_BYTES_MAX <= MESSAGE_BYTES_MAX);
 
 /// The places for the pages of one node.
 pub struct Workers(Arc<Semaphore>);

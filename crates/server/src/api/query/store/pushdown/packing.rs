@@ -11,7 +11,7 @@ use engram_cypher::{List, NodeId, Path, RelationshipId, Value};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A partial aggregate or a list of properties adds a level to its values.
-const DEPTH_MAX: usize = VALUE_DEPTH_MAX + 2;
+const PACKED_DEPTH_MAX: usize = VALUE_DEPTH_MAX + 2;
 
 mod tag {
     pub const NULL: u8 = 0;
@@ -318,7 +318,7 @@ impl<'b> Reader<'b> {
 
     #[inline]
     pub fn value(&mut self, entities: &dyn Entities) -> Option<Value> {
-        self.value_within(entities, DEPTH_MAX)
+        self.value_within(entities, PACKED_DEPTH_MAX)
     }
 
     #[inline]

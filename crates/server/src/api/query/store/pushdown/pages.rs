@@ -22,7 +22,7 @@ const FIRST_SEEDS: planted::Limit = planted::limit(16 << 10, 5);
 const SEEDS_MAX: planted::Limit = planted::limit(128 << 10, 20);
 const SEEDS_GROWTH: usize = 8;
 /// A page ends when what it has fetched from other parts takes so much, or a quarter of what a statement may cache.
-const FETCHED_BYTES_MAX: usize = 64 << 20;
+const FOREIGN_BYTES_MAX: usize = 64 << 20;
 /// It also ends after so many seeds or so much time, because a message waits only for a limited time.
 const PAGE_SEEDS_MAX: usize = 4 << 20;
 const PAGE_TIME_MAX: Duration = Duration::from_secs(10);
@@ -180,7 +180,7 @@ impl Filling<'_, '_> {
         );
         let fetched = (
             self.store.bytes(),
-            FETCHED_BYTES_MAX.min(self.store.cache_bytes_max() / 4),
+            FOREIGN_BYTES_MAX.min(self.store.cache_bytes_max() / 4),
         );
         let fitting = [kept, fetched].map(|(used, most)| match most.checked_sub(used) {
             Some(left) => (taken.saturating_mul(left) / used.max(1))
