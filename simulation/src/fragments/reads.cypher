@@ -156,6 +156,10 @@ MATCH (n:Item) RETURN 1 / (n.n % 9)
 
 MATCH (n:Item) RETURN 1 / (n.n - 17) LIMIT 3
 
+MATCH (a:Item) WITH a SKIP 1 WITH a, 1 / (a.n - 17) AS z MATCH (a)-->(b) RETURN b.n LIMIT 2
+
+UNWIND [1, 2, 3, 0] AS k WITH 6 / k AS n MATCH (a:Item {n: n}) RETURN a._id LIMIT 2
+
 MATCH (n:Item) RETURN sum(n.mixed)
 
 MATCH (a:Item)-[:NEXT]->(b) RETURN b.kind, max(1 / (b.n - 17))

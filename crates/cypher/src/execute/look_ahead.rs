@@ -27,15 +27,19 @@ impl<'a> Executor<'a> {
             table.clear();
             flow
         };
-        proceed!(self.produce(input, &mut |it| {
+        let outcome = self.produce(input, &mut |it| {
             let _ = table.save(&it.row, &op.saved)?;
             if table.len() < rows_max {
                 return Ok(Flow::Continue);
             }
             rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX);
             flush(it, &mut table)
-        }));
-        flush(self, &mut table)
+        });
+        // The rows before an error may be all that the statement needs.
+        if table.len() > 0 {
+            proceed!(flush(self, &mut table));
+        }
+        outcome
     }
 
     /// For a plan that is about to run once for each of these rows.

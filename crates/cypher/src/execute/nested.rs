@@ -179,7 +179,7 @@ impl<'a> Executor<'a> {
             nodes.clear();
             flow
         };
-        proceed!(self.produce(input, &mut |it| {
+        let outcome = self.produce(input, &mut |it| {
             if let Value::Node(node) = it.row[prefetch.node] {
                 nodes.push(node);
             }
@@ -189,8 +189,12 @@ impl<'a> Executor<'a> {
             }
             rows_max = (rows_max * 4).min(most);
             flush(it, &mut table, &mut nodes)
-        }));
-        flush(self, &mut table, &mut nodes)
+        });
+        // The rows before an error may be all that the statement needs.
+        if table.len() > 0 {
+            proceed!(flush(self, &mut table, &mut nodes));
+        }
+        outcome
     }
 
     pub(super) fn batches(
