@@ -9,7 +9,7 @@ use rustc_hash::{FxHashMap, FxHasher};
 
 use super::Program;
 use super::expression::{Expr, Slot};
-use super::operator::{Hop, Op, Operator, Relation, Target};
+use super::operator::{Hop, Op, Operator, Target};
 use super::walk::{Use, walk};
 use crate::store::Direction;
 
@@ -193,7 +193,7 @@ impl<'p> Finder<'p> {
     fn add_run(&mut self, plan: &'p [Operator], run: Range<usize>, repeats: Repeats) {
         let mut steps = run.start;
         if let Some(Op::Scan(scan)) = plan[run.clone()].first().map(|it| &it.op) {
-            let is_lookup = (scan.seeks.iter()).any(|it| it.relation == Relation::Equals);
+            let is_lookup = !scan.seeks.is_empty();
             // A lookup for each row would take a round for each.
             if !is_lookup || repeats == Repeats::No && runs_once(plan, run.start) {
                 self.add(plan, run.clone(), Seeds::Scan(scan.slot), repeats);

@@ -57,11 +57,21 @@ async fn a_transaction_that_began_on_an_excerpt_can_go_on() {
     assert_eq!(wire.query(TALLY), expected);
 
     // The second statement would see what the first has missed.
-    let find = "MATCH (t:Tally {key: 21}) RETURN t";
+    let find = "MATCH (t:Tally {key: 21}) SET t.n = 1";
     make_lone(&node, &mut wire, find).await;
     wire.ask(&[BEGIN, &run(find), PULL_ALL]);
     node.client()
         .query("CREATE (:Tally {_id: 't21', key: 21, n: 0})");
     let answers = wire.ask(&[&run(TALLY), PULL_ALL]);
     assert!(answers.concat().contains("Outdated"), "{answers:?}");
+
+    // A transaction that only reads keeps its snapshot, however often its first statement was alone.
+    let (mut wire, read) = (node.client(), "MATCH (t:Tally {key: 2}) RETURN t.n");
+    for _ in 0..20 {
+        wire.ask(&[BEGIN, &run(read), PULL_ALL, COMMIT]);
+    }
+    wire.ask(&[BEGIN, &run(read), PULL_ALL]);
+    node.client().query("MATCH (t:Tally {key: 2}) SET t.n = 5");
+    let answers = wire.ask(&[&run(read), PULL_ALL, COMMIT]);
+    assert!(answers[1].starts_with("[0]"), "{answers:?}");
 }

@@ -349,6 +349,7 @@ async fn statements_run_where_the_data_is() {
         spaces.extend(cluster.doors(name, ROOT_TOKEN).into_iter().take(doors));
     }
     pushdown::profile_shows_the_traffic(&spaces[3]).await;
+    pushdown::one_seed_gives_many_pages(&spaces[3]).await;
     let declined = async || {
         let mut sum = 0.0;
         for node in 0..NODES {

@@ -52,6 +52,16 @@ pub async fn compare(spaces: &[SpaceClient], declined: impl AsyncFn() -> f64) {
     }
 }
 
+/// The rows of one node fill more pages than a partition computes for one seed.
+pub async fn one_seed_gives_many_pages(space: &SpaceClient) {
+    let text =
+        "MATCH (a:Item {n: 3}) UNWIND range(1, 60) AS i WITH i, $text + toString(i + a.n) AS text
+                WITH i, text SKIP 1 RETURN count(*), sum(i), min(size(text))";
+    let query = Query::new(text).parameter("text", "x".repeat(800_000));
+    let expected = space.run("RETURN 59, 1829, 800001").await.rows;
+    assert_eq!(space.query(query).await.unwrap().rows, expected);
+}
+
 /// `space` has partitions on other nodes.
 pub async fn profile_shows_the_traffic(space: &SpaceClient) {
     let plan = space

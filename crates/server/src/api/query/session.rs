@@ -117,7 +117,9 @@ impl SessionTransaction {
                         false => Purpose::WritesIfPossible,
                     }
                 };
-                let expected = (purpose, is_lone.then_some(&statement));
+                // A further statement can conflict on an excerpt, which a transaction that only reads must not.
+                let takes_excerpt = is_lone && statement.prepared.writes();
+                let expected = (purpose, takes_excerpt.then_some(&statement));
                 let id = services.open_transaction(name.to_owned(), expected, deadline, caller);
                 none.insert(Open {
                     id: Box::pin(id).await?,

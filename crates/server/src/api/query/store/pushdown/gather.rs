@@ -25,6 +25,10 @@ const PAGE_BYTES_MIN: usize = 64 << 10;
 const PAGE_GROWTH: usize = 8;
 /// A scan of more nodes is faster if it waits for the columns that other nodes are building.
 const RECORD_SCAN_NODES_MAX: u64 = 8 << 10;
+/// The pages of one round once rows have left the node, since a slow reader keeps two rounds in memory.
+const STREAMED_ROUND_BYTES: usize = 2 << 20;
+/// Each page of one seed computes the earlier ones again, so after so many the statement's node takes over.
+const SEED_PAGES_MAX: usize = 8;
 
 pub struct Gather<'s> {
     store: &'s EngineStore,
@@ -48,6 +52,7 @@ struct Stream {
     pages: VecDeque<Page>,
     /// How much of the first page has been read.
     offset: usize,
+    pages_of_seed: usize,
 }
 
 /// Why the records end early.
@@ -224,10 +229,15 @@ impl<'s> Gather<'s> {
 
     fn ask_round(&mut self) -> Result<(), Halt> {
         let store = self.store;
+        let bytes_max = match store.link.is_streaming() {
+            true => (STREAMED_ROUND_BYTES / self.streams.len()).max(PAGE_BYTES_MIN),
+            false => usize::MAX,
+        };
         let asked = self.streams.iter_mut().map(|stream| {
             let request = stream.request.as_mut().filter(|_| stream.pages.len() < 2);
             Vec::from_iter(request.map(|request| {
                 request.lists_reads = store.is_observing();
+                request.bytes_max = request.bytes_max.min(bytes_max);
                 Question::Page(request.clone())
             }))
         });
@@ -244,6 +254,15 @@ impl<'s> Gather<'s> {
             (self.row_counts.iter_mut().zip(&page.row_counts)).for_each(|(all, own)| *all += own);
             stream.request = stream.request.take().filter(|_| page.next.is_some());
             if let Some(request) = &mut stream.request {
+                let keys = [&request.after, &page.next].map(|it| it.as_ref().map(|it| &it.key));
+                let is_full = page.records.0.len() >= request.bytes_max;
+                stream.pages_of_seed = match keys[0] == keys[1] {
+                    true => stream.pages_of_seed + usize::from(is_full),
+                    false => 0,
+                };
+                if stream.pages_of_seed > SEED_PAGES_MAX {
+                    return Err(Halt::Declined);
+                }
                 request.after = page.next.take();
                 request.records_max = request.records_max.saturating_mul(PAGE_GROWTH);
             }
