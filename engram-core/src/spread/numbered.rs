@@ -128,7 +128,7 @@ mod tests {
         fn it_reads_what_it_has_written(
             amounts in btree_map(
                 prop_oneof![0..40_u32, 0..100_000_u32, (0..4_u32).prop_map(|it| it * DISTANCE_MAX)],
-                (any::<u64>(), 0..64).prop_map(|(bits, shift)| (bits >> shift).max(1)),
+                (any::<u64>(), 0..64_u32).prop_map(|(bits, shift)| (bits >> shift).max(1)),
                 1..40,
             ),
             chunk in 1..9_usize,
