@@ -59,14 +59,14 @@ impl EngineStore {
         (findings.iter().find(|it| it.0 == *subject)).map(|it| it.1.clone())
     }
 
-    fn finding(&self, subject: Subject) -> Result<Finding> {
+    fn finding(&self, subject: &Subject) -> Result<Finding> {
         if !self.pushdown.is_on {
             return Ok(Finding::Declined);
         }
-        if self.known(&subject).is_none() {
+        if self.known(subject).is_none() {
             self.survey(vec![subject.clone()])?;
         }
-        Ok(self.known(&subject).unwrap_or(Finding::Declined))
+        Ok(self.known(subject).unwrap_or(Finding::Declined))
     }
 
     /// Also gets the outlines of the parts, once.
@@ -108,7 +108,7 @@ impl EngineStore {
         if !self.pushdown.is_on {
             return Ok(None);
         }
-        let Finding::Matches(parts) = self.finding(Subject::Matches(lookup.clone()))? else {
+        let Finding::Matches(parts) = self.finding(&Subject::Matches(lookup.clone()))? else {
             return Ok(None);
         };
         let labelled = Lookup {
@@ -146,7 +146,7 @@ impl EngineStore {
         subject: SampleSubject,
         take: impl FnOnce() -> Result<EdgeSample>,
     ) -> Result<Option<Arc<EdgeSample>>> {
-        match self.finding(Subject::Sample(subject.clone()))? {
+        match self.finding(&Subject::Sample(subject.clone()))? {
             Finding::Sample(None) => {
                 let (sample, parts) = (take()?, self.snapshot().parts.len());
                 let keep = vec![Question::KeepSample(subject, sample.clone())];

@@ -284,7 +284,7 @@ impl<'p> PartStore<'p> {
                 .or(listed.map(|it| it[1]))
         };
         if nodes.iter().any(|it| elsewhere(it).is_none()) {
-            self.succeeds(|| self.fetch_missed_lists(nodes, hop));
+            self.succeeds(|| self.fetch_missed_lists(nodes, &hop));
         }
         for (degree, node) in degrees.iter_mut().zip(nodes) {
             match elsewhere(node) {
@@ -469,7 +469,7 @@ impl<'p> Columns for PartStore<'p> {
                     self.push_list(foreign, node, number, found)
                 };
                 self.push_whole([edges, ends], push, || {
-                    self.fetch_missed_lists(&nodes[next..], plain_hop(way))
+                    self.fetch_missed_lists(&nodes[next..], &plain_hop(way))
                 });
                 // The first heading has found the loops. They are adjacent.
                 if turn > 0

@@ -91,23 +91,9 @@ impl<'p> PartStore<'p> {
     /// The lists of the nodes must be here.
     fn fetch_far_ends(&self, nodes: &[u32], hop: &WantedHop, reach: Reach) -> Result<()> {
         let reads_all = hop.length > 1 || reach == Reach::All && !self.wants_nothing(&hop.far);
-        let (mut ends, mut edges) = (Vec::new(), Vec::new());
-        for &heading in headings(hop.direction) {
-            if heading == Heading::In && (!reads_all || self.only_counts(hop)) {
-                continue;
-            }
-            let names = self.names(&hop.types);
-            if heading == Heading::Out && !self.knows_ends() {
-                let degrees = self
-                    .unchecked
-                    .degrees(nodes, heading, &names)
-                    .unwrap_or_default();
-                self.meet_edges(degrees.iter().map(|it| *it as usize).sum())?;
-            }
-            let (visits_own, foreign) = (
-                reads_all || !self.knows_ends(),
-                &mut *self.foreign.borrow_mut(),
-            );
+        let (names, mut ends) = (self.names(&hop.types), Vec::new());
+        let add_ends = |ends: &mut Vec<u32>, heading, visits_own: bool| {
+            let (foreign, mut edges) = (&mut *self.foreign.borrow_mut(), Vec::new());
             let way = self.way_of(foreign, heading, &hop.types);
             for &node in nodes {
                 if visits_own {
@@ -117,6 +103,13 @@ impl<'p> PartStore<'p> {
                 let span = foreign.ways[way].of_nodes.get(node).unwrap_or_default();
                 ends.extend(foreign.span(span).iter().map(|it| it[1]));
             }
+        };
+        if hop.direction != Direction::Incoming {
+            if !self.knows_ends() {
+                let degrees = self.unchecked.degrees(nodes, Heading::Out, &names);
+                self.meet_edges(degrees.iter().flatten().map(|it| *it as usize).sum())?;
+            }
+            add_ends(&mut ends, Heading::Out, reads_all || !self.knows_ends());
         }
         if !reads_all {
             let foreign = &mut *self.foreign.borrow_mut();
@@ -124,6 +117,13 @@ impl<'p> PartStore<'p> {
             if is_known {
                 return Ok(());
             }
+        }
+        // Sources are known to exist. They join the round that asks about the targets, so that a hop takes only one.
+        if hop.direction != Direction::Outgoing
+            && !self.only_counts(hop)
+            && (reads_all || !hop.far.hops.is_empty())
+        {
+            add_ends(&mut ends, Heading::In, true);
         }
         let (ends, mut far) = (ascending(ends), hop.far.clone());
         if hop.length > 1 && ends.len() <= LEVEL_NODES_MAX {
@@ -332,7 +332,7 @@ impl<'p> PartStore<'p> {
     }
 
     /// As [`Self::fetch_missed_facts`], for lists or their counts.
-    pub(super) fn fetch_missed_lists(&self, nodes: &[u32], hop: WantedHop) -> Result<()> {
+    pub(super) fn fetch_missed_lists(&self, nodes: &[u32], hop: &WantedHop) -> Result<()> {
         let mut nodes = nodes.to_vec();
         if let [node] = nodes[..] {
             let foreign = self.foreign.borrow();
@@ -343,14 +343,14 @@ impl<'p> PartStore<'p> {
             let ahead = Vec::from_iter(foreign.hinted[next..].iter().take(READ_AHEAD).copied());
             drop(foreign);
             let requests = [(&nodes, Need::All), (&ahead, Need::Few)]
-                .map(|it| self.hop_requests(it.0, &hop, it.1));
+                .map(|it| self.hop_requests(it.0, hop, it.1));
             self.run(requests.into_iter().flatten().collect())?;
             nodes.extend(ahead);
         } else {
             nodes = ascending(nodes);
-            self.run(self.hop_requests(&nodes, &hop, Need::All))?;
+            self.run(self.hop_requests(&nodes, hop, Need::All))?;
         }
-        self.fetch_far_ends(&nodes, &hop, Reach::All)
+        self.fetch_far_ends(&nodes, hop, Reach::All)
     }
 
     /// Finds out whether the far ends of the edges that leave the own nodes among these exist.
