@@ -21,10 +21,13 @@ pub(crate) fn explain(
     plan
 }
 
+/// A node of the plan, and the number of the operator that it follows. Without one it comes last.
+type AddedNode = (Option<usize>, PlanNode);
+
 fn describe(
     plan: &[Operator],
     is_read: &[bool],
-    (rows, added): (Option<&[u64]>, &[(Option<usize>, PlanNode)]),
+    (rows, added): (Option<&[u64]>, &[AddedNode]),
 ) -> outcome::Plan {
     let nodes = plan.iter().flat_map(|operator| {
         let subqueries = operator.subqueries.iter().map(|it| &it.plan);

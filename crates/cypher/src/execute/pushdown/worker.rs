@@ -24,6 +24,9 @@ use crate::syntax::ast::Mode;
 use crate::transaction::{Graph, narrow};
 use crate::value::Value;
 
+/// By the number of a prefetch, and the pace of the operators after it.
+type KnownHints = FxHashMap<(usize, Pace), Option<Rc<Hint>>>;
+
 /// What an executor has while it runs a fragment.
 pub(in crate::execute) struct Worker<'a> {
     pub part: &'a dyn Part,
@@ -31,7 +34,7 @@ pub(in crate::execute) struct Worker<'a> {
     /// Holds the origin of each row, as a node.
     pub origin: Slot,
     pub hints: Hints<'a>,
-    known_hints: RefCell<FxHashMap<(usize, Pace), Option<Rc<Hint>>>>,
+    known_hints: RefCell<KnownHints>,
 }
 
 impl Worker<'_> {

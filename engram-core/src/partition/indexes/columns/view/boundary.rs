@@ -21,12 +21,14 @@ const BASES_KEPT_PER_PART: usize = 3;
 /// Names the base of a partition, among all nodes.
 pub type BaseId = u64;
 
+/// For the base of another partition, the ends in its slots that it lacks.
+type Absent = (SlotRange, BaseId, Arc<[u32]>);
+
 #[derive(Default)]
 pub(super) struct Boundary {
     id: OnceLock<BaseId>,
     ends: OnceLock<Ends>,
-    /// For the base of another partition, the ends in its slots that it lacks.
-    absent: Mutex<Vec<(SlotRange, BaseId, Arc<[u32]>)>>,
+    absent: Mutex<Vec<Absent>>,
 }
 
 struct Ends {
