@@ -13,8 +13,9 @@ use crate::{run, thread};
 const ITEMS: [usize; 2] = [64, 256];
 const GROUPS: [usize; 2] = [2, 8];
 const HOPS: [usize; 4] = [1, 2, 3, 4];
-/// The planner's questions, the page with the lookup, and the page with the last hop.
-const FIXED_ROUNDS_MAX: u64 = 3;
+/// The planner's questions and the page with the lookup. Without a direction, the last hop has a page of its own, and
+/// each page asks whether its last targets exist. Their properties take the last round.
+const FIXED_ROUNDS_MAX: u64 = 5;
 /// What a group takes for each partition at most: its sort key, its key and its count.
 const GROUP_BYTES_MAX: f64 = 32.0;
 /// Counts and ids take a byte more or less.
