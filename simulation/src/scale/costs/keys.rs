@@ -107,9 +107,9 @@ impl People {
         }
     }
 
-    /// Over several numbers, so that some are not at their home and most homes are on other nodes. Background work falls
-    /// into a few calls, so the two highest counts are left out.
-    fn most(&mut self, text: &str, first: u64, expected: impl Fn(u64) -> Value) -> (u64, u64) {
+    /// Over several numbers, so that some are not at their home and most homes are on other nodes. Heartbeats fall into
+    /// about half of the calls, so it returns the third lowest count of messages, and the third highest of entries.
+    fn typical(&mut self, text: &str, first: u64, expected: impl Fn(u64) -> Value) -> (u64, u64) {
         let (mut messages, mut entries) = (Vec::new(), Vec::new());
         for n in first..first + 12 {
             let cost = self.cost(text, n);
@@ -117,11 +117,9 @@ impl People {
             messages.push(cost.messages);
             entries.push(cost.entries);
         }
-        let [messages, entries] = [messages, entries].map(|mut all| {
-            all.sort_unstable();
-            all[all.len() - 3]
-        });
-        (messages, entries)
+        messages.sort_unstable();
+        entries.sort_unstable();
+        (messages[2], entries[entries.len() - 3])
     }
 
     fn complete_partitions(&self) -> usize {
@@ -157,30 +155,30 @@ fn at_most_two_partitions_are_asked(people: &mut People) {
     }
     wait(&mut people.world, PAUSE);
     let costs = [
-        ("an id", people.most(BY_ID, 1, |n| json!([n])), (1, 0)),
+        ("an id", people.typical(BY_ID, 1, |n| json!([n])), (1, 0)),
         (
             "a missing value",
-            people.most(LOOKUP, 2_000, |_| json!([])),
+            people.typical(LOOKUP, 2_000, |_| json!([])),
             (1, 0),
         ),
         (
             "a value",
-            people.most(LOOKUP, 1, |n| json!([format!("p{n}")])),
+            people.typical(LOOKUP, 1, |n| json!([format!("p{n}")])),
             (2, 0),
         ),
         (
             "a merge that creates",
-            people.most(MERGE, 2_000, |_| json!([1])),
+            people.typical(MERGE, 2_000, |_| json!([1])),
             (2, 1),
         ),
         (
             "a merge of what it created",
-            people.most(MERGE, 2_000, |_| json!([2])),
+            people.typical(MERGE, 2_000, |_| json!([2])),
             (2, 1),
         ),
         (
             "a merge that matches",
-            people.most(MERGE, 1, |_| json!([1])),
+            people.typical(MERGE, 1, |_| json!([1])),
             (3, 1),
         ),
     ];
@@ -210,7 +208,7 @@ fn a_thousand_lookups_take_a_few_rounds() {
             "MERGE (p:Person {number: i}) SET p.seen = i",
             "MERGE (p:Pet {number: i})",
             "MERGE (p {_id: 'q' + i}) SET p.number = i",
-            "CALL (i) { MERGE (p:Plant {number: i}) RETURN p } IN TRANSACTIONS",
+            "CALL (i) { MERGE (n:Plant {number: i}) RETURN n {.number} AS p } IN TRANSACTIONS",
         ];
         for is_constrained in [false, true] {
             if is_constrained {
@@ -274,7 +272,7 @@ fn the_directory_follows_checked_writes_and_loses_stale_entries() {
         for n in 100..110 {
             assert_eq!(people.holders(n), json!([]));
         }
-        let (messages, entries) = people.most(LOOKUP, 2_018, |n| {
+        let (messages, entries) = people.typical(LOOKUP, 2_018, |n| {
             json!([format!("p{}", if n < 2_020 { n - 1_910 } else { n })])
         });
         assert!(
