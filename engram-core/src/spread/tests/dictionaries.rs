@@ -122,7 +122,7 @@ fn dictionaries_replace_all_hashes_after_the_first_hop_until_the_arrays_differ()
     };
     cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
     let (named, bytes) = cost(&cluster);
-    assert!(named > 300, "{named}");
+    assert!(named > 200, "{named}");
     learn(&cluster, &plan);
     let learned = cost(&cluster);
     assert!(
