@@ -312,14 +312,22 @@ async fn a_scan_needs_no_memory_for_what_it_has_read(cluster: &Cluster) {
 async fn algorithms_on_three_nodes() {
     let cluster = &Cluster::start().await;
     let doors = |space: &str| cluster.doors(space, ROOT_TOKEN);
-    for (name, partitions, replicas) in [("whole", 1, 3), ("spread", 4, 1), ("large", 3, 1)] {
+    for (name, partitions, replicas) in [("whole", 1, 3), ("spread", 4, 1)] {
         create(&cluster.root, name, partitions, replicas).await;
     }
     Box::pin(algorithms::every_state_gives_the_rows_of_one_partition(
         doors,
     ))
     .await;
-    Box::pin(algorithms::a_graph_need_not_fit_one_node(&doors("large"))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "creates 75,000 nodes, which takes minutes: make test-long"]
+async fn algorithms_on_a_graph_that_fits_no_node() {
+    let cluster = &Cluster::start().await;
+    create(&cluster.root, "large", 3, 1).await;
+    let doors = cluster.doors("large", ROOT_TOKEN);
+    Box::pin(algorithms::a_graph_need_not_fit_one_node(&doors)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
