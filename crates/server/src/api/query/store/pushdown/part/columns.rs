@@ -236,7 +236,7 @@ impl<'p> PartStore<'p> {
         let degrees = match heading {
             _ if unknown.is_empty() => Vec::new(),
             Heading::Out => self.count_outgoing(&unknown, &hop),
-            Heading::In => self.count_incoming(&unknown, (way, counts), hop),
+            Heading::In => self.count_incoming(&unknown, (way, counts), &hop),
         };
         let known = &mut self.foreign.borrow_mut().ways[way].counts[counts].in_all;
         unknown
@@ -265,7 +265,7 @@ impl<'p> PartStore<'p> {
         &self,
         nodes: &[u32],
         (way, counts): (usize, usize),
-        hop: WantedHop,
+        hop: &WantedHop,
     ) -> Vec<u32> {
         let mut degrees = incoming_degrees(
             self.view,
@@ -284,7 +284,7 @@ impl<'p> PartStore<'p> {
                 .or(listed.map(|it| it[1]))
         };
         if nodes.iter().any(|it| elsewhere(it).is_none()) {
-            self.succeeds(|| self.fetch_missed_lists(nodes, &hop));
+            self.succeeds(|| self.fetch_missed_lists(nodes, hop));
         }
         for (degree, node) in degrees.iter_mut().zip(nodes) {
             match elsewhere(node) {
