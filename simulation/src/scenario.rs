@@ -60,7 +60,11 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "fragments",
-        bugs: &["gather-forgets-reads", "removed-ends-exist"],
+        bugs: &[
+            "gather-forgets-reads",
+            "mirror-ignores-changes",
+            "removed-ends-exist",
+        ],
         run: fragments::run,
     },
     Scenario {

@@ -21,6 +21,10 @@ const CALL_LIMIT: Duration = Duration::from_secs(20);
 /// A scan of fewer than 256 nodes has another order.
 const SIZES: [i64; 2] = [45, 270];
 
+/// It runs before and after writes to its far ends, of which the partitions keep mirrors.
+const FAR_ENDS: &str =
+    "MATCH (a:Item) OPTIONAL MATCH (a)-[:JUMP|NEXT]->(b) RETURN a.n, b.n, b.round, b:Even";
+
 const TRANSFER: &str = "MATCH (a:Item {_id: $from}), (b:Item {_id: $to})
     SET a.balance = coalesce(a.balance, 0) - 1, b.balance = coalesce(b.balance, 0) + 1";
 const SUM: &str = "MATCH (a:Item) WHERE a.n < 4 RETURN sum(a.balance)";
@@ -116,6 +120,7 @@ impl Layouts {
                 let text = reads[self.context.rng.random_range(0..reads.len())];
                 self.compare(text).await?;
             }
+            self.compare(FAR_ENDS).await?;
             let [gone, back] = [(); 2].map(|()| self.context.rng.random_range(4..12));
             self.forget(&format!("i{gone}")).await?;
             self.write(&format!(
@@ -123,6 +128,11 @@ impl Layouts {
                  MERGE (a)-[:JUMP]->(b) MERGE (b)-[:NEXT]->(a)"
             ))
             .await?;
+            self.write(&format!(
+                "MATCH (a:Item) WHERE a.n % 9 = {back} % 9 SET a.round = {round}"
+            ))
+            .await?;
+            self.compare(FAR_ENDS).await?;
             self.compare("MATCH (:Item)-[r]->(:Item) RETURN type(r), count(r)")
                 .await?;
         }

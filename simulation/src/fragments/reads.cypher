@@ -73,6 +73,16 @@ MATCH (a:Item)-[:NEXT]->(b:Even) RETURN b.kind, count(DISTINCT a), count(DISTINC
 
 MATCH (n:Item)<-[r:JUMP|NEXT]-() RETURN n.n AS n, count(r) AS degree ORDER BY degree DESC, n LIMIT 10
 
+MATCH (n:Item)<-[r:JUMP]-() RETURN n.n, count(r)
+
+MATCH (n:Item)<-[r:NEXT]-() RETURN n.n % 31 AS key, count(r) AS degree ORDER BY degree DESC LIMIT 10
+
+MATCH (n:Item) RETURN 'key' + n.n % 23, count(*)
+
+MATCH (n:Item) RETURN count(DISTINCT n.n % 23), count(DISTINCT [n.n % 9, toFloat(n.n % 9)][n.n % 2])
+
+MATCH (n:Item) RETURN n.n, COLLECT { MATCH (n)-->(m) WITH m.n AS other, count(*) AS ways RETURN ways }
+
 MATCH (t:Topic)<-[:ABOUT]-(:Even) RETURN t.name, count(*)
 
 MATCH (n:Item)-[r]-(:Even) RETURN n.kind, count(r)

@@ -5,7 +5,7 @@ use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, Consumer, Partial, Task, Texts};
 use super::entities::IdOrder;
-use super::pushdown::Merging;
+use super::pushdown::{Merging, Sample};
 use super::table::Groups;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::budget::{Budget, Reservation};
@@ -197,6 +197,8 @@ pub(super) struct Aggregating<'a, 'v> {
     /// Empty between rows.
     values: Vec<Value>,
     held: Reservation<'a>,
+    /// Only if its single group is the record of a page.
+    pub sample: Option<Sample>,
 }
 
 impl<'a, 'v> Aggregating<'a, 'v> {
@@ -212,6 +214,7 @@ impl<'a, 'v> Aggregating<'a, 'v> {
             aggregators: Vec::new(),
             values: Vec::new(),
             held: budget.reserve(),
+            sample: None,
         };
         if aggregate.keys.is_empty() {
             // Without keys there is one group even if there are no rows.
@@ -284,6 +287,9 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Aggregating<'a, 'v> {
             {
                 bytes += aggregator.add_cell(&cells[at], &order)?;
             }
+        }
+        if let Some(least) = self.sample.as_mut().and_then(|it| it.add(batch.len)) {
+            (self.aggregators.iter_mut()).for_each(|it| it.allow_repeats_from(least));
         }
         *batch = Batch::default();
         order.check().and_then(|()| self.held.grow(bytes))

@@ -2,9 +2,9 @@
 
 use rustc_hash::FxHashMap;
 
-use super::batch::{Batch, Consumer, Partial, Task, positions};
+use super::batch::{Batch, Consumer, Partial, Task, Texts, positions};
 use super::expand::relationships_in;
-use super::pushdown::Merging;
+use super::pushdown::{Merging, Sample, Worker};
 use super::table::{ENTRY_BYTES, Groups};
 use super::{Executor, Flow, Input, Sink, proceed, type_error};
 use crate::budget::{Budget, Reservation};
@@ -16,6 +16,7 @@ use crate::plan::operator::{Branch, Count, Op};
 use crate::store::pushdown::{Form, Part};
 use crate::store::{Direction, NO_HANDLE, Store, Way};
 use crate::transaction::{narrow, widen};
+use crate::value::cell::plain;
 use crate::value::operators::integer_overflow;
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -237,6 +238,10 @@ pub(super) struct Counting<'a, 'v> {
     totals: Vec<i64>,
     held: Reservation<'a>,
     cache: Cache<'a>,
+    /// Only if its groups are the records of a page.
+    pub sample: Option<Sample>,
+    /// Whether a partition sends each row as a group of its own. It then holds no groups.
+    passes_on: bool,
 }
 
 impl<'a, 'v> Counting<'a, 'v> {
@@ -253,6 +258,8 @@ impl<'a, 'v> Counting<'a, 'v> {
             totals: Vec::new(),
             held: budget.reserve(),
             cache,
+            sample: None,
+            passes_on: false,
         };
         if count.keys.is_empty() {
             // Without keys there is one group even if there are no rows.
@@ -267,6 +274,46 @@ impl<'a, 'v> Counting<'a, 'v> {
         (self.groups).emit(part, |group, record| {
             record.push(Value::Int(self.totals[group]))
         })
+    }
+
+    /// In a partition, after it has grouped so many more rows. If that gains nothing, it sends its groups so far.
+    fn review(&mut self, part: &dyn Part, rows: usize) -> Result<()> {
+        let least = self.sample.as_mut().and_then(|it| it.add(rows));
+        if least.is_some_and(|it| !self.count.keys.is_empty() && self.groups.len() >= it) {
+            self.emit(part)?;
+            self.groups.take_keys();
+            self.totals.clear();
+            self.passes_on = true;
+        }
+        Ok(())
+    }
+
+    /// Sends the rows of a batch with their counts, if their keys can be computed on its columns. A page that is full
+    /// groups the rest of its rows, so that they count against the statement's memory.
+    fn pass_on(
+        &mut self,
+        (executor, worker): (&Executor<'a>, &Worker<'_>),
+        batch: &Batch<'v>,
+        counts: impl Iterator<Item = i64>,
+    ) -> Result<bool>
+    where
+        'a: 'v,
+    {
+        let mut texts = Vec::from_iter(self.count.keys.iter().map(|_| Texts::default()));
+        let columns: Option<Vec<_>> = (self.count.keys.iter().zip(&mut texts))
+            .map(|(key, texts)| executor.cells_with(&key.1, batch, texts))
+            .collect();
+        let Some((columns, origins)) = columns.zip(batch.nodes(worker.origin)) else {
+            self.passes_on = false;
+            return Ok(false);
+        };
+        for (at, (origin, count)) in origins.iter().zip(counts).enumerate() {
+            self.key.extend(columns.iter().map(|it| plain(&it[at])));
+            self.key.push(Value::Int(count));
+            self.passes_on = worker.part.emit(Some(*origin), &self.key)?;
+            self.key.clear();
+        }
+        Ok(true)
     }
 
     #[inline]
@@ -284,6 +331,8 @@ impl<'a, 'v> Counting<'a, 'v> {
 
 impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
     fn take_row(&mut self, executor: &mut Executor<'a>) -> Result<()> {
+        // Records must leave in the order of their seeds.
+        self.passes_on = false;
         match executor.rows_of_branches(&self.count.branches, None, &mut self.cache)? {
             0 => Ok(()),
             rows if self.count.keys.is_empty() => self.add(0, rows),
@@ -323,10 +372,20 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Counting<'a, 'v> {
         };
         let matched = positions(rows.iter().map(|it| *it > 0));
         batch.retain(&matched);
-        if let Some(groups) = executor.group_batch(&self.count.keys, batch, &mut self.groups)? {
+        let counts = matched.iter().map(|it| rows[*it as usize]);
+        if let Some(worker) = executor.worker.filter(|_| self.passes_on)
+            && self.pass_on((executor, worker), batch, counts.clone())?
+        {
             *batch = Batch::default();
-            for (group, at) in groups.into_iter().zip(matched) {
-                self.add(group, rows[at as usize])?;
+        } else if let Some(groups) =
+            executor.group_batch(&self.count.keys, batch, &mut self.groups)?
+        {
+            *batch = Batch::default();
+            for (group, rows) in groups.into_iter().zip(counts) {
+                self.add(group, rows)?;
+            }
+            if let Some(worker) = executor.worker {
+                self.review(worker.part, matched.len())?;
             }
         }
         Ok(())

@@ -478,6 +478,11 @@ pub const REGISTRY: &[Bug] = &[
         "history: evidence that is merged twice",
     ),
     bug(
+        "mirror-ignores-changes",
+        "a fragment reads the old property of another partition's node from a mirror",
+        "fragments: rows differ from those of the statement without fragments",
+    ),
+    bug(
         "move-finished-twice",
         "the last step of a move, when it comes again, ends the group's next move",
         "moves end when they are done: the map has a replica that has no vote",

@@ -205,6 +205,9 @@ impl Views {
             assert_eq!(columns.node(*hash).is_some(), is_shown);
             is_shown
         });
+        let vertices = Vec::from_iter((0..columns.vertex_end()).map(|it| columns.hash(it)));
+        let one_by_one = Vec::from_iter(vertices.iter().map(|it| columns.node(*it)));
+        assert_eq!(columns.nodes_of(&vertices), one_by_one);
         for labels in LABELS {
             self.check_labels(columns, &nodes, labels);
         }

@@ -347,6 +347,17 @@ async fn on_three_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_pages_send_little_and_group_late() {
+    use super::large_pages;
+
+    let cluster = Cluster::start().await;
+    let space = create(&cluster.root, "ring", 2, 1).await;
+    large_pages::fill(&space).await;
+    large_pages::keys_that_repeat_late_are_counted_together(&space).await;
+    large_pages::far_ends_are_fetched_once_and_show_each_change(&space).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn statements_run_where_the_data_is() {
     let cluster = Cluster::start().await;
     let mut spaces = Vec::new();

@@ -17,6 +17,7 @@ mod documents;
 mod duplicates;
 mod import;
 mod indexes;
+mod large_pages;
 mod layouts;
 mod limits;
 mod older_names;

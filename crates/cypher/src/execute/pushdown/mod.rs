@@ -3,10 +3,12 @@
 //! What must hold: the rows, their order and the first error are those of running here. So whatever a partition
 //! declines does run here, without the rows that it has delivered.
 
+mod sample;
 mod worker;
 
 use std::rc::Rc;
 
+pub(super) use self::sample::Sample;
 pub(super) use self::worker::Worker;
 pub(crate) use self::worker::run_fragment;
 use super::batch::Consumer;

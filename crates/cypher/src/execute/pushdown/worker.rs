@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
+use super::Sample;
 use crate::error::{Error, ErrorKind, Result};
 use crate::execute::aggregate::Aggregating;
 use crate::execute::batch::{Batch, Consumer, Partial, Task as Shared};
@@ -121,6 +122,7 @@ impl<'a> Executor<'a> {
             }
             (Form::Groups, Some(Op::Aggregate(aggregate))) => {
                 let mut state = Aggregating::new(self.budget, aggregate, Aggregator::unordered)?;
+                state.sample = aggregate.keys.is_empty().then(Sample::default);
                 self.feed_seeds(worker, rows, &mut state)?;
                 return state.emit(worker.part);
             }
@@ -151,6 +153,7 @@ impl<'a> Executor<'a> {
         let input = whole(worker.fragment);
         let unique = self.scanned(input).and_then(|it| it.unique_slot());
         let mut state = Counting::new(self.budget, count, unique)?;
+        state.sample = Some(Sample::default());
         // A partition has counters only for the relationships that leave its nodes.
         let is_outgoing = (count.branches.iter()).all(|it| it.direction == Direction::Outgoing);
         match is_outgoing

@@ -33,6 +33,8 @@ struct Seen {
     integers: FxHashSet<i64>,
     nodes: FxHashSet<u64>,
     others: HashTable<Value>,
+    /// In a partition: further integers, whose repeats the statement's node removes.
+    unchecked: Option<Vec<i64>>,
 }
 
 impl Seen {
@@ -187,6 +189,10 @@ impl Aggregator {
             (Cell::Null, ..) => return Ok(0),
             (_, State::Count, None) => {}
             (Cell::Integer(it), State::Count, Some(seen)) => {
+                if let Some(unchecked) = &mut seen.unchecked {
+                    unchecked.push(it);
+                    return Ok(size_of::<Value>());
+                }
                 let is_new = seen.integers.insert(it);
                 self.count += i64::from(is_new);
                 return Ok(usize::from(is_new) * size_of::<Value>());

@@ -55,6 +55,17 @@ impl Aggregator {
         unordered
     }
 
+    /// Stops removing repeated integers, if it has seen so many distinct ones. It can then only be exported.
+    pub(crate) fn allow_repeats_from(&mut self, distinct: usize) {
+        if let Some(seen) = self
+            .seen
+            .as_mut()
+            .filter(|it| it.integers.len() >= distinct)
+        {
+            seen.unchecked.get_or_insert_default();
+        }
+    }
+
     pub(crate) fn is_certain(&self) -> bool {
         match &self.state {
             State::Sum(sum) => sum.floats.as_ref().is_none_or(|it| it.is_certain()),
@@ -62,13 +73,16 @@ impl Aggregator {
         }
     }
 
-    /// The state, for [`Self::absorb`]. Null for a sum that is uncertain.
+    /// The state, for [`Self::absorb`]. Null for a sum that is uncertain. Distinct integers are packed as bytes.
     pub(crate) fn export(self) -> Value {
         match (self.state, self.seen) {
             (State::Count, Some(seen)) => {
-                let integers = seen.integers.into_iter().map(Value::Int);
+                let integers =
+                    (seen.integers.into_iter()).chain(seen.unchecked.unwrap_or_default());
+                let integers = Vec::from_iter(integers.map(i64::to_le_bytes)).into_flattened();
                 let nodes = (seen.nodes.into_iter()).map(|it| Value::Node(crate::NodeId(it)));
-                Value::List(integers.chain(nodes).chain(seen.others).collect())
+                let first = std::iter::once(Value::Bytes(integers.into()));
+                Value::List(first.chain(nodes).chain(seen.others).collect())
             }
             (State::Count, None) => Value::Int(self.count),
             (State::Extreme { best, .. }, _) => best,
@@ -84,13 +98,17 @@ impl Aggregator {
     /// As [`Self::add`], for all rows that another has taken.
     pub(crate) fn absorb(&mut self, exported: &Value, entities: &dyn EntityOrder) -> Result<usize> {
         match (&mut self.state, &mut self.seen, exported) {
-            (State::Count, Some(seen), Value::List(values)) => {
-                if let Some(Value::Int(_)) = values.first() {
-                    seen.integers.reserve(values.len());
-                }
-                let new = values.iter().filter(|it| seen.insert(it));
-                let (count, bytes) =
-                    new.fold((0, 0), |sum, it| (sum.0 + 1, sum.1 + it.size_bytes()));
+            (State::Count, Some(seen), Value::List(values))
+                if let [Value::Bytes(integers), others @ ..] = &values[..] =>
+            {
+                let (integers, before) = (integers.as_chunks().0, seen.integers.len());
+                (seen.integers).extend(integers.iter().map(|it| i64::from_le_bytes(*it)));
+                let added = seen.integers.len() - before;
+                let new = others.iter().filter(|it| seen.insert(it));
+                let (count, bytes) = new
+                    .fold((added as i64, added * size_of::<Value>()), |sum, it| {
+                        (sum.0 + 1, sum.1 + it.size_bytes())
+                    });
                 self.count += count;
                 return Ok(bytes);
             }

@@ -6,6 +6,7 @@ use super::Pattern;
 use super::statistics::{Needs, Statistics};
 use crate::budget::Budget;
 use crate::error::Result;
+use crate::store::Direction;
 
 /// Sets kept of each size. A part with more than [`BEAM_NODES_MAX`] nodes is ordered greedily.
 const BEAM_WIDTH: usize = 24;
@@ -16,6 +17,11 @@ const SCAN_COST: f64 = 30.0;
 const EXPAND_COST: f64 = 3.0;
 const INTO_COST: f64 = 4.0;
 const CONDITION_COST: f64 = 4.0;
+/// An edge is stored with its source, so reaching it from its target costs so many times more. Another partition has to
+/// send it, and a sample that misses the hubs finds too few such edges.
+const BACKWARD_FACTOR: f64 = 3.0;
+/// So few rows go to the partitions of their incoming edges instead.
+const BACKWARD_ROWS_FREE: f64 = 10_000.0;
 
 /// Binds a node by expanding an edge, or else by a scan or a lookup.
 #[derive(Clone, Copy)]
@@ -114,14 +120,27 @@ impl Search<'_> {
         }
         let mut candidate_cost =
             1.0 + INTO_COST * (closed - f64::from(u8::from(access.2.is_some())));
+        let mut reads_properties = false;
         for &number in &own.conditions {
             let statistics = &self.statistics.conditions[number];
             if self.is_met(&statistics.needs, after) {
                 rows *= statistics.selectivity;
                 if !self.pattern.conditions[number].tests_labels() {
                     candidate_cost += CONDITION_COST;
+                    reads_properties = true;
                 }
             }
+        }
+        // Without a condition, degrees may answer for the edges, and those cost the same in both directions.
+        if let Some(edge) = access.2.map(|it| &self.pattern.edges[it])
+            && reads_properties
+            && order.rows > BACKWARD_ROWS_FREE
+            && matches!(
+                (edge.direction, edge.left == node),
+                (Direction::Outgoing, true) | (Direction::Incoming, false)
+            )
+        {
+            candidate_cost *= BACKWARD_FACTOR;
         }
         Candidate {
             order: at,

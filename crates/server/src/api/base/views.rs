@@ -189,6 +189,17 @@ impl View {
     }
 }
 
+impl Pin {
+    /// Of a view that this node keeps for another one.
+    pub fn of_kept(place: PartitionRecord, view: &GraphView) -> Self {
+        Self {
+            place,
+            summary: view.summary(),
+            site: Site::Here(view.pin()),
+        }
+    }
+}
+
 impl Remote {
     fn address(&self) -> Address {
         Address {
@@ -247,6 +258,12 @@ impl Base {
     /// Whether the cluster's release has transactions across partitions.
     pub(in crate::api) fn spans_partitions(&self) -> bool {
         self.router().here().spans_partitions()
+    }
+
+    /// Whether this node has a replica of every partition.
+    pub(in crate::api) fn has_all_replicas(&self, space: &SpaceRecord) -> bool {
+        let router = self.router();
+        (space.partitions.iter()).all(|it| router.nearest(*it) == Some(router.local()))
     }
 
     /// Pins a view of each partition, in slot order. Together they need not show one moment.
@@ -323,7 +340,7 @@ impl Base {
         let (router, places) = (self.router(), &space.partitions);
         let mut freshness = Freshness::Linearizable;
         // Replicas of this node are pinned before the barrier. If none has advanced after it, one barrier is enough.
-        if (places.iter()).all(|it| router.nearest(*it) == Some(router.local())) {
+        if self.has_all_replicas(space) {
             let stale = Reading::new(space, &Freshness::Stale, deadline);
             let views = self.pin_views(&stale).await?;
             let ready = router.ready_here(places, |_| ReadAt::Linearizable, deadline);
@@ -349,18 +366,18 @@ impl Base {
         }
         let reading = Reading::new(space, &freshness, deadline);
         let views = self.pin_views(&reading).await?;
-        let unsettled = self.unsettled(&views, deadline).await;
-        Ok((views, unsettled))
+        let pins = views.iter().map(View::pin).collect();
+        Ok((views, self.unsettled(pins, deadline).await))
     }
 
     /// For each view, the keys of the changes since it was pinned and of the present locks. All else in the views was true
     /// at the moment of this call.
     pub(in crate::api) async fn unsettled(
         &self,
-        views: &[View],
+        pins: Vec<Pin>,
         deadline: Deadline,
     ) -> Vec<WriteKeys> {
-        let asked = Vec::from_iter(views.iter().map(|it| (it.pin(), Since::Unsettled)));
+        let asked = Vec::from_iter(pins.into_iter().map(|it| (it, Since::Unsettled)));
         let replies = Box::pin(self.since_all(asked, deadline)).await;
         replies.into_iter().map(keys_in).collect()
     }

@@ -88,6 +88,7 @@ struct Queries {
     places: places::Places,
     streams: places::Places,
     workers: store::Workers,
+    mirrors: store::Mirrors,
     turns: turns::Turns,
     transactions: transactions::Registry,
     /// Random. The tags of the parallel relationships that this node creates come from it.
@@ -106,6 +107,7 @@ impl Queries {
             hands: OnceLock::new(),
             indexes: indexes::Indexes::new(memory),
             streams: places::Places::for_streams(pool.bytes_max()),
+            mirrors: store::Mirrors::new(pool.bytes_max()),
             memory: Arc::new(pool),
             lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
@@ -192,7 +194,7 @@ impl QueryRoom {
     }
 
     async fn read_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
-        let (mut rereads, mut settle) = (Rereads::new(link), Settle::Now);
+        let (mut rereads, mut settle) = (Rereads::new(link), Settle::WithSurvey);
         loop {
             let space = self.space_for(&link.space, &link.freshness, link.deadline);
             let failure = match waiting::read_alone(link, space.await?, statement, settle).await {

@@ -28,6 +28,8 @@ pub struct Snapshot {
     pub positions: Positions,
     /// By part, once it is known. Empty if no key is unsettled, or the call asks for no single moment.
     unsettled: OnceLock<Vec<WriteKeys>>,
+    /// Whether it was opened with [`Settle::WithSurvey`], by a statement that only reads.
+    pub settles_early: bool,
 }
 
 pub struct Part {
@@ -51,6 +53,8 @@ pub enum Settle {
     Later,
     /// At once, while they are fewest.
     Now,
+    /// With the planner's questions, if other nodes get those, which saves a round. Otherwise at once.
+    WithSurvey,
     /// It is a cut, which has none, but may delay writers.
     Cut,
 }
@@ -73,7 +77,10 @@ impl Snapshot {
         let cut = || Box::pin(services.cut_views(&space, deadline));
         let (views, unsettled) = match (is_joint && services.spans_partitions(), settle) {
             (true, Settle::Later) => (services.pin_views(&reading).await?, None),
-            (true, Settle::Now) => {
+            (true, Settle::WithSurvey) if !services.has_all_replicas(&space) => {
+                (services.pin_views(&reading).await?, None)
+            }
+            (true, Settle::Now | Settle::WithSurvey) => {
                 let (views, keys) = Box::pin(services.pin_and_settle(&space, deadline)).await?;
                 (views, Some(keys))
             }
@@ -82,7 +89,8 @@ impl Snapshot {
                 let (views, mut keys) = (services.pin_views(&reading).await?, Vec::new());
                 // A replica may just have told this node of the upgrade.
                 if services.spans_partitions() {
-                    keys = services.unsettled(&views, deadline).await;
+                    let pins = views.iter().map(View::pin).collect();
+                    keys = services.unsettled(pins, deadline).await;
                 }
                 (views, Some(keys))
             }
@@ -112,6 +120,7 @@ impl Snapshot {
             parts,
             positions,
             unsettled: unsettled.map(OnceLock::from).unwrap_or_default(),
+            settles_early: settle == Settle::WithSurvey,
         })
     }
 
@@ -135,19 +144,34 @@ impl Snapshot {
         (self.unsettled.get()).is_some_and(|it| it.iter().all(WriteKeys::is_empty))
     }
 
+    /// Whether the planner's round has to ask for the unsettled keys.
+    pub fn awaits_survey(&self) -> bool {
+        self.settles_early && self.unsettled.get().is_none()
+    }
+
+    /// Takes the unsettled keys of each part.
+    pub fn set_unsettled(&self, keys: Vec<WriteKeys>) {
+        drop(self.unsettled.set(keys));
+    }
+
+    /// Blocks for one round, unless the unsettled keys are known.
+    pub fn settle(&self, link: &Link) -> Result<(), Error> {
+        if self.unsettled.get().is_none() {
+            let pins = Vec::from_iter(self.views().map(View::pin));
+            self.set_unsettled(link.wait(|link| async move {
+                Ok(link.services.unsettled(pins, link.deadline).await)
+            })?);
+        }
+        Ok(())
+    }
+
     /// May block. Fails with a conflict unless these reads, by part, show one moment.
     pub fn check_settled(
         &self,
         link: &Link,
         reads: impl FnOnce() -> Result<Vec<ReadKeys>, Error>,
     ) -> Result<(), Error> {
-        if self.unsettled.get().is_none() {
-            let views = Vec::from_iter(self.views().cloned());
-            let unsettled = link.wait(|link| async move {
-                Ok(link.services.unsettled(&views, link.deadline).await)
-            })?;
-            drop(self.unsettled.set(unsettled));
-        }
+        self.settle(link)?;
         if self.is_settled() || planted!("reader-unchecked") {
             return Ok(());
         }
@@ -187,6 +211,7 @@ impl Snapshot {
             parts: vec![part],
             positions: Positions::default(),
             unsettled: OnceLock::from(Vec::new()),
+            settles_early: false,
         }
     }
 
@@ -202,6 +227,7 @@ impl Snapshot {
             parts: vec![part],
             positions: Positions::default(),
             unsettled: OnceLock::from(Vec::new()),
+            settles_early: false,
         }
     }
 
@@ -224,6 +250,7 @@ impl Snapshot {
                 home: Home::Excerpt(Box::new(fetched), all),
             }],
             unsettled: OnceLock::from(Vec::new()),
+            settles_early: false,
         }
     }
 

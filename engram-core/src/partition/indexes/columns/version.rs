@@ -120,7 +120,7 @@ impl<'a> Patched<'a> {
 
 /// The items of an ascending list that lie in a range.
 #[inline(always)]
-fn within(list: &[u32], range: Range<u32>) -> &[u32] {
+pub(super) fn within(list: &[u32], range: Range<u32>) -> &[u32] {
     match list {
         [first, .., last] if range.contains(first) && range.contains(last) => list,
         _ => {

@@ -47,7 +47,7 @@ use self::decoded::Decoded;
 pub use self::estimates::SharedSamples;
 use self::observed::{Observed, Read};
 use self::pushdown::Pushdown;
-pub use self::pushdown::{KIND as PUSHDOWN, Workers, serve as serve_pushdown};
+pub use self::pushdown::{KIND as PUSHDOWN, Mirrors, Workers, serve as serve_pushdown};
 pub use self::regions::Region;
 use super::link::Link;
 use super::memory::Grant;

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 
 use super::{ColumnView, Name, counted};
 use crate::partition::indexes::columns::samples::{EdgeSample, SampleKey};
+use crate::partition::indexes::columns::version::within;
 use crate::transaction::Heading;
 use crate::types::{HashSlot, MemoryHash, SlotRange};
 use crate::value::Cell;
@@ -17,6 +18,10 @@ const NO_SLOT: u16 = u16::MAX;
 const ENDS_PER_EDGE: usize = 16;
 /// The replicas of a partition, its branches and its past states have different bases.
 const BASES_KEPT_PER_PART: usize = 3;
+/// The types whose targets a base remembers.
+const TYPES_KEPT: usize = 8;
+/// So many searches by hash overlap their cache misses.
+const SEARCHES_AT_ONCE: usize = 32;
 
 /// Names the base of a partition, among all nodes.
 pub type BaseId = u64;
@@ -29,6 +34,8 @@ pub(super) struct Boundary {
     id: OnceLock<BaseId>,
     ends: OnceLock<Ends>,
     absent: Mutex<Vec<Absent>>,
+    /// For a type: the ends that its edges lead to, ascending.
+    targets: Mutex<Vec<(Name, Arc<[u32]>)>>,
 }
 
 struct Ends {
@@ -61,6 +68,11 @@ impl ColumnView {
     /// Whether the base has this node. It may be among [`Self::removed_nodes`].
     pub fn is_in_base(&self, hash: MemoryHash) -> bool {
         self.version.base.nodes.find(hash).is_some()
+    }
+
+    /// The vertices whose labels or properties may differ from those in the base, also the new and the removed nodes.
+    pub fn changed_nodes(&self) -> impl Iterator<Item = u32> {
+        self.version.delta.nodes.keys()
     }
 
     /// The edges of these types, whatever has become of their ends.
@@ -113,18 +125,67 @@ impl ColumnView {
         ends.filter(|it| fits(*it.1)).map(|it| it.0).collect()
     }
 
-    /// The vertices in these slots of another partition whose hashes lie between two, these included.
-    pub fn ends_between(&self, [low, high]: [MemoryHash; 2], slots: SlotRange) -> Vec<u32> {
+    /// The ends of the base that its edges of one type lead to.
+    fn stored_targets(&self, kind: Name) -> Arc<[u32]> {
+        let (base, kept) = (&self.version.base, &self.version.summaries.boundary.targets);
+        if let Some(known) = kept.lock().iter().find(|it| it.0 == kind) {
+            return Arc::clone(&known.1);
+        }
+        let (edges, into) = (base.edges_of(kind), &base.adjacency[Heading::In as usize]);
+        let targets: Arc<[u32]> = (self.stored_ends())
+            .filter(|it| !within(into.of(*it), edges.clone()).is_empty())
+            .collect();
+        let mut kept = kept.lock();
+        kept.truncate(TYPES_KEPT - 1);
+        kept.insert(0, (kind, Arc::clone(&targets)));
+        targets
+    }
+
+    /// The vertices in these slots of another partition whose hashes lie between two, these included. It may leave out
+    /// those that no edge of these types leads to.
+    pub fn ends_between(
+        &self,
+        [low, high]: [MemoryHash; 2],
+        slots: SlotRange,
+        types: &[Name],
+    ) -> Vec<u32> {
         let (hashes, first) = (&self.version.base.other_ends.sorted, self.stored_nodes());
-        let range = hashes.partition_point(|it| MemoryHash(*it) < low)
-            ..hashes.partition_point(|it| MemoryHash(*it) <= high);
+        let range = first + hashes.partition_point(|it| MemoryHash(*it) < low) as u32
+            ..first + hashes.partition_point(|it| MemoryHash(*it) <= high) as u32;
         let known = &self.ends().slots;
-        let stored = range.filter(|it| slots.contains(HashSlot(known[*it])));
-        let added = self.new_vertices().filter(|it| {
+        let fits = |it: &u32| slots.contains(HashSlot(known[(it - first) as usize]));
+        let mut ends = match types {
+            [only] => {
+                let targets = self.stored_targets(*only);
+                let [start, end] =
+                    [range.start, range.end].map(|at| targets.partition_point(|it| *it < at));
+                let changed = self.version.delta.adjacency[Heading::In as usize].keys();
+                let changed =
+                    changed.filter(|it| range.contains(it) && targets.binary_search(it).is_err());
+                let stored = targets[start..end].iter().copied();
+                Vec::from_iter(stored.chain(changed).filter(fits))
+            }
+            _ => range.filter(fits).collect(),
+        };
+        ends.extend(self.new_vertices().filter(|it| {
             (low..=high).contains(&self.hash(*it))
                 && self.foreign_slot(*it).is_some_and(|it| slots.contains(it))
-        });
-        stored.map(|it| first + it as u32).chain(added).collect()
+        }));
+        ends
+    }
+
+    /// As [`Self::node`], for each of many hashes.
+    pub fn nodes_of(&self, hashes: &[MemoryHash]) -> Vec<Option<u32>> {
+        let (mut nodes, is_whole) = (Vec::with_capacity(hashes.len()), self.is_whole());
+        let (stored, removed) = (&self.version.base.nodes, self.removed_nodes());
+        for block in hashes.chunks(SEARCHES_AT_ONCE) {
+            stored.fetch(block);
+            nodes.extend(block.iter().map(|hash| match stored.find(*hash) {
+                Some(node) if is_whole && removed.binary_search(&node).is_err() => Some(node),
+                _ => self.node(*hash),
+            }));
+        }
+        nodes
     }
 
     /// What [`Self::keep_absent_ends`] was given for this base of another partition.

@@ -7,10 +7,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engram_cluster::routing::{Deadline, MESSAGE_BYTES_MAX, ReadError, Refusal};
 use engram_core::scope::Scope;
+use engram_core::transaction::WriteKeys;
 use engram_cypher::store::pushdown::Traffic;
 use engram_cypher::{Prepared, Result};
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::{BoxFuture, join, try_join_all};
 use tokio::sync::Semaphore;
 
 use super::messages::{Answer, Layout, Message, Question, Site};
@@ -18,7 +19,7 @@ use super::{pages, survey};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::Failure;
 use crate::api::base::token::Freshness;
-use crate::api::base::views::Address;
+use crate::api::base::views::{Address, Pin};
 use crate::api::query::QueryRoom;
 use crate::api::query::link::Link;
 use crate::api::query::snapshot::Snapshot;
@@ -43,8 +44,10 @@ impl Default for Workers {
     }
 }
 
-/// The answers of some parts, and the bytes of their messages.
-type Answered = (Vec<(usize, Vec<Answer>)>, usize);
+/// The answers of some parts.
+type Answers = Vec<(usize, Vec<Answer>)>;
+/// With the bytes of their messages.
+type Answered = (Answers, usize);
 
 impl Layout {
     pub fn site(&self, part: usize) -> Option<&Site> {
@@ -81,11 +84,16 @@ pub fn exchange(
     let declined = |it: &Vec<Question>| Vec::from_iter(it.iter().map(|_| Answer::Declined));
     let mut answers = Vec::from_iter(asked.iter().map(declined));
     let (mut by_node, mut work) = (BTreeMap::<_, (Address, Vec<_>)>::new(), Vec::new());
+    let mut unsettled = Vec::new();
     for (part, questions) in asked.into_iter().enumerate().filter(|it| !it.1.is_empty()) {
         match layout.site(part).map(|it| (it.view.is_some(), it.address)) {
             Some((true, _)) if !questions.iter().any(Question::is_nested) => {
                 let own = answer_all(link, (layout, part), &questions, None);
-                answers[part] = own.map_err(|it| link.fail(it))?;
+                let own = own.map_err(|it| link.fail(it))?;
+                match asks_unsettled(&questions) {
+                    true => unsettled.push((part, own)),
+                    false => answers[part] = own,
+                }
             }
             Some((true, _)) => {
                 let own = answer_off_thread(link.clone(), Arc::clone(layout), part, questions);
@@ -100,6 +108,14 @@ pub fn exchange(
     }
     let is_remote = !by_node.is_empty();
     work.extend(by_node.into_values().map(|it| send(link, layout, it)));
+    if !unsettled.is_empty() {
+        let (link, layout) = (link.clone(), Arc::clone(layout));
+        work.push(Box::pin(async move {
+            let parts = Vec::from_iter(unsettled.iter().map(|it| it.0));
+            add_unsettled(&mut unsettled, find_unsettled(&link, &layout, &parts).await);
+            Ok((unsettled, 0))
+        }));
+    }
     if work.is_empty() {
         return Ok(answers);
     }
@@ -177,17 +193,46 @@ pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<B
     let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), &nobody, deadline);
     link.note_only_reads();
     let layout = Arc::new(layout);
+    let settled = asked.iter().filter(|it| asks_unsettled(&it.1));
+    let settled = Vec::from_iter(settled.map(|it| it.0));
     let answers = asked.into_iter().map(|(part, questions)| {
         answer_off_thread(link.clone(), Arc::clone(&layout), part, questions)
             .map(move |it| it.map(|it| (part, it)))
     });
-    let answers = try_join_all(answers).await;
-    let answers = answers.map_err(|it| Refusal::Stopped(it.to_string()))?;
+    let unsettled = Box::pin(find_unsettled(&link, &layout, &settled));
+    let (unsettled, answers) = join(unsettled, try_join_all(answers)).await;
+    let mut answers = answers.map_err(|it| Refusal::Stopped(it.to_string()))?;
+    add_unsettled(&mut answers, unsettled);
     let reply = postcard::to_stdvec(&answers).ok();
     Ok(reply
         .filter(|it| it.len() < MESSAGE_BYTES_MAX - (1 << 10))
         .unwrap_or_default()
         .into())
+}
+
+fn asks_unsettled(questions: &[Question]) -> bool {
+    matches!(questions.last(), Some(Question::Unsettled))
+}
+
+/// The unsettled keys of these parts of this node, which share one barrier.
+async fn find_unsettled(link: &Link, layout: &Layout, parts: &[usize]) -> Vec<(usize, WriteKeys)> {
+    let sites = parts.iter().filter_map(|it| layout.site(*it));
+    let pins = sites.filter_map(|it| Some((it.part, Pin::of_kept(it.place, it.view.as_ref()?))));
+    let (parts, pins): (Vec<_>, Vec<_>) = pins.unzip();
+    if pins.is_empty() {
+        return Vec::new();
+    }
+    let keys = link.services.unsettled(pins, link.deadline).await;
+    parts.into_iter().zip(keys).collect()
+}
+
+fn add_unsettled(answers: &mut Answers, unsettled: Vec<(usize, WriteKeys)>) {
+    for (part, keys) in unsettled {
+        let own = answers.iter_mut().find(|it| it.0 == part);
+        if let Some(last) = own.and_then(|it| it.1.last_mut()) {
+            *last = Answer::Unsettled(keys);
+        }
+    }
 }
 
 async fn answer_off_thread(

@@ -35,14 +35,29 @@ pub struct Gather<'s> {
     /// By part.
     streams: Vec<Stream>,
     /// The sort key of each part's next record, for the parts other than `current`.
-    heads: BinaryHeap<Reverse<(Vec<u8>, usize)>>,
+    heads: BinaryHeap<Reverse<(SortKey, usize)>>,
     /// The part of the last record, and its key.
-    current: Option<(Vec<u8>, usize)>,
+    current: Option<(SortKey, usize)>,
     has_begun: bool,
     are_linked: bool,
     has_input_rows: bool,
     row_counts: Vec<u64>,
     memory: Grant,
+}
+
+/// Sorts as its bytes do. Their start decides most comparisons as one number.
+#[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
+struct SortKey {
+    start: u128,
+    bytes: Vec<u8>,
+}
+
+impl SortKey {
+    fn set(&mut self, bytes: &[u8]) {
+        let padded = || std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+        self.start = u128::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(padded));
+        bytes.clone_into(&mut self.bytes);
+    }
 }
 
 #[derive(Default)]
@@ -280,7 +295,7 @@ impl<'s> Gather<'s> {
     }
 
     /// Reads the key of a part's next record into `key`, which holds that of its last. Returns whether there is one.
-    fn advance(&mut self, part: usize, key: &mut Vec<u8>) -> Result<bool, Halt> {
+    fn advance(&mut self, part: usize, key: &mut SortKey) -> Result<bool, Halt> {
         loop {
             let stream = &mut self.streams[part];
             match stream.pages.front().map(|it| &it.records.0) {
@@ -288,7 +303,7 @@ impl<'s> Gather<'s> {
                     let mut reader = Reader(&bytes[stream.offset..]);
                     let next = reader.bytes().ok_or(Halt::Declined)?;
                     if !next.is_empty() {
-                        next.clone_into(key);
+                        key.set(next);
                     }
                     stream.offset = bytes.len() - reader.0.len();
                     return Ok(true);
@@ -307,7 +322,7 @@ impl<'s> Gather<'s> {
     fn next_record(&mut self, record: &mut Vec<Value>) -> Result<Option<usize>, Halt> {
         if !std::mem::replace(&mut self.has_begun, true) {
             for part in 0..self.streams.len() {
-                let mut key = Vec::new();
+                let mut key = SortKey::default();
                 if self.advance(part, &mut key)? {
                     self.heads.push(Reverse((key, part)));
                 }
@@ -338,7 +353,7 @@ impl<'s> Gather<'s> {
             record.push(reader.value(self.store).ok_or(Halt::Declined)?);
         }
         stream.offset = page.records.0.len() - reader.0.len();
-        let row = key.first_chunk().filter(|_| self.has_input_rows);
+        let row = key.bytes.first_chunk().filter(|_| self.has_input_rows);
         let row = row.map_or(0, |it| u32::from_be_bytes(*it) as usize);
         self.current = Some((key, part));
         Ok(Some(row))

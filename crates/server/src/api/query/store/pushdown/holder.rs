@@ -50,8 +50,8 @@ impl EngineStore {
                 Answer::Kept
             }
             Question::Facts(nodes, fields, bytes_max) => {
-                let nodes =
-                    Vec::from_iter(nodes.hashes().map(|it| view.node(it).unwrap_or(NO_HANDLE)));
+                let nodes = view.nodes_of(&Vec::from_iter(nodes.hashes())).into_iter();
+                let nodes = Vec::from_iter(nodes.map(|it| it.unwrap_or(NO_HANDLE)));
                 let (covered, columns) =
                     self.columns_of_fields((Subject::Nodes, &nodes), fields, *bytes_max)?;
                 Answer::Facts(covered, columns)
@@ -80,7 +80,14 @@ impl EngineStore {
                     .map(|it| view.hash(*it))
                     .collect(),
             ),
-            Question::Outline | Question::CountTypes(..) | Question::Page(_) => Answer::Declined,
+            Question::Changed(most) if view.changed_nodes().nth(*most).is_none() => {
+                Answer::Hashes(view.changed_nodes().map(|it| view.hash(it)).collect())
+            }
+            Question::Changed(_)
+            | Question::Unsettled
+            | Question::Outline
+            | Question::CountTypes(..)
+            | Question::Page(_) => Answer::Declined,
         })
     }
 
@@ -176,7 +183,7 @@ impl EngineStore {
         let (mut lists, mut relations) = (Lists::default(), FxHashMap::default());
         let (mut edges, mut ends, mut list) = (Vec::new(), Vec::new(), Vec::new());
         lists.covered = usize::MAX;
-        for (at, vertex, other) in owners_in(view, &request.owners) {
+        for (at, vertex, other) in owners_in(view, &request.owners, &types) {
             list.clear();
             match other {
                 Some(other) => view.edges_between([vertex, other], &types, &mut list),
@@ -246,8 +253,8 @@ impl Lists {
     }
 }
 
-/// Those that the part has a vertex for.
-fn owners_in(view: &ColumnView, owners: &Owners) -> Vec<Owner> {
+/// At least those at which the part has edges of these types.
+fn owners_in(view: &ColumnView, owners: &Owners, types: &[Name]) -> Vec<Owner> {
     match owners {
         Owners::Listed(nodes) => {
             let nodes = nodes.hashes().enumerate();
@@ -264,7 +271,7 @@ fn owners_in(view: &ColumnView, owners: &Owners) -> Vec<Owner> {
             pairs.collect()
         }
         Owners::Between(hashes, slots) => {
-            let ends = view.ends_between(*hashes, *slots).into_iter();
+            let ends = view.ends_between(*hashes, *slots, types).into_iter();
             ends.map(|it| (0, it, None)).collect()
         }
     }
@@ -279,7 +286,7 @@ fn degrees(
     let [types, labels] = names
         .each_ref()
         .map(|it| Vec::from_iter(it.iter().map(|it| view.name(it))));
-    let (known, mut lists) = (owners_in(view, owners), Lists::default());
+    let (known, mut lists) = (owners_in(view, owners, &types), Lists::default());
     let vertices = Vec::from_iter(known.iter().map(|it| it.1));
     for ((at, vertex, _), degree) in
         known

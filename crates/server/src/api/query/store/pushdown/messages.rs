@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_core::partition::{EdgeSample, GraphView};
-use engram_core::transaction::{Heading, Lookup, Observation};
+use engram_core::transaction::{Heading, Lookup, Observation, WriteKeys};
 use engram_core::types::{EdgeKey, MemoryHash, SlotRange};
 use serde::{Deserialize, Serialize};
 
@@ -44,6 +44,8 @@ pub struct Outline {
     pub is_building: bool,
     /// How many nodes of the base are gone.
     pub removed: usize,
+    /// Whether a node differs from the base.
+    pub has_changed_nodes: bool,
     /// The labels that all its nodes have. `None` if it has no nodes.
     pub universal: Option<Vec<String>>,
 }
@@ -57,6 +59,8 @@ pub struct Message {
 
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Question {
+    /// After a barrier: the keys that have changed since the snapshot, or are locked. Only as the last question.
+    Unsettled,
     Outline,
     Matches(Lookup),
     Samples(SampleSubject),
@@ -74,6 +78,8 @@ pub enum Question {
     NotInBase(Blob),
     /// The nodes of the base that are gone.
     Removed,
+    /// The nodes that differ from the base. A part with more than so many declines.
+    Changed(usize),
 }
 
 impl Question {
@@ -89,6 +95,7 @@ impl Question {
 #[derive(Serialize, Deserialize)]
 pub enum Answer {
     Declined,
+    Unsettled(WriteKeys),
     Outline(Outline),
     Matches(Matches),
     Samples(Vec<EdgeSample>),

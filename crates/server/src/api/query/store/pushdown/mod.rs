@@ -6,6 +6,7 @@
 //! pages    on the node of a part: runs a fragment on its seeds
 //! part     the store that the fragment reads: the part's columns, and what it has fetched from the others
 //! holder   answers those fetches
+//! mirrors  what large pages have fetched, for later statements
 //! ```
 //!
 //! What must hold: no part keeps anything for a statement between two messages, so there is nothing to release.
@@ -14,6 +15,7 @@ mod exchange;
 mod gather;
 mod holder;
 mod messages;
+mod mirrors;
 mod packing;
 mod pages;
 mod part;
@@ -32,6 +34,7 @@ use engram_cypher::{NodeId, RelationshipId, Result};
 
 pub use self::exchange::{KIND, Workers, serve};
 use self::messages::{Answer, Layout, Outline, Question, Site};
+pub use self::mirrors::Mirrors;
 use self::packing::Entities;
 pub(super) use self::survey::Subject;
 use super::EngineStore;
@@ -105,6 +108,19 @@ impl EngineStore {
         estimate
     }
 
+    /// Gets the unsettled keys, if the snapshot has left them to a survey that did not bring them.
+    fn settle_early(&self) -> Result<()> {
+        let snapshot = self.snapshot();
+        if snapshot.settles_early {
+            snapshot.settle(&self.link)?;
+            // No read will be checked, so none has to be noted.
+            if snapshot.is_settled() {
+                self.observe_everything();
+            }
+        }
+        Ok(())
+    }
+
     fn has_all_columns(&self) -> Result<bool> {
         self.survey(Vec::new())?;
         Ok((self.pushdown.outlines.borrow().iter()).all(|it| it.base.is_some()))
@@ -160,11 +176,16 @@ impl Partitions for EngineStore {
             planned.map(|()| wanted.unwrap_or_default())
         };
         let wanted = run(Some(Vec::new()))?;
-        if !wanted.is_empty() {
+        let has_guessed = !wanted.is_empty();
+        if has_guessed {
             self.survey(wanted)?;
-            run(None)?;
         }
-        Ok(())
+        self.settle_early()?;
+        if has_guessed {
+            run(None).map(drop)
+        } else {
+            Ok(())
+        }
     }
 
     fn start(&self, job: &Job<'_>, start: &Start<'_>) -> Result<Option<Box<dyn Records + '_>>> {

@@ -34,6 +34,7 @@ mod tag {
     pub const RELATIONSHIP: u8 = 16;
     pub const PATH: u8 = 17;
     pub const TAGGED: u8 = 18;
+    pub const BYTES: u8 = 19;
 }
 
 /// Translates between the handles of a store and what they stand for.
@@ -192,6 +193,10 @@ impl Blob {
                 });
                 self.number(items.len() as u64);
                 items.iter().try_for_each(|it| self.value(it, entities))?;
+            }
+            Value::Bytes(bytes) => {
+                self.0.push(tag::BYTES);
+                self.bytes(bytes);
             }
             Value::Map(map) => {
                 self.0.push(tag::MAP);
@@ -363,6 +368,7 @@ impl<'b> Reader<'b> {
                 });
                 Value::Map(entries.collect::<Option<_>>()?)
             }
+            tag::BYTES => Value::Bytes(self.bytes()?.into()),
             tag::TAGGED => Value::from_tagged_text(self.text()?, self.text()?).ok()?,
             _ => return None,
         })

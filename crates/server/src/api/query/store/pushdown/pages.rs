@@ -123,6 +123,7 @@ pub fn fill(
     let mut page = filling.output.take().page;
     page.row_counts = ran?;
     store.report(&mut page)?;
+    store.add_to_mirrors();
     Ok(page)
 }
 
@@ -174,8 +175,13 @@ impl Filling<'_, '_> {
             return 0;
         }
         // Groups take about twice as much in memory as in a page.
+        let sent = self.output.borrow().page.records.0.len();
         let kept = (
-            if self.has_all_rows { 0 } else { used_bytes },
+            if self.has_all_rows {
+                0
+            } else {
+                used_bytes + 2 * sent
+            },
             2 * request.bytes_max,
         );
         let fetched = (
@@ -384,8 +390,10 @@ impl Part for Filling<'_, '_> {
         .ok_or_else(|| self.store.unfit())?;
         let bytes = records.0.len();
         (output.page.width, output.records) = (record.len(), output.records + 1);
-        let is_full = self.has_all_rows
-            && (output.records >= request.records_max || bytes >= request.bytes_max);
+        if !self.has_all_rows {
+            return Ok(bytes < request.bytes_max);
+        }
+        let is_full = output.records >= request.records_max || bytes >= request.bytes_max;
         if is_full {
             let (key, records) = (output.key.clone(), Some(output.seen));
             output.page.next = Some(Cursor { key, records });

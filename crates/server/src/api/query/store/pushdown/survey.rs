@@ -69,18 +69,20 @@ impl EngineStore {
         Ok(self.known(subject).unwrap_or(Finding::Declined))
     }
 
-    /// Also gets the outlines of the parts, once.
+    /// Also gets the outlines of the parts, once, and the unsettled keys if the snapshot waits for them.
     pub(super) fn survey(&self, subjects: Vec<Subject>) -> Result<()> {
         let lacks_outlines = self.pushdown.outlines.borrow().is_empty();
         let questions = subjects.iter().map(|subject| match subject {
             Subject::Matches(lookup) => Question::Matches(lookup.clone()),
             Subject::Sample(subject) => Question::Samples(subject.clone()),
         });
-        let questions =
+        let mut questions =
             Vec::from_iter(questions.chain(lacks_outlines.then_some(Question::Outline)));
         if questions.is_empty() {
             return Ok(());
         }
+        let settles = self.snapshot().awaits_survey();
+        questions.extend(settles.then_some(Question::Unsettled));
         let parts = self.snapshot().parts.len();
         let answers = self.ask_parts(vec![questions; parts], false)?;
         let mut answers = Vec::from_iter(answers.into_iter().map(Vec::into_iter));
@@ -96,6 +98,13 @@ impl EngineStore {
                 _ => Outline::default(),
             });
             self.pushdown.outlines.replace(outlines.collect());
+        }
+        let unsettled = answers.iter_mut().map(|it| match it.next() {
+            Some(Answer::Unsettled(keys)) => Some(keys),
+            _ => None,
+        });
+        if let Some(keys) = unsettled.collect() {
+            self.snapshot().set_unsettled(keys);
         }
         Ok(())
     }
@@ -217,6 +226,7 @@ impl EngineStore {
             base: Some(view.base_id(|| u128::from_le_bytes(self.link.seams().random_id()) as u64)),
             is_building: false,
             removed: view.removed_nodes().len(),
+            has_changed_nodes: view.changed_nodes().next().is_some(),
             universal,
         })
     }

@@ -7,7 +7,7 @@ use engram_cypher::store::pushdown::{WantedHop, Wants};
 use engram_cypher::store::{Columns, Direction, Expansion, NO_HANDLE, Piece, Token, Way};
 
 use super::PartStore;
-use super::fetch::plain_hop;
+use super::fetch::{ascending, plain_hop};
 use super::foreign::Foreign;
 use super::reads::Read;
 use crate::api::query::store::pushdown::holder::incoming_degrees;
@@ -35,16 +35,18 @@ fn direction_of(heading: Heading) -> Direction {
 impl<'p> PartStore<'p> {
     /// The fact of each foreign node, with its position.
     pub(super) fn node_facts(&self, nodes: &[u32], field: Field<Token>) -> Vec<(usize, Fact<'p>)> {
+        let mirror = self.mirrored(field);
         let read = || {
             let foreign = &mut *self.foreign.borrow_mut();
             let others = nodes.iter().enumerate().filter(|it| self.is_foreign(*it.1));
-            let numbers =
-                Vec::from_iter(others.map(|(at, node)| (at, self.number_of(foreign, *node))));
-            let column = foreign.node_columns.get(field);
             Vec::from_iter(
-                numbers
-                    .into_iter()
-                    .map(|(at, it)| (at, column.get(it).copied().unwrap_or_default())),
+                others.map(|(at, node)| match mirror.and_then(|it| it.cell(*node)) {
+                    Some(cell) => (at, Fact::Cell(cell)),
+                    None => {
+                        let number = self.number_of(foreign, *node);
+                        (at, foreign.node_columns.fact(field, number))
+                    }
+                }),
             )
         };
         self.complete(read, || self.fetch_missed_facts(nodes, field))
@@ -96,15 +98,30 @@ impl<'p> PartStore<'p> {
             &foreign.ways[way].names,
             edges.len(),
         );
-        let is_checked = heading == Heading::In || self.is_alone();
-        match is_checked {
+        match self.is_alone() {
             true => self.view.edges((node, heading), names, edges),
             false => self.view.all_edges((node, heading), names, edges),
         }
-        let is_checked = is_checked || edges.len() == start || self.has_all_ends(names);
+        let has_all = match (heading, edges.len() - start) {
+            (_, 0) => true,
+            (Heading::In, count) => self.is_alone() || self.has_all_sources(count),
+            (Heading::Out, _) => self.has_all_ends(names),
+        };
+        if has_all {
+            ends.extend(
+                edges[start..]
+                    .iter()
+                    .map(|it| self.view.other_end(*it, heading)),
+            );
+            return Some(());
+        }
         for at in start..edges.len() {
             let end = self.view.other_end(edges[at], heading);
-            if is_checked || self.exists(foreign, end)? {
+            let exists = match heading {
+                Heading::In => self.view.shows(end),
+                Heading::Out => self.exists(foreign, end)?,
+            };
+            if exists {
                 edges[ends.len()] = edges[at];
                 ends.push(end);
             }
@@ -215,16 +232,6 @@ impl<'p> PartStore<'p> {
     ) -> Vec<u32> {
         let (way, direction) = (self.way(heading, types), direction_of(heading));
         let counts = self.foreign.borrow_mut().ways[way].counts_for(labels);
-        let is_unknown = |it: &u32| {
-            *it != NO_HANDLE
-                && self.foreign.borrow().ways[way].counts[counts]
-                    .in_all
-                    .get(*it)
-                    .is_none()
-        };
-        let mut unknown = Vec::from_iter(nodes.iter().copied().filter(is_unknown));
-        unknown.sort_unstable();
-        unknown.dedup();
         let hop = WantedHop {
             is_counted: true,
             far: Wants {
@@ -233,10 +240,27 @@ impl<'p> PartStore<'p> {
             },
             ..plain_hop(Way { direction, types })
         };
+        let names = self.names(types);
+        // The lengths of lists cost no more than remembering them.
+        if heading == Heading::In
+            && labels.is_empty()
+            && self.has_all_sources(nodes.len())
+            && let Some(own) = self.unchecked.degrees(nodes, heading, &names)
+        {
+            return self.add_incoming(own, nodes, (way, counts), &hop);
+        }
+        let foreign = self.foreign.borrow();
+        let known = &foreign.ways[way].counts[counts].in_all;
+        let unknown = nodes.iter().filter(|it| known.get(**it).is_none());
+        let unknown = ascending(unknown.copied().collect());
+        drop(foreign);
         let degrees = match heading {
             _ if unknown.is_empty() => Vec::new(),
             Heading::Out => self.count_outgoing(&unknown, &hop),
-            Heading::In => self.count_incoming(&unknown, (way, counts), &hop),
+            Heading::In => {
+                let own = incoming_degrees(self.view, &unknown, (&names, &self.names(labels)));
+                self.add_incoming(own, &unknown, (way, counts), &hop)
+            }
         };
         let known = &mut self.foreign.borrow_mut().ways[way].counts[counts].in_all;
         unknown
@@ -261,36 +285,33 @@ impl<'p> PartStore<'p> {
         degrees
     }
 
-    fn count_incoming(
+    /// Adds the incoming edges that other parts store to the `degrees` of the nodes in this one.
+    fn add_incoming(
         &self,
+        mut degrees: Vec<u32>,
         nodes: &[u32],
         (way, counts): (usize, usize),
         hop: &WantedHop,
     ) -> Vec<u32> {
-        let mut degrees = incoming_degrees(
-            self.view,
-            nodes,
-            (&self.names(&hop.types), &self.names(&hop.far.labels)),
-        );
-        let elsewhere = |node: &u32| {
+        let elsewhere = || -> Option<Vec<u32>> {
             let way = &self.foreign.borrow().ways[way];
-            let listed = way
-                .of_nodes
-                .get(*node)
-                .filter(|_| way.counts[counts].labels.is_empty());
-            way.counts[counts]
-                .elsewhere
-                .get(*node)
-                .or(listed.map(|it| it[1]))
+            let counts = &way.counts[counts];
+            let listed = |node| way.of_nodes.get(node).filter(|_| counts.labels.is_empty());
+            let count = |node: &u32| {
+                (counts.elsewhere.get(*node))
+                    .or_else(|| Some(listed(*node)?[1]))
+                    .or((*node == NO_HANDLE).then_some(0))
+            };
+            nodes.iter().map(count).collect()
         };
-        if nodes.iter().any(|it| elsewhere(it).is_none()) {
-            self.succeeds(|| self.fetch_missed_lists(nodes, hop));
-        }
-        for (degree, node) in degrees.iter_mut().zip(nodes) {
-            match elsewhere(node) {
-                Some(count) => *degree += count,
-                None => drop(self.succeeds(|| Err(self.unfit()))),
-            }
+        let found = elsewhere().or_else(|| {
+            let nodes = ascending(nodes.to_vec());
+            self.succeeds(|| self.fetch_missed_lists(&nodes, hop));
+            elsewhere()
+        });
+        match found {
+            Some(found) => (degrees.iter_mut().zip(found)).for_each(|(all, more)| *all += more),
+            None => drop(self.succeeds(|| Err(self.unfit()))),
         }
         degrees
     }
@@ -358,12 +379,31 @@ impl<'p> Columns for PartStore<'p> {
         if !self.has_foreign(nodes) {
             return self.own.node_cells(nodes, key);
         }
-        let own = nodes
-            .iter()
-            .map(|it| if self.is_foreign(*it) { NO_HANDLE } else { *it });
-        let mut cells = self.own.node_cells(&Vec::from_iter(own), key);
-        for (at, fact) in self.node_facts(nodes, Field::Key(key)) {
-            cells[at] = cell_of(fact);
+        let (mut cells, stored) = (vec![Cell::Null; nodes.len()], self.view.stored_nodes());
+        // The positions of the own nodes, and of the others whose cell is not at hand.
+        let (mut own, mut unknown) = (Vec::with_capacity(nodes.len()), Vec::new());
+        let foreign = self.foreign.borrow();
+        let column = foreign.node_columns.get(Field::Key(key));
+        let mirror = self.mirrored(Field::Key(key));
+        for (at, &node) in nodes.iter().enumerate().filter(|it| *it.1 != NO_HANDLE) {
+            if let Some(cell) = mirror.and_then(|it| it.cell(node)) {
+                cells[at] = cell;
+                continue;
+            }
+            let number = (node >= stored).then(|| self.known_number(&foreign, node));
+            match number.flatten().and_then(|it| column.get(it as usize)) {
+                Some(Fact::Cell(cell)) => cells[at] = *cell,
+                _ if self.is_foreign(node) => unknown.push(at),
+                _ => own.push(at),
+            }
+        }
+        drop(foreign);
+        let nodes_at = |positions: &[usize]| Vec::from_iter(positions.iter().map(|it| nodes[*it]));
+        for (at, cell) in own.iter().zip(self.own.node_cells(&nodes_at(&own), key)) {
+            cells[*at] = cell;
+        }
+        for (at, fact) in self.node_facts(&nodes_at(&unknown), Field::Key(key)) {
+            cells[unknown[at]] = cell_of(fact);
         }
         cells
     }

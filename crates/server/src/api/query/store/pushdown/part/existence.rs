@@ -28,6 +28,9 @@ pub struct Existence {
     /// After so many, finding all missing ends pays.
     due: Option<usize>,
     missing: Option<Missing>,
+    /// The incoming edges and degrees that the page has read.
+    incoming: usize,
+    has_all_sources: bool,
 }
 
 struct Missing {
@@ -74,6 +77,19 @@ impl<'p> PartStore<'p> {
     /// Whether [`Self::unchecked`] gives the own edges of these types.
     pub(super) fn has_all_ends(&self, types: &[Name]) -> bool {
         self.is_alone() || self.count_dangling(types) == Some(0)
+    }
+
+    /// Whether the source of every own edge is known to exist, before so many incoming edges or degrees are read.
+    pub(super) fn has_all_sources(&self, reads: usize) -> bool {
+        let existence = &mut *self.existence.borrow_mut();
+        let before = existence.incoming;
+        existence.incoming += reads;
+        // An attempt may cost as much as the count so far, so the next one waits until that has doubled.
+        if !existence.has_all_sources && existence.incoming.leading_zeros() < before.leading_zeros()
+        {
+            existence.has_all_sources = self.view.shows_all_sources(existence.incoming);
+        }
+        existence.has_all_sources
     }
 
     /// Counts own edges that are about to be followed, and finds all missing ends once that is worth it.

@@ -17,10 +17,28 @@ const READ_AHEAD: usize = 4 << 10;
 /// The levels of a path of variable length are fetched ahead only while they have at most so many nodes.
 const LEVEL_NODES_MAX: usize = 64 << 10;
 
-fn ascending(mut items: Vec<u32>) -> Vec<u32> {
-    items.sort_unstable();
-    items.dedup();
-    items.pop_if(|it| *it == NO_HANDLE);
+/// The distinct handles, without [`NO_HANDLE`].
+pub(super) fn ascending(mut items: Vec<u32>) -> Vec<u32> {
+    items.retain(|it| *it != NO_HANDLE);
+    if items.is_sorted_by(|a, b| a < b) {
+        return items;
+    }
+    let words = items.iter().max().map_or(0, |it| *it as usize / 64 + 1);
+    if words > items.len() {
+        items.sort_unstable();
+        items.dedup();
+        return items;
+    }
+    let mut bits = vec![0_u64; words];
+    for item in items.drain(..) {
+        bits[item as usize / 64] |= 1 << (item % 64);
+    }
+    for (first, mut word) in (0..).step_by(64).zip(bits) {
+        while word != 0 {
+            items.push(first + word.trailing_zeros());
+            word &= word - 1;
+        }
+    }
     items
 }
 
@@ -64,7 +82,11 @@ impl<'p> PartStore<'p> {
         if self.is_alone() {
             return Ok(());
         }
-        let mut requests = self.fact_requests(nodes, &self.fields_of(wants), Need::All);
+        let fields = self.fields_of(wants);
+        if self.has_foreign(nodes) {
+            self.open_mirrors(&fields, nodes.len())?;
+        }
+        let mut requests = self.fact_requests(nodes, &fields, Need::All);
         let need = match reach {
             Reach::Nodes if requests.is_empty() => return Ok(()),
             // A condition on the keys may leave out the nodes with the longest lists.
@@ -163,19 +185,23 @@ impl<'p> PartStore<'p> {
             &mut *self.foreign.borrow_mut(),
             vec![Vec::new(); self.layout.parts],
         );
-        foreign.stamp += 1;
-        for &node in nodes.iter().filter(|it| self.is_foreign(**it)) {
+        // The order of vertices is that of hashes, in which both parts read their arrays fastest.
+        let stored = self.view.stored_nodes();
+        let mirrors: Option<Vec<_>> = fields.iter().map(|it| self.mirrored(*it)).collect();
+        let mut others = Vec::from_iter(nodes.iter().copied().filter(|it| *it >= stored));
+        if let Some(mirrors) = mirrors.filter(|it| !it.is_empty()) {
+            others.retain(|node| !mirrors.iter().all(|it| it.has(*node)));
+        }
+        let others = ascending(others);
+        for node in others.into_iter().filter(|it| self.is_foreign(*it)) {
             if fields.is_empty() && self.exists(foreign, node).is_some() {
                 continue;
             }
             let number = self.number_of(foreign, node);
-            let entry = &mut foreign.nodes[number];
+            let entry = &foreign.nodes[number];
             let is_unknown =
                 |it: &Field<Token>| matches!(foreign.node_columns.fact(*it, number), Fact::Unknown);
-            if std::mem::replace(&mut entry.stamp, foreign.stamp) != foreign.stamp
-                && entry.exists != Some(false)
-                && (fields.is_empty() || fields.iter().any(is_unknown))
-            {
+            if entry.exists != Some(false) && (fields.is_empty() || fields.iter().any(is_unknown)) {
                 by_part[usize::from(entry.part)].push(node);
             }
         }
@@ -183,10 +209,8 @@ impl<'p> PartStore<'p> {
             .into_iter()
             .enumerate()
             .filter(|it| !it.1.is_empty());
-        // The order of vertices is that of hashes, in which the other part reads its columns fastest.
-        let requests = asked.map(|(part, nodes)| {
-            Request::facts(part, Items::Nodes, ascending(nodes), fields, need)
-        });
+        let requests =
+            asked.map(|(part, nodes)| Request::facts(part, Items::Nodes, nodes, fields, need));
         requests.collect()
     }
 

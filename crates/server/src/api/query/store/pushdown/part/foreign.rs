@@ -68,8 +68,6 @@ pub struct Foreign<'p> {
     pub listed: Vec<[u32; 2]>,
     /// The nodes of the last hint, ascending. A list that it has missed comes with those of the next nodes.
     pub hinted: Vec<u32>,
-    /// Counts the requests, so that each names a node once.
-    pub stamp: u32,
     pub kept_bytes: usize,
 }
 
@@ -78,7 +76,6 @@ pub struct ForeignNode {
     pub handle: u32,
     pub part: u16,
     pub exists: Option<bool>,
-    pub stamp: u32,
 }
 
 pub struct ForeignEdge {
@@ -182,23 +179,26 @@ impl Foreign<'_> {
 }
 
 impl<'p> PartStore<'p> {
+    /// As [`Self::number_of`], if the node has a position yet.
+    #[inline]
+    pub(super) fn known_number(&self, foreign: &Foreign<'p>, node: u32) -> Option<u32> {
+        (node.checked_sub(self.view.vertex_end())).or_else(|| foreign.numbers.get(node))
+    }
+
     /// The position among the foreign nodes of a vertex that the part does not show, or of a handle beyond its vertices.
     #[inline]
     pub(super) fn number_of(&self, foreign: &mut Foreign<'p>, node: u32) -> usize {
-        let known = node.checked_sub(self.view.vertex_end());
-        known
-            .or_else(|| foreign.numbers.get(node))
-            .unwrap_or_else(|| {
-                let home = self.view.foreign_slot(node).and_then(|it| self.part_of(it));
-                let home = home.filter(|it| *it != self.part);
-                let exists = home.is_none().then_some(false);
-                self.add_node(
-                    foreign,
-                    Some(node),
-                    (home.unwrap_or(self.part), self.view.hash(node)),
-                    exists,
-                )
-            }) as usize
+        self.known_number(foreign, node).unwrap_or_else(|| {
+            let home = self.view.foreign_slot(node).and_then(|it| self.part_of(it));
+            let home = home.filter(|it| *it != self.part);
+            let exists = home.is_none().then_some(false);
+            self.add_node(
+                foreign,
+                Some(node),
+                (home.unwrap_or(self.part), self.view.hash(node)),
+                exists,
+            )
+        }) as usize
     }
 
     /// Returns its position.
@@ -215,7 +215,6 @@ impl<'p> PartStore<'p> {
             handle: vertex.unwrap_or(self.view.vertex_end() + number),
             part: part as u16,
             exists,
-            stamp: 0,
         });
         match vertex {
             Some(vertex) => foreign.numbers.set(vertex, number),

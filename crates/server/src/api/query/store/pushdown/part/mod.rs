@@ -9,6 +9,7 @@ mod columns;
 mod existence;
 mod fetch;
 mod foreign;
+mod mirrored;
 mod reads;
 mod rounds;
 mod store;
@@ -25,16 +26,19 @@ use engram_cypher::{Error, NodeId, RelationshipId, Result};
 
 use self::existence::Existence;
 use self::foreign::Foreign;
+use self::mirrored::Mirroring;
 use self::reads::Reads;
 use super::messages::Layout;
-use super::packing::{Blob, Entities};
+use super::mirrors::Mirror;
+use super::packing::Entities;
 use crate::api::query::link::Link;
 use crate::api::query::store::EngineStore;
 
-/// Keeps the answers that cells borrow from.
+/// Keeps the answers and the mirrors that cells borrow from.
 #[derive(Default)]
 pub struct Arena {
     bytes: Vec<u8>,
+    mirror: Option<Arc<Mirror>>,
     next: OnceCell<Box<Arena>>,
 }
 
@@ -61,6 +65,7 @@ pub struct PartStore<'p> {
     arena: Cell<&'p Arena>,
     foreign: RefCell<Foreign<'p>>,
     existence: RefCell<Existence>,
+    mirroring: RefCell<Mirroring<'p>>,
     reads: RefCell<Reads>,
     estimates: RefCell<std::vec::IntoIter<u64>>,
     /// Of a read in a batch, which cannot fail. Its answer and all later ones are void.
@@ -98,6 +103,7 @@ impl<'p> PartStore<'p> {
             arena: Cell::new(arena),
             foreign: RefCell::default(),
             existence: RefCell::default(),
+            mirroring: RefCell::default(),
             reads: RefCell::default(),
             estimates: RefCell::default(),
             failure: RefCell::default(),
@@ -150,16 +156,22 @@ impl<'p> PartStore<'p> {
         self.own.memory.cache_bytes_max()
     }
 
-    fn keep(&self, foreign: &mut Foreign<'p>, Blob(bytes): Blob) -> &'p [u8] {
+    fn keep(&self, foreign: &mut Foreign<'p>, bytes: Vec<u8>) -> &'p [u8] {
         foreign.kept_bytes += bytes.len();
+        &self.grow_arena(bytes, None).bytes
+    }
+
+    fn grow_arena(&self, bytes: Vec<u8>, mirror: Option<Arc<Mirror>>) -> &'p Arena {
         let next = OnceCell::new();
-        let last: &'p Arena = self
-            .arena
-            .get()
-            .next
-            .get_or_init(|| Box::new(Arena { bytes, next }));
+        let last: &'p Arena = (self.arena.get().next).get_or_init(|| {
+            Box::new(Arena {
+                bytes,
+                mirror,
+                next,
+            })
+        });
         self.arena.set(last);
-        &last.bytes
+        last
     }
 
     /// A graph of one part, or a scope, has no node elsewhere.

@@ -373,17 +373,26 @@ impl<'p> PartStore<'p> {
         (owners, is_range): (&[u32], bool),
         visit: &mut dyn FnMut(Option<usize>, usize) -> Option<()>,
     ) -> Option<()> {
-        let mut reader = lists.owners.reader();
+        let (mut reader, mut hashes, mut counts) = (lists.owners.reader(), Vec::new(), Vec::new());
         while !reader.0.is_empty() {
-            let at = match is_range {
-                true => {
-                    (self.view.vertex(reader.hash()?)).and_then(|it| owners.binary_search(&it).ok())
-                }
-                false => Some(reader.index()?).filter(|it| *it < owners.len()),
-            };
-            visit(at, reader.index()?)?;
+            if is_range {
+                hashes.push(reader.hash()?);
+                counts.push(reader.index()?);
+            } else {
+                let at = Some(reader.index()?).filter(|it| *it < owners.len());
+                visit(at, reader.index()?)?;
+            }
         }
-        Some(())
+        // A scan of all nodes has no gaps.
+        let position = |node: u32| {
+            let guess = node.checked_sub(*owners.first()?)? as usize;
+            match owners.get(guess) == Some(&node) {
+                true => Some(guess),
+                false => owners.binary_search(&node).ok(),
+            }
+        };
+        let mut nodes = self.view.nodes_of(&hashes).into_iter().zip(counts);
+        nodes.try_for_each(|(node, count)| visit(node.and_then(position), count))
     }
 
     fn take_lists(
@@ -472,7 +481,7 @@ impl<'p> PartStore<'p> {
         columns: Vec<Blob>,
     ) -> Option<()> {
         for (field, column) in fields.iter().zip(columns) {
-            let mut reader = Reader(self.keep(foreign, column));
+            let mut reader = Reader(self.keep(foreign, column.0));
             if *field == Field::Exists {
                 for number in numbers {
                     let exists = matches!(reader.fact()?, Fact::Cell(Cell::Boolean(true)));

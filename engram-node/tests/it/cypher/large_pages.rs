@@ -1,0 +1,64 @@
+//! Pages with enough rows to use mirrors, and to leave grouping to the statement's node, under the usual limits.
+
+use engram_client::SpaceClient;
+use engram_core::storage::RocksOptions;
+use engram_node::harness::wait::until;
+use engram_node::os;
+
+use super::support::Ask as _;
+use crate::rig::LIMIT;
+
+/// Each of 500 items leads to the next 50.
+const GRAPH: [&str; 2] = [
+    "UNWIND range(0, 499) AS n CREATE (:Item {n: n, score: n})",
+    "MATCH (a:Item) WITH a ORDER BY a.n WITH collect(a) AS all
+     UNWIND range(0, 499) AS n UNWIND range(1, 50) AS step
+     WITH all[n] AS a, all[(n + step) % 500] AS b CREATE (a)-[:TO]->(b)",
+];
+const FAR_ENDS: &str = "MATCH (a:Item) OPTIONAL MATCH (a)-[:TO]->(b) RETURN sum(b.score)";
+
+async fn assert_rows(space: &SpaceClient, text: &str, expected: &str) {
+    let (found, expected) = (space.run(text).await, space.run(expected).await);
+    assert_eq!(found.rows, expected.rows, "{text}");
+}
+
+async fn bytes_of(space: &SpaceClient, text: &str) -> u64 {
+    let plan = space.run(&format!("PROFILE {text}")).await.plan;
+    let network = plan.iter().find(|it| it.name == "Network").unwrap();
+    network.details.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+/// The space has two partitions, each with one replica.
+pub async fn fill(space: &SpaceClient) {
+    for text in GRAPH {
+        space.run(text).await;
+    }
+}
+
+pub async fn far_ends_are_fetched_once_and_show_each_change(space: &SpaceClient) {
+    // Each item is the far end of some edge in the other partition. A mirror needs the base that has these edges.
+    let is_mirrored = async || (bytes_of(space, FAR_ENDS).await < 500 * 16).then_some(());
+    let clock = os::seams(RocksOptions::default()).clock;
+    let mirrored = || until(&*clock, LIMIT, "the far ends still travel", &is_mirrored);
+    mirrored().await.unwrap();
+    assert_rows(space, FAR_ENDS, "RETURN 50 * 124750").await;
+    space
+        .run("MATCH (a:Item) WHERE a.n < 10 SET a.score = a.n + 1")
+        .await;
+    assert_rows(space, FAR_ENDS, "RETURN 50 * 124760").await;
+    mirrored().await.unwrap();
+    space
+        .run("MATCH (a:Item) WHERE a.n < 10 REMOVE a.score")
+        .await;
+    assert_rows(space, FAR_ENDS, "RETURN 50 * 124705").await;
+}
+
+/// So few keys repeat that the partitions stop grouping. Item 498 has the first key of item 0.
+pub async fn keys_that_repeat_late_are_counted_together(space: &SpaceClient) {
+    let pairs = "MATCH (a:Item)-[:TO]->(b) WITH a.n * 500 + b.n AS pair";
+    let text = format!("{pairs} RETURN count(DISTINCT pair), count(DISTINCT pair % (498 * 501))");
+    let all = format!("{pairs} WITH collect(pair) AS all UNWIND all AS pair");
+    assert_rows(space, &text, &text.replace(pairs, &all)).await;
+    let text = format!("{pairs} RETURN pair % (498 * 501) AS key, count(*)");
+    assert_rows(space, &text, &text.replace(pairs, &all)).await;
+}
