@@ -355,6 +355,7 @@ async fn large_pages_send_little_and_group_late() {
     large_pages::fill(&space).await;
     large_pages::keys_that_repeat_late_are_counted_together(&space).await;
     large_pages::far_ends_are_fetched_once_and_show_each_change(&space).await;
+    large_pages::subqueries_of_many_rows_share_their_rounds(&space).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

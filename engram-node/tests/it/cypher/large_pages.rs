@@ -22,10 +22,12 @@ async fn assert_rows(space: &SpaceClient, text: &str, expected: &str) {
     assert_eq!(found.rows, expected.rows, "{text}");
 }
 
-async fn bytes_of(space: &SpaceClient, text: &str) -> u64 {
+/// The rounds and the bytes of a statement.
+async fn traffic_of(space: &SpaceClient, text: &str) -> [u64; 2] {
     let plan = space.run(&format!("PROFILE {text}")).await.plan;
     let network = plan.iter().find(|it| it.name == "Network").unwrap();
-    network.details.rsplit(' ').next().unwrap().parse().unwrap()
+    let (rounds, bytes) = network.details.split_once(", bytes: ").unwrap();
+    [rounds.trim_start_matches("rounds: "), bytes].map(|it| it.parse().unwrap())
 }
 
 /// The space has two partitions, each with one replica.
@@ -37,7 +39,7 @@ pub async fn fill(space: &SpaceClient) {
 
 pub async fn far_ends_are_fetched_once_and_show_each_change(space: &SpaceClient) {
     // Each item is the far end of some edge in the other partition. A mirror needs the base that has these edges.
-    let is_mirrored = async || (bytes_of(space, FAR_ENDS).await < 500 * 16).then_some(());
+    let is_mirrored = async || (traffic_of(space, FAR_ENDS).await[1] < 500 * 16).then_some(());
     let clock = os::seams(RocksOptions::default()).clock;
     let mirrored = || until(&*clock, LIMIT, "the far ends still travel", &is_mirrored);
     mirrored().await.unwrap();
@@ -61,4 +63,13 @@ pub async fn keys_that_repeat_late_are_counted_together(space: &SpaceClient) {
     assert_rows(space, &text, &text.replace(pairs, &all)).await;
     let text = format!("{pairs} RETURN pair % (498 * 501) AS key, count(*)");
     assert_rows(space, &text, &text.replace(pairs, &all)).await;
+}
+
+/// An id has no cell, so the projection runs row by row.
+pub async fn subqueries_of_many_rows_share_their_rounds(space: &SpaceClient) {
+    let rows = "MATCH (a:Item) WHERE a.n < 100 WITH a._id AS id, COUNT { (a)<--() } AS degree";
+    let text = format!("{rows} RETURN count(id), sum(degree)");
+    assert_rows(space, &text, "RETURN 100, 5000").await;
+    let [rounds, _] = traffic_of(space, &text).await;
+    assert!(rounds < 10, "{rounds}");
 }

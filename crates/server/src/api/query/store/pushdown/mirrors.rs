@@ -19,6 +19,8 @@ const BYTES_MAX: usize = 1 << 30;
 const MEMORY_SHARE: usize = 8;
 /// A longer value is fetched by each statement.
 const FACT_BYTES_MAX: usize = 256;
+/// What precedes the bytes of a packed value.
+const HEAD_BYTES_MAX: usize = 5;
 const IDLE_MAX: Duration = Duration::from_secs(60);
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 const UNKNOWN: u32 = u32::MAX;
@@ -37,7 +39,7 @@ pub struct Mirror {
     /// For each end of the base that is no node of it: where its fact begins.
     positions: Vec<u32>,
     facts: Blob,
-    pub count: usize,
+    count: usize,
 }
 
 impl Mirror {
@@ -55,6 +57,16 @@ impl Mirror {
         }
     }
 
+    /// Whether a mirror would take this cell.
+    pub fn fits(cell: Cell<'_>) -> bool {
+        match cell {
+            Cell::Text(bytes) | Cell::Encoded(bytes) | Cell::Vector { bytes, .. } => {
+                bytes.len() + HEAD_BYTES_MAX <= FACT_BYTES_MAX
+            }
+            _ => true,
+        }
+    }
+
     /// A copy for a base of so many ends, with as many of these cells as fit into `bytes_max`.
     pub fn with<'c>(
         &self,
@@ -62,18 +74,16 @@ impl Mirror {
         cells: impl Iterator<Item = (usize, Cell<'c>)>,
     ) -> Option<Self> {
         let room = bytes_max.checked_sub(ends * size_of::<u32>() + FACT_BYTES_MAX)?;
-        let mut more = self.clone();
+        let mut more = (self.facts.0.len() <= room).then(|| self.clone())?;
         more.positions.resize(ends, UNKNOWN);
         for (end, cell) in cells {
             let position = more.facts.0.len();
             if position > room {
                 break;
             }
-            if more.facts.cell(cell) && more.facts.0.len() - position <= FACT_BYTES_MAX {
+            if Self::fits(cell) && more.facts.cell(cell) {
                 more.positions[end] = position as u32;
                 more.count += 1;
-            } else {
-                more.facts.0.truncate(position);
             }
         }
         more.facts.0.shrink_to_fit();
@@ -189,6 +199,10 @@ mod tests {
 
         assert!(numbers(ENDS).is_none());
         let cut = numbers(700).unwrap();
+        assert!(
+            cut.with((ENDS, 700), [(99, Cell::Null)].into_iter())
+                .is_none()
+        );
         assert!(cut.bytes() <= 700 && cut.has(0) && !cut.has(ENDS - 1));
     }
 

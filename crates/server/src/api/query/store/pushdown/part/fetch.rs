@@ -96,18 +96,38 @@ impl<'p> PartStore<'p> {
         if wants.hops.is_empty() {
             return self.run(requests);
         }
-        let nodes = ascending(nodes.to_vec());
+        let (mut nodes, of_facts) = (ascending(nodes.to_vec()), requests.len());
         for hop in &wants.hops {
             requests.extend(self.hop_requests(&nodes, hop, need));
         }
+        // A subquery that runs row by row announces one node at a time.
+        let (is_hint, mut ahead) = (nodes.len() > 1, Vec::new());
+        if let [node] = nodes[..]
+            && requests.len() > of_facts
+        {
+            ahead = self.hinted_after(node);
+            for hop in &wants.hops {
+                requests.extend(self.hop_requests(&ahead, hop, Need::Few));
+            }
+        }
         self.run(requests)?;
+        nodes.extend(ahead);
         for hop in wants.hops.iter().filter(|_| reach != Reach::Nodes) {
             self.fetch_far_ends(&nodes, hop, reach)?;
         }
-        if nodes.len() > 1 {
+        if is_hint {
             self.foreign.borrow_mut().hinted = nodes;
         }
         Ok(())
+    }
+
+    /// The next nodes of the last hint, if it had this one.
+    fn hinted_after(&self, node: u32) -> Vec<u32> {
+        let hinted = &self.foreign.borrow().hinted;
+        let next = hinted
+            .binary_search(&node)
+            .map_or(hinted.len(), |it| it + 1);
+        hinted[next..].iter().take(READ_AHEAD).copied().collect()
     }
 
     /// The lists of the nodes must be here.
@@ -359,13 +379,7 @@ impl<'p> PartStore<'p> {
     pub(super) fn fetch_missed_lists(&self, nodes: &[u32], hop: &WantedHop) -> Result<()> {
         let mut nodes = nodes.to_vec();
         if let [node] = nodes[..] {
-            let foreign = self.foreign.borrow();
-            let next = foreign
-                .hinted
-                .binary_search(&node)
-                .map_or(foreign.hinted.len(), |it| it + 1);
-            let ahead = Vec::from_iter(foreign.hinted[next..].iter().take(READ_AHEAD).copied());
-            drop(foreign);
+            let ahead = self.hinted_after(node);
             let requests = [(&nodes, Need::All), (&ahead, Need::Few)]
                 .map(|it| self.hop_requests(it.0, hop, it.1));
             self.run(requests.into_iter().flatten().collect())?;

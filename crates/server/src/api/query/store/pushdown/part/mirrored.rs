@@ -148,7 +148,9 @@ impl<'p> PartStore<'p> {
             let cells = facts.filter_map(|(node, fact)| {
                 let end = mirrored.end(node.handle).filter(|it| *it < ends)?;
                 match (fact, node.exists) {
-                    (Fact::Cell(cell), Some(true)) if !mirror.has(end) => Some((end, *cell)),
+                    (Fact::Cell(cell), Some(true)) if !mirror.has(end) && Mirror::fits(*cell) => {
+                        Some((end, *cell))
+                    }
                     _ => None,
                 }
             });
