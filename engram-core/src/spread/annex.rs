@@ -17,6 +17,7 @@ use super::dictionary::{ASKED_HASHES_MAX, Numbering, OpenPage};
 use super::local::Local;
 use super::numbered::Numbered;
 use super::projection::{Projected, Projection};
+use super::scratch::Marked;
 use super::wire::{ParticipantPlan, PartitionPlan};
 use crate::types::{MemoryHash, PartitionId, SlotRange};
 
@@ -166,11 +167,11 @@ impl Annexes {
         }
     }
 
-    /// Moves what dictionaries can number from the amounts of a dense hop into the next annexes. Returns how many.
+    /// Moves what dictionaries can number from the amounts of a large hop into the next annexes. Returns how many.
     pub fn number(
         &mut self,
         (from, projected): (PartitionId, &Projected),
-        amounts: &mut [u64],
+        amounts: &mut Marked<'_>,
         participants: &[ParticipantPlan],
     ) -> u64 {
         let mut taken = 0;
@@ -189,7 +190,7 @@ impl Annexes {
         taken
     }
 
-    /// Counts the arrivals that a dense hop has sent to a partition by hash.
+    /// Counts the arrivals that a large hop has sent to a partition by hash.
     pub fn count_named(&self, projected: &Projected, to: &PartitionPlan, arrivals: u64) {
         if let Some(target) = self.target(projected, to).filter(|_| arrivals > 0) {
             projected.graph.count_named(target, arrivals);

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::numbered::Numbered;
 use super::projection::Projection;
+use super::scratch::{BLOCK, Marked, bit_of};
 use crate::limits::HASH_SLOTS;
 use crate::planted;
 use crate::types::SlotRange;
@@ -23,7 +24,9 @@ pub(super) const ASKED_HASHES_MAX: planted::Limit =
     planted::limit(if cfg!(test) { 6 } else { 1 << 18 }, 8);
 /// Dictionaries for one other partition, whose replicas can differ in their numbering.
 const NUMBERINGS_MAX: usize = 3;
-/// Entries whose amounts are gathered before they are encoded.
+/// Entries of a page that cost about as much as one arrival by hash. Their hashes ascend, so their lookups hit the cache.
+const ENTRIES_PER_ARRIVAL: u64 = 4;
+/// Arrivals that are gathered before they are encoded, at least.
 const CHUNK: usize = 256;
 
 /// A digest of the vertices of a projection. Arrays with the same digest give each memory the same number.
@@ -38,12 +41,41 @@ impl Numbering {
 }
 
 /// Vertices here with their numbers there. Both ascend, since both are in the order of hashes.
-type Page = Arc<[(u32, u32)]>;
+///
+/// The vertices are bits, like the marks of a hop, so that a hop passes over those that it has not reached by the word.
+#[derive(Default)]
+struct Page {
+    /// The blocks that have any of the vertices, and the bits of these.
+    blocks: Vec<u32>,
+    bits: Vec<u64>,
+    numbers: Vec<u32>,
+}
+
+impl Page {
+    fn new(entries: impl Iterator<Item = (u32, u32)>) -> Self {
+        let mut page = Self::default();
+        for (vertex, number) in entries {
+            let block = vertex / BLOCK as u32;
+            match page.bits.last_mut() {
+                Some(bits) if page.blocks.last() == Some(&block) => *bits |= bit_of(vertex),
+                _ => {
+                    page.blocks.push(block);
+                    page.bits.push(bit_of(vertex));
+                }
+            }
+            page.numbers.push(number);
+        }
+        page.blocks.shrink_to_fit();
+        page.bits.shrink_to_fit();
+        page.numbers.shrink_to_fit();
+        page
+    }
+}
 
 #[derive(Clone)]
 pub(super) struct Dictionary {
     pub numbering: Numbering,
-    pages: Vec<Page>,
+    pages: Vec<Arc<Page>>,
     /// The pages cover the vertices below this one.
     covered: u32,
     /// Arrivals that went by hash since a page was last asked for.
@@ -52,27 +84,41 @@ pub(super) struct Dictionary {
 
 impl Dictionary {
     /// Takes the amounts of its vertices out of `amounts`.
-    pub fn take(&self, amounts: &mut [u64]) -> Numbered {
-        let (mut numbered, mut gathered) = (Numbered::default(), [(0, 0); CHUNK]);
+    pub fn take(&self, amounts: &mut Marked<'_>) -> Numbered {
+        let (mut numbered, mut gathered) = (Numbered::default(), [(0, 0); CHUNK + BLOCK]);
         let keeps = planted!("spread-numbered-and-named");
-        for entries in self.pages.iter().flat_map(|page| page.chunks(CHUNK)) {
-            let mut len = 0;
-            for &(vertex, number) in entries {
-                let amount = amounts[vertex as usize];
-                amounts[vertex as usize] = if keeps { amount } else { 0 };
-                // A branch on the amount would be mispredicted often.
-                gathered[len] = (number, amount);
-                len += usize::from(amount > 0);
+        let mut encode = |amounts: &mut Marked<'_>, reached: &[(u32, u32)]| {
+            for (arrival, &(vertex, number)) in gathered.iter_mut().zip(reached) {
+                *arrival = (number, amounts.take(vertex));
+                if keeps {
+                    amounts.put(vertex, arrival.1);
+                }
             }
-            numbered.extend(&gathered[..len]);
+            numbered.extend(&gathered[..reached.len()]);
+        };
+        let (mut reached, mut len) = ([(0, 0); CHUNK + BLOCK], 0);
+        for page in &self.pages {
+            let mut first = 0;
+            for (&block, &bits) in page.blocks.iter().zip(&page.bits) {
+                for vertex in amounts.among(block as usize, bits) {
+                    let before = (bits & (bit_of(vertex) - 1)).count_ones();
+                    reached[len] = (vertex, page.numbers[first + before as usize]);
+                    len += 1;
+                }
+                first += bits.count_ones() as usize;
+                if len >= CHUNK {
+                    encode(amounts, &reached[..std::mem::take(&mut len)]);
+                }
+            }
         }
+        encode(amounts, &reached[..len]);
         numbered
     }
 
     fn is_due(&self, graph: &Projection, slots: SlotRange) -> bool {
         let left = u64::from(graph.vertices() - self.covered);
         let expected = left * u64::from(slots.end - slots.start) / u64::from(HASH_SLOTS);
-        left > 0 && self.named > expected.min(ASKED_HASHES_MAX.get() as u64)
+        left > 0 && self.named > expected.min(ASKED_HASHES_MAX.get() as u64) / ENTRIES_PER_ARRIVAL
     }
 }
 
@@ -168,16 +214,62 @@ impl Projection {
             return;
         }
         let entries = page.vertices.iter().zip(numbers);
-        let entries: Page = entries
-            .filter_map(|(vertex, number)| Some((*vertex, (*number)?)))
-            .collect();
+        let entries = Page::new(entries.filter_map(|(vertex, number)| Some((*vertex, (*number)?))));
         self.with_dictionary((page.slots, numbering), |dictionary| {
-            let last = dictionary.pages.last().and_then(|it| it.last());
-            let ascends = last.zip(entries.first()).is_none_or(|(a, b)| a.1 < b.1);
+            let last = dictionary.pages.last().and_then(|it| it.numbers.last());
+            let ascends = last.zip(entries.numbers.first()).is_none_or(|(a, b)| a < b);
             if dictionary.covered == page.range.start && ascends {
                 dictionary.covered = page.range.end;
-                (dictionary.pages).extend((!entries.is_empty()).then_some(entries));
+                (dictionary.pages).extend((!entries.numbers.is_empty()).then(|| Arc::new(entries)));
             }
         });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::{btree_map, btree_set};
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::spread::scratch::Scratch;
+
+    const VERTICES: u32 = 1_500;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(64))]
+
+        #[test]
+        fn it_takes_the_amounts_of_its_vertices_and_leaves_the_others(
+            known in btree_set(0..VERTICES, 0..1_200),
+            arrived in btree_map(0..VERTICES, 0..1_000_u64, 0..1_200),
+            page_len in 1..700_usize,
+        ) {
+            let number = |vertex: u32| 3 * vertex + 1;
+            let entries = Vec::from_iter(known.iter().map(|it| (*it, number(*it))));
+            let page = |entries: &[_]| Arc::new(Page::new(entries.iter().copied()));
+            let dictionary = Dictionary {
+                numbering: Numbering::of(&[]),
+                pages: entries.chunks(page_len).map(page).collect(),
+                covered: VERTICES,
+                named: 0,
+            };
+            let mut scratch = Scratch::new(VERTICES as usize);
+            let mut adder = scratch.marked().adder();
+            for (vertex, amount) in &arrived {
+                adder.put(*vertex, *amount);
+            }
+            drop(adder);
+
+            let mut taken = Vec::new();
+            dictionary.take(&mut scratch.marked()).for_each(|number, amount| taken.push((number, amount)));
+            scratch.list_marked();
+            let left = scratch.touched.iter().map(|it| (*it, scratch.next[*it as usize]));
+            let arrived = arrived.into_iter().filter(|(_, amount)| *amount > 0);
+            let (theirs, others): (Vec<_>, Vec<_>) = arrived.partition(|it| known.contains(&it.0));
+            prop_assert_eq!(taken, Vec::from_iter(theirs.into_iter().map(|it| (number(it.0), it.1))));
+            prop_assert_eq!(scratch.next.iter().filter(|it| **it > 0).count(), others.len());
+            prop_assert_eq!(Vec::from_iter(left), others);
+        }
     }
 }

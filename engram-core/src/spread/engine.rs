@@ -4,8 +4,9 @@
 //! threshold, revisit and refractory rules to each added-up amount. *Sending* splits what the
 //! counted ones send and adds the shares up at their targets. While few vertices have arrivals
 //! they are kept in a list; when many edges are followed the list costs more than it saves, and
-//! the next counting looks at all vertices in their order instead. Sums of integers commute, so
-//! neither this nor the number of threads changes a bit.
+//! the next counting looks at all vertices in their order instead. A partition among several marks
+//! them with a bit instead, because most of its targets leave it and others arrive. Sums of integers
+//! commute, so neither this nor the number of threads changes a bit.
 //!
 //! Vertices that the projection does not know get numbers behind its own, for this query.
 
@@ -21,7 +22,7 @@ use super::numbered::Numbered;
 use super::outcome::{HopStats, Top, most_activated};
 use super::parameters::{Normalization, SpreadParameters};
 use super::projection::{Edge, Projected, Projection};
-use super::scratch::Scratch;
+use super::scratch::{Adder, Found, Marked, Scratch};
 use super::split::{QuickSplit, Split, unnormalized};
 use super::wire::Arrival;
 use super::{Adjacency, OutEdge};
@@ -33,11 +34,15 @@ use crate::types::{Decay, HashSlot, MemoryHash, SlotRange, Unit};
 
 /// One in so many vertices must be a target, counted with doubles, for a hop to be dense.
 const DENSE_SHARE: usize = 8;
-/// Edges of a dense hop below which its amounts are not worth [`Outlet::take_dense`].
+/// A hop is worth [`Outlet::take_marked`] from so many edges, and from one edge in so many vertices.
 const OFFERED_EDGES_MIN: planted::Limit<u64> =
-    planted::limit(if cfg!(test) { 1 } else { 1_024 }, 1);
+    planted::limit(if cfg!(test) { 3 } else { 1_024 }, 1);
+const OFFERED_SHARE: usize = 128;
 /// Edges of one hop below which more threads are not worth their pieces.
 const CREW_EDGES_MIN: u64 = if cfg!(test) { 4 } else { 1 << 16 };
+/// The same for a partition among several. Its threads save less: they leave no marks, and one of them sorts
+/// out the targets.
+const PART_CREW_EDGES_MIN: u64 = 4 * CREW_EDGES_MIN;
 /// Targets of one merging piece, at least.
 const PIECE_TARGETS_MIN: usize = if cfg!(test) { 4 } else { 1_024 };
 /// Pieces per lane: enough that an uneven one does not hold up the others.
@@ -45,6 +50,10 @@ const PIECES_PER_LANE: usize = 4;
 
 /// Edges between the one that is followed and the one whose target is fetched from memory.
 const EDGES_AHEAD: usize = 32;
+/// The same for the vertices of a list.
+const VERTICES_AHEAD: usize = 16;
+/// Hashes whose buckets are fetched from memory together.
+const HASHES_AT_ONCE: usize = 64;
 
 /// The state of one query at one partition.
 pub(super) struct Engine {
@@ -130,6 +139,13 @@ impl Sink for Unlisted<'_> {
     }
 }
 
+impl Sink for Adder<'_> {
+    #[inline]
+    fn add(&mut self, target: u32, share: u64) {
+        self.put(target, share);
+    }
+}
+
 /// For several threads: shares by ranges of 2^`shift` targets.
 struct Bucketed {
     buckets: Vec<Vec<(u32, u64)>>,
@@ -149,8 +165,8 @@ impl Sink for Bucketed {
 pub(super) trait Outlet {
     fn send(&mut self, outgoing: Outgoing);
 
-    /// Is offered the amounts of a dense hop first, by vertex. Sets those that it takes to 0, and returns their count.
-    fn take_dense(&mut self, _projected: &Projected, _amounts: &mut [u64]) -> u64 {
+    /// Is offered the amounts of a large hop first. Returns how many it has taken.
+    fn take_marked(&mut self, _projected: &Projected, _amounts: &mut Marked<'_>) -> u64 {
         0
     }
 }
@@ -211,28 +227,30 @@ impl Engine {
     }
 
     /// Takes in what others sent here for the next hop.
-    pub(super) fn take(&mut self, arrivals: impl Iterator<Item = Arrival>) {
-        for arrival in arrivals {
-            let vertex = self.number(arrival.target);
-            self.arrive(vertex, arrival.amount);
+    pub(super) fn take(&mut self, mut arrivals: impl Iterator<Item = Arrival>) {
+        let mut targets = [MemoryHash([0; 16]); HASHES_AT_ONCE];
+        let mut amounts = [0; HASHES_AT_ONCE];
+        loop {
+            let mut len = 0;
+            for arrival in arrivals.by_ref().take(HASHES_AT_ONCE) {
+                (targets[len], amounts[len]) = (arrival.target, arrival.amount);
+                len += 1;
+            }
+            self.graph().fetch(&targets[..len]);
+            for (target, amount) in targets[..len].iter().zip(amounts) {
+                let vertex = self.number(*target);
+                self.arrive(vertex, amount);
+            }
+            if len < HASHES_AT_ONCE {
+                return;
+            }
         }
     }
 
     /// As [`Self::take`], with numbers of the projection.
     pub(super) fn take_numbered(&mut self, arrivals: &Numbered) {
-        let Scratch {
-            next,
-            touched,
-            is_dense,
-            ..
-        } = &mut self.scratch;
-        if *is_dense {
-            let mut sink = Unlisted(next);
-            arrivals.for_each(|vertex, amount| sink.add(vertex, amount));
-        } else {
-            let mut sink = Listed { next, touched };
-            arrivals.for_each(|vertex, amount| sink.add(vertex, amount));
-        }
+        let mut adder = self.scratch.marked().adder();
+        arrivals.for_each(|vertex, amount| adder.put(vertex, amount));
     }
 
     pub(super) fn projected(&self) -> &Projected {
@@ -240,14 +258,22 @@ impl Engine {
     }
 
     /// Memories and edges that `hop` will look at, at most; `None` where some have to be read from
-    /// the store, or where all memories are looked through.
-    pub(super) fn ahead(&self, parameters: &SpreadParameters, hop: u32) -> Option<u64> {
+    /// the store, or where they are not listed. Stops counting above `enough`.
+    pub(super) fn ahead(
+        &self,
+        parameters: &SpreadParameters,
+        hop: u32,
+        enough: u64,
+    ) -> Option<u64> {
         let touched = &self.scratch.touched;
-        if self.scratch.is_dense || self.projected.filtered {
+        if self.scratch.found != Found::Listed || self.projected.filtered {
             return None;
         }
         let mut ahead = touched.len() as u64;
         for vertex in touched {
+            if ahead > enough {
+                break;
+            }
             if !self.is_as_projected(*vertex) {
                 return None;
             }
@@ -323,17 +349,17 @@ impl Engine {
 
     #[inline]
     fn arrive(&mut self, vertex: u32, amount: u64) {
-        let Scratch {
-            next,
-            touched,
-            is_dense,
-            ..
-        } = &mut self.scratch;
-        if *is_dense {
-            Unlisted(next).add(vertex, amount);
-        } else {
-            Listed { next, touched }.add(vertex, amount);
+        let found = self.scratch.found;
+        let Scratch { next, touched, .. } = &mut self.scratch;
+        match found {
+            Found::Listed => Listed { next, touched }.add(vertex, amount),
+            Found::Marked => self.scratch.marked().put(vertex, amount),
+            Found::Dense => Unlisted(next).add(vertex, amount),
         }
+    }
+
+    fn is_whole(&self) -> bool {
+        self.projected.slots == SlotRange::ALL
     }
 
     /// Counting: fills `senders` and `others` with what sends, and gives how many counted.
@@ -347,7 +373,8 @@ impl Engine {
         self.scratch.senders.clear();
         self.scratch.others.clear();
         self.scratch.expected = 0;
-        if self.scratch.is_dense {
+        self.scratch.list_marked();
+        if self.scratch.found == Found::Dense {
             for block in self.scratch.blocks() {
                 for vertex in self.scratch.reached_in(block) {
                     counted += self.count_one(adjacency, parameters, hop, vertex)?;
@@ -355,12 +382,16 @@ impl Engine {
             }
         } else {
             for place in 0..self.scratch.touched.len() {
+                if let Some(later) = self.scratch.touched.get(place + VERTICES_AHEAD) {
+                    prefetch(&self.scratch.next[*later as usize]);
+                    prefetch(&self.scratch.total[*later as usize]);
+                }
                 let vertex = self.scratch.touched[place];
                 counted += self.count_one(adjacency, parameters, hop, vertex)?;
             }
             self.scratch.touched.clear();
         }
-        self.scratch.is_dense = false;
+        self.scratch.found = Found::Listed;
         Ok(counted)
     }
 
@@ -479,24 +510,36 @@ impl Engine {
         crew: &dyn Crew,
     ) -> u64 {
         let vertices = self.scratch.next.len();
-        let is_dense = expected as usize >= vertices / DENSE_SHARE;
-        if crew.lanes() > 1 && expected >= CREW_EDGES_MIN {
-            self.scratch.is_dense = true;
+        let (found, crew_min) = match self.is_whole() {
+            true if expected as usize >= vertices / DENSE_SHARE => (Found::Dense, CREW_EDGES_MIN),
+            true => (Found::Listed, CREW_EDGES_MIN),
+            false if self.is_large(expected) => (Found::Marked, PART_CREW_EDGES_MIN),
+            false => (Found::Listed, PART_CREW_EDGES_MIN),
+        };
+        if crew.lanes() > 1 && expected >= crew_min {
+            self.scratch.found = Found::Dense;
             return self.send_with_crew(parameters, hop, senders, expected, crew);
         }
-        self.scratch.is_dense = is_dense;
+        self.scratch.found = found;
         let mut work = Sending::new(&self.projected, &self.edge_rules, parameters);
-        let Scratch {
-            next,
-            touched,
-            last_sent,
-            ..
-        } = &mut self.scratch;
-        if is_dense {
-            work.all(senders, &mut Unlisted(next), last_sent, hop)
-        } else {
-            work.all(senders, &mut Listed { next, touched }, last_sent, hop)
-        }
+        let mut last_sent = std::mem::take(&mut self.scratch.last_sent);
+        let Scratch { next, touched, .. } = &mut self.scratch;
+        let followed = match found {
+            Found::Listed => work.all(senders, &mut Listed { next, touched }, &mut last_sent, hop),
+            Found::Marked => {
+                let mut adder = self.scratch.marked().adder();
+                work.all(senders, &mut adder, &mut last_sent, hop)
+            }
+            Found::Dense => work.all(senders, &mut Unlisted(next), &mut last_sent, hop),
+        };
+        self.scratch.last_sent = last_sent;
+        followed
+    }
+
+    /// Whether a hop over so many edges is worth a pass over the marks and the dictionaries.
+    fn is_large(&self, edges: u64) -> bool {
+        let share = self.scratch.next.len() / OFFERED_SHARE;
+        edges >= OFFERED_EDGES_MIN.get().max(share as u64)
     }
 
     /// Two rounds of pieces: senders into buckets of targets, then each range of targets takes
@@ -579,47 +622,36 @@ impl Engine {
 
     /// Takes out what goes to other partitions; `followed` edges carried a share.
     fn sort_out(&mut self, followed: u64, mut outlet: impl Outlet) -> Sent {
-        let own = self.projected.slots;
-        if own == SlotRange::ALL {
+        if self.is_whole() {
             return Sent {
                 kept: followed,
                 ..Sent::default()
             };
         }
-        let mut sent = Sent::default();
-        if self.scratch.is_dense && followed >= OFFERED_EDGES_MIN.get() {
-            sent.outgoing = outlet.take_dense(&self.projected, &mut self.scratch.next) as usize;
+        let (own, mut sent) = (self.projected.slots, Sent::default());
+        if self.is_large(followed) {
+            sent.outgoing =
+                outlet.take_marked(&self.projected, &mut self.scratch.marked()) as usize;
+        } else if self.scratch.found == Found::Dense {
+            self.scratch.marked();
         }
-        let mut place = |engine: &mut Self, vertex: u32| -> bool {
-            let amount = engine.scratch.next[vertex as usize];
-            if amount == 0 {
-                return true;
-            }
-            let Some(slot) = engine.slot(vertex).filter(|slot| !own.contains(*slot)) else {
-                sent.kept += 1;
+        self.scratch.list_marked();
+        let mut touched = std::mem::take(&mut self.scratch.touched);
+        touched.retain(|&vertex| {
+            let Some(slot) = self.slot(vertex).filter(|slot| !own.contains(*slot)) else {
                 return true;
             };
-            engine.scratch.next[vertex as usize] = 0;
             let arrival = Arrival {
-                target: engine.name(vertex),
-                amount,
+                target: self.name(vertex),
+                amount: std::mem::take(&mut self.scratch.next[vertex as usize]),
                 best: None,
             };
             sent.outgoing += 1;
             outlet.send(Outgoing { slot, arrival });
             false
-        };
-        if self.scratch.is_dense {
-            for block in self.scratch.blocks() {
-                for vertex in self.scratch.reached_in(block) {
-                    place(self, vertex);
-                }
-            }
-        } else {
-            let mut touched = std::mem::take(&mut self.scratch.touched);
-            touched.retain(|vertex| place(self, *vertex));
-            self.scratch.touched = touched;
-        }
+        });
+        sent.kept = touched.len() as u64;
+        self.scratch.touched = touched;
         sent
     }
 }

@@ -64,7 +64,9 @@ impl<A: Adjacency> Local<A> {
 
 /// Whether a hop takes no more than a moment.
 pub(super) fn is_quick<A>(locals: &[Local<A>], parameters: &SpreadParameters, hop: u32) -> bool {
-    let ahead = locals.iter().map(|it| it.bench.ahead(parameters, hop));
+    let ahead = locals
+        .iter()
+        .map(|it| it.bench.ahead(parameters, hop, QUICK_MAX));
     (ahead.sum::<Option<u64>>()).is_some_and(|ahead| ahead <= QUICK_MAX)
 }
 

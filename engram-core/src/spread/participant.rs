@@ -27,10 +27,12 @@ use super::outcome::{HopStats, add_hops};
 use super::packed::{Arrivals, PackedFrame, PackedSection};
 use super::plan::{Place, PlanError, SlotTable};
 use super::projection::Projected;
+use super::scratch::Marked;
 use super::seen::Seen;
 use super::wire::{
     Arrival, Control, Frame, ParticipantPlan, Report, ReportEnd, SpreadMode, SpreadStart,
 };
+use super::workbench::Workbench;
 use crate::limits;
 use crate::planted;
 use crate::types::{NodeId, PartitionId};
@@ -55,6 +57,8 @@ pub struct Participant<A> {
     /// `None` sends all arrivals by hash.
     annexes: Option<Annexes>,
     hops: Vec<HopStats>,
+    /// Distinct memories activated here so far.
+    activated: u64,
     lamport: u64,
     sequence: u64,
     crew: Arc<dyn Crew + Send>,
@@ -161,13 +165,13 @@ struct Sorter<'a> {
     annexes: Option<&'a mut Annexes>,
     /// Takes what goes to partitions that nobody serves.
     sent: &'a mut Cells,
-    is_dense: bool,
+    is_large: bool,
 }
 
 impl Sorter<'_> {
     /// After the hop: what went by hash brings the next page of a dictionary nearer.
     fn count_named(&self, projected: &Projected) {
-        let Some(annexes) = self.annexes.as_deref().filter(|_| self.is_dense) else {
+        let Some(annexes) = self.annexes.as_deref().filter(|_| self.is_large) else {
             return;
         };
         for (node, sections) in self.participants.iter().zip(self.sections.iter()) {
@@ -199,8 +203,8 @@ impl Outlet for &mut Sorter<'_> {
         }
     }
 
-    fn take_dense(&mut self, projected: &Projected, amounts: &mut [u64]) -> u64 {
-        self.is_dense = true;
+    fn take_marked(&mut self, projected: &Projected, amounts: &mut Marked<'_>) -> u64 {
+        self.is_large = true;
         match &mut self.annexes {
             Some(annexes) => annexes.number((self.from.1, projected), amounts, self.participants),
             None => 0,
@@ -235,6 +239,7 @@ impl<A: Adjacency> Participant<A> {
             outbox: None,
             annexes: None,
             hops: Vec::new(),
+            activated: 0,
             lamport: 0,
             sequence: 0,
             crew: Arc::new(Alone),
@@ -258,7 +263,7 @@ impl<A: Adjacency> Participant<A> {
         self.outbox.get_or_insert_default();
     }
 
-    /// As [`Self::keep_frames_packed`], and dense hops address memories by their vertex numbers. Call it before
+    /// As [`Self::keep_frames_packed`], and large hops address memories by their vertex numbers. Call it before
     /// [`Self::begin`], and only if all participants are of release 0.4 or later.
     #[doc(hidden)]
     pub fn use_dictionaries(&mut self) {
@@ -611,7 +616,7 @@ impl<A: Adjacency> Participant<A> {
                 sections: &mut sections,
                 annexes: self.annexes.as_mut(),
                 sent: &mut self.sent,
-                is_dense: false,
+                is_large: false,
             };
             let outlet = (&*self.crew as &dyn Crew, &mut sorter);
             let (stats, sent) = (local.bench).process(&local.adjacency, parameters, hop, outlet)?;
@@ -622,6 +627,7 @@ impl<A: Adjacency> Participant<A> {
             book_remaining(&mut self.rounding, remaining, u128::from(sent.rounding));
             emitted += sent.outgoing as u64 + sent.kept;
         }
+        self.activated = self.partitions.iter().map(|it| it.bench.activated()).sum();
         if hop == parameters.hops {
             return self.finish(ReportEnd::Complete, step);
         }
@@ -632,11 +638,6 @@ impl<A: Adjacency> Participant<A> {
 
     /// One frame per participant; the own one goes straight into the inbox.
     fn emit(&mut self, hop: u32, (sections, emitted): (Sections, u64), step: &mut Step) {
-        let activated = self
-            .partitions
-            .iter()
-            .map(|local| local.bench.activated())
-            .sum();
         let stats = self.hops.last().copied().unwrap_or_default();
         self.lamport = self.lamport.saturating_add(1);
         self.emitted_hop = hop;
@@ -653,7 +654,7 @@ impl<A: Adjacency> Participant<A> {
                 lamport: self.lamport,
                 sequence: self.sequence + 1,
                 credit: 0,
-                activated,
+                activated: self.activated,
                 emitted,
                 stats,
                 sections,
@@ -710,6 +711,10 @@ impl<A: Adjacency> Participant<A> {
             ..report
         });
         self.phase = Phase::Done;
+        // The next query can have their memory now, and need not wait for the coordinator's word.
+        for local in &mut self.partitions {
+            local.bench = Workbench::plain();
+        }
         self.inbox.clear();
         if !self.excluded.is_empty() {
             // It may have come between the last frames and this report.

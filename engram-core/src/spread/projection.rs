@@ -33,7 +33,7 @@ pub(crate) use self::saved::StoredProjection;
 use super::dictionary::{Dictionaries, Numbering};
 use super::scratch::Scratch;
 use super::split::Reciprocal;
-use crate::by_hash::find_in_buckets;
+use crate::by_hash::{fetch_buckets, find_in_buckets};
 use crate::checkpoint::Array;
 use crate::types::{Decay, HashSlot, MemoryHash, Relation, SlotRange, Unit};
 
@@ -43,6 +43,10 @@ pub const PROJECTION_MAX: usize = u32::MAX as usize - 1;
 const SLOT_UNKNOWN: u16 = u16::MAX;
 /// Scratch memory kept for the next query; more queries at once allocate their own.
 const SCRATCH_KEPT: usize = 4;
+/// A partition among several takes part in the spreads of all nodes, which hold their memory while they wait
+/// for each other. So more is kept, as long as all of it has room for no more than so many vertices (64 MiB).
+const SCRATCH_VERTICES_KEPT: usize = 4 << 20;
+const SCRATCH_KEPT_MAX: usize = 16;
 
 /// Why a graph cannot be projected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -157,6 +161,11 @@ impl Projection {
         find_in_buckets(&self.names, &self.buckets, memory)
     }
 
+    /// Brings into the cache what [`Self::find`] will read for these hashes.
+    pub(super) fn fetch(&self, memories: &[MemoryHash]) {
+        fetch_buckets(&self.names, &self.buckets, memories);
+    }
+
     /// The hash of a vertex below [`Self::vertices`].
     #[must_use]
     pub fn name(&self, vertex: u32) -> MemoryHash {
@@ -257,8 +266,9 @@ impl Projection {
 
     /// Takes it back, clean, for the next query.
     pub(super) fn give_back(&self, scratch: Scratch) {
+        let room = SCRATCH_VERTICES_KEPT / self.names.len().max(1);
         if let Some(mut kept) = self.scratch.try_lock()
-            && kept.len() < SCRATCH_KEPT
+            && kept.len() < room.clamp(SCRATCH_KEPT, SCRATCH_KEPT_MAX)
         {
             kept.push(scratch);
         }

@@ -3,8 +3,24 @@
 
 use std::ops::Range;
 
-/// Vertices that [`Scratch::reached_in`] looks through at once.
-const BLOCK: usize = u64::BITS as usize;
+use crate::kernel::prefetch;
+
+/// Vertices in one word of marks.
+pub(super) const BLOCK: usize = u64::BITS as usize;
+/// Amounts that an [`Adder`] holds back.
+const DELAY: usize = 32;
+
+/// How the vertices with arrivals are found.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) enum Found {
+    /// They are in `touched`, once each.
+    #[default]
+    Listed,
+    /// Their bits are set in `marks`.
+    Marked,
+    /// By looking at all amounts.
+    Dense,
+}
 
 /// See the module.
 #[derive(Debug, Default)]
@@ -17,10 +33,11 @@ pub(super) struct Scratch {
     pub(super) last_sent: Vec<u8>,
     /// A rule asks when a vertex has sent.
     pub(super) keeps_sent: bool,
-    /// Vertices with arrivals, once each. Not kept while `is_dense`.
+    pub(super) found: Found,
+    /// Empty unless [`Found::Listed`].
     pub(super) touched: Vec<u32>,
-    /// So many vertices have arrivals that they are found by looking at all.
-    pub(super) is_dense: bool,
+    /// Zero unless [`Found::Marked`].
+    marks: Vec<u64>,
     /// Vertices that counted, once each.
     pub(super) activated: Vec<u32>,
     /// Vertices with their amounts that send in this hop, over the edges of the projection.
@@ -31,11 +48,73 @@ pub(super) struct Scratch {
     pub(super) others: Vec<(u32, u64)>,
 }
 
+/// Amounts by vertex, and a bit for each that is above 0. The bits fit in a cache, while the amounts do not.
+pub(super) struct Marked<'a> {
+    amounts: &'a mut [u64],
+    marks: &'a mut [u64],
+}
+
+impl<'a> Marked<'a> {
+    /// The marked ones among these vertices of a block. Their amounts are on their way into the cache.
+    #[inline]
+    pub(super) fn among(&self, block: usize, bits: u64) -> impl Iterator<Item = u32> {
+        let marked = vertices_of((block, self.marks[block] & bits));
+        marked.inspect(|vertex| prefetch(&self.amounts[*vertex as usize]))
+    }
+
+    #[inline]
+    pub(super) fn put(&mut self, vertex: u32, amount: u64) {
+        let held = &mut self.amounts[vertex as usize];
+        *held = held.saturating_add(amount);
+        self.marks[vertex as usize / BLOCK] |= u64::from(amount > 0) << (vertex % u64::BITS);
+    }
+
+    #[inline]
+    pub(super) fn take(&mut self, vertex: u32) -> u64 {
+        self.marks[vertex as usize / BLOCK] &= !bit_of(vertex);
+        std::mem::take(&mut self.amounts[vertex as usize])
+    }
+
+    pub(super) fn adder(self) -> Adder<'a> {
+        Adder {
+            marked: self,
+            waiting: [(0, 0); DELAY],
+            count: 0,
+        }
+    }
+}
+
+/// Puts in many amounts, each only after its place has been fetched from memory, and the last ones when it is dropped.
+pub(super) struct Adder<'a> {
+    marked: Marked<'a>,
+    waiting: [(u32, u64); DELAY],
+    count: usize,
+}
+
+impl Adder<'_> {
+    #[inline]
+    pub(super) fn put(&mut self, vertex: u32, amount: u64) {
+        prefetch(&self.marked.amounts[vertex as usize]);
+        let due = std::mem::replace(&mut self.waiting[self.count % DELAY], (vertex, amount));
+        self.count += 1;
+        self.marked.put(due.0, due.1);
+    }
+}
+
+impl Drop for Adder<'_> {
+    fn drop(&mut self) {
+        for (vertex, amount) in self.waiting.into_iter().take(self.count) {
+            self.marked.put(vertex, amount);
+        }
+    }
+}
+
 impl Scratch {
     pub(super) fn new(vertices: usize) -> Self {
         Self {
             next: vec![0; vertices],
             total: vec![0; vertices],
+            marks: vec![0; vertices.div_ceil(BLOCK)],
             ..Self::default()
         }
     }
@@ -44,6 +123,7 @@ impl Scratch {
     pub(super) fn grow(&mut self, len: usize) {
         self.next.resize(len, 0);
         self.total.resize(len, 0);
+        self.marks.resize(len.div_ceil(BLOCK), 0);
         if self.keeps_sent {
             self.last_sent.resize(len, 0);
         }
@@ -53,23 +133,51 @@ impl Scratch {
         0..self.next.len().div_ceil(BLOCK)
     }
 
-    /// The vertices of a block that have arrivals. A branch for each vertex would be mispredicted often.
+    /// The vertices of a block that have arrivals, found by looking at their amounts.
     #[inline]
     pub(super) fn reached_in(&self, block: usize) -> impl Iterator<Item = u32> + use<> {
+        vertices_of((block, self.bits_of(block)))
+    }
+
+    /// A branch for each vertex would be mispredicted often.
+    #[inline]
+    fn bits_of(&self, block: usize) -> u64 {
         let first = block * BLOCK;
         let amounts = &self.next[first..self.next.len().min(first + BLOCK)];
         let bit = |bits: u64, amount: &u64| bits << 1 | u64::from(*amount > 0);
-        let mut bits = amounts.iter().rev().fold(0, bit);
-        std::iter::from_fn(move || {
-            let vertex = (bits > 0).then(|| first as u32 + bits.trailing_zeros())?;
-            bits &= bits - 1;
-            Some(vertex)
-        })
+        amounts.iter().rev().fold(0, bit)
+    }
+
+    /// Changes to [`Found::Marked`].
+    pub(super) fn marked(&mut self) -> Marked<'_> {
+        if std::mem::replace(&mut self.found, Found::Marked) == Found::Dense {
+            for block in self.blocks() {
+                self.marks[block] = self.bits_of(block);
+            }
+        }
+        for vertex in self.touched.drain(..) {
+            self.marks[vertex as usize / BLOCK] |= bit_of(vertex);
+        }
+        Marked {
+            amounts: &mut self.next,
+            marks: &mut self.marks,
+        }
+    }
+
+    /// Changes from [`Found::Marked`] to a list, which then ascends.
+    pub(super) fn list_marked(&mut self) {
+        if self.found == Found::Marked {
+            for (block, bits) in self.marks.iter_mut().enumerate() {
+                (self.touched).extend(vertices_of((block, std::mem::take(bits))));
+            }
+            self.found = Found::Listed;
+        }
     }
 
     /// Back to zero, for a graph of `vertices`.
     pub(super) fn clean(&mut self, vertices: usize) {
-        if self.is_dense {
+        self.list_marked();
+        if std::mem::take(&mut self.found) == Found::Dense {
             self.next.fill(0);
         }
         for vertex in self.touched.drain(..) {
@@ -78,12 +186,24 @@ impl Scratch {
         for vertex in self.activated.drain(..) {
             self.total[vertex as usize] = 0;
         }
-        self.is_dense = false;
         self.keeps_sent = false;
         self.last_sent.clear();
         self.senders.clear();
         self.others.clear();
-        self.next.truncate(vertices);
-        self.total.truncate(vertices);
+        self.grow(vertices);
     }
+}
+
+#[inline]
+pub(super) fn bit_of(vertex: u32) -> u64 {
+    1 << (vertex % u64::BITS)
+}
+
+#[inline]
+fn vertices_of((block, mut bits): (usize, u64)) -> impl Iterator<Item = u32> {
+    std::iter::from_fn(move || {
+        let vertex = (bits > 0).then(|| (block * BLOCK) as u32 + bits.trailing_zeros())?;
+        bits &= bits - 1;
+        Some(vertex)
+    })
 }

@@ -65,10 +65,15 @@ impl Workbench {
     }
 
     /// See [`Engine::ahead`].
-    pub(super) fn ahead(&self, parameters: &SpreadParameters, hop: u32) -> Option<u64> {
+    pub(super) fn ahead(
+        &self,
+        parameters: &SpreadParameters,
+        hop: u32,
+        enough: u64,
+    ) -> Option<u64> {
         match self {
             Self::Plain(..) | Self::Store(_) => None,
-            Self::Arrays(engine) => engine.ahead(parameters, hop),
+            Self::Arrays(engine) => engine.ahead(parameters, hop, enough),
         }
     }
 

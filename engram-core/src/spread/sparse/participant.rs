@@ -14,6 +14,8 @@ use crate::types::{NodeId, PartitionId};
 const ATTEMPT: u32 = 1;
 /// The edges of one hop seldom lead to the same memory more often, on average.
 const EDGES_PER_TARGET: u64 = 4;
+/// So many targets of a hop must be on this node before their edges are taken as typical of all.
+const SAMPLE_MIN: u64 = if cfg!(test) { 4 } else { 16 };
 
 pub struct RoundParticipant<A> {
     query: QueryId,
@@ -104,13 +106,7 @@ impl<A: Adjacency> RoundParticipant<A> {
                 self.locals[place].bench.take(arrivals);
             }
             // A hop that follows so many edges reaches too many memories, and would only be computed twice.
-            let ahead = self
-                .locals
-                .iter()
-                .filter_map(|it| it.bench.ahead(&self.parameters, hop));
-            if hop < self.parameters.hops
-                && ahead.sum::<u64>() / EDGES_PER_TARGET > self.frontier_max
-            {
+            if hop < self.parameters.hops && self.is_too_many(self.ahead(hop)) {
                 return Ok(Some(RoundReply::TooLarge));
             }
             if pace == Pace::Quick && !is_quick(&self.locals, &self.parameters, hop) {
@@ -131,6 +127,30 @@ impl<A: Adjacency> RoundParticipant<A> {
                 ..report
             }))
         }))
+    }
+
+    /// The memories and edges that a hop will look at here, as far as the arrays tell.
+    fn ahead(&self, hop: u32) -> u64 {
+        let enough = self
+            .frontier_max
+            .saturating_add(1)
+            .saturating_mul(EDGES_PER_TARGET);
+        let locals = self.locals.iter();
+        let ahead = locals.filter_map(|it| it.bench.ahead(&self.parameters, hop, enough));
+        ahead.sum()
+    }
+
+    fn is_too_many(&self, edges: u64) -> bool {
+        edges / EDGES_PER_TARGET > self.frontier_max
+    }
+
+    /// Whether the hop after this one will be too large, judged by the targets that stay here. Each node sees only
+    /// its own part of that hop, so all of them would compute it before the coordinator gives up.
+    fn foresees_too_many(&self, hop: u32, kept: u64, outgoing: u64) -> bool {
+        // The frontier before the last hop has a higher limit.
+        hop + 2 < self.parameters.hops
+            && kept >= SAMPLE_MIN
+            && self.is_too_many(self.ahead(hop + 1).saturating_mul(kept + outgoing) / kept)
     }
 
     fn process(
@@ -155,6 +175,9 @@ impl<A: Adjacency> RoundParticipant<A> {
             }
             activated += bench.activated();
             kept += sent.kept;
+        }
+        if self.foresees_too_many(hop, kept, outgoing.len() as u64) {
+            return Ok(RoundReply::TooLarge);
         }
         Ok(RoundReply::Sent {
             activated,

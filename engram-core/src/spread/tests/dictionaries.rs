@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use super::super::scratch::Scratch;
 use super::super::{
-    Coordinator, Finished, ONE, PackedFrame, Participant, ParticipantError, ReportEnd,
-    SpreadParameters, SpreadPlan, SpreadStart,
+    Adjacency as _, Coordinator, Finished, ONE, PackedFrame, Participant, ParticipantError,
+    ReportEnd, SpreadParameters, SpreadPlan, SpreadStart,
 };
 use super::arrays::Projecting;
 use super::cluster::{Arrays, Bug, Dice, layout, plan, run_with};
@@ -135,6 +136,46 @@ fn dictionaries_replace_all_hashes_after_the_first_hop_until_the_arrays_differ()
     cluster.rebuild(&plan, || first.take());
     assert!(cost(&cluster).0 > named / 4);
     learn(&cluster, &plan);
+}
+
+#[test]
+fn a_hop_that_reaches_few_of_many_memories_sends_numbers_too() {
+    let (mut graph, plan) = dense();
+    // A partition has about 3,000 vertices, and follows about 300 edges in hop 1.
+    graph.there.resize(9_000, true);
+    let mut cluster = Cluster::new(&graph);
+    cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
+    learn(&cluster, &plan);
+    let frames = cluster.run(&plan, 1).1.into_iter().map(|(_, it)| it);
+    let (named, numbered) = (frames.filter(|it| it.hop == 2)).fold((0, 0), |sums, it| {
+        let named: u64 = it.sections.iter().map(|it| it.arrivals.len).sum();
+        (sums.0 + named, sums.1 + it.annex.items())
+    });
+    assert!(named == 0 && numbered > 100, "{named}, {numbered}");
+}
+
+#[test]
+fn a_participant_gives_its_memory_back_with_its_report() {
+    let (graph, plan) = dense();
+    let plan = SpreadPlan {
+        participants: layout(2, 1),
+        ..plan
+    };
+    let mut cluster = Cluster::new(&graph);
+    cluster.rebuild(&plan, || Some(Arrays::Aged(0)));
+    let (node, start) = Coordinator::new(plan).unwrap().starts().remove(0);
+    // As many as five nodes with two clients each.
+    let mut all = Vec::from_iter((0..10).map(|_| cluster.participant(start.clone(), node)));
+    for participant in &mut all {
+        assert!(participant.begin().unwrap().report.is_some());
+    }
+    for partition in cluster.partitions.values() {
+        let graph = &partition.projected().unwrap().graph;
+        let used = std::iter::repeat_with(|| graph.scratch());
+        let used = used.take_while(|it| it.activated.capacity() > 0);
+        let is_clean = |it: &Scratch| it.next.iter().chain(&it.total).all(|it| *it == 0);
+        assert_eq!(used.filter(is_clean).count(), all.len());
+    }
 }
 
 #[test]

@@ -11,7 +11,7 @@ use super::super::{
     SpreadParameters, SpreadPlan,
 };
 use super::cluster::{Arrays, Bug, layout, plan};
-use super::graph::{Graph, graphs, parameters, seeds};
+use super::graph::{Graph, graphs, id, parameters, seeds};
 use super::layouts::oracle;
 
 /// The answer, unless the spread was left to the dense protocol, and the requests that it took.
@@ -113,11 +113,8 @@ fn a_partition_that_nobody_serves_matters_only_if_it_is_reached() {
     assert!((1..200).contains(&unaffected), "{unaffected}");
 }
 
-#[test]
-fn a_hop_with_too_many_edges_is_left_to_frames_before_it_is_computed() {
-    let edges = Vec::from_iter((1..200).map(|to| (0, to, "r", 1.0)));
-    let (graph, seeds) = (Graph::new(200, &edges), [(0, ONE)]);
-    let plan = plan(layout(2, 2), SpreadParameters::default(), &seeds);
+/// The reply to the round of a spread's only seed.
+fn first_reply(graph: &Graph, plan: SpreadPlan, pace: Pace) -> Option<RoundReply> {
     let Next::Ask(mut rounds) = RoundCoordinator::new(plan.clone()).unwrap().begin() else {
         panic!("a seed takes a round");
     };
@@ -127,10 +124,38 @@ fn a_hop_with_too_many_edges_is_left_to_frames_before_it_is_computed() {
     let place = places
         .find(|it| part.lacking(&round) == [it.partition])
         .unwrap();
-    part.add(place.partition, Arrays::Aged(0).of(&graph, place.slots));
+    part.add(place.partition, Arrays::Aged(0).of(graph, place.slots));
     part.begin(round).unwrap();
-    assert_eq!(
-        part.reply(Pace::Quick, &Alone).unwrap(),
-        Some(RoundReply::TooLarge)
-    );
+    part.reply(pace, &Alone).unwrap()
+}
+
+#[test]
+fn a_hop_with_too_many_edges_is_left_to_frames_before_it_is_computed() {
+    let edges = Vec::from_iter((1..200).map(|to| (0, to, "r", 1.0)));
+    let plan = plan(layout(2, 2), SpreadParameters::default(), &[(0, ONE)]);
+    let reply = first_reply(&Graph::new(200, &edges), plan, Pace::Quick);
+    assert_eq!(reply, Some(RoundReply::TooLarge));
+}
+
+#[test]
+fn the_targets_on_one_node_tell_that_the_next_hop_is_too_large_for_rounds() {
+    let slots = layout(3, 3)[0].partitions[0].slots;
+    let (here, elsewhere): (Vec<_>, Vec<_>) =
+        (0..60).partition(|it| slots.contains(id(*it).hash_slot()));
+    // The frontier may have 18 arrivals. The seed has 5 targets on its node, and 10 on others.
+    let (seed, targets) = (here[0], [&here[1..6], &elsewhere[..10]].concat());
+    let is_left_to_frames = |hops, degree| {
+        let fan = |from: &usize| Vec::from_iter((60..60 + degree).map(|to| (*from, to, "r", 1.0)));
+        let first = targets.iter().map(|to| (seed, *to, "r", 1.0));
+        let edges = Vec::from_iter(first.chain(targets.iter().flat_map(fan)));
+        let rules = SpreadParameters {
+            hops,
+            ..SpreadParameters::default()
+        };
+        let plan = plan(layout(3, 3), rules, &[(seed, ONE)]);
+        first_reply(&Graph::new(80, &edges), plan, Pace::Whole) == Some(RoundReply::TooLarge)
+    };
+    assert!(is_left_to_frames(3, 10));
+    assert!(!is_left_to_frames(3, 2));
+    assert!(!is_left_to_frames(2, 10), "the last frontier may be larger");
 }
