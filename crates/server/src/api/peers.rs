@@ -44,6 +44,10 @@ impl CallHandler for Streamed {
             call::Request::Round(it) => Response::Round(self.spreads.answer_streamed(it).await?),
         })
     }
+
+    fn patience(&self, request: &call::Request) -> std::time::Duration {
+        SpreadService::patience(request)
+    }
 }
 
 fn forward_service(services: &Services) -> ForwardService {

@@ -27,6 +27,10 @@ use crate::transport::connections::Connection;
 const RUNNING_MAX: usize = 4_096;
 /// A caller in frames that sends nothing for this long is gone: an idle one sends pings.
 const CALLER_SILENCE: Duration = Duration::from_secs(90);
+/// How long an answer that is in no hurry waits for others to share its write, which costs more than such a call.
+const LINGER: Duration = Duration::from_millis(100);
+/// The [patience](CallHandler::patience) from which an answer is in no hurry.
+pub(super) const PATIENCE_MIN: Duration = LINGER.saturating_mul(4);
 
 #[async_trait]
 pub trait CallHandler: Send + Sync + 'static {
@@ -35,6 +39,12 @@ pub trait CallHandler: Send + Sync + 'static {
     /// # Errors
     /// As the method that the request is for.
     async fn handle(&self, request: call::Request) -> Result<call_answer::Response, Status>;
+
+    /// How long the caller can do without the answer, and lose nothing.
+    #[doc(hidden)]
+    fn patience(&self, _request: &call::Request) -> Duration {
+        Duration::ZERO
+    }
 }
 
 #[derive(Clone)]
@@ -83,7 +93,9 @@ impl CallService {
     async fn exchange_frames(self, incoming: Incoming) -> io::Result<()> {
         let ((reader, writer), heard) = (tokio::io::split(incoming), AtomicBool::new(false));
         let (answers, mut ready) = mpsc::channel(QUEUED_MAX);
-        let (clock, session) = (Arc::clone(&self.seams.clock), Session::new(self, answers));
+        let (unhurried, mut waiting) = mpsc::channel(QUEUED_MAX);
+        let clock = Arc::clone(&self.seams.clock);
+        let session = Session::new(self, answers, Some(unhurried));
         let reading = async {
             // The envelope of a request has a few bytes.
             let mut calls = Reader::new(reader, 2 * REQUEST_BYTES_MAX, &heard);
@@ -91,6 +103,16 @@ impl CallService {
                 match calls.next().await {
                     Ok(call) => session.take(call).await,
                     Err(error) => return error,
+                }
+            }
+        };
+        let lingering = async {
+            while let Some(first) = waiting.recv().await {
+                clock.sleep(LINGER).await;
+                let mut next = Some(first);
+                while let Some(answer) = next {
+                    drop(session.answers.send(answer).await);
+                    next = waiting.try_recv().ok();
                 }
             }
         };
@@ -104,6 +126,7 @@ impl CallService {
         tokio::select! {
             biased;
             error = reading => Err(error),
+            () = lingering => Ok(()),
             written = write_all(writer, &mut ready) => written,
             () = silence => Err(io::ErrorKind::TimedOut.into()),
         }
@@ -114,16 +137,23 @@ impl CallService {
 struct Session {
     service: CallService,
     answers: mpsc::Sender<CallAnswer>,
+    /// Takes the answers that may [linger](LINGER).
+    unhurried: Option<mpsc::Sender<CallAnswer>>,
     seats: Arc<Semaphore>,
     /// Removing an entry cancels its call.
     running: Arc<Mutex<BTreeMap<u64, oneshot::Sender<()>>>>,
 }
 
 impl Session {
-    fn new(service: CallService, answers: mpsc::Sender<CallAnswer>) -> Self {
+    fn new(
+        service: CallService,
+        answers: mpsc::Sender<CallAnswer>,
+        unhurried: Option<mpsc::Sender<CallAnswer>>,
+    ) -> Self {
         Self {
             service,
             answers,
+            unhurried,
             seats: Arc::new(Semaphore::new(RUNNING_MAX)),
             running: Arc::default(),
         }
@@ -140,6 +170,10 @@ impl Session {
             return;
         };
         let handler = Arc::clone(&self.service.handler);
+        let queue = match &self.unhurried {
+            Some(it) if it.capacity() > 0 && handler.patience(&request) >= PATIENCE_MIN => it,
+            _ => &self.answers,
+        };
         let mut handling = Box::pin(async move {
             let failure = |it: Status| call_answer::Response::Failure(it.message().into());
             let response = Some(handler.handle(request).await.unwrap_or_else(failure));
@@ -151,7 +185,7 @@ impl Session {
         };
         if let Some(answer) = (&mut handling).now_or_never() {
             // The stream may be gone: the caller asks again.
-            return drop(self.answers.send(answer).await);
+            return drop(queue.send(answer).await);
         }
         let (cancel, cancelled) = oneshot::channel();
         self.running.lock().insert(number, cancel);
@@ -181,7 +215,8 @@ impl Calls for CallService {
         request: Request<Streaming<Call>>,
     ) -> Result<Response<Self::ExchangeStream>, Status> {
         let (answers, ready) = mpsc::channel(QUEUED_MAX);
-        let (session, mut calls) = (Session::new(self.clone(), answers), request.into_inner());
+        let session = Session::new(self.clone(), answers, None);
+        let mut calls = request.into_inner();
         self.seams.spawn("peer calls", async move {
             loop {
                 let call = match calls.message().await {

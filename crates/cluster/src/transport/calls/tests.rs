@@ -1,11 +1,13 @@
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use engram_core::types::NodeId;
 use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse, call, call_answer};
 use futures::StreamExt as _;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -59,6 +61,13 @@ impl CallHandler for Echo {
                 reply,
                 refused,
             })),
+        }
+    }
+
+    fn patience(&self, request: &call::Request) -> Duration {
+        match request {
+            call::Request::Round(it) if it.round.starts_with(b"later") => service::PATIENCE_MIN,
+            _ => Duration::ZERO,
         }
     }
 }
@@ -147,6 +156,19 @@ async fn each_call_gets_its_own_answer_and_one_that_is_given_up_is_cancelled() {
         }
         rig.echo.dropped.acquire().await.unwrap().forget();
     }
+}
+
+#[tokio::test]
+async fn answers_that_are_in_no_hurry_wait_for_each_other_and_delay_no_other() {
+    let rig = rig(Serves::Frames).await;
+    let asked = ["later 1", "later 2", "now"].map(|it| rig.ask(it));
+    let answers: Vec<_> = FuturesUnordered::from_iter(asked).collect().await;
+    let expected = ["now", "later 1", "later 2"].map(|it| Some(Ok(it.to_owned())));
+    assert_eq!(answers, expected);
+
+    let texts = Vec::from_iter((0..3 * QUEUED_MAX).map(|it| format!("later {it}")));
+    let answers = join_all(texts.iter().map(|it| rig.ask(it))).await;
+    assert!(answers.into_iter().eq(texts.into_iter().map(Ok).map(Some)));
 }
 
 #[tokio::test]

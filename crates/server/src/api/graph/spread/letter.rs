@@ -3,6 +3,8 @@
 //! The requests of that stream are a released enum. So a letter goes in the bytes of a round, whose first byte, a
 //! format version, is never as high as that of an envelope.
 
+use std::time::Duration;
+
 use engram_cluster::transport::PeerChannel;
 use engram_proto::peer::spread_client::SpreadClient;
 use engram_proto::peer::spread_rounds_client::SpreadRoundsClient;
@@ -36,14 +38,32 @@ struct Envelope {
     letter: Option<Letter>,
 }
 
+fn is_letter(request: &SpreadRoundRequest) -> bool {
+    (request.round.first()).is_some_and(|byte| *byte >= ENVELOPE_FIRST_BYTE_MIN)
+}
+
 impl Letter {
-    /// Nodes open it since release 0.4.
-    pub fn to_round(&self) -> SpreadRoundRequest {
+    /// Nodes open it since release 0.4. The sender waits so long for the answer.
+    pub fn to_round(&self, wait: Duration) -> SpreadRoundRequest {
+        // A spread waits only for the answers to its starts. The others merely end the offers of a letter.
+        let patience = match self {
+            Self::Start(_) => Duration::ZERO,
+            Self::Word(_) | Self::Report(_) | Self::Forget(_) => wait,
+        };
         let mut bytes = Vec::with_capacity(self.encoded_len());
         self.encode(&mut bytes);
         SpreadRoundRequest {
             round: bytes.into(),
+            wait_millis: patience.as_millis() as u64,
             ..Default::default()
+        }
+    }
+
+    /// How long the answer may take without delaying the spread.
+    pub fn patience(request: &SpreadRoundRequest) -> Duration {
+        match is_letter(request) {
+            true => Duration::from_millis(request.wait_millis),
+            false => Duration::ZERO,
         }
     }
 
@@ -52,7 +72,7 @@ impl Letter {
     /// # Errors
     /// When the envelope is malformed.
     pub fn from_round(request: &SpreadRoundRequest) -> Result<Option<Self>, Status> {
-        if (request.round.first()).is_none_or(|byte| *byte < ENVELOPE_FIRST_BYTE_MIN) {
+        if !is_letter(request) {
             return Ok(None);
         }
         let envelope = Envelope::decode(request.round.clone());

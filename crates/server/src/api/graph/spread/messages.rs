@@ -80,7 +80,7 @@ impl Messenger {
     async fn post(&self, node: NodeId, letter: Letter, wait: Duration) -> Result<(), String> {
         let sent = async {
             if self.router.here().spans_partitions()
-                && let Some(response) = self.on_stream(node, letter.to_round()).await
+                && let Some(response) = self.on_stream(node, letter.to_round(wait)).await
             {
                 return Ok(response?.refused);
             }
@@ -212,6 +212,14 @@ impl SpreadService {
     #[must_use]
     pub fn new(registry: Registry) -> Self {
         Self { registry }
+    }
+
+    /// See [`CallHandler::patience`](engram_cluster::transport::CallHandler::patience).
+    pub(in crate::api) fn patience(request: &call::Request) -> Duration {
+        match request {
+            call::Request::Round(it) => Letter::patience(it),
+            _ => Duration::ZERO,
+        }
     }
 
     /// Answers a round or a letter from the stream of short calls.
