@@ -144,7 +144,7 @@ fn the_targets_on_one_node_tell_that_the_next_hop_is_too_large_for_rounds() {
         (0..60).partition(|it| slots.contains(id(*it).hash_slot()));
     // The frontier may have 18 arrivals. The seed has 5 targets on its node, and 10 on others.
     let (seed, targets) = (here[0], [&here[1..6], &elsewhere[..10]].concat());
-    let is_left_to_frames = |hops, degree| {
+    let is_left_to_frames = |hops, degree: usize| {
         let fan = |from: &usize| Vec::from_iter((60..60 + degree).map(|to| (*from, to, "r", 1.0)));
         let first = targets.iter().map(|to| (seed, *to, "r", 1.0));
         let edges = Vec::from_iter(first.chain(targets.iter().flat_map(fan)));
