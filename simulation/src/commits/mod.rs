@@ -242,8 +242,13 @@ fn play(seed: u64) -> Result<(), String> {
         run.disable_history()?;
     }
     run.play(&cases[0], None)?;
+    // Some lists are in scopes, beside which no directory is filled.
+    let (listed, others): (Vec<&Case>, _) = cases[1..].iter().partition(|it| it.is_listed);
+    for case in listed {
+        run.play(case, Some(choose(rng, READERS)))?;
+    }
     let check_lists = run.race_for_lists();
-    for case in &cases[1..] {
+    for case in others {
         run.play(case, Some(choose(rng, READERS)))?;
     }
     check_lists(&mut run)?;

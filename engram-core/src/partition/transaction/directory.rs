@@ -101,6 +101,15 @@ impl Partition {
         Arc::clone(&self.published.read().directory)
     }
 
+    /// The epoch of its directory, if that is open although the partition has a scope.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn directory_beside_scopes(&self) -> Option<u64> {
+        let published = self.published.read();
+        let is_due = published.directory.is_open() && published.attributes.has_scopes();
+        is_due.then_some(published.directory.epoch)
+    }
+
     /// The outcome that turns a command back, if its own writes gain a value that the directory would lack.
     pub(in crate::partition) fn unlisted_gain(
         &self,

@@ -16,7 +16,6 @@ use crate::partition::records::MemoryRecord;
 use crate::partition::records::directory::{Directory, DirectoryEntry};
 use crate::partition::{LoadState, Partition};
 use crate::planted;
-use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, Observation, Premises, UniqueKey, ValueTest, schema_hash};
 use crate::types::{MemoryHash, MemoryId, Sequence};
@@ -69,7 +68,7 @@ pub struct Excerpt {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DirectoryStatus {
     pub directory: Directory,
-    /// The constraints that a directory could list. No memory in a scope has one of their labels.
+    /// The constraints that a directory could list. A partition with a scope has none.
     pub constraints: Vec<UniqueKey>,
 }
 
@@ -236,14 +235,8 @@ impl Partition {
         let (attributes, hash) = (&now.attributes, schema_hash(None));
         let schema = attributes.row_of(hash).map(|_| now.view.unexpired(hash));
         let schema = schema.transpose()?.flatten();
-        let mut constraints = listable_keys(schema.as_ref().map(|it| &it.memory));
-        if attributes.has_scopes() {
-            let is_scoped = |id: MemoryId| split_id(id.as_str()).0.is_some();
-            constraints.retain(|it| {
-                let rows = attributes.labelled(&it.label);
-                !(rows.filter_map(|row| attributes.id(attributes.hash(row)))).any(is_scoped)
-            });
-        }
+        let schema = schema.filter(|_| !attributes.has_scopes());
+        let constraints = listable_keys(schema.as_ref().map(|it| &it.memory));
         now.check()?;
         Ok(DirectoryStatus {
             directory: Directory::clone(&self.directory()),

@@ -3,10 +3,11 @@
 
 use engram_client::{Client, Query, plain_json, types as v1};
 use engram_core::partition::DirectoryStage;
+use engram_core::types::HashSlot;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::plan::Host;
+use crate::plan::{Fault, Host};
 use crate::thread::on_own_thread;
 
 const SPACE: &str = "people";
@@ -140,6 +141,11 @@ impl People {
             }
             wait(&mut self.world, HEARTBEAT);
         }
+    }
+
+    fn host_of(&self, id: &str) -> Host {
+        let place = self.world.partition_of(SPACE, HashSlot::of(id)).unwrap();
+        self.world.leader_of(place.group).unwrap()
     }
 
     fn holders(&mut self, n: u64) -> Value {
@@ -346,5 +352,35 @@ fn a_write_that_the_directory_cannot_follow_closes_it() {
         assert_eq!(people.complete_partitions(), 0);
         people.remember("twin", 500).unwrap();
         assert_eq!(people.holders(500), json!(["p500", "twin"]));
+    });
+}
+
+#[test]
+fn in_a_space_with_scopes_a_scope_needs_only_its_partition() {
+    with_people(3, |people| {
+        people.run(CONSTRAINT, 0);
+        people.await_directory(3);
+        people.run("CREATE (:Pet {_id: '{ann}cat'})", 0);
+        // Lookups would fill the directory again.
+        for _ in 0..3 {
+            wait(&mut people.world, PAUSE);
+            for n in 1..=WARM_UP_STATEMENTS {
+                assert_eq!(people.holders(n), json!([format!("p{n}")]));
+            }
+        }
+        assert_eq!(people.complete_partitions(), 0);
+
+        let down = Host(2);
+        let mut ids = (0..100).map(|it| format!("{{user{it}}}twin"));
+        let id = ids.find(|it| people.host_of(it) != down);
+        let id = id.expect("scopes fall into every partition");
+        people.world.apply_fault(&Fault::Crash {
+            host: down,
+            down: 12 * PAUSE,
+        });
+        people.remember(&id, 500).unwrap();
+        assert!(!people.world.is_up(down));
+        wait(&mut people.world, 13 * PAUSE);
+        assert_eq!(people.holders(500), json!(["p500", id]));
     });
 }

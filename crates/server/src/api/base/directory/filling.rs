@@ -79,7 +79,7 @@ fn wanted_keys(status: &DirectoryStatus) -> Vec<UniqueKey> {
     keys
 }
 
-fn unfilled(cause: &dyn std::fmt::Display) -> Failure {
+pub(super) fn unfilled(cause: &dyn std::fmt::Display) -> Failure {
     Failure::Incomplete {
         what: "the directory of unique values is not complete",
         cause: cause.to_string(),
@@ -87,7 +87,7 @@ fn unfilled(cause: &dyn std::fmt::Display) -> Failure {
 }
 
 impl Base {
-    fn step_deadline(&self) -> Deadline {
+    pub(super) fn step_deadline(&self) -> Deadline {
         self.router().deadline(STEP_WAIT)
     }
 

@@ -13,11 +13,11 @@ use engram_core::transaction::UniqueKey;
 use engram_core::types::SpaceId;
 use parking_lot::Mutex;
 
+use super::JOB;
 use super::filling::Looked;
 use crate::api::base::Base;
 use crate::api::base::failure::Failure;
 
-const JOB: &str = "unique-directory";
 /// A node first looks after so many statements in one space.
 const STATEMENTS_BEFORE_LOOK: planted::Limit = planted::limit(32, 1);
 const LOOK_PAUSE: Duration = Duration::from_secs(1);
@@ -158,7 +158,7 @@ impl Base {
         self.forget_dropped_spaces();
     }
 
-    fn unless_failed<T>(&self, result: Result<T, Failure>) -> Option<T> {
+    pub(super) fn unless_failed<T>(&self, result: Result<T, Failure>) -> Option<T> {
         let failed = |error: &Failure| {
             tracing::debug!(%error, "lookups by a key go on asking every partition");
             self.job(JOB).record_failure();

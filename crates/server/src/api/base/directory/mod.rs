@@ -4,10 +4,12 @@
 //! mod       the question of a statement, and the entries of a writer
 //! known     for which keys and ids this node asks, and when it looks again
 //! filling   opens the directory in all partitions, scans them, and completes it
+//! closing   closes it in the background
 //! ```
 //!
 //! What must hold: a writer enters a value after it has its lock, and before it checks that nobody else has the value.
 
+mod closing;
 pub(in crate::api) mod filling;
 mod known;
 
@@ -28,6 +30,7 @@ pub(super) use self::known::Known;
 use super::Base;
 use super::partition_read::PartitionRead;
 
+const JOB: &str = "unique-directory";
 /// The entries in one log command.
 const ENTRIES_PER_COMMAND: usize = 50_000;
 /// How long a writer keeps its locks while the home of a value does not answer.
