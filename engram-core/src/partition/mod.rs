@@ -176,6 +176,8 @@ pub struct Partition {
     applier: Mutex<Applier>,
     /// Held while overlay changes are written, so that dots become visible in their order.
     overlay_writer: Mutex<()>,
+    /// See [`Partition::doubt_directory_while`].
+    directory_doubt: OnceLock<Arc<AtomicBool>>,
     /// See [`Partition::actor`].
     actor: OnceLock<ActorId>,
     /// Held for writing from before a batch is written until its effects are visible, so that a

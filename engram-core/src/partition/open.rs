@@ -507,6 +507,7 @@ impl Partition {
             recent_changes: Default::default(),
             applier: Mutex::new(applier),
             overlay_writer: Mutex::new(()),
+            directory_doubt: OnceLock::new(),
             actor: OnceLock::new(),
             published: RwLock::new(published),
             text: RwLock::default(),

@@ -18,7 +18,7 @@ use crate::consensus::log::salvage::{self as logs, LogRecord, TrimmedLog};
 use crate::control::ClusterMap;
 use crate::control::identity;
 use crate::control::machine::{BEHIND_KEY, MAP_KEY};
-use crate::replica::{CACHES, GroupPartitions};
+use crate::replica::{CACHES, GroupPartitions, note_loss};
 use crate::seams::Disk;
 
 /// Changes to the files beside the store.
@@ -86,6 +86,9 @@ pub fn reconcile(
     for group in [GroupId::CONTROL].into_iter().chain(groups) {
         report.groups.push(reconciler.group(group)?);
     }
+    let mut notes = Batch::new();
+    (report.groups_with_losses()).for_each(|group| note_loss(group, &mut notes));
+    reconciler.storage.write(notes, Durability::Buffered)?;
     reconciler.delete_strays(&report.groups)?;
     let mut changes = reconciler.changes;
     // A saved index may belong to entries that are lost, and other entries will take their places.

@@ -24,11 +24,17 @@ impl Report {
     #[doc(hidden)]
     #[must_use]
     pub fn may_split_transactions(&self) -> bool {
-        self.groups.iter().any(|it| {
+        self.groups_with_losses().next().is_some()
+    }
+
+    /// The groups of partitions whose entries may be gone for good.
+    pub(super) fn groups_with_losses(&self) -> impl Iterator<Item = GroupId> {
+        let losing = self.groups.iter().filter(|it| {
             let loses =
                 self.is_tail_lost || it.lost_entries > 0 || it.outcome != Outcome::Continues;
             loses && it.group != GroupId::CONTROL && !it.outcome.is_restored()
-        })
+        });
+        losing.map(|it| it.group)
     }
 }
 

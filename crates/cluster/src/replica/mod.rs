@@ -20,6 +20,7 @@ mod findings;
 mod gate;
 mod group;
 mod jobs;
+mod losses;
 mod machine;
 mod opening;
 mod reclaiming;
@@ -56,6 +57,8 @@ pub use self::findings::ScrubResult;
 pub use self::gate::{LinkGate, LinkingLags};
 #[doc(hidden)]
 pub use self::group::GroupPartitions;
+use self::losses::Losses;
+pub(crate) use self::losses::note_loss;
 pub use self::machine::DataMachine;
 pub use self::reclaiming::Reclaimer;
 pub(crate) use self::registry::Purpose;
@@ -121,6 +124,7 @@ struct Shared {
     declared_index_bytes: AtomicUsize,
     cleared: Cleared,
     abandoned: Abandoned,
+    losses: Losses,
     findings: Findings,
     advances: advances::Advances,
     staging: Staging,
@@ -164,6 +168,7 @@ impl Replicas {
             declared_index_bytes: AtomicUsize::new(declared::bytes_max(None)),
             cleared: Cleared::default(),
             abandoned: Abandoned::default(),
+            losses: Losses::default(),
             findings: Findings::default(),
             advances: Default::default(),
             staging,
@@ -460,6 +465,7 @@ impl Shared {
     }
 
     fn register_for(&self, group: GroupId, partition: Arc<Partition>, purpose: Purpose) {
+        self.losses.tell(group, &partition);
         let has_work = purpose == Purpose::Use || partition.has_jobs();
         if self.registry.put_open(group, partition, purpose) > open_partitions_max() {
             self.crowded.notify_one();

@@ -414,6 +414,9 @@ impl Parts {
             self.config.index_tail_max,
             staging,
         );
+        let repaired = Arc::clone(&replicas);
+        let loaded = self.seams.blocking(move || repaired.load_losses());
+        loaded.await.map_err(ServerError::Storage)?;
         let data: Arc<dyn MachineFactory> = Arc::clone(&replicas) as _;
         let machines = Machines {
             control: Arc::clone(&control),

@@ -5,6 +5,7 @@
 //! value only under a lock whose owner enters it before the check, or at its home. Any other write closes the directory first.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Claim;
 use crate::command::{InternalCommand, OpOutcome, PartitionCommand};
@@ -99,6 +100,16 @@ impl Partition {
     #[must_use]
     pub fn directory(&self) -> Arc<Directory> {
         Arc::clone(&self.published.read().directory)
+    }
+
+    /// This replica answers no lookup by a unique value while the flag is set, because a repair may have lost entries.
+    #[doc(hidden)]
+    pub fn doubt_directory_while(&self, flag: Arc<AtomicBool>) {
+        self.directory_doubt.get_or_init(|| flag);
+    }
+
+    pub(super) fn doubts_directory(&self) -> bool {
+        (self.directory_doubt.get()).is_some_and(|it| it.load(Ordering::Acquire))
     }
 
     /// The epoch of its directory, if that is open although the partition has a scope.

@@ -40,7 +40,7 @@ pub enum Sought {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Excerpted {
     Found(Box<Excerpt>),
-    /// The directory is not complete, or properties named `_id` were announced.
+    /// The directory is not complete or in doubt, or properties named `_id` were announced.
     Unserved,
     /// The node is locked, has expired or has many duplicates.
     Unsettled,
@@ -133,6 +133,9 @@ impl Partition {
     /// When storage or an index cannot be read.
     #[doc(hidden)]
     pub fn excerpt(&self, sought: &Sought, for_write: bool) -> Result<Excerpted, StorageError> {
+        if self.refuses(sought) {
+            return Ok(Excerpted::Unserved);
+        }
         Self::excerpt_of(&self.record_view(), sought, for_write)
     }
 
@@ -140,6 +143,9 @@ impl Partition {
     #[doc(hidden)]
     #[must_use]
     pub fn cached_excerpt(&self, sought: &Sought, for_write: bool) -> Option<Excerpted> {
+        if self.refuses(sought) {
+            return Some(Excerpted::Unserved);
+        }
         let mut now = self.record_view();
         if matches!(sought, Sought::Unique(it) if it.index_entries(&now) > CACHED_INDEX_ENTRIES_MAX)
         {
@@ -147,6 +153,11 @@ impl Partition {
         }
         now.view.reader = Arc::new(Cached::new(Arc::clone(&now.view.reader)));
         Self::excerpt_of(&now, sought, for_write).ok()
+    }
+
+    /// To be asked before the view is taken, which could otherwise be from before the directory was closed.
+    fn refuses(&self, sought: &Sought) -> bool {
+        matches!(sought, Sought::Unique(_)) && self.doubts_directory()
     }
 
     fn excerpt_of(

@@ -1,5 +1,6 @@
 //! Real processes on torn and damaged stores, and `engram repair`.
 
+mod directory;
 mod verification;
 
 use std::collections::BTreeMap;

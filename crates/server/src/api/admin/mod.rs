@@ -5,6 +5,7 @@ mod cluster;
 pub(super) mod codes;
 pub(super) mod disk;
 mod locks;
+mod losses;
 mod pack_backup;
 mod placement;
 mod probe;

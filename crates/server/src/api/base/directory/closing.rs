@@ -1,12 +1,17 @@
-//! Closes a directory that no write has asked to close, once its space has a scope.
+//! Closes a directory that no write has asked to close: once its space has a scope, and after a repair.
 
 use std::time::Duration;
 
+use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_core::transaction::DirectoryCommand;
 use engram_core::types::PartitionId;
+use futures::future::join_all;
 
 use super::JOB;
-use super::filling::unfilled;
+use super::filling::{StatusQuery, unfilled};
 use crate::api::base::Base;
+use crate::api::base::failure::Failure;
+use crate::api::base::reads::linearizable;
 use crate::jobs::{Job, Running};
 
 const SCOPES_PERIOD: Duration = Duration::from_secs(1);
@@ -37,5 +42,38 @@ impl Base {
                 job.run_for(place.id, running, Box::pin(work));
             }
         }
+    }
+
+    /// A partition that has lost entries may not know the epoch. Those that answer stop serving even while another is down.
+    pub(in crate::api) async fn close_in_any_epoch(
+        &self,
+        space: &SpaceRecord,
+    ) -> Result<(), Failure> {
+        let mut suspended = Vec::new();
+        for place in &space.partitions {
+            suspended.push(Box::pin(self.suspend(space, *place)));
+        }
+        let epochs: Result<Vec<u64>, Failure> = join_all(suspended).await.into_iter().collect();
+        let (first, epoch) = (space.partitions[0], epochs?.into_iter().max().unwrap_or(0));
+        if epoch == 0 {
+            return Ok(());
+        }
+        let closed = (self.router()).close_directory(first, epoch, self.step_deadline());
+        closed.await.map_err(|it| unfilled(&it))
+    }
+
+    /// Returns the partition's epoch, which is 0 if it never had a directory.
+    async fn suspend(&self, space: &SpaceRecord, place: PartitionRecord) -> Result<u64, Failure> {
+        let reading = linearizable(space, self.step_deadline());
+        let status = Box::pin(self.read_one(&reading, place, StatusQuery)).await?;
+        let directory = status.answer.directory;
+        if directory.is_open() {
+            let suspend = DirectoryCommand::Suspend {
+                epoch: directory.epoch,
+            };
+            let told = (self.router()).tell_directory(place, suspend, self.step_deadline());
+            told.await.map_err(|it| unfilled(&it))?;
+        }
+        Ok(directory.epoch)
     }
 }

@@ -30,7 +30,7 @@ pub(super) use self::known::Known;
 use super::Base;
 use super::partition_read::PartitionRead;
 
-const JOB: &str = "unique-directory";
+pub(in crate::api) const JOB: &str = "unique-directory";
 /// The entries in one log command.
 const ENTRIES_PER_COMMAND: usize = 50_000;
 /// How long a writer keeps its locks while the home of a value does not answer.
