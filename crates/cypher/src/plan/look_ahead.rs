@@ -2,7 +2,7 @@
 
 use super::Planner;
 use super::expression::{Expr, Name};
-use super::operator::{LookAhead, LookupKey, Op, Relation};
+use super::operator::{Creation, LookAhead, LookupKey, Op, Properties, Relation};
 use crate::store::{ID_FIELD, Store, Token};
 
 /// The first lookup of an operator: the labels, and the keys that must equal a value of the row.
@@ -30,6 +30,21 @@ impl RowLookup {
                 labels: Vec::new(),
                 keys: vec![(store.token(ID_FIELD).ok()?, it.value.clone())],
             },
+            // Each given id must be free.
+            Op::Create(creations) => {
+                let id = store.token(ID_FIELD).ok()?;
+                let entries = creations.iter().flat_map(|it| match it {
+                    Creation::Node {
+                        properties: Properties::Entries(entries),
+                        ..
+                    } => &entries[..],
+                    _ => &[],
+                });
+                Self {
+                    labels: Vec::new(),
+                    keys: entries.filter(|it| it.0 == id).cloned().collect(),
+                }
+            }
             Op::Merge(merge) => return Self::of(&merge.search.first()?.op, store),
             Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => {
                 return Self::of(&plan.first()?.op, store);

@@ -12,6 +12,9 @@ use crate::error::Result;
 use crate::store::{Store, Token};
 use crate::value::{NodeId, Path, RelationshipId, Value};
 
+/// The values of a batch whose nodes are looked up together after its commit.
+const VALUES_AHEAD: usize = 4_096;
+
 fn written(record: &Record) -> Vec<(Token, Value)> {
     let entries = record.properties.iter();
     entries.map(|(key, it)| (*key, it.clone())).collect()
@@ -123,11 +126,30 @@ impl Graph<'_> {
             commit(changes)?;
             self.note_commit(deleted)?;
         }
-        for value in values.iter_mut().filter(|it| it.holds_entity()) {
-            *value = self.committed(value)?;
+        for values in values.chunks_mut(VALUES_AHEAD) {
+            self.announce_created(values)?;
+            for value in values.iter_mut().filter(|it| it.holds_entity()) {
+                *value = self.committed(value)?;
+            }
         }
         self.discard_writes();
         Ok(())
+    }
+
+    /// Lets a remote store find the created nodes among these values in one round.
+    fn announce_created(&self, values: &[Value]) -> Result<()> {
+        let Some(key) = self.id_field().filter(|_| self.store.wants_prefetch()) else {
+            return Ok(());
+        };
+        let mut ids = Vec::new();
+        for value in values {
+            if let Value::Node(node) = value
+                && Entity::Node(*node).is_created()
+            {
+                ids.push(self.element_id(*node)?.into());
+            }
+        }
+        self.store.prefetch_lookups(&[], &[(key, ids)])
     }
 
     pub fn discard_writes(&mut self) {

@@ -214,12 +214,14 @@ fn a_thousand_lookups_take_a_few_rounds() {
             "MERGE (p:Person {number: i}) SET p.seen = i",
             "MERGE (p:Pet {number: i})",
             "MERGE (p {_id: 'q' + i}) SET p.number = i",
-            "CALL (i) { MERGE (n:Plant {number: i}) RETURN n {.number} AS p } IN TRANSACTIONS",
+            "CREATE (p {_id: 'r' + i, number: i})-[:OWNS]->({_id: 's' + i})",
+            "CALL (i) { MERGE (p:Plant {number: i}) RETURN p } IN TRANSACTIONS",
+            "CALL (i) { CREATE (p {_id: 't' + i, number: i}) RETURN p } IN TRANSACTIONS",
         ];
         for is_constrained in [false, true] {
             if is_constrained {
                 people.run(CONSTRAINT, 0);
-                people.run("MATCH (p) WHERE NOT p:Person DELETE p", 0);
+                people.run("MATCH (p) WHERE NOT p:Person DETACH DELETE p", 0);
             }
             for lookup in lookups {
                 let cost = people.cost(&format!("{rows} {lookup} RETURN sum(p.number)"), PEOPLE);

@@ -31,8 +31,9 @@ impl EngineStore {
         labels: &[Token],
         keys: &[(Token, Vec<Value>)],
     ) -> Result<()> {
-        if let Some((_, ids)) = keys.iter().find(|it| it.0 == ID_TOKEN) {
-            return self.look_up_ids_ahead(ids);
+        let ids = keys.iter().filter(|it| it.0 == ID_TOKEN);
+        if ids.clone().next().is_some() {
+            return self.look_up_ids_ahead(ids.flat_map(|it| &it.1));
         }
         let mut choices = Vec::new();
         for (key, values) in keys.iter().filter(|it| !is_node_field(it.0)) {
@@ -108,9 +109,9 @@ impl EngineStore {
         self.account()
     }
 
-    fn look_up_ids_ahead(&self, ids: &[Value]) -> Result<()> {
+    fn look_up_ids_ahead<'v>(&self, ids: impl Iterator<Item = &'v Value>) -> Result<()> {
         let (mut texts, mut places) = (Vec::new(), Vec::new());
-        for text in ids.iter().filter_map(Value::as_str) {
+        for text in ids.filter_map(Value::as_str) {
             if let Ok(id) = self.plain_to_stored(text)
                 && !self.is_looked_up(&id)
             {
