@@ -43,6 +43,8 @@ def test_writes_go_to_their_primary_and_reads_take_turns(tmp_path, monkeypatch):
         return send(transport, address, method, *rest)
 
     monkeypatch.setattr(blocking.BlockingTransport, "call", note)
+    # Statements would otherwise travel in frames.
+    monkeypatch.setattr(blocking.BlockingTransport, "query", lambda *_: None)
     with contextlib.ExitStack() as stack:
         nodes, everywhere = start_cluster(stack, tmp_path)
         db = stack.enter_context(eg.connect(nodes[0].address, timeout=60))
@@ -58,6 +60,10 @@ def test_writes_go_to_their_primary_and_reads_take_turns(tmp_path, monkeypatch):
         described = json.loads(engram("space", "describe", "hot", "--output=json", *everywhere))
         stored = [it["replicas"][0]["memories"] for it in described["partitions"]]
         assert sorted(sent.values()) == sorted(stored)
+
+        for _ in range(30):
+            space.query("CREATE ()")
+        assert list(Counter(it for _, it in calls[-30:]).values()) == [10] * 3
 
         nodes[2].kill()
         stale = space.with_options(consistency="stale")

@@ -85,9 +85,6 @@ def _id_in(request: Any) -> str | None:
         return request.ids[0] if len(request.ids) == 1 else None
     if isinstance(request, pb.RememberRequest):
         return request.memory.id
-    if isinstance(request, cypher.BeginRequest | cypher.QueryRequest):
-        # Any id leads to the only partition. With several, any node can coordinate.
-        return None if getattr(request, "read_only", False) else request.space
     id: str | None = getattr(getattr(request, "edge", None), "from", None)
     return id or getattr(request, "id", None)
 
@@ -214,6 +211,9 @@ class Client:
             with suppress(AttemptFailed, EngramError):
                 raw = await self.transport.call(self.address(), LAYOUT.name, asked, limit, False)
                 self.routes.learned(line, scaling.Layout.FromString(raw))
+        is_statement = isinstance(request, cypher.BeginRequest | cypher.QueryRequest)
+        if is_statement and not scope and not getattr(request, "read_only", False):
+            return self.routes.coordinator(line, self.endpoints.addresses)
         is_read = rpc.safety is Safety.READ
         return self.routes.find(line, scope or _id_in(request), is_read, self.endpoints.addresses)
 

@@ -84,6 +84,14 @@ class Routes:
             slot = slot_of(id)
             owner = next(it for it in space.layout.partitions if slot < it.slot_end)
             nodes = [*owner.voters, *owner.read_replicas] if is_shared else [owner.primary]
+        return self._in_turn(space, nodes, usable)
+
+    def coordinator(self, name: str, usable: list[str]) -> str | None:
+        """Any node can run a statement that writes, so the primaries take turns."""
+        space = self._space(name)
+        return self._in_turn(space, sorted({it.primary for it in space.layout.partitions}), usable)
+
+    def _in_turn(self, space: _Space, nodes: list[int], usable: list[str]) -> str | None:
         addresses, now = (space.layout.addresses.get(node, "") for node in nodes), time.monotonic()
         ready = [it for it in addresses if it in usable and self._avoided_until.get(it, 0) < now]
         return ready[next(self._turns) % len(ready) if len(ready) > 1 else 0] if ready else None
