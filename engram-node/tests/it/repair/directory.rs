@@ -63,7 +63,7 @@ async fn lookups_find_the_nodes_whose_entries_a_repair_has_lost() {
     let needs_entry = |number: &i64| {
         let claim = Claim::new(
             "Person".into(),
-            [("number".into(), Stored::Integer(*number))].into(),
+            [("number".into(), Stored::Integer((*number).into()))].into(),
         );
         is_in_first(home_slot(claim.digest())) && !is_in_first(HashSlot::of(&format!("p{number}")))
     };
