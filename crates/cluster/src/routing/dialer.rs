@@ -75,6 +75,7 @@ impl Dialer {
         wait: Duration,
         call: impl Future<Output = Result<Response<T>, Status>> + Send,
     ) -> Result<T, LinkError> {
+        metrics::counter!("engram_forwards_total").increment(1);
         let mut step = telemetry::step(Step::Forward(node));
         let call = Box::pin(step.scope(call));
         match self.seams.timeout(wait + GRACE, call).await {

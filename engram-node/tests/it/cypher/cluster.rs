@@ -72,6 +72,23 @@ impl Cluster {
         self.nodes.endpoints().into_iter().map(door).collect()
     }
 
+    /// Its value on each node.
+    async fn metric(&self, name: &str) -> Vec<u64> {
+        let mut values = Vec::new();
+        for node in 0..NODES {
+            let text = http_get(&self.nodes.addresses(node).unwrap().http, "/metrics").await;
+            let mut lines = text.lines();
+            let value = lines.find_map(|it| it.strip_prefix(name)?.strip_prefix(' '));
+            values.push(value.map_or(0, |it| it.parse().unwrap()));
+        }
+        values
+    }
+
+    async fn declined(&self) -> u64 {
+        let counts = self.metric("engram_query_fragments_declined_total").await;
+        counts.iter().sum()
+    }
+
     async fn key(&self, name: &str, role: v1::KeyRole, space: &str) -> String {
         let request = v1::CreateKeyRequest {
             name: name.into(),
@@ -357,21 +374,60 @@ async fn statements_run_where_the_data_is() {
         spaces.extend(cluster.doors(name, ROOT_TOKEN).into_iter().take(doors));
     }
     pushdown::profile_shows_the_traffic(&spaces[3]).await;
-    pushdown::one_seed_gives_many_pages(&spaces[3]).await;
-    let declined = async || {
-        let mut sum = 0.0;
-        for node in 0..NODES {
-            let text = http_get(&cluster.nodes.addresses(node).unwrap().http, "/metrics").await;
-            let mut values = text
-                .lines()
-                .filter_map(|it| it.strip_prefix("engram_query_fragments_declined_total "));
-            sum += values.next().map_or(0.0, |it| it.parse().unwrap());
-        }
-        sum
-    };
+    let declined = async || cluster.declined().await;
+    pushdown::one_seed_gives_many_pages(&spaces[3], &declined).await;
+    pushdown::range_seeks_under_many_rows(&spaces[0], &spaces[3]).await;
     pushdown::compare(&spaces, &declined).await;
     for space in [0, 1, 3] {
         pushdown::change(&spaces[space]).await;
     }
     pushdown::compare(&spaces, &declined).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn fragments_follow_scopes_expiry_branches_and_tags() {
+    let cluster = Cluster::start().await;
+    for (name, partitions, replicas) in [("here", 1, 3), ("five", 5, 1)] {
+        create(&cluster.root, name, partitions, replicas).await;
+    }
+    let doors = |space: &str| cluster.doors(space, ROOT_TOKEN);
+    let declined = async || cluster.declined().await;
+    Box::pin(pushdown::compare_in_contexts(doors, &declined)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn cancelling_a_statement_stops_its_work_on_every_node() {
+    // Neither its rows nor its deadline end it during the test.
+    const ENDLESS: &str = "MATCH (a:Item) UNWIND range(1, 1000000000000000) AS i
+                           WITH i WHERE i + a.n < 0 RETURN count(*)";
+    let (cluster, clock) = (
+        Cluster::start().await,
+        os::seams(RocksOptions::default()).clock,
+    );
+    let items = create(&cluster.root, "items", 3, 1).await;
+    items
+        .run("UNWIND range(1, 60) AS n CREATE (:Item {_id: 'i' + n, n: n})")
+        .await;
+    let space = cluster.root.with_deadline(10 * LIMIT).space("items");
+    let working_nodes = async |wanted: usize| {
+        let has_them = async || {
+            let running = cluster.metric("engram_query_fragments_running").await;
+            (running.iter().filter(|it| **it > 0).count() == wanted).then_some(())
+        };
+        let what = format!("not {wanted} nodes were working");
+        until(&*clock, LIMIT, &what, has_them).await.unwrap();
+    };
+    for is_streamed in [false, true] {
+        let statement = async {
+            match is_streamed {
+                true => space.query_stream(ENDLESS).await?.next().await,
+                false => space.query(ENDLESS).await.map(Some),
+            }
+        };
+        tokio::select! {
+            ended = Box::pin(statement) => panic!("it has ended: {ended:?}"),
+            () = working_nodes(NODES) => {}
+        }
+        working_nodes(0).await;
+    }
 }

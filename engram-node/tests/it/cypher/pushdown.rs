@@ -1,6 +1,6 @@
 //! Statements that run where the data is give the rows, the order and the errors of a node that has all of it.
 
-use engram_client::{Query, SpaceClient};
+use engram_client::{Query, SpaceClient, types as v1};
 
 use super::support::Ask as _;
 
@@ -10,8 +10,12 @@ const READS: &str = include_str!("../../../../simulation/src/fragments/reads.cyp
 const ITEMS: i64 = 300;
 
 pub async fn fill(space: &SpaceClient) {
+    fill_with(space, ITEMS).await;
+}
+
+async fn fill_with(space: &SpaceClient, items: i64) {
     for text in GRAPH.split("\n\n") {
-        let query = Query::new(text).parameter("size", ITEMS);
+        let query = Query::new(text).parameter("size", items);
         space.query(query).await.expect(text);
     }
 }
@@ -29,7 +33,7 @@ pub async fn change(space: &SpaceClient) {
 
 /// The first space is the reference. `declined` counts the fragments that the partitions have left to a statement's node,
 /// which would hide their faults.
-pub async fn compare(spaces: &[SpaceClient], declined: impl AsyncFn() -> f64) {
+pub async fn compare(spaces: &[SpaceClient], declined: impl AsyncFn() -> u64) {
     let (sound, failing) = READS.split_once("// Rows that may fail.").unwrap();
     let ask = async |space: &SpaceClient, text: &str| space.query(text).await.map(|it| it.rows);
     for (reads, may_fail) in [(sound, false), (failing, true)] {
@@ -52,14 +56,113 @@ pub async fn compare(spaces: &[SpaceClient], declined: impl AsyncFn() -> f64) {
     }
 }
 
-/// The rows of one node fill more pages than a partition computes for one seed.
-pub async fn one_seed_gives_many_pages(space: &SpaceClient) {
+/// The rounds that `PROFILE` shows for an operator.
+fn rounds_of(plan: &[v1::PlanOperator], name: &str) -> Option<u64> {
+    let details = &plan.iter().find(|it| it.name == name)?.details;
+    details
+        .strip_prefix("rounds: ")?
+        .split_once(',')?
+        .0
+        .parse()
+        .ok()
+}
+
+/// Compares the space `five` with `here`, which has one partition. `doors` gives a space through each node.
+pub async fn compare_in_contexts(
+    doors: impl Fn(&str) -> Vec<SpaceClient>,
+    declined: impl AsyncFn() -> u64,
+) {
+    let both =
+        |context: &str| ["here", "five"].map(|it| doors(&format!("{it}{context}")).remove(0));
+    let compare_in = async |context: &str| {
+        // The node of a scope's partition would send nothing.
+        let mut remote = None;
+        for space in doors(&format!("five{context}")) {
+            let plan = space
+                .run("PROFILE MATCH (n:Item) RETURN n.kind, count(*)")
+                .await
+                .plan;
+            remote = remote.or((rounds_of(&plan, "Gather") > Some(0)).then_some(space));
+        }
+        let remote = remote.unwrap_or_else(|| panic!("no fragment runs in five{context}"));
+        let [here, _] = both(context);
+        compare(&[here, remote], &declined).await;
+    };
+    for space in both("") {
+        fill(&space).await;
+        space.create_tag("first").await.unwrap();
+        space.create_branch("idea").await.unwrap();
+        // The first time is far ahead. The second has passed, so its nodes are hidden until the sweep removes them.
+        space
+            .run("MATCH (n:Item) WHERE n.n < 9 SET n._expires_at = 4000000000000")
+            .await;
+        space
+            .run("MATCH (n:Item) WHERE n.n % 20 = 12 SET n._expires_at = 1")
+            .await;
+    }
+    for branch in both("@idea") {
+        // It creates no relationship, whose id would name its branch.
+        branch.forget("i4").await.unwrap();
+        branch.run("MATCH (n:Item {n: 21}) DETACH DELETE n").await;
+        branch
+            .run("MATCH (n:Even)-[r:NEXT]->() WHERE n.n < 50 SET n.kind = 'new', r.cost = 7")
+            .await;
+    }
+    for context in ["", "@idea", ":first"] {
+        compare_in(context).await;
+    }
+    for (scope, items) in [("{ann}", 61), ("{bob}", 10)] {
+        for space in both(scope) {
+            fill_with(&space, items).await;
+        }
+    }
+    for space in both("{ann}") {
+        change(&space).await;
+    }
+    for space in both("") {
+        // Neither scope shows these.
+        let across = "MATCH (a {_id: '{ann}i3'}), (b {_id: '{bob}i3'}), (c {_id: 'i3'})
+                      CREATE (a)-[:LIKES]->(b)-[:NEXT]->(a), (c)-[:JUMP]->(a)-[:JUMP]->(c)";
+        space.run(across).await;
+    }
+    for context in ["{ann}", ""] {
+        compare_in(context).await;
+    }
+}
+
+/// Each row fills a page, and each page of a seed computes the earlier ones again. So the statement's node takes over.
+pub async fn one_seed_gives_many_pages(space: &SpaceClient, declined: impl AsyncFn() -> u64) {
+    const PAGES_MAX: u64 = 10;
     let text =
-        "MATCH (a:Item {n: 3}) UNWIND range(1, 60) AS i WITH i, $text + toString(i + a.n) AS text
+        "PROFILE MATCH (a:Item {n: 3}) UNWIND range(1, 60) AS i WITH i, $text + toString(i + a.n) AS text
                 WITH i, text SKIP 1 RETURN count(*), sum(i), min(size(text))";
-    let query = Query::new(text).parameter("text", "x".repeat(800_000));
-    let expected = space.run("RETURN 59, 1829, 800001").await.rows;
-    assert_eq!(space.query(query).await.unwrap().rows, expected);
+    let (query, before) = (
+        Query::new(text).parameter("text", "x".repeat(800_000)),
+        declined().await,
+    );
+    let answer = space.query(query).await.unwrap();
+    assert_eq!(answer.rows, space.run("RETURN 59, 1829, 800001").await.rows);
+    assert_eq!(declined().await, before + 1);
+    let rounds = rounds_of(&answer.plan, "Network");
+    assert!(
+        rounds.is_some_and(|it| it <= PAGES_MAX + 4),
+        "{:?}",
+        answer.plan
+    );
+}
+
+/// The seeks are no fragment, which would start again for each row. What follows them is one, for all rows.
+pub async fn range_seeks_under_many_rows(here: &SpaceClient, space: &SpaceClient) {
+    let text =
+        "PROFILE UNWIND range(1, 100) AS n MATCH (a:Item) WHERE n <= a.n < n + 2 RETURN n, a.kind";
+    let (expected, answer) = (here.run(text).await, space.run(text).await);
+    assert_eq!((answer.rows.len(), &answer.rows), (200, &expected.rows));
+    assert_eq!(
+        rounds_of(&answer.plan, "Gather"),
+        Some(1),
+        "{:?}",
+        answer.plan
+    );
 }
 
 /// `space` has partitions on other nodes.

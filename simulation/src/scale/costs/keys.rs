@@ -19,8 +19,8 @@ const MERGE: &str =
     "MERGE (p:Person {number: $n}) SET p.seen = coalesce(p.seen, 0) + 1 RETURN p.seen";
 /// More than a node waits for before it looks for a directory.
 const WARM_UP_STATEMENTS: u64 = 40;
-/// The messages of one question to another node and its answer.
-const EXCHANGE: u64 = 4;
+/// What a statement over all rows may send: 30 rounds to two other nodes.
+const BATCH_REQUESTS_MAX: u64 = 30 * 2;
 
 /// Each node has one partition, and the client asks only the first node.
 struct People {
@@ -30,7 +30,8 @@ struct People {
 
 struct Cost {
     column: Value,
-    messages: u64,
+    /// To other nodes. Heartbeats and the replication of logs are not among them.
+    requests: u64,
     entries: u64,
 }
 
@@ -97,30 +98,26 @@ impl People {
     }
 
     fn cost(&mut self, text: &str, n: u64) -> Cost {
-        let sent = |world: &World| world.coverage().get("messages between nodes");
-        let (entries, messages) = (log_entries(&self.world), sent(&self.world));
+        let sent = |world: &World| world.coverage().get("engram_forwards_total");
+        let (entries, requests) = (log_entries(&self.world), sent(&self.world));
         let column = self.run(text, n);
         wait(&mut self.world, DRAIN);
         Cost {
             column,
-            messages: sent(&self.world) - messages,
+            requests: sent(&self.world) - requests,
             entries: log_entries(&self.world) - entries,
         }
     }
 
-    /// Over several numbers, so that some are not at their home and most homes are on other nodes. Heartbeats fall into
-    /// about half of the calls, so it returns the third lowest count of messages, and the third highest of entries.
-    fn typical(&mut self, text: &str, first: u64, expected: impl Fn(u64) -> Value) -> (u64, u64) {
-        let (mut messages, mut entries) = (Vec::new(), Vec::new());
+    /// The most requests and log entries for any of several numbers, of which some are not at their home.
+    fn highest(&mut self, text: &str, first: u64, expected: impl Fn(u64) -> Value) -> (u64, u64) {
+        let (mut requests, mut entries) = (0, 0);
         for n in first..first + 12 {
             let cost = self.cost(text, n);
             assert_eq!(cost.column, expected(n), "{text} for {n}");
-            messages.push(cost.messages);
-            entries.push(cost.entries);
+            (requests, entries) = (cost.requests.max(requests), cost.entries.max(entries));
         }
-        messages.sort_unstable();
-        entries.sort_unstable();
-        (messages[2], entries[entries.len() - 3])
+        (requests, entries)
     }
 
     fn complete_partitions(&self) -> usize {
@@ -161,39 +158,35 @@ fn at_most_two_partitions_are_asked(people: &mut People) {
     }
     wait(&mut people.world, PAUSE);
     let costs = [
-        ("an id", people.typical(BY_ID, 1, |n| json!([n])), (1, 0)),
+        ("an id", people.highest(BY_ID, 1, |n| json!([n])), (1, 0)),
         (
             "a missing value",
-            people.typical(LOOKUP, 2_000, |_| json!([])),
+            people.highest(LOOKUP, 2_000, |_| json!([])),
             (1, 0),
         ),
         (
             "a value",
-            people.typical(LOOKUP, 1, |n| json!([format!("p{n}")])),
+            people.highest(LOOKUP, 1, |n| json!([format!("p{n}")])),
             (2, 0),
         ),
         (
             "a merge that creates",
-            people.typical(MERGE, 2_000, |_| json!([1])),
+            people.highest(MERGE, 2_000, |_| json!([1])),
             (2, 1),
         ),
         (
             "a merge of what it created",
-            people.typical(MERGE, 2_000, |_| json!([2])),
+            people.highest(MERGE, 2_000, |_| json!([2])),
             (2, 1),
         ),
         (
             "a merge that matches",
-            people.typical(MERGE, 1, |_| json!([1])),
+            people.highest(MERGE, 1, |_| json!([1])),
             (3, 1),
         ),
     ];
-    for (what, (messages, entries), (exchanges, logged)) in costs {
-        assert!(
-            messages <= exchanges * EXCHANGE,
-            "{what}: {messages} messages"
-        );
-        assert_eq!(entries, logged, "{what}");
+    for (what, found, expected) in costs {
+        assert_eq!(found, expected, "the requests and log entries for {what}");
     }
 }
 
@@ -226,19 +219,18 @@ fn a_thousand_lookups_take_a_few_rounds() {
             for lookup in lookups {
                 let cost = people.cost(&format!("{rows} {lookup} RETURN sum(p.number)"), PEOPLE);
                 assert_eq!(cost.column, json!([PEOPLE * (PEOPLE + 1) / 2]), "{lookup}");
-                // A round asks two other nodes.
                 assert!(
-                    cost.messages <= 30 * 2 * EXCHANGE,
+                    cost.requests <= BATCH_REQUESTS_MAX,
                     "{lookup}: {}",
-                    cost.messages
+                    cost.requests
                 );
             }
         }
         let cost = people.cost(&format!("{rows} CREATE (:Person {{number: -i}})"), PEOPLE);
         assert!(
-            cost.messages <= 30 * 2 * EXCHANGE,
+            cost.requests <= BATCH_REQUESTS_MAX,
             "checks: {}",
-            cost.messages
+            cost.requests
         );
         let twice =
             format!("{rows} MERGE (p:Person {{number: 5000 + i % 7}}) RETURN count(DISTINCT p)");
@@ -280,13 +272,10 @@ fn the_directory_follows_checked_writes_and_loses_stale_entries() {
         for n in 100..110 {
             assert_eq!(people.holders(n), json!([]));
         }
-        let (messages, entries) = people.typical(LOOKUP, 2_018, |n| {
+        let costs = people.highest(LOOKUP, 2_018, |n| {
             json!([format!("p{}", if n < 2_020 { n - 1_910 } else { n })])
         });
-        assert!(
-            messages <= 2 * EXCHANGE && entries == 0,
-            "{messages} messages, {entries} entries"
-        );
+        assert_eq!(costs, (2, 0));
         let taken = "CREATE (:Person {number: $n})";
         assert!(
             people

@@ -3,6 +3,8 @@
 #[cfg(test)]
 mod keys;
 mod operations;
+#[cfg(test)]
+mod streams;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -468,6 +468,7 @@ impl State {
                 ledger.count("message bytes", length as u64);
                 if places.0.max(places.1) < Place::CLIENTS {
                     ledger.count("messages between nodes", 1);
+                    ledger.count("bytes between nodes", length as u64);
                 }
                 flow.inbox.push_back(bytes);
             }

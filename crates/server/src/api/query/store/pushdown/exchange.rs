@@ -208,8 +208,11 @@ async fn answer_off_thread(
     }
     let seams = link.seams().clone();
     let answers = seams.blocking(move || {
-        let _place = place;
-        answer_all(&link, (&layout, part), &questions, statement.as_deref())
+        let (_place, running) = (place, metrics::gauge!("engram_query_fragments_running"));
+        running.increment(1);
+        let answers = answer_all(&link, (&layout, part), &questions, statement.as_deref());
+        running.decrement(1);
+        answers
     });
     answers.await
 }
