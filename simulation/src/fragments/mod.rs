@@ -2,6 +2,7 @@
 //!
 //! What must hold: each read of `reads.cypher` gives the rows, their order and the error that one partition gives, also
 //! after nodes were forgotten and have come back. And beside transfers, a sum over all partitions sees none by half.
+//! A transaction does not commit once another has changed what its fragments have read.
 
 use std::time::Duration;
 
@@ -24,6 +25,30 @@ const SIZES: [i64; 2] = [45, 270];
 const TRANSFER: &str = "MATCH (a:Item {_id: $from}), (b:Item {_id: $to})
     SET a.balance = coalesce(a.balance, 0) - 1, b.balance = coalesce(b.balance, 0) + 1";
 const SUM: &str = "MATCH (a:Item) WHERE a.n < 4 RETURN sum(a.balance)";
+
+/// Reads that run on the partitions, each with a write that changes its rows but not which nodes its scan finds.
+const OVERTAKEN: [(&str, &str); 5] = [
+    (
+        "MATCH (a:Item) RETURN sum(a.score)",
+        "MATCH (a {_id: 'i20'}) SET a.score = a.score + 1",
+    ),
+    (
+        "MATCH (:Even)-[r:NEXT]->() RETURN sum(r.cost)",
+        "MATCH ({_id: 'i20'})-[r:NEXT]->() SET r.cost = r.cost + 1",
+    ),
+    (
+        "MATCH (:Topic)<-[:ABOUT]-(a) RETURN sum(a.score)",
+        "MATCH (a {_id: 'i21'}) SET a.score = a.score + 1",
+    ),
+    (
+        "MATCH (:Even)-[r:JUMP]->(b) RETURN sum(b.n)",
+        "MATCH (a {_id: 'i20'}), (b {_id: 'i21'}) CREATE (a)-[:JUMP {nonce: rand()}]->(b)",
+    ),
+    (
+        "MATCH (:Topic)<-[:ABOUT]-(a) WHERE a:Chosen RETURN count(*)",
+        "MATCH (a {_id: 'i22'}) SET a:Chosen",
+    ),
+];
 
 /// Statements are separated by empty lines.
 fn statements(file: &str) -> Vec<&str> {
@@ -105,6 +130,26 @@ impl Layouts {
         }
     }
 
+    /// Only one space gets the writes.
+    async fn commit_after(&self, (read, write): (&str, &str)) -> Result<(), String> {
+        let space = &self.spaces[1];
+        let attempt = || async move {
+            let transaction = space.begin().await?;
+            let seen = Box::pin(transaction.query(read)).await?.rows;
+            Box::pin(space.query(write)).await?;
+            // An earlier attempt may have made the change.
+            let is_changed = Box::pin(space.query(read)).await?.rows != seen;
+            Box::pin(transaction.query("CREATE (:Verdict)")).await?;
+            Ok(transaction.commit().await.is_ok() && is_changed)
+        };
+        match retry(&self.context.clock, attempt).await? {
+            true => Err(format!(
+                "a statement commits on what another has changed: {read}"
+            )),
+            false => Ok(()),
+        }
+    }
+
     async fn work(mut self, healing: Healing) -> Result<(), String> {
         let (reads, mut round) = (statements(include_str!("reads.cypher")), 0);
         for text in statements(include_str!("graph.cypher")) {
@@ -125,6 +170,9 @@ impl Layouts {
             .await?;
             self.compare("MATCH (:Item)-[r]->(:Item) RETURN type(r), count(r)")
                 .await?;
+        }
+        for race in OVERTAKEN {
+            self.commit_after(race).await?;
         }
         self.sum_beside_transfers().await
     }
