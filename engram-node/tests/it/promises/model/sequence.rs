@@ -212,6 +212,20 @@ impl Sequence {
         self.seed >= CYPHER_SEED_MIN || matches!(self.seed % 8, 2 | 3)
     }
 
+    /// The notes that its statements write have a unique key, and its hub begins with a directory of them.
+    fn is_keyed(&self) -> bool {
+        self.speaks_cypher() && !self.is_scoped()
+    }
+
+    /// Not drawn, so that seeds keep their steps.
+    async fn fill_directory(&mut self, nodes: &Nodes) -> Checked {
+        self.log.push("FillDirectory".into());
+        let hub = self.space(nodes, Place::Hub);
+        Box::pin(hub.query(statements::declare_key())).await?;
+        let is_used = async || statements::uses_directory(&hub).await.then_some(());
+        (nodes.wait("keys: lookups ask every partition", is_used)).await
+    }
+
     /// Carries out most steps of such a sequence by a statement. Says whether it did.
     async fn by_cypher(&mut self, nodes: &Nodes, at: Place, query: Query) -> Result<bool, Error> {
         if !self.speaks_cypher() || self.random.random_ratio(1, 4) {
@@ -229,10 +243,13 @@ impl Sequence {
             name: self.name(Place::Hub),
             dimension: 3,
             keywords: true,
-            partitions: self.random.random_range(1..=2),
+            partitions: (self.random.random_range(1..=2)).max(1 + u32::from(self.is_keyed())),
             ..Default::default()
         };
         hub.create_space(request).await?;
+        if self.is_keyed() {
+            Box::pin(self.fill_directory(nodes)).await?;
+        }
         let mut steps = Vec::from_iter((0..4).map(|number| {
             let marker = draw_marker(&mut self.random);
             Step::Write(Place::Hub, format!("n{number}"), marker)
@@ -280,7 +297,8 @@ impl Sequence {
         let places = self.oracle.places().into_iter();
         for place in places.filter(|it| *it != Place::Tag) {
             let space = self.space(nodes, place);
-            if let Some(name) = self.states[&place].definitions.first().cloned() {
+            let mut names = self.states[&place].definitions.iter();
+            if let Some(name) = names.find(|it| *it != statements::KEY).cloned() {
                 Box::pin(space.query(statements::retract(&name, is_constraint))).await?;
                 self.oracle.record(place, &name, Change::Drop);
             }
@@ -346,6 +364,9 @@ impl Sequence {
         self.oracle.check(place, &state)?;
         if self.speaks_cypher() {
             Box::pin(statements::check(&self.space(nodes, place), &state)).await?;
+        }
+        if self.is_keyed() {
+            Box::pin(statements::check_keys(&self.space(nodes, place))).await?;
         }
         self.states.insert(place, state);
         Ok(())
@@ -447,7 +468,7 @@ impl Sequence {
             embedding: embedding(id),
             ..Default::default()
         };
-        let statement = statements::write(id, &memory.content, embedding(id));
+        let statement = statements::write(id, &memory.content, embedding(id), self.is_keyed());
         if !self.by_cypher(nodes, at, statement).await? {
             self.space(nodes, at).remember(memory).await?;
         }

@@ -9,8 +9,13 @@ use super::Checked;
 use super::state::{Edge, RELATION, State, markers_in};
 
 /// Creates the note, or sets its fields.
-pub fn write(id: &str, content: &str, embedding: Vec<f32>) -> Query {
-    Query::new("MERGE (n {_id: $id}) SET n._content = $content, n._embedding = $embedding, n.said = $content")
+pub fn write(id: &str, content: &str, embedding: Vec<f32>, is_keyed: bool) -> Query {
+    let key = if is_keyed {
+        ", n:Keyed, n.key = $id"
+    } else {
+        ""
+    };
+    Query::new(format!("MERGE (n {{_id: $id}}) SET n._content = $content, n._embedding = $embedding, n.said = $content{key}"))
         .parameter("id", id)
         .parameter("content", content)
         .parameter("embedding", embedding)
@@ -49,6 +54,44 @@ pub fn declare(name: &str, is_constraint: bool) -> Query {
 pub fn retract(name: &str, is_constraint: bool) -> Query {
     let kind = if is_constraint { "CONSTRAINT" } else { "INDEX" };
     Query::new(format!("DROP {kind} {name}"))
+}
+
+/// A constraint that no step drops.
+pub const KEY: &str = "note_keys";
+
+/// Each note's key is its id, so no step can make a duplicate.
+pub fn declare_key() -> Query {
+    Query::new(format!(
+        "CREATE CONSTRAINT {KEY} FOR (n:Keyed) REQUIRE n.key IS UNIQUE"
+    ))
+}
+
+/// Whether a lookup by a key reads only one partition, as its token shows.
+pub async fn uses_directory(space: &SpaceClient) -> bool {
+    let found = Box::pin(space.query("MATCH (n:Keyed {key: 'none'}) RETURN n._id")).await;
+    let token = found.ok().and_then(|it| it.token);
+    token.is_some_and(|it| it.positions.len() == 1)
+}
+
+/// A lookup by a key finds what a scan finds. The lookups also make the node fill the directory of unique values again.
+pub async fn check_keys(space: &SpaceClient) -> Checked {
+    let ids = async |query: Query| {
+        let rows = Box::pin(space.query(query)).await?.rows;
+        let ids = rows.iter().map(|it| plain_json(&it.values[0]));
+        Ok::<_, engram_client::Error>(Vec::from_iter(ids))
+    };
+    let keyed = ids("MATCH (n:Keyed) RETURN n.key".into()).await?;
+    for key in (0..10).map(|it| Value::from(format!("n{it}"))) {
+        let lookup = Query::new("MATCH (n:Keyed {key: $key}) RETURN n._id");
+        let found = ids(lookup.parameter("key", key.clone())).await?;
+        if !found.iter().eq(keyed.iter().filter(|it| **it == key)) {
+            fail!(
+                "keys: {} finds {found:?} for {key}, but has {keyed:?}",
+                space.name()
+            );
+        }
+    }
+    Ok(())
 }
 
 /// Cypher shows the schema and the memories of an export, and its associations from both of their ends.
