@@ -207,14 +207,13 @@ fn a_thousand_lookups_take_a_few_rounds() {
             "MERGE (p:Person {number: i}) SET p.seen = i",
             "MERGE (p:Pet {number: i})",
             "MERGE (p {_id: 'q' + i}) SET p.number = i",
-            "CREATE (p {_id: 'r' + i, number: i})-[:OWNS]->({_id: 's' + i})",
-            "CALL (i) { MERGE (p:Plant {number: i}) RETURN p } IN TRANSACTIONS",
-            "CALL (i) { CREATE (p {_id: 't' + i, number: i}) RETURN p } IN TRANSACTIONS",
+            "CREATE (p {_id: 'r' + i, number: i}), ({_id: 's' + i})",
+            "CALL (i) { MERGE (n:Plant {number: i}) RETURN n {.number} AS p } IN TRANSACTIONS",
         ];
         for is_constrained in [false, true] {
             if is_constrained {
                 people.run(CONSTRAINT, 0);
-                people.run("MATCH (p) WHERE NOT p:Person DETACH DELETE p", 0);
+                people.run("MATCH (p) WHERE NOT p:Person DELETE p", 0);
             }
             for lookup in lookups {
                 let cost = people.cost(&format!("{rows} {lookup} RETURN sum(p.number)"), PEOPLE);
@@ -242,6 +241,30 @@ fn a_thousand_lookups_take_a_few_rounds() {
                 .unwrap_err()
                 .contains("numbers")
         );
+    });
+}
+
+#[test]
+fn the_nodes_of_committed_batches_are_read_together() {
+    // A transaction reads ahead only after its first few reads, and each batch starts one.
+    const SINGLE_READS_MAX: u64 = 60;
+    with_people(3, |people| {
+        for write in [
+            "MERGE (p:Plant {number: i})",
+            "CREATE (p {_id: 't' + i, number: i})",
+            "MATCH (p:Person {number: i}) SET p.seen = 1",
+        ] {
+            let batches = format!("CALL (i) {{ {write} RETURN p }} IN TRANSACTIONS");
+            let text = format!("UNWIND range(1, $n) AS i {batches} RETURN sum(p.number)");
+            let Cost {
+                column, requests, ..
+            } = people.cost(&text, PEOPLE);
+            assert_eq!(column, json!([PEOPLE * (PEOPLE + 1) / 2]), "{write}");
+            assert!(
+                requests <= BATCH_REQUESTS_MAX + SINGLE_READS_MAX,
+                "{write}: {requests}"
+            );
+        }
     });
 }
 
