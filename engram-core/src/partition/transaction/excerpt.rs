@@ -16,7 +16,6 @@ use crate::partition::records::MemoryRecord;
 use crate::partition::records::directory::{Directory, DirectoryEntry};
 use crate::partition::{LoadState, Partition};
 use crate::planted;
-use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::{Lookup, Observation, Premises, UniqueKey, ValueTest, schema_hash};
 use crate::types::{MemoryHash, MemoryId, Sequence};
@@ -41,7 +40,7 @@ pub enum Sought {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Excerpted {
     Found(Box<Excerpt>),
-    /// The directory is not complete, or properties named `_id` were announced.
+    /// The directory is not complete or in doubt, or properties named `_id` were announced.
     Unserved,
     /// The node is locked, has expired or has many duplicates.
     Unsettled,
@@ -69,7 +68,7 @@ pub struct Excerpt {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct DirectoryStatus {
     pub directory: Directory,
-    /// The constraints that a directory could list. No memory in a scope has one of their labels.
+    /// The constraints that a directory could list. A partition with a scope has none.
     pub constraints: Vec<UniqueKey>,
 }
 
@@ -134,6 +133,9 @@ impl Partition {
     /// When storage or an index cannot be read.
     #[doc(hidden)]
     pub fn excerpt(&self, sought: &Sought, for_write: bool) -> Result<Excerpted, StorageError> {
+        if self.refuses(sought) {
+            return Ok(Excerpted::Unserved);
+        }
         Self::excerpt_of(&self.record_view(), sought, for_write)
     }
 
@@ -141,6 +143,9 @@ impl Partition {
     #[doc(hidden)]
     #[must_use]
     pub fn cached_excerpt(&self, sought: &Sought, for_write: bool) -> Option<Excerpted> {
+        if self.refuses(sought) {
+            return Some(Excerpted::Unserved);
+        }
         let mut now = self.record_view();
         if matches!(sought, Sought::Unique(it) if it.index_entries(&now) > CACHED_INDEX_ENTRIES_MAX)
         {
@@ -148,6 +153,11 @@ impl Partition {
         }
         now.view.reader = Arc::new(Cached::new(Arc::clone(&now.view.reader)));
         Self::excerpt_of(&now, sought, for_write).ok()
+    }
+
+    /// To be asked before the view is taken, which could otherwise be from before the directory was closed.
+    fn refuses(&self, sought: &Sought) -> bool {
+        matches!(sought, Sought::Unique(_)) && self.doubts_directory()
     }
 
     fn excerpt_of(
@@ -236,14 +246,8 @@ impl Partition {
         let (attributes, hash) = (&now.attributes, schema_hash(None));
         let schema = attributes.row_of(hash).map(|_| now.view.unexpired(hash));
         let schema = schema.transpose()?.flatten();
-        let mut constraints = listable_keys(schema.as_ref().map(|it| &it.memory));
-        if attributes.has_scopes() {
-            let is_scoped = |id: MemoryId| split_id(id.as_str()).0.is_some();
-            constraints.retain(|it| {
-                let rows = attributes.labelled(&it.label);
-                !(rows.filter_map(|row| attributes.id(attributes.hash(row)))).any(is_scoped)
-            });
-        }
+        let schema = schema.filter(|_| !attributes.has_scopes());
+        let constraints = listable_keys(schema.as_ref().map(|it| &it.memory));
         now.check()?;
         Ok(DirectoryStatus {
             directory: Directory::clone(&self.directory()),
