@@ -24,10 +24,13 @@ const FILL: &str = "UNWIND range(0, $last) AS n MERGE (a:N {_id: 'n' + n}) SET a
     MERGE (a)-[r:R]->(b) SET r.cost = n % 4";
 const WRITE: &str =
     "MATCH (a {_id: $from}), (b {_id: $to}) MERGE (a)-[:R]->(b) MERGE (b)-[:S]->(a)";
-const READS: [&str; 4] = [
+const READS: [&str; 6] = [
+    "CALL engram.pageRank({tolerance: 0.05}) YIELD node, score RETURN id(node), score",
     "CALL engram.pageRank({method: 'partitioned', tolerance: 0.01}) YIELD node, score RETURN id(node), score",
     "CALL engram.weakComponents() YIELD node, component RETURN id(node), component",
     "CALL engram.pageRank({method: 'partitioned', tolerance: 0.01, direction: 'BOTH', weightProperty: 'cost'})
+     YIELD node, score RETURN node.n, score ORDER BY score DESC LIMIT 5",
+    "MATCH (a {_id: 'n4'}) CALL engram.pageRank({tolerance: 0.1, direction: 'BOTH', weightProperty: 'cost', sourceNodes: a})
      YIELD node, score RETURN node.n, score ORDER BY score DESC LIMIT 5",
     "CALL engram.communities() YIELD node, community, modularity RETURN id(node), community, modularity",
 ];

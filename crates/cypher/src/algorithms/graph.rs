@@ -80,13 +80,19 @@ impl Graph {
 
     /// Visits the nodes in order, and reports them and their edges as work.
     #[inline]
-    pub(super) fn for_each_node(
+    pub(super) fn for_each_node(&self, meter: &dyn Meter, visit: impl FnMut(usize)) -> Result<()> {
+        self.for_each_node_in(0..self.node_count(), meter, visit)
+    }
+
+    #[inline]
+    pub(super) fn for_each_node_in(
         &self,
+        nodes: Range<usize>,
         meter: &dyn Meter,
         mut visit: impl FnMut(usize),
     ) -> Result<()> {
-        for start in (0..self.node_count()).step_by(NODES_PER_REPORT) {
-            let end = self.node_count().min(start + NODES_PER_REPORT);
+        for start in nodes.clone().step_by(NODES_PER_REPORT) {
+            let end = nodes.end.min(start + NODES_PER_REPORT);
             meter.work(end - start + self.offsets[end] - self.offsets[start])?;
             (start..end).for_each(&mut visit);
         }

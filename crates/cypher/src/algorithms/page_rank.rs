@@ -1,9 +1,12 @@
 //! PageRank, by Gauss-Seidel sweeps: a node's new score is used at once, which about halves the number of sweeps.
 
+use std::ops::Range;
+
 use super::{Graph, Meter};
 use crate::{Error, ErrorKind, Result};
 
 pub(super) const SWEEPS_MAX: usize = 10_000;
+pub(super) const DEGREE_CLASSES: usize = u8::MAX as usize + 1;
 
 #[derive(Clone, Debug)]
 #[non_exhaustive]
@@ -30,13 +33,14 @@ impl Default for PageRank {
 pub fn page_rank(graph: &Graph, settings: &PageRank, meter: &mut dyn Meter) -> Result<Vec<f64>> {
     meter.charge(graph.node_count() * 8 * size_of::<f64>())?;
     let places = places_by_in_degree(graph, meter)?;
-    let mut walk = Walk::new(graph, &places, settings, meter)?;
+    let mut walk = Walk::of(graph, &places, settings, meter)?;
+    let mut sums = walk.first_sums(0..places.len(), Sums::default());
     for _ in 0..SWEEPS_MAX {
-        let (change, total) = walk.sweep(meter)?;
-        if change <= settings.tolerance * total {
+        sums = walk.sweep(0..places.len(), sums.restarts, Sums::default(), meter)?;
+        if sums.has_converged(settings.tolerance) {
             return Ok(places
                 .iter()
-                .map(|place| walk.scores[*place as usize] / total)
+                .map(|place| walk.scores[*place as usize] / sums.total)
                 .collect());
         }
     }
@@ -50,6 +54,11 @@ pub(super) fn no_convergence() -> Error {
     Error::new(ErrorKind::Limit, "NoConvergence", message)
 }
 
+/// What [`places_by_in_degree`] sorts by.
+pub(super) fn degree_class(in_degree: u32) -> usize {
+    (in_degree as usize).min(DEGREE_CLASSES - 1)
+}
+
 /// The place of each node in a sweep. With nodes of equal in-degree side by side, the processor predicts where the
 /// loop over a node's edges ends. In any other order, mispredictions take most of the time.
 fn places_by_in_degree(graph: &Graph, meter: &dyn Meter) -> Result<Vec<u32>> {
@@ -59,7 +68,7 @@ fn places_by_in_degree(graph: &Graph, meter: &dyn Meter) -> Result<Vec<u32>> {
             degrees[*target as usize] = degrees[*target as usize].saturating_add(1);
         }
     })?;
-    let mut next_places = [0; u8::MAX as usize + 2];
+    let mut next_places = [0; DEGREE_CLASSES + 1];
     degrees
         .iter()
         .for_each(|degree| next_places[*degree as usize + 1] += 1);
@@ -73,18 +82,61 @@ fn places_by_in_degree(graph: &Graph, meter: &dyn Meter) -> Result<Vec<u32>> {
     Ok(degrees.into_iter().map(take_place).collect())
 }
 
-/// Every array is indexed by place.
-struct Walk {
-    /// The reversed graph. Its weights are each edge's part of all that leave its source.
+/// An edge's part of all the weight that leaves its source.
+pub(super) fn fraction(weight: f64, outflow: f64) -> f64 {
+    if weight > 0.0 {
+        weight / outflow
+    } else {
+        weight
+    }
+}
+
+/// What a sweep adds up, in the order of the places.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Sums {
+    pub changes: f64,
+    pub total: f64,
+    /// The score that restarts in the next sweep. Taking it from the present scores, not from a total of 1, spares the
+    /// sweeps that would only bring the total back to 1.
+    pub restarts: f64,
+}
+
+impl Sums {
+    pub(super) fn has_converged(&self, tolerance: f64) -> bool {
+        self.changes <= tolerance * self.total
+    }
+}
+
+/// The [`Constants`] of a node that do not depend on the edges that end at it.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Start {
+    pub restart_part: f64,
+    pub factor: f64,
+}
+
+impl Start {
+    pub fn new(restart_part: f64, outflow: f64, is_weighted: bool, damping: f64) -> Self {
+        let factor = match outflow {
+            0.0 => 0.0,
+            _ if is_weighted => damping,
+            _ => damping / outflow,
+        };
+        Self {
+            restart_part,
+            factor,
+        }
+    }
+}
+
+/// All nodes or some, in the order of their places.
+pub(super) struct Walk {
+    /// The reversed graph. Its targets are positions in `shares`, and its weights are [fractions](fraction).
     incoming: Graph,
     damping: f64,
     nodes: Vec<Constants>,
-    scores: Vec<f64>,
-    /// Each score times its node's factor, so that an edge costs one random read.
-    shares: Vec<f64>,
-    /// The score that restarts. Taking it from the present scores, not from a total of 1, spares the sweeps that
-    /// would only bring the total back to 1.
-    restarts: f64,
+    pub scores: Vec<f64>,
+    /// Each score times its node's factor, so that an edge costs one random read. Those of other walks' nodes follow.
+    pub shares: Vec<f64>,
 }
 
 struct Constants {
@@ -109,7 +161,9 @@ impl Constants {
 }
 
 impl Walk {
-    fn new(
+    pub const NODE_BYTES: usize = size_of::<Constants>() + 2 * size_of::<f64>();
+
+    fn of(
         graph: &Graph,
         places: &[u32],
         settings: &PageRank,
@@ -124,22 +178,38 @@ impl Walk {
         let mut incoming =
             graph.rebuilt(meter, |source, target| [(place(target), place(source))])?;
         for (weight, source) in incoming.weights.iter_mut().zip(&incoming.targets) {
-            if *weight > 0.0 {
-                *weight /= outflows[*source as usize];
-            }
+            *weight = fraction(*weight, outflows[*source as usize]);
         }
-        let mut nodes = Vec::with_capacity(count);
-        let restart_part = if settings.sources.is_empty() {
-            1.0 / count as f64
-        } else {
-            0.0
+        let (sources, is_weighted) = (&settings.sources, !graph.weights.is_empty());
+        let restart_part = 1.0
+            / if sources.is_empty() {
+                count
+            } else {
+                sources.len()
+            } as f64;
+        let mut restarts = vec![sources.is_empty(); count];
+        (sources.iter()).for_each(|it| restarts[place(*it as usize)] = true);
+        let start = |node: usize| {
+            let restart_part = if restarts[node] { restart_part } else { 0.0 };
+            Start::new(restart_part, outflows[node], is_weighted, damping)
         };
+        Self::new(incoming, count, start, damping, meter)
+    }
+
+    /// The edges of `incoming` start at `slots` nodes, of which its own are the first.
+    pub fn new(
+        incoming: Graph,
+        slots: usize,
+        start: impl Fn(usize) -> Start,
+        damping: f64,
+        meter: &dyn Meter,
+    ) -> Result<Self> {
+        let mut nodes = Vec::with_capacity(incoming.node_count());
         incoming.for_each_node(meter, |node| {
-            let factor = match outflows[node] {
-                0.0 => 0.0,
-                outflow if graph.weights.is_empty() => damping / outflow,
-                _ => damping,
-            };
+            let Start {
+                restart_part,
+                factor,
+            } = start(node);
             let loops = incoming
                 .edges(node)
                 .filter(|edge| incoming.targets[*edge] as usize == node);
@@ -150,31 +220,38 @@ impl Walk {
                 loop_gain: 1.0 / (1.0 - returning.min(damping)),
             });
         })?;
-        for source in &settings.sources {
-            nodes[place(*source as usize)].restart_part = 1.0 / settings.sources.len() as f64;
-        }
+        let mut shares = Vec::with_capacity(slots);
+        shares.extend(nodes.iter().map(|node| node.restart_part * node.factor));
+        shares.resize(slots, 0.0);
         Ok(Self {
             incoming,
             damping,
             scores: nodes.iter().map(|node| node.restart_part).collect(),
-            shares: nodes
-                .iter()
-                .map(|node| node.restart_part * node.factor)
-                .collect(),
-            restarts: nodes
-                .iter()
-                .map(|node| node.restart_part * node.restarting(damping))
-                .sum(),
+            shares,
             nodes,
         })
     }
 
-    /// Updates every score, and returns the sum of the changes and the sum of the scores.
-    fn sweep(&mut self, meter: &dyn Meter) -> Result<(f64, f64)> {
-        let (incoming, damping, restarts) = (&self.incoming, self.damping, self.restarts);
+    /// Adds what restarts from these nodes in the first sweep.
+    pub fn first_sums(&self, nodes: Range<usize>, mut sums: Sums) -> Sums {
+        for node in &self.nodes[nodes] {
+            sums.restarts += node.restart_part * node.restarting(self.damping);
+        }
+        sums
+    }
+
+    /// Updates the scores of some nodes, and adds to the sums of the nodes before them.
+    pub fn sweep(
+        &mut self,
+        swept: Range<usize>,
+        restarts: f64,
+        sums: Sums,
+        meter: &dyn Meter,
+    ) -> Result<Sums> {
+        let (incoming, damping) = (&self.incoming, self.damping);
         let (nodes, scores, shares) = (&*self.nodes, &mut *self.scores, &mut *self.shares);
-        let (mut changes, mut total, mut next_restarts) = (0.0, 0.0, 0.0);
-        incoming.for_each_node(meter, |node| {
+        let (mut changes, mut total, mut next_restarts) = (sums.changes, sums.total, sums.restarts);
+        incoming.for_each_node_in(swept, meter, |node| {
             let (edges, constants) = (incoming.edges(node), &nodes[node]);
             let arriving = incoming.targets[edges.clone()]
                 .iter()
@@ -195,7 +272,10 @@ impl Walk {
             total += score;
             next_restarts += score * constants.restarting(damping);
         })?;
-        self.restarts = next_restarts;
-        Ok((changes, total))
+        Ok(Sums {
+            changes,
+            total,
+            restarts: next_restarts,
+        })
     }
 }

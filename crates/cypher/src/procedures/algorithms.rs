@@ -3,7 +3,9 @@
 use rustc_hash::FxHashSet;
 
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
-use crate::algorithms::sharded::{self, Handles, InProcess, Key, Relations, Shard, Shards, Ways};
+use crate::algorithms::sharded::{
+    self, Handles, InProcess, Key, Relations, Shard, Sharded, Shards, Ways,
+};
 use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
 use crate::error::{Error, Result, invalid};
 use crate::store::{Projection, Token};
@@ -131,12 +133,14 @@ fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
         _ => None,
     })?;
     let is_partitioned =
-        config.setting(METHOD, "'gathered' or 'partitioned'", |value| {
-            match value.as_str()?.to_ascii_lowercase().as_str() {
-                "gathered" => Some(false),
-                "partitioned" => Some(true),
-                _ => None,
-            }
+        config.setting(METHOD, "'sequential' or 'partitioned'", |value| match value
+            .as_str()?
+            .to_ascii_lowercase()
+            .as_str()
+        {
+            "sequential" => Some(false),
+            "partitioned" => Some(true),
+            _ => None,
         })?;
     // A search that found no sources must not turn into the ranking of the whole graph.
     if sources.is_empty() && config.map.contains_key(SOURCES) {
@@ -149,20 +153,50 @@ fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
     };
     match is_partitioned {
         Some(true) => partitioned_page_rank(&config, &settings, &sources, context),
-        _ => gathered_page_rank(&config, settings, &sources, context).map_err(suggest_partitioned),
+        _ => sequential_page_rank(&config, settings, &sources, context),
+    }
+}
+
+fn sequential_page_rank(
+    config: &Config,
+    settings: PageRank,
+    sources: &[NodeId],
+    context: &mut Context<'_, '_>,
+) -> Result<Rows> {
+    let (projection, ways) = (config.weighted_projection(context)?, config.ways()?);
+    let mut spread = ordered_shards(&projection, context)?;
+    let division = match &mut spread {
+        Some((shards, _)) => sharded::divide(&mut **shards, ways, context)?,
+        None => None,
+    };
+    match (spread, division) {
+        (Some((shards, store)), Some(division)) => {
+            let keys = sources.iter().map(|it| store.key(*it)).collect();
+            let settings = sharded::Settings::new(&settings, ways, keys, context.top);
+            let rows = sharded::swept_page_rank(
+                (shards, Handles::Of(store)),
+                division,
+                &settings,
+                context,
+            )?;
+            context.stream = Some(rows.ok_or_else(not_in_graph)?);
+            Ok(Rows::new())
+        }
+        (spread, _) => gather(spread, &projection, ways, context)
+            .and_then(|it| gathered_page_rank(&it, settings, sources, context))
+            .map_err(suggest_partitioned),
     }
 }
 
 fn gathered_page_rank(
-    config: &Config,
+    (graph, nodes, _): &Gathered<'_>,
     mut settings: PageRank,
     sources: &[NodeId],
     context: &mut Context<'_, '_>,
 ) -> Result<Rows> {
-    let (graph, nodes, _) = config.load(&config.weighted_projection(context)?, context)?;
-    settings.sources = numbers_of(sources, &nodes)?;
-    let scores = algorithms::page_rank(&graph, &settings, context)?;
-    rows(&nodes, context, |number, node| {
+    settings.sources = numbers_of(sources, nodes)?;
+    let scores = algorithms::page_rank(graph, &settings, context)?;
+    rows(nodes, context, |number, node| {
         vec![node, scores[number].into()]
     })
 }
@@ -173,7 +207,7 @@ fn suggest_partitioned(error: Error) -> Error {
     }
     let cause = error.message().split(';').next().unwrap_or_default();
     let message = format!(
-        "{cause}; add `{METHOD}: 'partitioned'`, which does not gather the graph on one node, or select fewer \
+        "{cause}; add `{METHOD}: 'partitioned'`, which needs less memory, or select fewer \
          `{LABELS}` and `{TYPES}`"
     );
     Error::new(error.kind(), error.code(), message)
@@ -192,7 +226,7 @@ fn partitioned_page_rank<'a>(
         let shards = store.load(&projection, false, context)?;
         loaded = shards.map(|it| (it, Handles::Of(store), keys));
     }
-    let (shards, handles, mut sources) = match loaded {
+    let (shards, handles, sources) = match loaded {
         Some(loaded) => loaded,
         None => {
             let (shard, nodes) = Shard::of(context.topology(&projection)?, context)?;
@@ -201,15 +235,7 @@ fn partitioned_page_rank<'a>(
             (shards, Handles::Listed(nodes), keys.collect())
         }
     };
-    sources.sort_unstable();
-    sources.dedup();
-    let settings = sharded::Settings {
-        damping: settings.damping,
-        tolerance: settings.tolerance,
-        ways,
-        sources,
-        top: context.top,
-    };
+    let settings = sharded::Settings::new(settings, ways, sources, context.top);
     let rows = sharded::page_rank((shards, handles), &settings, context)?;
     context.stream = Some(rows.ok_or_else(not_in_graph)?);
     Ok(Rows::new())
@@ -306,6 +332,44 @@ fn shortest_paths(
         ]);
     }
     Ok(rows)
+}
+
+/// The shards of a graph that is on several nodes.
+type Spread<'a> = (Box<dyn Shards + 'a>, &'a dyn Sharded);
+
+/// A graph, the node of each number, and for a graph that was gathered from shards the way to its relationships.
+type Gathered<'a> = (Graph, Vec<NodeId>, Option<Relations<'a>>);
+
+fn ordered_shards<'a>(
+    projection: &Projection,
+    context: &mut Context<'_, 'a>,
+) -> Result<Option<Spread<'a>>> {
+    let Some(store) = context.sharded().filter(|it| it.is_spread()) else {
+        return Ok(None);
+    };
+    Ok(store.load(projection, true, context)?.map(|it| (it, store)))
+}
+
+fn gather<'a>(
+    spread: Option<Spread<'a>>,
+    projection: &Projection,
+    ways: Ways,
+    context: &mut Context<'_, 'a>,
+) -> Result<Gathered<'a>> {
+    let (topology, relations) = match spread {
+        Some((shards, store)) => {
+            let gathered = sharded::gather(shards, store, projection.with_relationships, context)?;
+            (gathered.0, Some(gathered.1))
+        }
+        None => (context.topology(projection)?, None),
+    };
+    let (graph, nodes) = Graph::from_topology(topology)?;
+    let graph = match (ways.forward, ways.backward) {
+        (_, false) => graph,
+        (false, true) => graph.reversed(context)?,
+        (true, true) => graph.undirected(context)?,
+    };
+    Ok((graph, nodes, relations))
 }
 
 /// One row for each node, from its number and itself.
@@ -439,30 +503,19 @@ impl Config {
         Ok(ways.unwrap_or(Ways::FORWARD))
     }
 
-    /// The graph in the configured direction, the node of each number, and for a graph that was gathered from shards
-    /// the way to its relationships.
+    /// The graph in the configured direction.
     fn load<'a>(
         &self,
         projection: &Projection,
         context: &mut Context<'_, 'a>,
-    ) -> Result<(Graph, Vec<NodeId>, Option<Relations<'a>>)> {
+    ) -> Result<Gathered<'a>> {
         let ways = self.ways()?;
-        let (topology, relations) = if let Some(store) =
-            context.sharded().filter(|it| it.is_spread())
-            && let Some(shards) = store.load(projection, true, context)?
-        {
-            let gathered = sharded::gather(shards, store, projection.with_relationships, context)?;
-            (gathered.0, Some(gathered.1))
-        } else {
-            (context.topology(projection)?, None)
-        };
-        let (graph, nodes) = Graph::from_topology(topology)?;
-        let graph = match (ways.forward, ways.backward) {
-            (_, false) => graph,
-            (false, true) => graph.reversed(context)?,
-            (true, true) => graph.undirected(context)?,
-        };
-        Ok((graph, nodes, relations))
+        gather(
+            ordered_shards(projection, context)?,
+            projection,
+            ways,
+            context,
+        )
     }
 }
 
@@ -574,7 +627,7 @@ mod tests {
             };
             assert_eq!(
                 rows("partitioned"),
-                rows("gathered"),
+                rows("sequential"),
                 "{config}: {returned}"
             );
         }

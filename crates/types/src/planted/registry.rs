@@ -28,6 +28,11 @@ pub const REGISTRY: &[Bug] = &[
         "algorithms: rows that differ from those of one partition",
     ),
     bug(
+        "algorithm-turn-reads-old-shares",
+        "a node's turn in a sweep of PageRank reads the round before, also from the nodes that have had their turn since",
+        "algorithms: rows that differ from those of one partition",
+    ),
+    bug(
         "applied-index-apart",
         "the applied position is written before the state that belongs to it",
         "equal digests: a crash between the two skips an entry on one replica",

@@ -74,6 +74,44 @@ pub async fn every_state_gives_the_rows_of_one_partition(doors: impl Fn(&str) ->
     }
 }
 
+/// The graph has just enough edges for the default PageRank to stay on the nodes, if it follows them both ways.
+pub async fn sweeps_give_the_bits_of_one_partition(whole: &SpaceClient, doors: &[SpaceClient]) {
+    for space in [whole, &doors[0]] {
+        space
+            .run("UNWIND range(0, 399) AS n CREATE (:N {_id: 'n' + n, n: n})")
+            .await;
+        for part in 0..20 {
+            let link = format!(
+                "MATCH (a:N) WHERE a.n % 20 = {part} MATCH (b:N) WHERE (a.n * 31 + b.n * b.n) % 400 < 10 + b.n * 0.85
+                 CREATE (a)-[:R {{_weight: (1 + (a.n + b.n) % 7) / 7.0}}]->(b)"
+            );
+            space.run(&link).await;
+        }
+    }
+    for settings in ["weightProperty: null", "sourceNodes: a"] {
+        let call = format!(
+            "MATCH (a {{_id: 'n3'}}) CALL engram.pageRank({{direction: 'BOTH', {settings}}}) YIELD node, score
+             RETURN node.n, score"
+        );
+        let clock = os::seams(RocksOptions::default()).clock;
+        // Gathering takes fewer than ten rounds.
+        let is_swept = async || {
+            let plan = doors[0].query(format!("PROFILE {call}")).await.ok()?.plan;
+            let network = plan.iter().find(|it| it.name == "Network")?;
+            let mut numbers = network
+                .details
+                .split([' ', ','])
+                .filter_map(|it| it.parse::<u32>().ok());
+            (numbers.next()? > 25).then_some(())
+        };
+        (until(&*clock, LIMIT, "the graph was gathered", is_swept).await).unwrap();
+        let expected = whole.rows(&call).await;
+        for door in doors {
+            assert_eq!(door.rows(&call).await, expected);
+        }
+    }
+}
+
 /// A statement has 16 MiB on each of three nodes, and all statements of a node have twice that.
 pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
     const NODES: usize = 75_000;
@@ -92,14 +130,11 @@ pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
     let has_columns = async || doors[0].query(best).await.ok();
     (until(&*clock, LIMIT, "the columns were not built", has_columns).await).unwrap();
 
-    let gathered = doors[0]
-        .error("CALL engram.pageRank() YIELD score RETURN sum(score)")
-        .await;
-    assert_eq!(gathered.code, "QUERY_LIMIT");
-    assert!(
-        gathered.to_string().contains("method: 'partitioned'"),
-        "{gathered}"
-    );
+    let gathered = "CALL engram.strongComponents() YIELD component RETURN max(component)";
+    assert_eq!(doors[0].error(gathered).await.code, "QUERY_LIMIT");
+    let default =
+        "CALL engram.pageRank() YIELD node, score RETURN node._id ORDER BY score DESC LIMIT 1";
+    assert_eq!(doors[0].one(default).await, "0");
     // If the shards stayed after an error or after an early end, they would fill their nodes.
     let invalid = "CALL engram.pageRank({method: 'partitioned', weightProperty: 'cost'}) YIELD score RETURN score";
     let first = "CALL engram.weakComponents() YIELD component RETURN component LIMIT 1";

@@ -322,6 +322,19 @@ async fn algorithms_on_three_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "creates 70,000 relationships twice, which takes minutes: make test-long"]
+async fn page_rank_sweeps_on_three_nodes() {
+    let cluster = &Cluster::start().await;
+    let whole = create(&cluster.root, "whole", 1, 1).await;
+    create(&cluster.root, "spread", 4, 1).await;
+    let doors = cluster.doors("spread", ROOT_TOKEN);
+    Box::pin(algorithms::sweeps_give_the_bits_of_one_partition(
+        &whole, &doors,
+    ))
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates 75,000 nodes, which takes minutes: make test-long"]
 async fn algorithms_on_a_graph_that_fits_no_node() {
     let cluster = &Cluster::start().await;

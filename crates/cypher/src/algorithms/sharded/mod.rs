@@ -2,34 +2,40 @@
 //!
 //! ```text
 //! worker       one shard's part of a round, as a pure step: an order and messages in, totals and messages out
-//! ranks        PageRank
+//! sweeps       the default PageRank, with `places` and `parcels`, which prepare it
+//! ranks        the partitioned PageRank
 //! components   weak components
 //! gather       the whole graph as arrays, for the other algorithms
 //! rows         the results of all shards, in the order of their nodes
 //! ```
 //!
 //! The statement sends one [`Order`] to all shards and adds up their totals. A shard reads what the others wrote for it
-//! in the round before.
+//! in the round before. In a round of turns the shards step one after another, and read what was written last.
 //!
-//! What must hold: no result depends on how the graph is divided, or on the order of a shard's edges.
+//! What must hold: no result depends on how the graph is divided, or on the order of edges that were loaded unordered.
 
 mod components;
 mod gather;
 mod order;
+mod parcels;
+mod places;
 mod ranks;
 mod rows;
+mod sweeps;
 #[cfg(test)]
 mod tests;
 mod wire;
 mod worker;
 
+use std::ops::Range;
 use std::sync::Arc;
 
 pub(crate) use self::components::weak_components;
 pub(crate) use self::gather::{Relations, gather};
-pub use self::order::{Order, Top};
+pub use self::order::{Order, Top, Written};
 pub(crate) use self::ranks::{Settings, page_rank};
 pub(crate) use self::rows::{Handles, NodeRows};
+pub(crate) use self::sweeps::{divide, swept_page_rank};
 pub use self::worker::Worker;
 use super::Meter;
 use crate::store::{Projection, Topology};
@@ -119,7 +125,17 @@ pub trait Shards {
     fn count(&self) -> usize;
 
     /// Runs a round on all. `meter` pays for the workers that have none of their own.
-    fn step(&mut self, order: &Order, meter: &mut dyn Meter) -> Result<Totals>;
+    fn step(&mut self, order: &Order, meter: &mut dyn Meter) -> Result<Totals> {
+        self.step_some(0..self.count(), order, meter)
+    }
+
+    /// Runs a part of a round. Its parts follow each other from the first shard to the last.
+    fn step_some(
+        &mut self,
+        shards: Range<usize>,
+        order: &Order,
+        meter: &mut dyn Meter,
+    ) -> Result<Totals>;
 
     /// For each shard and offset, at most `len` bytes of the result of the last round. Fewer show that it has ended.
     fn read(&mut self, from: &[(usize, usize)], len: usize) -> Result<Vec<Vec<u8>>>;
@@ -173,15 +189,25 @@ impl Shards for InProcess {
         self.workers.len()
     }
 
-    fn step(&mut self, order: &Order, meter: &mut dyn Meter) -> Result<Totals> {
+    fn step_some(
+        &mut self,
+        shards: Range<usize>,
+        order: &Order,
+        meter: &mut dyn Meter,
+    ) -> Result<Totals> {
         let (mut all, mut sent) = (Totals::default(), Vec::new());
-        for (to, worker) in self.workers.iter_mut().enumerate() {
-            let inbox = Vec::from_iter(self.sent.iter().map(|it| &it[to][..]));
-            let (totals, outbox) = worker.step(order, &inbox, meter)?;
+        for to in shards.clone() {
+            let read = |from| {
+                order
+                    .reads(from, to)
+                    .map_or(&[][..], |_| &self.sent[from][to])
+            };
+            let inbox = Vec::from_iter((0..self.sent.len()).map(read));
+            let (totals, outbox) = self.workers[to].step(order, &inbox, meter)?;
             all = add_totals(all, totals);
             sent.push(outbox);
         }
-        self.sent = sent;
+        self.sent.splice(shards, sent);
         Ok(all)
     }
 

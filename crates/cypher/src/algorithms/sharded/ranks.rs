@@ -4,14 +4,14 @@
 //! a unit that shrinks with the residuals, and the remainder waits. So the sums at a target are small integers, which
 //! combine in any order and travel in about two bytes, and yet nothing is lost to rounding.
 
-use super::rows::{Handles, Kind, NodeRows, put_rows};
+use super::rows::{Handles, Kind, NodeRows, put_scores};
 use super::wire::{SUM_BYTES_MAX, add_sums, put_sums};
 use super::worker::{Links, Outbox};
 use super::{Key, Order, Shards, Top, Totals, Ways, connect};
 use crate::Result;
 use crate::algorithms::graph::invalid_weight;
 use crate::algorithms::page_rank::{SWEEPS_MAX, no_convergence};
-use crate::algorithms::{Meter, NONE};
+use crate::algorithms::{Meter, PageRank};
 
 /// The remainders of a round are at most the residuals times the probability of a restart, divided by this.
 const REMAINDER_DIVISOR: f64 = 32.0;
@@ -31,15 +31,46 @@ pub(crate) struct Settings {
     pub top: Option<Top>,
 }
 
+impl Settings {
+    pub fn new(walk: &PageRank, ways: Ways, mut sources: Vec<Key>, top: Option<Top>) -> Self {
+        sources.sort_unstable();
+        sources.dedup();
+        Self {
+            damping: walk.damping,
+            tolerance: walk.tolerance,
+            ways,
+            sources,
+            top,
+        }
+    }
+}
+
+/// Tells the shards at which nodes walks restart. Returns whether they have all of them.
+pub(super) fn mark_sources(
+    shards: &mut dyn Shards,
+    sources: &[Key],
+    meter: &mut dyn Meter,
+) -> Result<bool> {
+    let mut found = 0;
+    for keys in sources.chunks(SOURCES_PER_ROUND) {
+        found += shards.step(&Order::Restart(keys.to_vec()), meter)?[0];
+    }
+    Ok(found == sources.len() as i64)
+}
+
 /// `None` if a source is not in the graph.
 pub(crate) fn page_rank<'a>(
     (mut shards, handles): (Box<dyn Shards + 'a>, Handles<'a>),
     settings: &Settings,
     meter: &mut dyn Meter,
 ) -> Result<Option<NodeRows<'a>>> {
+    let has_sources = mark_sources(&mut *shards, &settings.sources, meter)?;
     let census = connect(&mut *shards, settings.ways, meter)?;
     if census.has_invalid_weights {
         return Err(invalid_weight());
+    }
+    if !has_sources {
+        return Ok(None);
     }
     let (is_weighted, is_personal) = (census.is_weighted, !settings.sources.is_empty());
     shards.step(
@@ -49,11 +80,6 @@ pub(crate) fn page_rank<'a>(
         },
         meter,
     )?;
-    for keys in settings.sources.chunks(SOURCES_PER_ROUND) {
-        if shards.step(&Order::Restart(keys.to_vec()), meter)?[0] != keys.len() as i64 {
-            return Ok(None);
-        }
-    }
     let sources = match is_personal {
         true => settings.sources.len() as f64,
         false => census.nodes.max(1) as f64,
@@ -127,23 +153,9 @@ impl Ranks {
             residuals: vec![0.0; count],
             shares: vec![0; count],
             sums: vec![0; links.slots],
-            sources: is_personal.then(Vec::new),
+            sources: is_personal.then(|| std::mem::take(&mut links.sources)),
             has_sent: false,
         })
-    }
-
-    /// Returns how many of the keys the shard has.
-    pub fn add_sources(
-        &mut self,
-        links: &Links,
-        keys: &[Key],
-        meter: &mut dyn Meter,
-    ) -> Result<usize> {
-        meter.charge(keys.len() * size_of::<u32>())?;
-        let mut numbers = links.numbers_of(keys.iter().copied());
-        numbers.retain(|it| *it != NONE);
-        self.sources.get_or_insert_default().extend(&numbers);
-        Ok(numbers.len())
     }
 
     pub fn receive(&mut self, links: &Links, inbox: &[&[u8]]) -> Result<()> {
@@ -214,33 +226,7 @@ impl Ranks {
     ) -> Result<Vec<u8>> {
         // Changes have either sign, so a score within the tolerance of 0 may be below it.
         (self.scores.iter_mut()).for_each(|it| *it = if *it > 0.0 { *it } else { 0.0 });
-        let mut wanted = 0.0..=f64::INFINITY;
-        if let Some(top) = top.filter(|it| (1..self.scores.len()).contains(&it.count)) {
-            let ranked = &mut self.residuals;
-            ranked.copy_from_slice(&self.scores);
-            let place = match top.descends {
-                true => ranked.len() - top.count,
-                false => top.count - 1,
-            };
-            let last = *ranked.select_nth_unstable_by(place, f64::total_cmp).1;
-            wanted = if top.descends {
-                last..=f64::INFINITY
-            } else {
-                0.0..=last
-            };
-        }
-        let rows = self
-            .scores
-            .iter()
-            .enumerate()
-            .filter(|it| wanted.contains(it.1));
-        let count = rows.clone().count();
-        put_rows(
-            &links.shard,
-            count,
-            rows.map(|it| (it.0, it.1.to_bits())),
-            meter,
-        )
+        put_scores(&links.shard, &self.scores, top, meter)
     }
 }
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashMap;
 
 use super::wire::{NODE_BYTES, Packed};
-use super::{Key, Shard, Sharded, Shards};
+use super::{Key, Shard, Sharded, Shards, Top};
 use crate::algorithms::Meter;
 use crate::{NodeId, Result, Value};
 
@@ -36,6 +36,34 @@ pub(super) fn put_rows(
         value.put(&mut out);
     }
     Ok(out)
+}
+
+/// The result of a shard, from the scores of all its nodes.
+pub(super) fn put_scores(
+    shard: &Shard,
+    scores: &[f64],
+    top: Option<Top>,
+    meter: &mut dyn Meter,
+) -> Result<Vec<u8>> {
+    let mut wanted = f64::NEG_INFINITY..=f64::INFINITY;
+    if let Some(top) = top.filter(|it| (1..scores.len()).contains(&it.count)) {
+        meter.charge(size_of_val(scores))?;
+        let place = match top.descends {
+            true => scores.len() - top.count,
+            false => top.count - 1,
+        };
+        let last = *scores
+            .to_vec()
+            .select_nth_unstable_by(place, f64::total_cmp)
+            .1;
+        wanted = match top.descends {
+            true => last..=f64::INFINITY,
+            false => f64::NEG_INFINITY..=last,
+        };
+    }
+    let rows = scores.iter().enumerate().filter(|it| wanted.contains(it.1));
+    let count = rows.clone().count();
+    put_rows(shard, count, rows.map(|it| (it.0, it.1.to_bits())), meter)
 }
 
 /// How keys become handles.

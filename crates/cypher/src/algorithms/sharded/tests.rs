@@ -6,6 +6,7 @@ use std::rc::Rc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use super::places::Division;
 use super::wire::{add_sums, put_sums};
 use super::*;
 use crate::algorithms::tests::{Edge, allowance, graph, graphs, topology, unlimited};
@@ -22,7 +23,12 @@ const BACKWARD: Ways = Ways {
     backward: true,
 };
 
-/// A node's key and handle are its number, and a relation's name is the position of its edge.
+/// The first keys are far apart, as hashes are. Those of a larger graph crowd into the last range.
+fn key(node: usize) -> Key {
+    (node.min(15) as Key) << 124 | node as Key
+}
+
+/// A node's handle is its number, and a relation's name is the position of its edge.
 struct Numbers;
 
 impl Sharded for Numbers {
@@ -40,7 +46,7 @@ impl Sharded for Numbers {
     }
 
     fn key(&self, node: NodeId) -> Key {
-        node.0.into()
+        key(node.0 as usize)
     }
 
     fn handles(&self, nodes: &mut dyn Iterator<Item = (u16, Key)>) -> Result<Vec<NodeId>> {
@@ -69,18 +75,25 @@ impl Shards for Counted {
         self.0.count()
     }
 
-    fn step(&mut self, order: &Order, meter: &mut dyn Meter) -> Result<Totals> {
-        if !order.reads_messages() {
-            self.0.sent.iter_mut().flatten().for_each(Vec::clear);
-        }
+    fn step_some(
+        &mut self,
+        shards: Range<usize>,
+        order: &Order,
+        meter: &mut dyn Meter,
+    ) -> Result<Totals> {
+        let sent = Order::decode(&order.encode())?;
         let (totals, mut costs) = (
-            self.0.step(&Order::decode(&order.encode())?, meter)?,
+            self.0.step_some(shards.clone(), &sent, meter)?,
             self.1.get(),
         );
         costs.rounds += 1;
-        if matches!(order, Order::Push { .. }) {
+        if matches!(order, Order::Push { .. } | Order::Turn(_)) {
             costs.pushes += 1;
-            costs.pushed_bytes += self.0.sent.iter().flatten().map(Vec::len).sum::<usize>();
+            costs.pushed_bytes += self.0.sent[shards]
+                .iter()
+                .flatten()
+                .map(Vec::len)
+                .sum::<usize>();
         }
         self.1.set(costs);
         Ok(totals)
@@ -101,7 +114,7 @@ fn divide(homes: &[usize], edges: &[Edge]) -> (Box<dyn Shards>, Rc<Cell<Costs>>)
         let home = |node: usize| homes.get(node).copied().unwrap_or((number + 1) % count);
         let own = (0..homes.len()).filter(|it| homes[*it] == number);
         let mut shard = Shard {
-            keys: own.map(|it| it as Key).collect(),
+            keys: own.map(key).collect(),
             ghosts: vec![Vec::new(); count],
             ..Shard::default()
         };
@@ -115,7 +128,7 @@ fn divide(homes: &[usize], edges: &[Edge]) -> (Box<dyn Shards>, Rc<Cell<Costs>>)
         edges.retain(|it| it.1.1 < homes.len() || count > 1);
         edges.sort_by_key(|it| it.1.0);
         for (_, edge) in edges.iter().filter(|it| home(it.1.1) != number) {
-            shard.ghosts[home(edge.1)].push(edge.1 as Key);
+            shard.ghosts[home(edge.1)].push(key(edge.1));
         }
         for keys in &mut shard.ghosts {
             keys.sort_unstable();
@@ -123,7 +136,7 @@ fn divide(homes: &[usize], edges: &[Edge]) -> (Box<dyn Shards>, Rc<Cell<Costs>>)
         }
         let slots = shard.keys.iter().chain(shard.ghosts.iter().flatten());
         let slots =
-            std::collections::BTreeMap::from_iter(slots.map(|it| *it as usize).zip(0_u32..));
+            std::collections::BTreeMap::from_iter(slots.map(|it| *it as u64 as usize).zip(0_u32..));
         for (position, (source, target, weight)) in edges {
             shard.edges.push(slots[source], slots[target], *weight);
             shard.edges.relations.push(shard.relations.len() as u32);
@@ -172,6 +185,54 @@ fn scores(homes: &[usize], edges: &[Edge], settings: &Settings) -> (Vec<f64>, Co
     )
 }
 
+fn swept(
+    homes: &[usize],
+    edges: &[Edge],
+    division: Division,
+    settings: &Settings,
+) -> (Vec<u64>, Costs) {
+    let (shards, costs) = divide(homes, edges);
+    let division = Division {
+        hosts: division.hosts.min(shards.count() as u32),
+        ..division
+    };
+    let rows = swept_page_rank(
+        (shards, Handles::Of(&Numbers)),
+        division,
+        settings,
+        &mut unlimited(),
+    );
+    let scores = values(rows.unwrap().unwrap());
+    let bits = scores.iter().map(|it| it.as_number().unwrap().to_bits());
+    (bits.collect(), costs.get())
+}
+
+/// The bits of the default PageRank on one partition.
+fn unsharded(count: usize, edges: &[Edge], settings: &Settings) -> Vec<u64> {
+    let (graph, meter) = (graph(count, edges), &mut unlimited());
+    let graph = match (settings.ways.forward, settings.ways.backward) {
+        (_, false) => graph,
+        (false, true) => graph.reversed(meter).unwrap(),
+        (true, true) => graph.undirected(meter).unwrap(),
+    };
+    let settings = PageRank {
+        damping: settings.damping,
+        tolerance: settings.tolerance,
+        sources: settings.sources.iter().map(|it| *it as u32).collect(),
+    };
+    let scores = algorithms::page_rank(&graph, &settings, meter).unwrap();
+    scores.into_iter().map(f64::to_bits).collect()
+}
+
+/// Half of the edges end at a few hubs, some of which have more than the largest class of in-degrees.
+fn skewed(count: usize, draw: &mut impl FnMut(usize) -> usize) -> Vec<Edge> {
+    let mut target = || {
+        let below = [count, 1 + draw(30)][draw(2)];
+        (draw(count * 9 / 10), draw(below), 1.0)
+    };
+    (0..5 * count).map(|_| target()).collect()
+}
+
 fn components(homes: &[usize], edges: &[Edge]) -> (Vec<u32>, Costs) {
     let (shards, costs) = divide(homes, edges);
     let rows = weak_components((shards, Handles::Of(&Numbers)), &mut unlimited());
@@ -213,7 +274,7 @@ proptest! {
         let sources = Vec::from_iter((0..count as u32).zip(sources).filter(|it| it.1).map(|it| it.0));
         let settings = Settings {
             damping,
-            sources: sources.iter().map(|it| Key::from(*it)).collect(),
+            sources: sources.iter().map(|it| key(*it as usize)).collect(),
             ..settings([Ways::FORWARD, BACKWARD, BOTH][way])
         };
         let reordered = Vec::from_iter(with_dangling(count, &edges).into_iter().rev());
@@ -226,6 +287,26 @@ proptest! {
         let exact = algorithms::page_rank(&graph[way], &exact, meter)?;
         let error: f64 = exact.iter().zip(&whole).map(|(a, b)| (a - b).abs()).sum();
         prop_assert!(error < 2e-10 / (1.0 - damping), "{}", error);
+    }
+
+    #[test]
+    fn sweeps_have_the_bits_of_one_partition(
+        (count, edges) in graphs(),
+        // Sums of these depend on their order. Without them, half of the graphs have no weights.
+        factors in prop_oneof![Just(vec![1.0; 30]), vec(prop_oneof![Just(1.0), 0.0..9.0], 30)],
+        homes in vec(0..5_usize, 12),
+        (hosts, laps) in (1..6_u32, 1..4_u32),
+        sources in vec(any::<bool>(), 0..6),
+        (way, damping) in (0..3_usize, prop_oneof![Just(0.0), Just(0.85), Just(0.97)]),
+    ) {
+        let edges = Vec::from_iter(edges.iter().zip(factors).map(|(it, factor)| (it.0, it.1, it.2 * factor)));
+        let settings = Settings {
+            damping,
+            sources: (0..count).zip(sources).filter(|it| it.1).map(|it| key(it.0)).collect(),
+            ..settings([Ways::FORWARD, BACKWARD, BOTH][way])
+        };
+        let found = swept(&homes[..count], &with_dangling(count, &edges), Division { hosts, laps }, &settings);
+        prop_assert_eq!(found.0, unsharded(count, &edges, &settings));
     }
 
     #[test]
@@ -304,6 +385,84 @@ fn a_round_sends_about_two_bytes_for_each_distinct_target() {
 }
 
 #[test]
+fn sweeps_over_hubs_have_the_bits_of_one_partition() {
+    let (count, mut draw) = (1500, draws());
+    let homes = Vec::from_iter((0..count).map(|_| draw(7)));
+    let plain = skewed(count, &mut draw);
+    let weighted = Vec::from_iter(plain.iter().map(|it| (it.0, it.1, draw(50) as f64 / 7.0)));
+    for (ways, hosts, laps) in [(Ways::FORWARD, 7, 1), (BACKWARD, 3, 4), (BOTH, 6, 2)] {
+        for edges in [&plain, &weighted] {
+            let (found, _) = swept(&homes, edges, Division { hosts, laps }, &settings(ways));
+            assert!(found == unsharded(count, edges, &settings(ways)), "{hosts}");
+        }
+    }
+}
+
+#[test]
+fn a_sweep_takes_a_turn_for_each_block_and_sends_a_share_once_to_each_host() {
+    let (count, mut draw) = (4000, draws());
+    let homes = Vec::from_iter((0..count).map(|_| draw(4)));
+    // Every node depends on the one before it, which is mostly in another shard.
+    let path = (1..count).map(|it| (it - 1, it, 1.0));
+    let edges =
+        Vec::from_iter(path.flat_map(|it| [it, (it.0, draw(40), 1.0), (it.0, draw(40), 1.0)]));
+    let settings = Settings {
+        top: Some(Top {
+            count: 3,
+            descends: true,
+        }),
+        ..settings(Ways::FORWARD)
+    };
+    let (best, costs) = swept(&homes, &edges, Division { hosts: 4, laps: 1 }, &settings);
+    let passes = costs.pushes / 4;
+    assert!(passes <= 40 && costs.rounds == 4 * passes + 13, "{passes}");
+    assert!(
+        costs.pushed_bytes <= passes * count * 2 * 8,
+        "{}",
+        costs.pushed_bytes
+    );
+    assert_eq!(costs.read_bytes, 4 * 3 * 26);
+    let mut all = unsharded(count, &edges, &settings);
+    all.sort_unstable();
+    assert!(all[count - 3..].iter().all(|it| best.contains(it)));
+}
+
+#[test]
+fn only_small_graphs_and_huge_weights_are_gathered() {
+    let division = |count: usize, weight| {
+        let homes = Vec::from_iter((0..count).map(|it| it % 3));
+        let mut shards = divide(&homes, &[(0, 1, weight)]).0;
+        let division = super::divide(&mut *shards, BOTH, &mut unlimited()).unwrap();
+        division.map(|it| (it.hosts, it.laps))
+    };
+    assert_eq!(division(32_000, 1.0), None);
+    assert_eq!(division(33_000, 1.0), Some((2, 1)));
+    assert_eq!(division(33_000, 1e300), None);
+    assert_eq!(division(140_000, 1.0), Some((3, 1)));
+}
+
+#[test]
+fn sweeps_refuse_a_negative_weight_and_a_missing_source() {
+    let run = |weight, sources| {
+        let shards = (divide(&[0, 1], &[(0, 1, weight)]).0, Handles::Of(&Numbers));
+        let settings = Settings {
+            sources,
+            ..settings(BOTH)
+        };
+        let rows = swept_page_rank(
+            shards,
+            Division { hosts: 2, laps: 1 },
+            &settings,
+            &mut unlimited(),
+        );
+        rows.map(|it| it.is_some()).map_err(|it| it.kind())
+    };
+    assert_eq!(run(1.0, vec![key(1)]), Ok(true));
+    assert_eq!(run(1.0, vec![key(1), key(2)]), Ok(false));
+    assert_eq!(run(-1.0, Vec::new()), Err(ErrorKind::Argument));
+}
+
+#[test]
 fn a_long_path_takes_few_rounds_and_its_rows_come_in_pages() {
     let (count, mut draw) = (100_000, draws());
     let homes =
@@ -351,6 +510,14 @@ fn the_budget_ends_the_rounds() {
         let shards = || (divide(&homes, &edges).0, Handles::Of(&Numbers));
         let ranked = page_rank(shards(), &settings(BOTH), &mut allowance(bytes, work));
         assert_eq!(ranked.err().map(|it| it.kind()), Some(kind));
+        let division = Division { hosts: 3, laps: 2 };
+        let swept = swept_page_rank(
+            shards(),
+            division,
+            &settings(BOTH),
+            &mut allowance(bytes, work),
+        );
+        assert_eq!(swept.err().map(|it| it.kind()), Some(kind));
         let united = weak_components(shards(), &mut allowance(bytes, work));
         assert_eq!(united.err().map(|it| it.kind()), Some(kind));
     }

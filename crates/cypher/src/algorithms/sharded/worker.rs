@@ -3,9 +3,11 @@
 use std::ops::Range;
 
 use super::components::Forest;
+use super::places::Places;
 use super::ranks::Ranks;
+use super::sweeps::{self, Host, Setup};
 use super::wire::{Packed, Reader, items, malformed, put_all};
-use super::{Edges, Key, Order, Shard, Totals, gather};
+use super::{Edges, Key, Order, Shard, Totals, gather, parcels};
 use crate::Result;
 use crate::algorithms::{Meter, NONE};
 
@@ -14,7 +16,7 @@ const GHOST_BYTES: usize = 4 + 16 + 4;
 /// A turned edge with its weight, in arrays that double as they grow.
 const TURNED_EDGE_BYTES: usize = 2 * 16;
 
-/// For each other shard a message, and at the shard's own number its result.
+/// For each shard a message. After the last round, the one at the shard's own number is its result.
 pub type Outbox = Vec<Vec<u8>>;
 
 pub struct Worker {
@@ -26,6 +28,9 @@ enum State {
     Connecting,
     Ranking(Ranks),
     Uniting(Forest),
+    Placing(Places, Setup),
+    /// `None` in a shard that hosts no block.
+    Sweeping(Option<Box<Host>>),
 }
 
 /// A shard, and how its slots correspond to the nodes of the others.
@@ -39,6 +44,10 @@ pub(super) struct Links {
     pub inlets: Vec<Vec<u32>>,
     /// For each ghost, its number in its shard, or [`NONE`].
     pub ghost_numbers: Vec<u32>,
+    /// If edges are followed backwards: how many at the start of the arrays are followed forwards.
+    pub unturned: Option<usize>,
+    /// The ascending nodes at which the walks of a personalised PageRank restart.
+    pub sources: Vec<u32>,
 }
 
 impl Worker {
@@ -55,6 +64,8 @@ impl Worker {
             slots,
             outlets,
             ghost_numbers: Vec::new(),
+            unturned: None,
+            sources: Vec::new(),
         };
         Self {
             links,
@@ -62,7 +73,7 @@ impl Worker {
         }
     }
 
-    /// `inbox` has what each shard has written for this one, if the order [reads messages](Order::reads_messages).
+    /// `inbox` has what each shard has written for this one, where the order [reads](Order::reads) it.
     pub fn step(
         &mut self,
         order: &Order,
@@ -92,8 +103,8 @@ impl Worker {
                 links.take_edges(inbox, meter)?;
                 self.state = State::Ranking(Ranks::new(links, is_weighted, is_personal, meter)?);
             }
-            (Order::Restart(keys), State::Ranking(ranks)) => {
-                totals[0] = ranks.add_sources(links, keys, meter)? as i64;
+            (Order::Restart(keys), State::Connecting) => {
+                totals[0] = links.add_sources(keys, meter)? as i64;
             }
             (
                 &Order::Push {
@@ -124,9 +135,63 @@ impl Worker {
             }
             (Order::Answer, State::Uniting(forest)) => forest.answer(inbox, &mut outbox, meter)?,
             (Order::Roots, State::Uniting(forest)) => outbox[own] = forest.result(links, meter)?,
-            _ => return Err(malformed()),
+            _ => totals = self.step_sweeps(order, inbox, &mut outbox, meter)?,
         }
         Ok((totals, outbox))
+    }
+
+    /// The rounds of the default PageRank.
+    fn step_sweeps(
+        &mut self,
+        order: &Order,
+        inbox: &[&[u8]],
+        outbox: &mut Outbox,
+        meter: &mut dyn Meter,
+    ) -> Result<Totals> {
+        let (own, links) = (self.links.number, &mut self.links);
+        match (order, &mut self.state) {
+            (Order::Measure, State::Connecting) => return Ok(sweeps::measure(links)),
+            (Order::Tally(setup), State::Connecting)
+                if setup.division.hosts as usize <= outbox.len() =>
+            {
+                links.take_edges(inbox, meter)?;
+                self.state = State::Placing(Places::tally(links, outbox, meter)?, *setup);
+            }
+            (Order::Deal, State::Placing(places, _)) => places.deal(links, inbox, outbox, meter)?,
+            (Order::Sort, State::Placing(places, _)) => places.sort(inbox, outbox, meter)?,
+            (Order::Place, State::Placing(places, setup)) => {
+                places.place((own, setup.division), inbox, outbox, meter)?;
+            }
+            (Order::Publish, State::Placing(places, setup)) => {
+                places.publish((links, setup.division), inbox, outbox, meter)?;
+            }
+            (Order::Pack, State::Placing(places, setup)) => {
+                places.learn(links, inbox)?;
+                parcels::pack(links, (places, setup), outbox, meter)?;
+            }
+            (Order::Unpack, State::Placing(places, setup)) => {
+                let (cut, is_host) = (
+                    std::mem::take(places).cut,
+                    own < setup.division.hosts as usize,
+                );
+                let host = is_host.then(|| Host::new((own, cut, setup), inbox, outbox, meter));
+                self.state = State::Sweeping(host.transpose()?.map(Box::new));
+            }
+            (Order::Subscribe, State::Sweeping(Some(host))) => host.subscribe(inbox, meter)?,
+            (Order::Turn(turn), State::Sweeping(Some(host))) if turn.host() == own => {
+                return host.take_turn(turn, inbox, outbox, meter);
+            }
+            (&Order::Return { total }, State::Sweeping(Some(host))) => {
+                host.return_scores(total, outbox, meter)?;
+            }
+            (Order::Subscribe | Order::Turn(_) | Order::Return { .. }, State::Sweeping(None)) => {}
+            (Order::Collect(top), State::Sweeping(host)) => {
+                *host = None;
+                outbox[own] = sweeps::collect(links, inbox, *top, meter)?;
+            }
+            _ => return Err(malformed()),
+        }
+        Ok(Totals::default())
     }
 }
 
@@ -154,6 +219,15 @@ impl Links {
         let homes = self.outlets.iter().enumerate();
         let homes = homes.flat_map(|(home, slots)| std::iter::repeat_n(home, slots[0].len()));
         homes.zip(self.ghost_numbers.iter().copied())
+    }
+
+    /// Returns how many of the keys the shard has.
+    fn add_sources(&mut self, keys: &[Key], meter: &mut dyn Meter) -> Result<usize> {
+        meter.charge(keys.len() * size_of::<u32>())?;
+        let mut numbers = self.numbers_of(keys.iter().copied());
+        numbers.retain(|it| *it != NONE);
+        self.sources.extend(&numbers);
+        Ok(numbers.len())
     }
 
     fn announce(&mut self, outbox: &mut Outbox, meter: &mut dyn Meter) -> Result<()> {
@@ -246,6 +320,7 @@ impl Links {
                 edges.weights[edge].put(message);
             }
         }
+        self.unturned = Some(if keeps { edges.targets.len() } else { 0 });
         if keeps {
             for edge in 0..turned.sources.len() {
                 edges.push(

@@ -18,7 +18,7 @@ use engram_core::partition::GraphView;
 use engram_core::planted;
 use engram_core::planted::{Limit, limit};
 use engram_cypher::algorithms::Meter;
-use engram_cypher::algorithms::sharded::{Order, Totals, Worker};
+use engram_cypher::algorithms::sharded::{Order, Totals, Worker, Written};
 use engram_cypher::{Error, ErrorKind};
 use engram_proto::convert::{decode_record, encode_record};
 use futures::future::try_join_all;
@@ -376,15 +376,20 @@ impl QueryRoom {
         for part in &job.parts {
             self.kept_view(part.1)?;
         }
-        let mut inbox = vec![Bytes::new(); job.shards.len()];
-        if order.reads_messages() {
-            let fetches = (0..inbox.len())
-                .map(|sender| self.fetch_message((id, &job), sender, last_round, deadline));
-            inbox = match try_join_all(fetches).await {
-                Ok(inbox) => inbox,
-                Err(outcome) => return outcome,
+        let (reader, asked) = (&*job, &order);
+        let fetch = |sender| async move {
+            let written = match asked.reads(sender, reader.number) {
+                Some(Written::Now) if !planted!("algorithm-turn-reads-old-shares") => round,
+                Some(_) => last_round,
+                None => return Ok(Bytes::new()),
             };
-        }
+            self.fetch_message((id, reader), sender, written, deadline)
+                .await
+        };
+        let inbox = match try_join_all((0..job.shards.len()).map(fetch)).await {
+            Ok(inbox) => inbox,
+            Err(outcome) => return outcome,
+        };
         let mut meter = self.allowance(&job, deadline);
         let work = move || -> Result<Reply, Refusal> {
             let inbox = Vec::from_iter(inbox.iter().map(|it| &it[..]));
@@ -417,7 +422,9 @@ impl QueryRoom {
         deadline: Deadline,
     ) -> Result<Bytes, Result<Reply, Refusal>> {
         if sender == job.number {
-            return Ok(Bytes::new());
+            return job
+                .page(round, sender, 0, usize::MAX)
+                .ok_or_else(|| Err(lost()));
         }
         let (mut message, len) = (Vec::new(), PAGE_BYTES.get());
         loop {

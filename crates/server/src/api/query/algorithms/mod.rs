@@ -13,6 +13,7 @@ mod load;
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -42,7 +43,7 @@ pub struct OnNodes<'t> {
     job: JobId,
     /// A view of each shard.
     shards: Arc<[Address]>,
-    /// How many rounds have run.
+    /// How many rounds have begun.
     rounds: u32,
     /// Keeps the addresses valid.
     _views: Vec<View>,
@@ -84,15 +85,19 @@ impl<'t> OnNodes<'t> {
             shards: this.shards.to_vec(),
             parts,
         });
-        Ok(this.ask_all(requests)?.map(|_| this))
+        Ok(this.ask_all(0, requests)?.map(|_| this))
     }
 
-    /// Gives each shard its request, and adds their totals. `None` if one cannot load its shard.
-    fn ask_all(&self, requests: impl Iterator<Item = Request>) -> Result<Option<Totals>> {
-        let tasks = requests.map(|it| it.task(self.job));
-        let replies = self.send(self.shards.iter().copied().zip(tasks).collect())?;
+    /// Gives each shard from `first` on its request, and adds their totals. `None` if one cannot load its shard.
+    fn ask_all(
+        &self,
+        first: usize,
+        requests: impl Iterator<Item = Request>,
+    ) -> Result<Option<Totals>> {
+        let (shards, tasks) = (&self.shards[first..], requests.map(|it| it.task(self.job)));
+        let replies = self.send(shards.iter().copied().zip(tasks).collect())?;
         let mut all = Totals::default();
-        for (reply, shard) in replies.iter().zip(self.shards.iter()) {
+        for (reply, shard) in replies.iter().zip(shards) {
             match decode_record(reply) {
                 Ok(Reply::Done(totals, bytes)) => {
                     all = add_totals(all, totals);
@@ -151,13 +156,18 @@ impl Shards for OnNodes<'_> {
         self.shards.len()
     }
 
-    fn step(&mut self, order: &Order, _meter: &mut dyn Meter) -> Result<Totals> {
-        self.rounds += 1;
+    fn step_some(
+        &mut self,
+        shards: Range<usize>,
+        order: &Order,
+        _meter: &mut dyn Meter,
+    ) -> Result<Totals> {
+        self.rounds += u32::from(shards.start == 0);
         let request = Request::Step {
             round: self.rounds,
             order: order.encode(),
         };
-        let totals = self.ask_all(std::iter::repeat_n(request, self.shards.len()))?;
+        let totals = self.ask_all(shards.start, std::iter::repeat_n(request, shards.len()))?;
         totals.ok_or_else(|| self.unfit())
     }
 
