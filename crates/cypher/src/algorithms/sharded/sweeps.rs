@@ -21,10 +21,9 @@ use crate::algorithms::page_rank::{SWEEPS_MAX, Sums, Walk, no_convergence};
 use crate::algorithms::{Meter, NONE};
 use crate::store::too_many_nodes;
 
-/// A turn fetches a message from each host. A block has at least so many edges for each, so a smaller graph has fewer hosts.
+/// A turn fetches a message from each host, and its block has about so many edges for each message. So a small graph has
+/// fewer hosts, and a large one has more blocks.
 const SIZE_PER_MESSAGE: Limit<u64> = limit(1 << 15, 8);
-/// A host of few messages gets a further block only for so many edges. Short turns keep the messages small.
-const BLOCK_SIZE_MIN: Limit<u64> = limit(1 << 19, 32);
 /// No sum of weights up to this one overflows.
 const WEIGHT_MAX: f64 = 1e280;
 /// A number in a shard, and a score.
@@ -83,10 +82,9 @@ pub(crate) fn divide(
         return Ok(None);
     }
     let hosts = hosts.min(shards.count() as u64);
-    let block_size = BLOCK_SIZE_MIN.get().max(hosts * SIZE_PER_MESSAGE.get());
     Ok(Some(Division {
         hosts: hosts as u32,
-        laps: (size / (hosts * block_size)).max(1) as u32,
+        laps: (size / (hosts * hosts * SIZE_PER_MESSAGE.get())) as u32,
     }))
 }
 

@@ -438,7 +438,7 @@ fn only_small_graphs_and_huge_weights_are_gathered() {
     assert_eq!(division(32_000, 1.0), None);
     assert_eq!(division(33_000, 1.0), Some((2, 1)));
     assert_eq!(division(33_000, 1e300), None);
-    assert_eq!(division(140_000, 1.0), Some((3, 1)));
+    assert_eq!(division(150_000, 1.0), Some((3, 2)));
 }
 
 #[test]
