@@ -4,7 +4,7 @@ use rustc_hash::FxHashSet;
 
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
 use crate::algorithms::sharded::{
-    self, Handles, InProcess, Key, Relations, Shard, Sharded, Shards, Ways,
+    self, Handles, InProcess, Key, Ordered, Relations, Shard, Sharded, Shards, Ways,
 };
 use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
 use crate::error::{Error, Result, invalid};
@@ -164,7 +164,7 @@ fn sequential_page_rank(
     context: &mut Context<'_, '_>,
 ) -> Result<Rows> {
     let (projection, ways) = (config.weighted_projection(context)?, config.ways()?);
-    let mut spread = ordered_shards(&projection, context)?;
+    let mut spread = spread_shards(&projection, Ordered::IfWeighted, context)?;
     let division = match &mut spread {
         Some((shards, _)) => sharded::divide(&mut **shards, ways, context)?,
         None => None,
@@ -223,7 +223,7 @@ fn partitioned_page_rank<'a>(
     let mut loaded = None;
     if let Some(store) = context.sharded() {
         let keys = Vec::from_iter(sources.iter().map(|it| store.key(*it)));
-        let shards = store.load(&projection, false, context)?;
+        let shards = store.load(&projection, Ordered::Never, context)?;
         loaded = shards.map(|it| (it, Handles::Of(store), keys));
     }
     let (shards, handles, sources) = match loaded {
@@ -244,7 +244,7 @@ fn partitioned_page_rank<'a>(
 fn weak_components(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
     let projection = Config::new(&arguments[0], &[])?.projection(context)?;
     if let Some(store) = context.sharded().filter(|it| it.is_spread())
-        && let Some(shards) = store.load(&projection, false, context)?
+        && let Some(shards) = store.load(&projection, Ordered::Never, context)?
     {
         context.stream = Some(sharded::weak_components(
             (shards, Handles::Of(store)),
@@ -340,14 +340,17 @@ type Spread<'a> = (Box<dyn Shards + 'a>, &'a dyn Sharded);
 /// A graph, the node of each number, and for a graph that was gathered from shards the way to its relationships.
 type Gathered<'a> = (Graph, Vec<NodeId>, Option<Relations<'a>>);
 
-fn ordered_shards<'a>(
+fn spread_shards<'a>(
     projection: &Projection,
+    ordered: Ordered,
     context: &mut Context<'_, 'a>,
 ) -> Result<Option<Spread<'a>>> {
     let Some(store) = context.sharded().filter(|it| it.is_spread()) else {
         return Ok(None);
     };
-    Ok(store.load(projection, true, context)?.map(|it| (it, store)))
+    Ok(store
+        .load(projection, ordered, context)?
+        .map(|it| (it, store)))
 }
 
 fn gather<'a>(
@@ -511,7 +514,7 @@ impl Config {
     ) -> Result<Gathered<'a>> {
         let ways = self.ways()?;
         gather(
-            ordered_shards(projection, context)?,
+            spread_shards(projection, Ordered::Always, context)?,
             projection,
             ways,
             context,

@@ -141,17 +141,25 @@ pub trait Shards {
     fn read(&mut self, from: &[(usize, usize)], len: usize) -> Result<Vec<Vec<u8>>>;
 }
 
+/// Which nodes of a shard have their edges in the order of [`Store::topology`](crate::Store::topology).
+#[derive(Clone, Copy, PartialEq)]
+pub enum Ordered {
+    Never,
+    /// At least those with a weight other than 1.
+    IfWeighted,
+    Always,
+}
+
 /// A store that can divide its graph into shards.
 pub trait Sharded {
     /// Whether another node has a part of the graph.
     fn is_spread(&self) -> bool;
 
-    /// Reads what [`Store::topology`](crate::Store::topology) reads, or returns `None` if only that can. With
-    /// `is_ordered`, the edges of a node have the same order too.
+    /// Reads what [`Store::topology`](crate::Store::topology) reads, or returns `None` if only that can.
     fn load(
         &self,
         projection: &Projection,
-        is_ordered: bool,
+        ordered: Ordered,
         meter: &mut dyn Meter,
     ) -> Result<Option<Box<dyn Shards + '_>>>;
 

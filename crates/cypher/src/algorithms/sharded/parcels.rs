@@ -21,7 +21,6 @@ const SOURCE_BYTES: usize = 3 * u32::BYTES;
 const NODES_PER_REPORT: usize = 1024;
 
 /// What one shard has for one host.
-#[derive(Clone, Default)]
 struct Parcel {
     nodes: Vec<u8>,
     sources: Vec<[u32; 3]>,
@@ -54,7 +53,15 @@ pub(super) fn pack(
         Some((block, seat)) => (setup.division.host(block) as u32, seat),
         None => (NONE, NONE),
     }));
-    let mut parcels = vec![Parcel::default(); hosts];
+    // Room for an equal part spares most of the copying as the arrays grow.
+    let part = edges.targets.len() / hosts;
+    let parcel = |_| Parcel {
+        nodes: Vec::with_capacity(count / hosts * NODE_BYTES * 9 / 8),
+        sources: Vec::with_capacity(part.min(count)),
+        targets: Vec::with_capacity(part * 9 / 8),
+        fractions: Vec::new(),
+    };
+    let mut parcels = Vec::from_iter((0..hosts).map(parcel));
     let mut restarting = links.sources.iter().peekable();
     let (mut leaving, mut reported) = (0..0, 0);
     for node in 0..count as u32 {

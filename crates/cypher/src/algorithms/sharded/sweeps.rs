@@ -88,7 +88,7 @@ pub(crate) fn divide(
     }))
 }
 
-/// The edges of the shards are ordered. `None` if a source is not in the graph.
+/// The edges of the shards are ordered where they have weights. `None` if a source is not in the graph.
 pub(crate) fn swept_page_rank<'a>(
     (mut shards, handles): (Box<dyn Shards + 'a>, Handles<'a>),
     division: Division,

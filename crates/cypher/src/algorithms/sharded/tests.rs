@@ -39,7 +39,7 @@ impl Sharded for Numbers {
     fn load(
         &self,
         _: &Projection,
-        _: bool,
+        _: Ordered,
         _: &mut dyn Meter,
     ) -> Result<Option<Box<dyn Shards + '_>>> {
         Ok(None)

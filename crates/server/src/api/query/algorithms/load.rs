@@ -36,6 +36,8 @@ pub struct Plan {
     pub types: Vec<String>,
     pub weight: Option<String>,
     pub is_ordered: bool,
+    /// Whether the edges of a node are ordered if one may have a weight other than 1.
+    pub orders_weighted: bool,
     pub with_relations: bool,
     /// For each part of the snapshot, its first hash slot and its shard.
     pub homes: Vec<(u16, usize)>,
@@ -222,9 +224,16 @@ impl<'v> Loader<'v> {
             let home = usize::from(node.home);
             let (view, types) = (self.parts[home].view, &self.parts[home].types);
             edges.clear();
-            match self.plan.is_ordered {
-                true => view.all_edges((node.vertex, Heading::Out), types, &mut edges),
-                false => view.unordered_edges(node.vertex, types, &mut edges),
+            let orders_weighted = self.plan.orders_weighted;
+            let mut is_ordered =
+                self.plan.is_ordered || orders_weighted && self.parts[home].has_weights;
+            if !is_ordered {
+                view.unordered_edges(node.vertex, types, &mut edges);
+                is_ordered = orders_weighted && edges.iter().any(|it| view.is_changed_edge(*it));
+            }
+            if is_ordered {
+                edges.clear();
+                view.all_edges((node.vertex, Heading::Out), types, &mut edges);
             }
             work += 1 + edges.len();
             if (source as usize).is_multiple_of(NODES_PER_REPORT) {

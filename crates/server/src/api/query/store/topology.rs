@@ -4,7 +4,7 @@
 use engram_core::transaction::Heading;
 use engram_core::types::{MemoryHash, Relation};
 use engram_cypher::algorithms::Meter;
-use engram_cypher::algorithms::sharded::{InProcess, Key, Sharded, Shards};
+use engram_cypher::algorithms::sharded::{InProcess, Key, Ordered, Sharded, Shards};
 use engram_cypher::store::{Projection, Topology, gather_topology};
 use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashMap;
@@ -167,7 +167,7 @@ impl Sharded for EngineStore {
     fn load(
         &self,
         projection: &Projection,
-        is_ordered: bool,
+        ordered: Ordered,
         meter: &mut dyn Meter,
     ) -> Result<Option<Box<dyn Shards + '_>>> {
         let is_spread = self.is_spread();
@@ -181,7 +181,8 @@ impl Sharded for EngineStore {
             labels: handles.names(&projection.labels),
             types: handles.names(&projection.types),
             weight: projection.weight.map(|it| handles.name(it).to_string()),
-            is_ordered,
+            is_ordered: ordered == Ordered::Always,
+            orders_weighted: ordered == Ordered::IfWeighted,
             with_relations: projection.with_relationships,
             homes: snapshot
                 .parts
