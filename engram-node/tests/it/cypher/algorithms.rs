@@ -121,7 +121,9 @@ pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
         doors[0].run(&fill).await;
     }
     let link = |from: u32| {
-        format!("MATCH (a {{_id: '{from}'}}), (b {{_id: '0'}}) CREATE (a)-[:R {{cost: -1}}]->(b)")
+        format!(
+            "MATCH (a {{_id: '{from}'}}), (b {{_id: '0'}}) CREATE (a)-[:R {{cost: -1, huge: 1e300}}]->(b)"
+        )
     };
     doors[0].run(&link(1)).await;
     let best = "CALL engram.pageRank({method: 'partitioned', tolerance: 1e-6}) YIELD node, score
@@ -130,8 +132,15 @@ pub async fn a_graph_need_not_fit_one_node(doors: &[SpaceClient]) {
     let has_columns = async || doors[0].query(best).await.ok();
     (until(&*clock, LIMIT, "the columns were not built", has_columns).await).unwrap();
 
-    let gathered = "CALL engram.strongComponents() YIELD component RETURN max(component)";
-    assert_eq!(doors[0].error(gathered).await.code, "QUERY_LIMIT");
+    // Such a weight makes the default gather the graph.
+    let gathered = doors[0]
+        .error("CALL engram.pageRank({weightProperty: 'huge'}) YIELD score RETURN sum(score)")
+        .await;
+    assert_eq!(gathered.code, "QUERY_LIMIT");
+    assert!(
+        gathered.to_string().contains("method: 'partitioned'"),
+        "{gathered}"
+    );
     let default =
         "CALL engram.pageRank() YIELD node, score RETURN node._id ORDER BY score DESC LIMIT 1";
     assert_eq!(doors[0].one(default).await, "0");
