@@ -129,7 +129,8 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 	@$(LONG) -p engram-core --no-default-features -- --ignored index::tests::product::
 	@$(if $(ENGRAM_DATA),$(LONG) -p engram-core --no-default-features -- --ignored recall_on_wordnet,echo "SKIPPED recall_on_wordnet: it needs ENGRAM_DATA")
 	@$(LONG_PLANTED) -- --ignored
-	@$(CARGO) test $(SELECT) --test it -- --ignored algorithms_on_a_graph_that_fits_no_node page_rank_sweeps_on_three_nodes
+	@$(CARGO) test $(SELECT) --test it -- --ignored algorithms_on_a_graph_that_fits_no_node page_rank_sweeps_on_three_nodes \
+	  fragments_follow_scopes_expiry_branches_and_tags
 
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 golden: build ## keep data and interfaces of this release for the tests of later ones; once, before it is published

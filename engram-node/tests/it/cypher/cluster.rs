@@ -410,6 +410,7 @@ async fn statements_run_where_the_data_is() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "compares all reads in five contexts, which takes minutes: make test-long"]
 async fn fragments_follow_scopes_expiry_branches_and_tags() {
     let cluster = Cluster::start().await;
     for (name, partitions, replicas) in [("here", 1, 3), ("five", 5, 1)] {
