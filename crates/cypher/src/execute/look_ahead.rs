@@ -6,10 +6,15 @@ use super::nested::{PREFETCH_ROWS_MAX, PREFETCH_ROWS_MIN};
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
-use crate::plan::expression::Slot;
-use crate::plan::look_ahead::RowLookup;
+use crate::plan::expression::{Expr, Slot};
+use crate::plan::look_ahead::{RowLookup, ends_found_first};
 use crate::plan::operator::{LookAhead, Operator};
+use crate::store::Store as _;
 use crate::value::Value;
+
+/// The pairs of nodes in one hint, and the longest id among them. Further ones are looked up one by one.
+const HINTED_PAIRS_MAX: usize = 16 << 10;
+const HINTED_ID_BYTES_MAX: usize = 512;
 
 impl<'a> Executor<'a> {
     /// The last row of a batch is the current one, so replaying a batch leaves the slots as earlier operators set them.
@@ -46,13 +51,44 @@ impl<'a> Executor<'a> {
     pub(super) fn look_ahead_of_plan(
         &mut self,
         plan: &[Operator],
-        rows: (&Table<'_>, Range<usize>, &[Slot]),
+        (table, rows, slots): (&Table<'_>, Range<usize>, &[Slot]),
     ) -> Result<()> {
         let store = self.graph.store;
-        let first = plan.first().filter(|_| store.wants_prefetch());
-        match first.and_then(|it| RowLookup::of(&it.op, store)) {
-            Some(lookup) => self.announce(&lookup, rows),
-            None => Ok(()),
+        if !store.wants_prefetch() {
+            return Ok(());
+        }
+        for lookup in RowLookup::all_of(plan, store) {
+            self.announce(&lookup, (table, rows.clone(), slots))?;
+        }
+        let Some((lookups, ends)) = ends_found_first(plan, store) else {
+            return Ok(());
+        };
+        // The lookups run twice, but only the second run counts, and reports errors.
+        let (row_counts, mut pairs) = (self.row_counts.take(), Vec::new());
+        for at in rows.take(HINTED_PAIRS_MAX) {
+            self.load(table.row(at), slots);
+            drop(self.run(lookups, &mut |it| {
+                it.add_pairs(&ends, &mut pairs);
+                Ok(Flow::Stop)
+            }));
+        }
+        self.row_counts = row_counts;
+        self.graph.prefetch_pairs(&pairs)
+    }
+
+    /// The creation itself reports an error, if its row is reached.
+    fn add_pairs(&mut self, ends: &[[Expr; 2]], pairs: &mut Vec<[Value; 2]>) {
+        let is_end = |it: &Value| match it {
+            Value::String(id) => id.len() <= HINTED_ID_BYTES_MAX,
+            other => matches!(other, Value::Node(_)),
+        };
+        for pair in ends
+            .iter()
+            .take(HINTED_PAIRS_MAX.saturating_sub(pairs.len()))
+        {
+            if let [Ok(start), Ok(end)] = pair.each_ref().map(|it| self.evaluate(it)) {
+                pairs.extend((is_end(&start) && is_end(&end)).then_some([start, end]));
+            }
         }
     }
 
@@ -63,9 +99,9 @@ impl<'a> Executor<'a> {
     ) -> Result<()> {
         for start in rows.clone().step_by(PREFETCH_ROWS_MAX) {
             let mut keys = Vec::from_iter(lookup.keys.iter().map(|it| (it.0, Vec::<Value>::new())));
-            let mut held = self.budget.reserve();
+            let (mut held, mut pairs) = (self.budget.reserve(), Vec::new());
             for at in start..rows.end.min(start + PREFETCH_ROWS_MAX) {
-                self.budget.work(keys.len())?;
+                self.budget.work(keys.len() + lookup.pairs.len())?;
                 self.load(table.row(at), slots);
                 for ((_, expr), (_, values)) in lookup.keys.iter().zip(&mut keys) {
                     // The lookup itself reports an error, if its row is reached.
@@ -75,8 +111,10 @@ impl<'a> Executor<'a> {
                         values.push(value);
                     }
                 }
+                self.add_pairs(&lookup.pairs, &mut pairs);
             }
             self.graph.store.prefetch_lookups(&lookup.labels, &keys)?;
+            self.graph.prefetch_pairs(&pairs)?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ use crate::options::COMMIT_TOO_LARGE;
 use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
 use crate::plan::hints::Pace;
 use crate::plan::operator::{Batches, HashJoin, Operator, Plan, Prefetch};
-use crate::store::Store;
+use crate::store::{Store, Way};
 use crate::transaction::{Changes, narrow};
 use crate::value::{NodeId, Value};
 
@@ -169,9 +169,15 @@ impl<'a> Executor<'a> {
                         worker.part.fetch(&nodes, wants, hint.reach)?;
                     }
                 }
-                (Some((direction, types)), None) => {
-                    it.graph.prefetch_relationships(nodes, *direction, types)?
-                }
+                (Some((direction, types)), None) => match prefetch.other {
+                    Some(other) => {
+                        let (direction, ends) = (*direction, [prefetch.node, other]);
+                        let pairs = it.pairs_in((table, &saved), ends);
+                        it.graph
+                            .prefetch_between(&pairs, Way { direction, types })?
+                    }
+                    None => it.graph.prefetch_relationships(nodes, *direction, types)?,
+                },
                 (None, None) => it.graph.prefetch_nodes(nodes)?,
             }
             let flow = it.replay(table, &saved, sink);
@@ -195,6 +201,22 @@ impl<'a> Executor<'a> {
             proceed!(flush(self, &mut table, &mut nodes));
         }
         outcome
+    }
+
+    /// The nodes in two slots of each row. It leaves the last row as the current one.
+    fn pairs_in(
+        &mut self,
+        (table, saved): (&Table<'_>, &[Slot]),
+        ends: [Slot; 2],
+    ) -> Vec<[NodeId; 2]> {
+        let mut pairs = Vec::with_capacity(table.len());
+        for at in 0..table.len() {
+            self.load(table.row(at), saved);
+            if let [Value::Node(node), Value::Node(other)] = ends.map(|it| &self.row[it]) {
+                pairs.push([*node, *other]);
+            }
+        }
+        pairs
     }
 
     pub(super) fn batches(

@@ -1,14 +1,20 @@
 //! Finds the lookups that an operator makes for each row, so that a remote store can answer those of many rows at once.
 
 use super::Planner;
-use super::expression::{Expr, Name};
-use super::operator::{Creation, LookAhead, LookupKey, Op, Properties, Relation};
+use super::expression::{Expr, Name, Slot};
+use super::fragments::written_slots;
+use super::operator::{Creation, LookAhead, LookupKey, Op, Operator, Properties, Relation};
+use super::walk::{Use, walk_expr};
 use crate::store::{ID_FIELD, Store, Token};
 
-/// The first lookup of an operator: the labels, and the keys that must equal a value of the row.
+/// What an operator looks up first.
+#[derive(Default)]
 pub(crate) struct RowLookup {
     pub labels: Vec<Token>,
+    /// The keys that must equal a value of the row.
     pub keys: Vec<(Token, Expr)>,
+    /// The ends of the relationships that it may create, each as a node or an id. Their names must be free.
+    pub pairs: Vec<[Expr; 2]>,
 }
 
 impl RowLookup {
@@ -24,36 +30,103 @@ impl RowLookup {
                 Self {
                     labels: labels.collect::<Option<_>>()?,
                     keys: equalities.map(|it| (it.key, it.value.clone())).collect(),
+                    pairs: Vec::new(),
                 }
             }
             Op::Lookup(it) if matches!(it.by, LookupKey::NodeElementId) && !it.is_list => Self {
-                labels: Vec::new(),
                 keys: vec![(store.token(ID_FIELD).ok()?, it.value.clone())],
+                ..Self::default()
             },
             // Each given id must be free.
             Op::Create(creations) => {
                 let id = store.token(ID_FIELD).ok()?;
-                let entries = creations.iter().flat_map(|it| match it {
-                    Creation::Node {
-                        properties: Properties::Entries(entries),
-                        ..
-                    } => &entries[..],
-                    _ => &[],
-                });
+                let ids = creations.iter().filter_map(|it| given_id(it, id));
                 Self {
                     labels: Vec::new(),
-                    keys: entries.filter(|it| it.0 == id).cloned().collect(),
+                    keys: ids.map(|it| (id, it.clone())).collect(),
+                    pairs: created_pairs(creations, id),
                 }
             }
-            Op::Merge(merge) => return Self::of(&merge.search.first()?.op, store),
+            Op::Merge(merge) => Self {
+                pairs: created_pairs(&merge.create, store.token(ID_FIELD).ok()?),
+                ..Self::of(&merge.search.first()?.op, store).unwrap_or_default()
+            },
             Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => {
                 return Self::of(&plan.first()?.op, store);
             }
             _ => return None,
         };
         lookup.keys.retain(|it| !it.1.is_constant());
-        (!lookup.keys.is_empty()).then_some(lookup)
+        (!lookup.keys.is_empty() || !lookup.pairs.is_empty()).then_some(lookup)
     }
+
+    /// The lookups of a plan that depend only on the row that it runs for.
+    pub fn all_of(plan: &[Operator], store: &dyn Store) -> Vec<Self> {
+        let own = written_slots(plan);
+        let is_known = |expr: &Expr| {
+            let mut is_known = true;
+            walk_expr(expr, &mut |it| {
+                is_known &= !matches!(it, Use::Read(slot) if own.contains(&slot));
+            });
+            is_known
+        };
+        let mut lookups = Vec::from_iter(plan.iter().filter_map(|it| Self::of(&it.op, store)));
+        for lookup in &mut lookups {
+            lookup.keys.retain(|it| is_known(&it.1));
+            lookup.pairs.retain(|it| it.iter().all(is_known));
+        }
+        lookups
+    }
+}
+
+/// The first operators of a plan, if they only look nodes up for relationships that it creates, and the ends of these.
+pub(crate) fn ends_found_first<'p>(
+    plan: &'p [Operator],
+    store: &dyn Store,
+) -> Option<(&'p [Operator], Vec<[Expr; 2]>)> {
+    let only_looks_up = |it: &&Operator| match &it.op {
+        Op::Scan(_) | Op::Lookup(_) => RowLookup::of(&it.op, store).is_some(),
+        Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) => true,
+        Op::Filter(_) | Op::Project(_) => it.subqueries.is_empty(),
+        _ => false,
+    };
+    let (first, rest) = plan.split_at(plan.iter().take_while(only_looks_up).count());
+    // The operators after the last filter would ask for the pairs row by row.
+    let last = first
+        .iter()
+        .rposition(|it| !matches!(it.op, Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_)))?;
+    let pairs = RowLookup::of(&rest.first()?.op, store)?.pairs;
+    (!pairs.is_empty()).then_some((&first[..=last], pairs))
+}
+
+fn given_id(creation: &Creation, id: Token) -> Option<&Expr> {
+    match creation {
+        Creation::Node {
+            properties: Properties::Entries(entries),
+            ..
+        } => entries.iter().find(|it| it.0 == id).map(|it| &it.1),
+        _ => None,
+    }
+}
+
+/// Leaves out the relationships of nodes that get a drawn id, since these have no others.
+fn created_pairs(creations: &[Creation], id: Token) -> Vec<[Expr; 2]> {
+    let mut nodes = rustc_hash::FxHashMap::default();
+    let mut pairs = Vec::new();
+    for creation in creations {
+        match creation {
+            Creation::Node { slot, .. } => drop(nodes.insert(*slot, given_id(creation, id))),
+            Creation::Relationship { start, end, .. } => {
+                let named = |slot: Slot| match nodes.get(&slot) {
+                    Some(given) => given.cloned(),
+                    None => Some(Expr::Slot(slot)),
+                };
+                pairs.extend(named(*start).zip(named(*end)).map(<[Expr; 2]>::from));
+            }
+            Creation::Path(_) => {}
+        }
+    }
+    pairs
 }
 
 impl Planner<'_> {
@@ -63,11 +136,11 @@ impl Planner<'_> {
             && let Some(lookup) = RowLookup::of(op, self.sources.graph)
         {
             let keys = Vec::from_iter(lookup.keys.iter().map(|it| it.0));
-            let inputs = self.frame.clause_inputs.iter().copied();
-            let saved = Vec::from_iter(inputs.chain(self.frame.clause_start..self.slots.len()));
-            let subqueries = std::mem::take(&mut self.subqueries);
+            let pairs = (!lookup.pairs.is_empty()).then(|| "relationships".to_owned());
+            let (saved, subqueries) = (self.held_slots(), std::mem::take(&mut self.subqueries));
             self.append(Op::LookAhead(LookAhead { lookup, saved }), |planner| {
-                super::comma_separated(keys.iter().map(|it| planner.token_name(*it)))
+                let keys = keys.iter().map(|it| planner.token_name(*it));
+                super::comma_separated(keys.chain(pairs))
             });
             self.subqueries = subqueries;
         }

@@ -29,7 +29,7 @@ use self::operator::{Op, Operator, PathParts, Plan, Prefetch};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
-use crate::store::{Direction, Store, Token};
+use crate::store::{Store, Token};
 use crate::syntax::ast;
 use crate::value::{Map, Value};
 
@@ -301,27 +301,26 @@ impl<'q> Planner<'q> {
         let subqueries = std::mem::take(&mut self.subqueries);
         let own = match op {
             Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => Some(plan),
+            Op::Merge(merge) => Some(&merge.search),
             _ => None,
         };
         let plans = subqueries.iter().map(|it| &it.plan).chain(own);
         for first in plans.filter_map(|it| it.first()).take(PREFETCHED_PLANS_MAX) {
             if let Op::Prefetch(prefetch) = &first.op {
-                let op = self.prefetch(prefetch.node, prefetch.relationships.clone());
+                let op = Op::Prefetch(Prefetch {
+                    saved: self.held_slots(),
+                    ..prefetch.clone()
+                });
                 self.append(op, |_| first.details.clone());
             }
         }
         self.subqueries = subqueries;
     }
 
-    fn prefetch(&self, node: Slot, relationships: Option<(Direction, Vec<Token>)>) -> Op {
+    /// The slots that an operator must save which holds rows back at this point.
+    fn held_slots(&self) -> Vec<Slot> {
         let inputs = self.frame.clause_inputs.iter().copied();
-        Op::Prefetch(Prefetch {
-            node,
-            relationships,
-            saved: inputs
-                .chain(self.frame.clause_start..self.slots.len())
-                .collect(),
-        })
+        Vec::from_iter(inputs.chain(self.frame.clause_start..self.slots.len()))
     }
 
     fn append(&mut self, op: Op, details: impl FnOnce(&Self) -> String) {

@@ -269,6 +269,8 @@ pub(crate) struct Prefetch {
     pub node: Slot,
     /// The relationships to fetch; without them, the node itself.
     pub relationships: Option<(Direction, Vec<Token>)>,
+    /// Holds the only other end that is wanted of the relationships.
+    pub other: Option<Slot>,
     pub saved: Vec<Slot>,
 }
 

@@ -22,6 +22,11 @@ pub(crate) fn walk<'p>(operators: &'p [Operator], visit: &mut dyn FnMut(Use<'p>)
     Walker(visit).plan(operators);
 }
 
+/// As [`walk`], for one expression.
+pub(crate) fn walk_expr<'p>(expr: &'p Expr, visit: &mut dyn FnMut(Use<'p>)) {
+    Walker(visit).expr(expr);
+}
+
 struct Walker<'w, 'p>(&'w mut dyn FnMut(Use<'p>));
 
 impl<'p> Walker<'_, 'p> {

@@ -283,6 +283,22 @@ pub trait Store {
         Ok(())
     }
 
+    /// [`Store::relationships_between`] is about to be called for these pairs.
+    #[doc(hidden)]
+    fn prefetch_between(&self, pairs: &[[NodeId; 2]], way: Way<'_>) -> Result<()> {
+        let mut nodes = Vec::from_iter(pairs.iter().map(|it| it[0]));
+        nodes.sort_unstable();
+        nodes.dedup();
+        self.prefetch_relationships(&nodes, way.direction, way.types)
+    }
+
+    /// Relationships from the first to the second node of each pair are about to be named, or found by their element
+    /// ids. A node is given as a value, or as its element id.
+    #[doc(hidden)]
+    fn prefetch_pairs(&self, _pairs: &[[Value; 2]]) -> Result<()> {
+        Ok(())
+    }
+
     /// Names a node that the transaction creates: with the given element id, which must be free in the snapshot, or
     /// with a new one.
     fn new_node(&self, element_id: Option<&str>) -> Result<Identity>;

@@ -136,20 +136,28 @@ impl Graph<'_> {
         Ok(())
     }
 
-    /// Lets a remote store find the created nodes among these values in one round.
+    /// Lets a remote store find the created nodes and relationships among these values together.
     fn announce_created(&self, values: &[Value]) -> Result<()> {
         let Some(key) = self.id_field().filter(|_| self.store.wants_prefetch()) else {
             return Ok(());
         };
-        let mut ids = Vec::new();
+        let (mut ids, mut pairs) = (Vec::new(), Vec::new());
         for value in values {
-            if let Value::Node(node) = value
-                && Entity::Node(*node).is_created()
-            {
-                ids.push(self.element_id(*node)?.into());
+            match value {
+                Value::Node(node) if Entity::Node(*node).is_created() => {
+                    ids.push(self.element_id(*node)?.into());
+                }
+                Value::Relationship(it) => {
+                    let record = self.buffer.relationships.get(it.0);
+                    let ends = record.and_then(|it| it.end_ids.as_deref());
+                    pairs.extend(ends.map(|it| it.clone().map(Value::String)));
+                }
+                _ => {}
             }
         }
-        self.store.prefetch_lookups(&[], &[(key, ids)])
+        ids.extend_from_slice(pairs.as_flattened());
+        self.store.prefetch_lookups(&[], &[(key, ids)])?;
+        self.store.prefetch_pairs(&pairs)
     }
 
     pub fn discard_writes(&mut self) {

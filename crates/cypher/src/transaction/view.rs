@@ -8,7 +8,7 @@ use crate::error::Result;
 use crate::schema::Schema;
 use crate::store::{
     self, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Store, Test,
-    Token, Topology,
+    Token, Topology, Way,
 };
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -301,6 +301,24 @@ impl Store for Graph<'_> {
         types: &[Token],
     ) -> Result<()> {
         (self.store).prefetch_relationships(&self.stored_only(nodes), direction, types)
+    }
+
+    fn prefetch_between(&self, pairs: &[[NodeId; 2]], way: Way<'_>) -> Result<()> {
+        let stored = (pairs.iter()).filter(|pair| pair.iter().all(|it| self.is_stored(*it)));
+        (self.store).prefetch_between(&Vec::from_iter(stored.copied()), way)
+    }
+
+    fn prefetch_pairs(&self, pairs: &[[Value; 2]]) -> Result<()> {
+        // The store has no handle for a node that the transaction has created.
+        let named = |end: &Value| match end {
+            Value::Node(node) if !self.is_stored(*node) => {
+                let identity = self.created_identity(Entity::Node(*node));
+                identity.map(|it| it.element_id.clone()).into()
+            }
+            other => other.clone(),
+        };
+        let pairs = pairs.iter().map(|it| it.each_ref().map(named));
+        self.store.prefetch_pairs(&Vec::from_iter(pairs))
     }
 
     fn new_node(&self, element_id: Option<&str>) -> Result<Identity> {

@@ -113,6 +113,7 @@ impl Pack {
             GraphQuestion::Observe(_)
             | GraphQuestion::FarEnds(_)
             | GraphQuestion::IdProperties(_)
+            | GraphQuestion::Pairs(_)
             | GraphQuestion::Duplicates
             | GraphQuestion::DuplicatesAcross(_)
             | GraphQuestion::Records(_)

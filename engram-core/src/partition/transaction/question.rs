@@ -74,6 +74,8 @@ pub enum GraphQuestion {
     DuplicatesAcross(DuplicateQuestion),
     /// Counts 1 if this lookup of the property `_id` finds a memory, or if such properties were announced.
     IdProperties(Lookup),
+    /// Since release 0.4. As `Between`, for each pair.
+    Pairs(Vec<[MemoryHash; 2]>),
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -101,6 +103,7 @@ pub enum GraphAnswer {
     Declared(declared::Answer),
     FarEnds(Vec<FarEnds>),
     DuplicatesAcross(Box<DuplicateAnswer>),
+    Pairs(Vec<Vec<Relation>>),
 }
 
 /// What a snapshot is.
@@ -240,6 +243,13 @@ impl GraphView {
                 types,
             } => self.neighbors(memories, *heading, types)?,
             GraphQuestion::Between(from, to) => GraphAnswer::Between(self.between(*from, *to)?),
+            GraphQuestion::Pairs(pairs) => {
+                let bytes = |found: &Vec<Relation>| {
+                    let sizes = found.iter().map(|it| NEIGHBOR_BYTES + it.as_str().len());
+                    sizes.sum()
+                };
+                GraphAnswer::Pairs(page(pairs, bytes, |[from, to]| self.between(*from, *to))?)
+            }
             GraphQuestion::Edges(keys) => {
                 let bytes = |edge: &GraphEdge| values_bytes(&edge.properties);
                 GraphAnswer::Edges(page(keys, bytes, |key| self.edge(key))?)

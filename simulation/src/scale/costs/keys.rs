@@ -35,7 +35,7 @@ struct Cost {
     entries: u64,
 }
 
-fn with_people(nodes: usize, test: fn(&mut People)) {
+fn with_people(nodes: usize, test: impl FnOnce(&mut People) + Send + 'static) {
     crate::run::warm_up();
     on_own_thread(1, move || {
         let mut plan = plan(nodes);
@@ -241,6 +241,39 @@ fn a_thousand_lookups_take_a_few_rounds() {
                 .unwrap_err()
                 .contains("numbers")
         );
+    });
+}
+
+#[test]
+fn a_thousand_relationships_take_a_few_rounds() {
+    // Each statement looks up both ends, and the stored relationships between them.
+    const REQUESTS_MAX: u64 = 3 * BATCH_REQUESTS_MAX;
+    let ends = "MATCH (p:Person {number: i}) MATCH (q:Person {number: 1 + i % $n})";
+    let writes = [
+        format!("{ends} CREATE (p)-[r:KNOWS {{number: i}}]->(q)"),
+        format!("{ends} CREATE (p)-[r:KNOWS {{number: i}}]->(q)"),
+        format!("{ends} MERGE (p)-[r:LIKES {{number: i}}]->(q)"),
+        format!("{ends} MERGE (p)-[r:LIKES {{number: i}}]->(q) SET r.seen = true"),
+        format!("{ends} MERGE (q)-[r:LIKES]-(p) SET r.seen = false"),
+        format!("{ends} SET p.seen = true WITH p, q MATCH (p)-[r:LIKES]->(q)"),
+        "CREATE ({_id: 'r' + i})-[r:OWNS {number: i}]->({_id: 's' + i})".to_owned(),
+        "MERGE (p {_id: 't' + i}) MERGE (q {_id: 'u' + i}) MERGE (p)-[r:OWNS {number: i}]->(q)"
+            .to_owned(),
+        format!(
+            "CALL (i) {{ {ends} MERGE (p)-[r:MET {{number: i}}]->(q) RETURN r }} IN TRANSACTIONS"
+        ),
+    ];
+    with_people(3, move |people| {
+        for write in &writes {
+            let text = format!("UNWIND range(1, $n) AS i {write} RETURN sum(r.number)");
+            let Cost {
+                column, requests, ..
+            } = people.cost(&text, PEOPLE);
+            assert_eq!(column, json!([PEOPLE * (PEOPLE + 1) / 2]), "{write}");
+            assert!(requests <= REQUESTS_MAX, "{write}: {requests}");
+        }
+        let counts = "MATCH ()-[r]->() WITH type(r) AS type, count(r) AS n RETURN n ORDER BY type";
+        assert_eq!(people.run(counts, 0), json!([2_000, 1_000, 1_000, 2_000]));
     });
 }
 

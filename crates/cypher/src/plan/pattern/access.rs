@@ -207,7 +207,11 @@ impl Emitter<'_, '_> {
     pub fn expand(&mut self, number: usize, from: usize) -> Result<()> {
         let (hop, kind) = self.hop(number, from)?;
         if !matches!(kind, EdgeKind::Group(_)) {
-            self.prefetch(hop.from, Some((hop.direction, &hop.types)));
+            let other = match hop.to {
+                Target::Check(slot) if !matches!(kind, EdgeKind::Variable(..)) => Some(slot),
+                _ => None,
+            };
+            self.prefetch(hop.from, Some((hop.direction, &hop.types)), other);
         }
         let to = self.pattern.edges[number].other_end(from);
         self.planner.scale_rows(

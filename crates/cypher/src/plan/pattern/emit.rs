@@ -8,7 +8,7 @@ use super::statistics::Statistics;
 use super::{EdgeKind, Pattern};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Slot};
-use crate::plan::operator::{HashJoin, Op};
+use crate::plan::operator::{HashJoin, Op, Prefetch};
 use crate::plan::{Planner, Term, comma_separated, unsupported};
 use crate::store::{Direction, Token};
 
@@ -266,14 +266,22 @@ impl Emitter<'_, '_> {
         {
             return;
         }
-        self.prefetch(slot, None);
+        self.prefetch(slot, None, None);
     }
 
-    pub fn prefetch(&mut self, node: Slot, relationships: Option<(Direction, &[Token])>) {
+    pub fn prefetch(
+        &mut self,
+        node: Slot,
+        relationships: Option<(Direction, &[Token])>,
+        other: Option<Slot>,
+    ) {
         if self.planner.sources.graph.wants_prefetch() {
-            let op = self
-                .planner
-                .prefetch(node, relationships.map(|it| (it.0, it.1.to_vec())));
+            let op = Op::Prefetch(Prefetch {
+                node,
+                relationships: relationships.map(|it| (it.0, it.1.to_vec())),
+                other,
+                saved: self.planner.held_slots(),
+            });
             let prefix = if relationships.is_some() {
                 "relationships of "
             } else {

@@ -361,6 +361,11 @@ impl Part {
         }
     }
 
+    /// Whether another node has it.
+    pub fn is_remote(&self) -> bool {
+        matches!(&self.home, Home::Replica(view) if view.local().is_none())
+    }
+
     pub fn unreadable(&self, cause: &dyn std::fmt::Display) -> Failure {
         if let Home::Unpacked(_) = self.home {
             return engram_pack::Error::Unreadable(cause.to_string()).into();

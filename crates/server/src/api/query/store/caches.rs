@@ -380,6 +380,8 @@ pub struct Caches {
     pub edges: FxHashMap<RelationshipId, Arc<EdgeRecord>>,
     /// In the order of the other end's hash.
     pub neighbors: FxHashMap<ListKey, Arc<[Neighbor]>>,
+    /// By source and target.
+    pub pairs: FxHashMap<[MemoryHash; 2], Vec<Relation>>,
     /// By labels and key.
     pub tables: FxHashMap<(Vec<Token>, Token), Table>,
     pub looked_up: super::looked_up::LookedUp,
@@ -425,7 +427,7 @@ impl Caches {
             self.floods += u32::from(self.bytes - self.trimmed_bytes > room / 2);
             (self.records, self.embeddings, self.edges, self.neighbors) = Default::default();
             (self.tables, self.by_value, self.stored_by_value, self.bytes) = Default::default();
-            self.looked_up = Default::default();
+            (self.looked_up, self.pairs) = Default::default();
         }
         self.trimmed_bytes = self.bytes;
     }

@@ -16,6 +16,7 @@ mod lookups;
 mod matches;
 mod nodes;
 mod observed;
+mod pairs;
 mod pushdown;
 mod ranking;
 mod read_keys;
@@ -35,7 +36,7 @@ use engram_cypher::schema::Schema;
 use engram_cypher::store::pushdown::Partitions;
 use engram_cypher::store::{
     Columns, Direction, Ends, Identity, NameKind, Neighbor, Nodes, Projection, Selection, Token,
-    Topology, scan_names,
+    Topology, Way, scan_names,
 };
 use engram_cypher::{Changes, Error, NodeId, RelationshipId, Result, Store, Value};
 use rustc_hash::FxHashSet;
@@ -488,6 +489,14 @@ impl Store for EngineStore {
         types: &[Token],
     ) -> Result<()> {
         self.load_neighbors(nodes, direction, types)
+    }
+
+    fn prefetch_between(&self, pairs: &[[NodeId; 2]], way: Way<'_>) -> Result<()> {
+        self.load_between(pairs, way)
+    }
+
+    fn prefetch_pairs(&self, pairs: &[[Value; 2]]) -> Result<()> {
+        self.load_named_pairs(pairs)
     }
 
     fn new_node(&self, element_id: Option<&str>) -> Result<Identity> {

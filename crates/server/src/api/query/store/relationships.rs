@@ -113,7 +113,6 @@ impl EngineStore {
         }
         let headings = headings(direction);
         for heading in &headings[..if node == other { 1 } else { headings.len() }] {
-            // A write reads the one pair, so that it neither costs nor conflicts with the other edges of a hub.
             if self.observed.is_some() {
                 self.pair((node, *heading), other, types, found)?;
                 continue;
@@ -125,32 +124,6 @@ impl EngineStore {
             found.extend(list[first..].iter().take_while(|it| it.node == other));
         }
         Ok(())
-    }
-
-    fn pair(
-        &self,
-        (node, heading): (NodeId, Heading),
-        other: NodeId,
-        types: &[Token],
-        found: &mut Vec<Neighbor>,
-    ) -> Result<()> {
-        let (from, to) = match heading {
-            Heading::Out => (self.place_of(node), self.place_of(other)),
-            Heading::In => (self.place_of(other), self.place_of(node)),
-        };
-        for relation in self.between(from, to.1)? {
-            let neighbor = (self.handles.borrow_mut()).neighbor((node, heading), other, &relation);
-            found.extend(Some(neighbor).filter(|it| types.is_empty() || types.contains(&it.kind)));
-        }
-        Ok(())
-    }
-
-    fn between(&self, (part, from): (usize, MemoryHash), to: MemoryHash) -> Result<Vec<Relation>> {
-        self.observe_in(part, || Observation::Between(from, to));
-        match self.ask(part, GraphQuestion::Between(from, to))? {
-            GraphAnswer::Between(relations) => Ok(relations),
-            _ => Err(self.unfit()),
-        }
     }
 
     /// The number of a list of types in the caches.
@@ -320,9 +293,12 @@ impl EngineStore {
     /// The stored properties of ascending edges of one part, which the transaction has read before.
     pub fn stored_edges(&self, number: usize, keys: &[&EdgeKey]) -> Result<Vec<Values>> {
         // The statement may have found one in an earlier snapshot. Its batch would then conflict again and again.
-        for key in keys.iter().filter(|_| self.link.has_committed()) {
-            if !(self.between((number, key.from), key.to)?).contains(&key.relation) {
-                return Err(gone("relationship"));
+        if self.link.has_committed() {
+            self.load_pairs(keys.iter().map(|it| (number, [it.from, it.to])).collect())?;
+            for key in keys {
+                if !(self.between((number, key.from), key.to)?).contains(&key.relation) {
+                    return Err(gone("relationship"));
+                }
             }
         }
         let part = &self.snapshot().parts[number];
@@ -376,7 +352,11 @@ impl EngineStore {
         };
         let node = |hash| {
             let places = Vec::from_iter((0..self.snapshot().parts.len()).map(|part| (part, hash)));
-            let found = self.existing(&places)?.into_iter().flatten().next();
+            let known = self.caches.borrow().looked_up.by_id.get(&hash).copied();
+            let found = match known {
+                Some(found) => found,
+                None => self.existing(&places)?.into_iter().flatten().next(),
+            };
             match found {
                 Some(node) => self.observe_in(self.place_of(node).0, || Observation::Exists(hash)),
                 None => self.observe(|| Observation::Exists(hash)),
