@@ -165,6 +165,13 @@ impl Remote for Dialer {
         self.answer(node, wait, asked).await
     }
 
+    fn notify(&self, node: NodeId, request: ReadRequest) -> bool {
+        let request = call::Request::Read(Box::new(request));
+        let is_sent = (self.links.calls(node)).is_some_and(|it| it.notify(request));
+        metrics::counter!("engram_forwards_total").increment(is_sent.into());
+        is_sent
+    }
+
     async fn confirm(
         &self,
         node: NodeId,

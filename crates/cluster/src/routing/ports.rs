@@ -287,6 +287,11 @@ pub trait Remote: Send + Sync {
         request: ReadRequest,
         wait: Duration,
     ) -> Result<ReadResponse, LinkError>;
+    /// Sends a small read whose answer nobody wants. Returns whether it is on its way.
+    #[doc(hidden)]
+    fn notify(&self, _node: NodeId, _request: ReadRequest) -> bool {
+        false
+    }
     async fn confirm(
         &self,
         node: NodeId,

@@ -200,6 +200,21 @@ impl Router {
         first.filter(|node| !self.is_silent(*node))
     }
 
+    /// Makes a small stale read at one node for its effect, without waiting. It may be lost.
+    #[doc(hidden)]
+    pub fn notify(&self, target: NodeId, partition: PartitionId, query: ReadQuery, wait: Duration) {
+        let request = || read_request(partition, query.clone(), &ReadAt::Stale, wait);
+        if target == self.local()
+            || !self.here().spans_partitions()
+            || !self.inner.remote.notify(target, request())
+        {
+            let router = self.clone();
+            self.seams().spawn("snapshot-notice", async move {
+                drop((router.read_at(target, partition, &query, &ReadAt::Stale, wait)).await);
+            });
+        }
+    }
+
     /// One attempt at one node.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use tonic::{Code, Status};
 
 use super::frames::{ACCEPTED, PING, Reader, greeting, write_all};
 use super::watchdog::{Action, TICK, Watchdog};
-use super::{ANSWER_BYTES_MAX, QUEUED_MAX, REQUEST_BYTES_MAX};
+use super::{ANSWER_BYTES_MAX, NOTICE, QUEUED_MAX, REQUEST_BYTES_MAX};
 use crate::seams::{Seams, Stream};
 use crate::telemetry;
 use crate::transport::PeerChannel;
@@ -101,6 +101,13 @@ impl CallStream {
     /// Whether a new stream should take its place. One that the node's release does not know stays, and declines.
     pub(in crate::transport) fn is_broken(&self) -> bool {
         (self.state.lock().end.as_ref()).is_some_and(|end| end.code() != Code::Unimplemented)
+    }
+
+    /// Sends a small request that gets no answer, and may be lost. Returns whether it was queued. The node must be of
+    /// release 0.4 or later.
+    pub(crate) fn notify(&self, request: call::Request) -> bool {
+        let (number, request) = (NOTICE, Some(request));
+        self.state.lock().end.is_none() && self.queue.try_send(Call { number, request }).is_ok()
     }
 
     /// `None` if the request needs a gRPC call of its own: it is large or traced, or the node is of an earlier release.

@@ -3,7 +3,7 @@
 //! [`frames`] where the other node accepts one, and is a gRPC stream otherwise.
 //!
 //! What must hold: each call gets its own answer or an error, and a slow one delays no other. A call that its caller
-//! has given up is cancelled, as are all when their stream breaks.
+//! has given up is cancelled, as are all when their stream breaks. A notice is a call that gets no answer.
 
 mod caller;
 mod frames;
@@ -20,5 +20,7 @@ pub use service::{CallHandler, CallService};
 const ANSWER_BYTES_MAX: usize = 65 << 20;
 /// A greater request is a gRPC call of its own, which others do not have to wait for.
 const REQUEST_BYTES_MAX: usize = 1 << 20;
+/// The number of every notice. Calls count from 1.
+const NOTICE: u64 = 0;
 /// Messages that wait for the connection, in either direction.
 const QUEUED_MAX: usize = 1_024;

@@ -18,7 +18,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::frames::{ACCEPTED, PING, Reader, greeting, write_all};
-use super::{ANSWER_BYTES_MAX, QUEUED_MAX, REQUEST_BYTES_MAX};
+use super::{ANSWER_BYTES_MAX, NOTICE, QUEUED_MAX, REQUEST_BYTES_MAX};
 use crate::seams::{BoxFuture, Seams};
 use crate::transport::Incoming;
 use crate::transport::connections::Connection;
@@ -183,9 +183,15 @@ impl Session {
         let Ok(seat) = Arc::clone(&self.seats).acquire_owned().await else {
             return;
         };
-        if let Some(answer) = (&mut handling).now_or_never() {
+        match ((&mut handling).now_or_never(), number) {
+            (Some(_), NOTICE) => return,
+            (None, NOTICE) => {
+                let handled = handling.map(move |_| drop(seat));
+                return self.service.seams.spawn("peer call", handled);
+            }
             // The stream may be gone: the caller asks again.
-            return drop(queue.send(answer).await);
+            (Some(answer), _) => return drop(queue.send(answer).await),
+            (None, _) => {}
         }
         let (cancel, cancelled) = oneshot::channel();
         self.running.lock().insert(number, cancel);

@@ -1,13 +1,17 @@
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use async_trait::async_trait;
 use engram_core::types::NodeId;
-use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse, call, call_answer};
+use engram_proto::peer::{
+    Call, CallAnswer, SpreadRoundRequest, SpreadRoundResponse, call, call_answer,
+};
 use futures::StreamExt as _;
 use futures::future::join_all;
 use futures::stream::FuturesUnordered;
+use prost::Message as _;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -169,6 +173,35 @@ async fn answers_that_are_in_no_hurry_wait_for_each_other_and_delay_no_other() {
     let texts = Vec::from_iter((0..3 * QUEUED_MAX).map(|it| format!("later {it}")));
     let answers = join_all(texts.iter().map(|it| rig.ask(it))).await;
     assert!(answers.into_iter().eq(texts.into_iter().map(Ok).map(Some)));
+}
+
+#[tokio::test]
+async fn notices_are_handled_and_not_answered() {
+    let rig = rig(Serves::Frames).await;
+    let request = |text: &'static str| {
+        call::Request::Round(SpreadRoundRequest {
+            round: text.into(),
+            ..Default::default()
+        })
+    };
+    let stream = rig.peers.calls(NODE).unwrap();
+    assert!(stream.notify(request("hang")) && stream.notify(request("hang")));
+    rig.echo.hung.acquire_many(2).await.unwrap().forget();
+    assert_eq!(rig.ask("after").await, Some(Ok("after".into())));
+    assert_eq!(rig.echo.dropped.available_permits(), 0);
+
+    let mut bytes = frames::greeting(CLUSTER);
+    for number in [NOTICE, 1] {
+        let request = Some(request("now"));
+        let call = Call { number, request }.encode_to_vec();
+        bytes.extend((call.len() as u32).to_le_bytes().into_iter().chain(call));
+    }
+    let mut connection = system_seams().net.connect(&rig.server).await.unwrap();
+    connection.write_all(&bytes).await.unwrap();
+    assert_eq!(connection.read_u8().await.unwrap(), frames::ACCEPTED);
+    let heard = AtomicBool::new(false);
+    let mut answers = frames::Reader::new(connection, ANSWER_BYTES_MAX, &heard);
+    assert_eq!(answers.next::<CallAnswer>().await.unwrap().number, 1);
 }
 
 #[tokio::test]

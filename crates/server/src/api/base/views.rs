@@ -225,18 +225,17 @@ impl Remote {
 
     /// Does not wait for the answer. If the request is lost, the view expires.
     fn notify(&self, request: SnapshotRequest) {
-        let (router, node, partition) = (self.router.clone(), self.node, self.partition);
         let query = request.into_read_query();
-        self.router.seams().spawn("snapshot-notice", async move {
-            let read = router.read_at(node, partition, &query, &ReadAt::Stale, WAIT_DEFAULT);
-            drop(read.await);
-        });
+        (self.router).notify(self.node, self.partition, query, WAIT_DEFAULT);
     }
 }
 
 impl Drop for Remote {
     fn drop(&mut self) {
-        self.notify(SnapshotRequest::Release(self.id));
+        match self.node == self.router.local() {
+            true => drop(self.router.here().snapshots().take(self.id)),
+            false => self.notify(SnapshotRequest::Release(self.id)),
+        }
     }
 }
 
