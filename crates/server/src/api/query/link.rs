@@ -289,6 +289,18 @@ impl Link {
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
+        self.start(work)?()
+    }
+
+    /// As [`Self::wait`], but only the returned function blocks.
+    pub fn start<T, F>(
+        &self,
+        work: impl FnOnce(Self) -> F,
+    ) -> Result<Box<dyn FnOnce() -> Result<T, Error> + '_>, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
         self.check_interrupt()?;
         let ((done, result), link) = (oneshot::channel(), self.clone());
         let work = Box::pin(work(self.clone()));
@@ -299,10 +311,10 @@ impl Link {
                 () = link.given_up() => {}
             }
         });
-        match self.seams().wait(result) {
+        Ok(Box::new(move || match self.seams().wait(result) {
             Ok(result) => result.map_err(|failure| self.fail(failure)),
             Err(_) => Err(self.fail(QueryFailure::Timeout)),
-        }
+        }))
     }
 
     /// Returns when the work that the statement waits for is to be dropped, which also ends it on other nodes.

@@ -24,6 +24,12 @@ impl Default for Cache {
 }
 
 impl QueryRoom {
+    /// `None` unless the statement is in the cache.
+    pub(super) fn cached_statement(&self, text: &String) -> Option<Arc<Prepared>> {
+        let cached = self.queries.prepared.0.lock().get(text);
+        cached.filter(|_| installed().is_none())
+    }
+
     pub(super) async fn prepared(&self, text: String) -> Result<Arc<Prepared>, Failure> {
         if let Some(installed) = installed() {
             return Ok(Arc::new(engram_cypher::prepare(&text, &installed.0)?));

@@ -11,8 +11,8 @@ use engram_core::transaction::WriteKeys;
 use engram_cypher::store::pushdown::Traffic;
 use engram_cypher::{Prepared, Result};
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, join, try_join_all};
-use tokio::sync::Semaphore;
+use futures::future::{BoxFuture, join, try_join, try_join_all};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::messages::{Answer, Layout, Message, Question, Site};
 use super::{pages, survey};
@@ -31,6 +31,8 @@ pub const KIND: Kind = 0;
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 /// The pages that one node fills at once. Each holds a thread while it waits for answers, which need threads too.
 const FRAGMENTS_MAX: usize = 64;
+/// The thread of a statement with at most so long a text fills a page itself. Its stack has room for planning that again.
+const INLINE_TEXT_BYTES_MAX: usize = 512;
 /// What the answers of one node may take together, and its questions.
 pub const NODE_BYTES_MAX: usize = 8 << 20;
 const _: () = assert!(2 * NODE_BYTES_MAX <= MESSAGE_BYTES_MAX);
@@ -48,6 +50,40 @@ impl Default for Workers {
 type Answers = Vec<(usize, Vec<Answer>)>;
 /// With the bytes of their messages.
 type Answered = (Answers, usize);
+
+/// What a page needs of its node.
+#[derive(Default)]
+struct Admission {
+    statement: Option<Arc<Prepared>>,
+    place: Option<OwnedSemaphorePermit>,
+}
+
+impl Admission {
+    /// `None` if these questions have to wait for it, or need a thread of their own.
+    fn at_once(link: &Link, questions: &[Question]) -> Option<Self> {
+        let ([Question::Page(request)], services) = (questions, &link.services) else {
+            return None;
+        };
+        let text = Some(&request.text).filter(|it| it.len() <= INLINE_TEXT_BYTES_MAX)?;
+        let places = Arc::clone(&services.queries.workers.0);
+        Some(Self {
+            statement: Some(services.cached_statement(text)?),
+            place: Some(places.try_acquire_owned().ok()?),
+        })
+    }
+
+    async fn wait(link: &Link, questions: &[Question]) -> Self {
+        let (services, mut admission) = (&link.services, Self::default());
+        if let [Question::Page(request)] = questions {
+            admission.statement = services.prepared(request.text.clone()).await.ok();
+        }
+        if questions.iter().any(Question::is_nested) {
+            let places = Arc::clone(&services.queries.workers.0);
+            admission.place = places.acquire_owned().await.ok();
+        }
+        admission
+    }
+}
 
 impl Layout {
     pub fn site(&self, part: usize) -> Option<&Site> {
@@ -84,16 +120,18 @@ pub fn exchange(
     let declined = |it: &Vec<Question>| Vec::from_iter(it.iter().map(|_| Answer::Declined));
     let mut answers = Vec::from_iter(asked.iter().map(declined));
     let (mut by_node, mut work) = (BTreeMap::<_, (Address, Vec<_>)>::new(), Vec::new());
-    let mut unsettled = Vec::new();
+    // This thread answers these while the others work. A handover would cost more than a small page.
+    let (mut own, mut has_page) = (Vec::new(), false);
     for (part, questions) in asked.into_iter().enumerate().filter(|it| !it.1.is_empty()) {
         match layout.site(part).map(|it| (it.view.is_some(), it.address)) {
             Some((true, _)) if !questions.iter().any(Question::is_nested) => {
-                let own = answer_all(link, (layout, part), &questions, None);
-                let own = own.map_err(|it| link.fail(it))?;
-                match asks_unsettled(&questions) {
-                    true => unsettled.push((part, own)),
-                    false => answers[part] = own,
-                }
+                own.push((part, questions, Admission::default()));
+            }
+            Some((true, _))
+                if !has_page && let Some(admission) = Admission::at_once(link, &questions) =>
+            {
+                has_page = true;
+                own.push((part, questions, admission));
             }
             Some((true, _)) => {
                 let own = answer_off_thread(link.clone(), Arc::clone(layout), part, questions);
@@ -108,20 +146,32 @@ pub fn exchange(
     }
     let is_remote = !by_node.is_empty();
     work.extend(by_node.into_values().map(|it| send(link, layout, it)));
-    if !unsettled.is_empty() {
-        let (link, layout) = (link.clone(), Arc::clone(layout));
-        work.push(Box::pin(async move {
-            let parts = Vec::from_iter(unsettled.iter().map(|it| it.0));
-            add_unsettled(&mut unsettled, find_unsettled(&link, &layout, &parts).await);
-            Ok((unsettled, 0))
-        }));
-    }
-    if work.is_empty() {
-        return Ok(answers);
-    }
+    let settled = own.iter().filter(|it| asks_unsettled(&it.1));
+    let (settled, shared) = (Vec::from_iter(settled.map(|it| it.0)), Arc::clone(layout));
+    let needs_task = !work.is_empty() || !settled.is_empty();
+    let elsewhere = |link: Link| async move {
+        let unsettled = Box::pin(find_unsettled(&link, &shared, &settled));
+        try_join(try_join_all(work), unsettled.map(Ok)).await
+    };
+    let elsewhere = needs_task.then(|| link.start(elsewhere)).transpose()?;
+    let own = own.into_iter().map(|(part, questions, admission)| {
+        let given = answer_all(link, (layout, part), &questions, admission);
+        Ok((part, given.map_err(|it| link.fail(it))?))
+    });
+    let outcome = own.collect::<Result<Answers>>().and_then(|own| {
+        Ok((
+            own,
+            elsewhere
+                .map(|wait| wait())
+                .transpose()?
+                .unwrap_or_default(),
+        ))
+    });
     // A node that runs out of time says no more than that it has not answered.
-    let answered = (link.wait(|_| try_join_all(work)))
-        .or_else(|error| link.check_interrupt().and(Err(error)))?;
+    let (mut own, (mut answered, unsettled)) =
+        outcome.or_else(|error| link.check_interrupt().and(Err(error)))?;
+    add_unsettled(&mut own, unsettled);
+    answered.push((own, 0));
     let (mut total, mut nested) = (traffic.get(), 0);
     for (parts, bytes) in answered {
         total.bytes += bytes as u64;
@@ -241,24 +291,11 @@ async fn answer_off_thread(
     part: usize,
     questions: Vec<Question>,
 ) -> Result<Vec<Answer>, Failure> {
-    let (services, mut statement, mut place) = (&link.services, None, None);
-    if let [Question::Page(request)] = &questions[..] {
-        statement = services.prepared(request.text.clone()).await.ok();
-    }
-    if questions.iter().any(Question::is_nested) {
-        place = Arc::clone(&services.queries.workers.0)
-            .acquire_owned()
-            .await
-            .ok();
-    }
-    let seams = link.seams().clone();
-    let answers = seams.blocking(move || {
-        let (_place, running) = (place, metrics::gauge!("engram_query_fragments_running"));
-        running.increment(1);
-        let answers = answer_all(&link, (&layout, part), &questions, statement.as_deref());
-        running.decrement(1);
-        answers
-    });
+    let (admission, seams) = (
+        Admission::wait(&link, &questions).await,
+        link.seams().clone(),
+    );
+    let answers = seams.blocking(move || answer_all(&link, (&layout, part), &questions, admission));
     answers.await
 }
 
@@ -267,8 +304,9 @@ fn answer_all(
     link: &Link,
     (layout, part): (&Arc<Layout>, usize),
     questions: &[Question],
-    statement: Option<&Prepared>,
+    admission: Admission,
 ) -> Result<Vec<Answer>, Failure> {
+    let statement = admission.statement.as_deref();
     let answer = || -> Result<Option<Vec<Answer>>> {
         let Some(own) = own_store(link, layout, part)? else {
             return Ok(None);
@@ -291,7 +329,11 @@ fn answer_all(
         own.snapshot().check().map_err(|it| link.fail(it))?;
         Ok(Some(answers))
     };
-    match answer().map_err(|it| link.cause_of(it)) {
+    let running = metrics::gauge!("engram_query_fragments_running");
+    running.increment(1);
+    let answers = answer();
+    running.decrement(1);
+    match answers.map_err(|it| link.cause_of(it)) {
         Ok(Some(answers)) => Ok(answers),
         Err(failure @ Failure::Read(ReadError::Unavailable { .. })) => Err(failure),
         _ => Ok(questions.iter().map(|_| Answer::Declined).collect()),
