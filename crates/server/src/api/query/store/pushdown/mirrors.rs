@@ -15,13 +15,13 @@ use super::packing::{Blob, Fact, Reader};
 
 const MIRRORS_MAX: usize = 256;
 /// The mirrors of a node take at most so much, and at most this share of its memory for statements.
-const BYTES_MAX: usize = 1 << 30;
+const MIRRORS_BYTES_MAX: usize = 1 << 30;
 const MEMORY_SHARE: usize = 8;
 /// A longer value is fetched by each statement.
-const FACT_BYTES_MAX: usize = 256;
+const MIRRORED_VALUE_BYTES_MAX: usize = 256;
 /// What precedes the bytes of a packed value.
-const HEAD_BYTES_MAX: usize = 5;
-const IDLE_MAX: Duration = Duration::from_secs(60);
+const HEAD_BYTES: usize = 5;
+const MIRROR_IDLE_MAX: Duration = Duration::from_secs(60);
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
 const UNKNOWN: u32 = u32::MAX;
 
@@ -61,7 +61,7 @@ impl Mirror {
     pub fn fits(cell: Cell<'_>) -> bool {
         match cell {
             Cell::Text(bytes) | Cell::Encoded(bytes) | Cell::Vector { bytes, .. } => {
-                bytes.len() + HEAD_BYTES_MAX <= FACT_BYTES_MAX
+                bytes.len() + HEAD_BYTES <= MIRRORED_VALUE_BYTES_MAX
             }
             _ => true,
         }
@@ -73,7 +73,7 @@ impl Mirror {
         (ends, bytes_max): (usize, usize),
         cells: impl Iterator<Item = (usize, Cell<'c>)>,
     ) -> Option<Self> {
-        let room = bytes_max.checked_sub(ends * size_of::<u32>() + FACT_BYTES_MAX)?;
+        let room = bytes_max.checked_sub(ends * size_of::<u32>() + MIRRORED_VALUE_BYTES_MAX)?;
         let mut more = (self.facts.0.len() <= room).then(|| self.clone())?;
         more.positions.resize(ends, UNKNOWN);
         for (end, cell) in cells {
@@ -127,7 +127,7 @@ impl Table {
     }
 
     fn drop_idle(&mut self, now: Duration) {
-        (self.entries).retain(|it| now.saturating_sub(it.2) < IDLE_MAX);
+        (self.entries).retain(|it| now.saturating_sub(it.2) < MIRROR_IDLE_MAX);
     }
 }
 
@@ -135,7 +135,7 @@ impl Mirrors {
     /// For a node with so much memory for statements.
     pub fn new(memory_bytes: usize) -> Self {
         Self {
-            bytes_max: BYTES_MAX.min(memory_bytes / MEMORY_SHARE),
+            bytes_max: MIRRORS_BYTES_MAX.min(memory_bytes / MEMORY_SHARE),
             table: Arc::default(),
         }
     }
@@ -189,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_mirror_keeps_the_short_cells_that_fit() {
-        let long = [b'x'; FACT_BYTES_MAX];
+        let long = [b'x'; MIRRORED_VALUE_BYTES_MAX];
         let cells = [(1, Cell::Text(&long)), (2, Cell::Null)];
         let mirror = Mirror::default().with((ENDS, 1 << 20), cells.into_iter());
         let cells = [(0, Cell::Text(b"short"))].into_iter();
@@ -216,7 +216,7 @@ mod tests {
         table.keep((subject(3), mirror), SWEEP_EVERY, room);
         let bases = |table: &Table| Vec::from_iter(table.entries.iter().map(|it| it.0.bases[1]));
         assert_eq!(bases(&table), [3, 1]);
-        table.drop_idle(IDLE_MAX);
+        table.drop_idle(MIRROR_IDLE_MAX);
         assert_eq!(bases(&table), [3]);
     }
 }

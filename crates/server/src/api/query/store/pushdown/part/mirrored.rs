@@ -22,7 +22,7 @@ const RETRY_GROWTH: usize = 4;
 /// Adding to a mirror copies it, so a page must have at least one new fact for so many ends of the base.
 const ENDS_PER_NEW_FACT: usize = 256;
 /// The fields that one page reads from mirrors.
-const FIELDS_MAX: usize = 16;
+const MIRRORED_FIELDS_MAX: usize = 16;
 
 #[derive(Default)]
 pub struct Mirroring<'p> {
@@ -98,7 +98,7 @@ impl<'p> PartStore<'p> {
         };
         let (mirrors, opened) = (&self.link().services.queries.mirrors, &mut mirroring.opened);
         for field in fields {
-            if opened.len() < FIELDS_MAX && !opened.iter().any(|it| it.0 == *field) {
+            if opened.len() < MIRRORED_FIELDS_MAX && !opened.iter().any(|it| it.0 == *field) {
                 let subject = Subject {
                     part: self.part,
                     bases: bases.clone(),
