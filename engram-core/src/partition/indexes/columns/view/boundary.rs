@@ -188,6 +188,21 @@ impl ColumnView {
         nodes
     }
 
+    /// As [`Self::vertex`], for each of many hashes. It is fastest if most are ends that other partitions have.
+    pub fn ends_of(&self, hashes: &[MemoryHash]) -> Vec<Option<u32>> {
+        let (ends, first) = (&self.version.base.other_ends, self.stored_nodes());
+        let mut vertices = Vec::with_capacity(hashes.len());
+        for block in hashes.chunks(SEARCHES_AT_ONCE) {
+            ends.fetch(block);
+            self.version.base.nodes.fetch(block);
+            vertices.extend(block.iter().map(|hash| match ends.find(*hash) {
+                Some(end) => Some(first + end),
+                None => self.vertex(*hash),
+            }));
+        }
+        vertices
+    }
+
     /// What [`Self::keep_absent_ends`] was given for this base of another partition.
     pub fn absent_ends(&self, slots: SlotRange, base: BaseId) -> Option<Arc<[u32]>> {
         let kept = self.version.summaries.boundary.absent.lock();

@@ -45,18 +45,32 @@ pub struct Gather<'s> {
     memory: Grant,
 }
 
-/// Sorts as its bytes do. Their start decides most comparisons as one number.
+/// Sorts as its bytes do. Most keys are a hash, which is one number.
 #[derive(Default, PartialEq, Eq, PartialOrd, Ord)]
 struct SortKey {
-    start: u128,
-    bytes: Vec<u8>,
+    /// The first 16 bytes, padded with zeros, and how many of them there are.
+    start: (u128, usize),
+    rest: Vec<u8>,
 }
 
 impl SortKey {
+    #[inline]
     fn set(&mut self, bytes: &[u8]) {
-        let padded = || std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
-        self.start = u128::from_be_bytes(bytes.first_chunk().copied().unwrap_or_else(padded));
-        bytes.clone_into(&mut self.bytes);
+        self.rest.clear();
+        let Some((start, rest)) = bytes.split_first_chunk() else {
+            let padded = std::array::from_fn(|at| bytes.get(at).copied().unwrap_or(0));
+            self.start = (u128::from_be_bytes(padded), bytes.len());
+            return;
+        };
+        self.start = (u128::from_be_bytes(*start), start.len());
+        if !rest.is_empty() {
+            self.rest.extend_from_slice(rest);
+        }
+    }
+
+    /// The key of a seed that is no node of a scan begins with the number of its input row.
+    fn row(&self) -> usize {
+        (self.start.0 >> (u128::BITS - u32::BITS)) as usize
     }
 }
 
@@ -353,8 +367,7 @@ impl<'s> Gather<'s> {
             record.push(reader.value(self.store).ok_or(Halt::Declined)?);
         }
         stream.offset = page.records.0.len() - reader.0.len();
-        let row = key.bytes.first_chunk().filter(|_| self.has_input_rows);
-        let row = row.map_or(0, |it| u32::from_be_bytes(*it) as usize);
+        let row = if self.has_input_rows { key.row() } else { 0 };
         self.current = Some((key, part));
         Ok(Some(row))
     }
@@ -400,5 +413,29 @@ impl Records for Gather<'_> {
 
     fn row_counts(&self) -> &[u64] {
         &self.row_counts
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_sort_as_their_bytes() {
+        let lengths = [0, 1, 4, 15, 16, 17, 25];
+        let all = lengths
+            .iter()
+            .flat_map(|len| [0, 1].map(|it| vec![it; *len]));
+        let all = Vec::from_iter(all);
+        let key = |bytes: &[u8]| {
+            let mut key = SortKey::default();
+            key.set(&[9; 20]);
+            key.set(bytes);
+            key
+        };
+        for (a, b) in all.iter().flat_map(|a| all.iter().map(move |b| (a, b))) {
+            assert_eq!(key(a).cmp(&key(b)), a.cmp(b), "{a:?} {b:?}");
+        }
+        assert_eq!(key(&[0, 0, 1, 2, 7]).row(), 258);
     }
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engram_core::partition::{ColumnView, Name};
 use engram_core::transaction::Heading;
-use engram_core::types::{EdgeKey, MemoryHash};
+use engram_core::types::EdgeKey;
 use engram_core::value::Cell;
 use engram_cypher::store::{Columns as _, NO_HANDLE, Token};
 use engram_cypher::{NodeId, RelationshipId, Result, Store as _, Value};
@@ -180,26 +180,19 @@ impl EngineStore {
     fn lists(&self, request: &ListRequest) -> Result<Lists> {
         let (view, heading) = (self.own_view(), request.heading);
         let types = Vec::from_iter(request.types.iter().map(|it| view.name(it)));
-        let (mut lists, mut relations) = (Lists::default(), FxHashMap::default());
-        let (mut edges, mut ends, mut list) = (Vec::new(), Vec::new(), Vec::new());
-        lists.covered = usize::MAX;
-        for (at, vertex, other) in owners_in(view, &request.owners, &types) {
-            list.clear();
-            match other {
-                Some(other) => view.edges_between([vertex, other], &types, &mut list),
-                None => view.all_edges((vertex, heading), &types, &mut list),
-            }
-            let is_first = edges.is_empty() && request.is_needed;
-            if (edges.len() + list.len()) * 2 * ENTRY_BYTES > request.bytes_max && !is_first {
-                if let Owners::Between(..) = request.owners {
-                    return Ok(Lists::default());
-                }
-                lists.covered = at;
-                break;
-            }
+        let owners = owners_in(view, &request.owners, &types);
+        let Some((mut lists, found, counts)) = stored_lists(view, request, &owners, &types) else {
+            return Ok(Lists::default());
+        };
+        // In loops without branches, the cache misses overlap.
+        let all_ends = Vec::from_iter(found.iter().map(|it| view.other_end(*it, heading)));
+        let hashes = Vec::from_iter(all_ends.iter().map(|it| view.hash(*it)));
+        let (mut edges, mut ends, mut names) = (Vec::new(), Vec::new(), FxHashMap::default());
+        let mut rest = found.iter().zip(all_ends).zip(hashes);
+        lists.edges.0.reserve(found.len() * ENTRY_BYTES);
+        for (&(at, vertex, _), count) in owners.iter().zip(counts) {
             let before = edges.len();
-            for &edge in &list {
-                let end = view.other_end(edge, heading);
+            for ((&edge, end), hash) in rest.by_ref().take(count) {
                 let slot = match view.shows(end) {
                     true => 0,
                     false
@@ -211,10 +204,10 @@ impl EngineStore {
                     false => continue,
                 };
                 let relation = view.relation(edge);
-                lists.edges.hash(view.hash(end));
+                lists.edges.hash(hash);
                 lists
                     .edges
-                    .number(*relations.entry(relation).or_insert_with(|| {
+                    .number(*names.entry(relation).or_insert_with(|| {
                         lists.relations.push(view.text(relation).to_string());
                         lists.relations.len() as u64 - 1
                     }));
@@ -222,11 +215,7 @@ impl EngineStore {
                 edges.push(edge);
                 ends.push(end);
             }
-            lists.add_owner(
-                &request.owners,
-                (at, view.hash(vertex)),
-                edges.len() - before,
-            );
+            lists.add_owner((view, &request.owners), (at, vertex), edges.len() - before);
         }
         let room = request.bytes_max / 4;
         let (with_edges, mut columns) =
@@ -242,10 +231,15 @@ impl EngineStore {
 }
 
 impl Lists {
-    fn add_owner(&mut self, owners: &Owners, (at, hash): (usize, MemoryHash), edges: usize) {
+    fn add_owner(
+        &mut self,
+        (view, owners): (&ColumnView, &Owners),
+        (at, vertex): (usize, u32),
+        edges: usize,
+    ) {
         if edges > 0 {
             match owners {
-                Owners::Between(..) => self.owners.hash(hash),
+                Owners::Between(..) => self.owners.hash(view.hash(vertex)),
                 Owners::Listed(_) | Owners::Pairs(_) => self.owners.number(at as u64),
             }
             self.owners.number(edges as u64);
@@ -253,21 +247,53 @@ impl Lists {
     }
 }
 
+/// An answer that says how many owners it covers, the edges of these, and how many each has. `None` for a range that
+/// does not fit.
+fn stored_lists(
+    view: &ColumnView,
+    request: &ListRequest,
+    owners: &[Owner],
+    types: &[Name],
+) -> Option<(Lists, Vec<u32>, Vec<usize>)> {
+    let (mut edges, mut counts) = (Vec::new(), Vec::with_capacity(owners.len()));
+    let mut lists = Lists {
+        covered: usize::MAX,
+        ..Lists::default()
+    };
+    for &(at, vertex, other) in owners {
+        let before = edges.len();
+        match other {
+            Some(other) => view.edges_between([vertex, other], types, &mut edges),
+            None => view.all_edges((vertex, request.heading), types, &mut edges),
+        }
+        let is_first = before == 0 && request.is_needed;
+        if edges.len() * 2 * ENTRY_BYTES > request.bytes_max && !is_first {
+            if let Owners::Between(..) = request.owners {
+                return None;
+            }
+            edges.truncate(before);
+            lists.covered = at;
+            break;
+        }
+        counts.push(edges.len() - before);
+    }
+    Some((lists, edges, counts))
+}
+
 /// At least those at which the part has edges of these types.
 fn owners_in(view: &ColumnView, owners: &Owners, types: &[Name]) -> Vec<Owner> {
     match owners {
         Owners::Listed(nodes) => {
-            let nodes = nodes.hashes().enumerate();
-            nodes
-                .filter_map(|(at, it)| Some((at, view.vertex(it)?, None)))
-                .collect()
+            let nodes = view.ends_of(&Vec::from_iter(nodes.hashes())).into_iter();
+            let known = nodes
+                .enumerate()
+                .filter_map(|(at, it)| Some((at, it?, None)));
+            known.collect()
         }
         Owners::Pairs(pairs) => {
-            let ends = Vec::from_iter(pairs.hashes());
+            let ends = view.ends_of(&Vec::from_iter(pairs.hashes()));
             let pairs = ends.as_chunks().0.iter().enumerate();
-            let pairs = pairs.filter_map(|(at, [from, to])| {
-                Some((at, view.vertex(*from)?, Some(view.vertex(*to)?)))
-            });
+            let pairs = pairs.filter_map(|(at, &[from, to])| Some((at, from?, Some(to?))));
             pairs.collect()
         }
         Owners::Between(hashes, slots) => {
@@ -294,7 +320,7 @@ fn degrees(
             .zip(incoming_degrees(view, &vertices, (&types, &labels)))
     {
         if degree > 0 {
-            lists.add_owner(owners, (at, view.hash(vertex)), degree as usize);
+            lists.add_owner((view, owners), (at, vertex), degree as usize);
         }
     }
     match matches!(owners, Owners::Between(..)) && lists.owners.0.len() > bytes_max {

@@ -173,6 +173,12 @@ impl Foreign<'_> {
         arrays + tables + facts + self.ways.iter().map(Lists::bytes).sum::<usize>()
     }
 
+    pub fn reserve_edges(&mut self, more: usize) {
+        self.edges.reserve(more);
+        self.by_ends.reserve(more);
+        self.listed.reserve(more);
+    }
+
     pub fn span(&self, [start, len]: Span) -> &[[u32; 2]] {
         &self.listed[start as usize..][..len as usize]
     }
@@ -223,14 +229,14 @@ impl<'p> PartStore<'p> {
         number
     }
 
-    /// The handle of a node that another part names as one of `place`.
+    /// The handle of a node that another part names as one of `place`. `vertex` is the own one with that hash.
     pub(super) fn meet(
         &self,
         foreign: &mut Foreign<'p>,
         place: (usize, MemoryHash),
+        vertex: Option<u32>,
         exists: Option<bool>,
     ) -> u32 {
-        let vertex = self.view.vertex(place.1);
         let known = match vertex {
             Some(vertex) => foreign.numbers.get(vertex),
             None => foreign

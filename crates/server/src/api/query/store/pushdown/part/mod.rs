@@ -255,8 +255,9 @@ impl<'p> PartStore<'p> {
             return self.own.column_page(lookup, after);
         }
         let found = self.own.page(lookup, after, usize::MAX)?.0.into_iter();
-        let nodes = found.map(|it| self.view.vertex(it.0).ok_or_else(|| self.unfit()));
-        Ok((nodes.collect::<Result<_>>()?, None))
+        let nodes = self.view.nodes_of(&Vec::from_iter(found.map(|it| it.0)));
+        let nodes: Option<_> = nodes.into_iter().collect();
+        Ok((nodes.ok_or_else(|| self.unfit())?, None))
     }
 
     /// The nodes that an edge leaves and reaches.
@@ -291,7 +292,10 @@ impl Entities for PartStore<'_> {
     fn node(&self, part: usize, hash: MemoryHash) -> Option<NodeId> {
         let node = match part == self.part {
             true => self.view.node(hash)?,
-            false => self.meet(&mut self.foreign.borrow_mut(), (part, hash), Some(true)),
+            false => {
+                let foreign = &mut *self.foreign.borrow_mut();
+                self.meet(foreign, (part, hash), self.view.vertex(hash), Some(true))
+            }
         };
         Some(NodeId(node.into()))
     }

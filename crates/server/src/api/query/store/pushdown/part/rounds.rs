@@ -412,15 +412,21 @@ impl<'p> PartStore<'p> {
             foreign.ways[way].heading,
         );
         // For each edge of the answer, the positions of it and of its end, which the columns are about.
-        let (mut reader, mut numbers) = (lists.edges.reader(), [Vec::new(), Vec::new()]);
+        let mut numbers = [Vec::new(), Vec::new()];
+        let (mut reader, mut hashes, mut details) = (lists.edges.reader(), Vec::new(), Vec::new());
+        while !reader.0.is_empty() {
+            hashes.push(reader.hash()?);
+            details.push((*relations.get(reader.index()?)?, reader.index()?));
+        }
+        foreign.reserve_edges(hashes.len());
+        found.reserve(hashes.len());
+        let mut edges = hashes.iter().zip(self.view.ends_of(&hashes)).zip(details);
         self.each_owner(&lists, owners, &mut |at, count| {
             for _ in 0..count {
-                let (hash, relation, slot) = (
-                    reader.hash()?,
-                    *relations.get(reader.index()?)?,
-                    reader.index()?,
-                );
-                let end = at.map_or(NO_HANDLE, |_| self.far_end(foreign, (part, hash), slot));
+                let ((&hash, vertex), (relation, slot)) = edges.next()?;
+                let end = at.map_or(NO_HANDLE, |_| {
+                    self.far_end(foreign, (part, hash), vertex, slot)
+                });
                 let Some(at) = at.filter(|_| end != NO_HANDLE) else {
                     numbers.iter_mut().for_each(|it| it.push(usize::MAX));
                     continue;
@@ -460,14 +466,17 @@ impl<'p> PartStore<'p> {
         &self,
         foreign: &mut Foreign<'p>,
         (part, hash): (usize, MemoryHash),
+        vertex: Option<u32>,
         slot: usize,
     ) -> u32 {
         let Some(slot) = slot.checked_sub(1) else {
-            return self.meet(foreign, (part, hash), Some(true));
+            return self.meet(foreign, (part, hash), vertex, Some(true));
         };
         match self.part_of(HashSlot(slot as u16)).filter(|it| *it != part) {
-            Some(home) if home == self.part => self.view.node(hash).unwrap_or(NO_HANDLE),
-            Some(home) => self.meet(foreign, (home, hash), None),
+            Some(home) if home == self.part => {
+                (vertex.filter(|it| self.view.shows(*it))).unwrap_or(NO_HANDLE)
+            }
+            Some(home) => self.meet(foreign, (home, hash), vertex, None),
             None => NO_HANDLE,
         }
     }

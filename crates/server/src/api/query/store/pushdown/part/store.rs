@@ -19,10 +19,10 @@ use crate::api::query::store::pushdown::packing::{Fact, Reader};
 use crate::api::query::store::relationships::identity_of;
 
 impl PartStore<'_> {
-    fn value_of(&self, mut facts: Vec<(usize, Fact<'_>)>) -> Result<Value> {
-        let value = match self.or_failure(facts.pop())? {
-            Some((_, Fact::Cell(cell))) => decoded(cell),
-            Some((_, Fact::Packed(bytes))) => Reader(bytes).value(self),
+    fn value_of(&self, fact: Option<Fact<'_>>) -> Result<Value> {
+        let value = match self.or_failure(fact)? {
+            Some(Fact::Cell(cell)) => decoded(cell),
+            Some(Fact::Packed(bytes)) => Reader(bytes).value(self),
             _ => None,
         };
         value.ok_or_else(|| self.unfit())
@@ -35,7 +35,13 @@ impl PartStore<'_> {
         if field != Field::ElementId {
             self.reads.borrow_mut().note(&[node], Read::Node);
         }
-        (self.is_foreign(node)).then(|| self.value_of(self.node_facts(&[node], field)))
+        let known = || {
+            let foreign = self.foreign.borrow();
+            let number = self.known_number(&foreign, node)? as usize;
+            Some(foreign.node_columns.fact(field, number)).filter(|it| !matches!(it, Fact::Unknown))
+        };
+        let fetched = || self.node_facts(&[node], field).pop().map(|it| it.1);
+        (self.is_foreign(node)).then(|| self.value_of(known().or_else(fetched)))
     }
 
     /// As [`Self::node_field`].
@@ -46,7 +52,8 @@ impl PartStore<'_> {
     ) -> Option<Result<Value>> {
         let edge = relationship.0 as u32;
         self.reads.borrow_mut().note(&[edge], Read::Relationship);
-        (self.is_foreign_edge(edge)).then(|| self.value_of(self.edge_facts(&[edge], field)))
+        let fetched = || self.edge_facts(&[edge], field).pop().map(|it| it.1);
+        (self.is_foreign_edge(edge)).then(|| self.value_of(fetched()))
     }
 
     fn token_in(&self, name: &Value) -> Result<Token> {
