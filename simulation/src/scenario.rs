@@ -64,6 +64,7 @@ pub const ALL: &[Scenario] = &[
             "gather-forgets-reads",
             "mirror-ignores-changes",
             "removed-ends-exist",
+            "stream-sends-unchecked-rows",
         ],
         run: fragments::run,
     },

@@ -2,13 +2,15 @@
 //!
 //! What must hold: each read of `reads.cypher` gives the rows, their order and the error that one partition gives, also
 //! after nodes were forgotten and have come back. And beside transfers, a sum over all partitions sees none by half.
-//! A transaction does not commit once another has changed what its fragments have read.
+//! A transaction does not commit once another has changed what its fragments have read. All this also holds for the
+//! parts of a streamed result that later fails.
 
 use std::time::Duration;
 
 use engram_client::{ErrorKind, Query, SpaceClient, types as v1};
 use futures::FutureExt as _;
 use futures::future::{Either, select};
+use parking_lot::Mutex;
 use rand::RngExt as _;
 
 use crate::scenario::{self, Healing, retry};
@@ -29,6 +31,12 @@ const FAR_ENDS: &str =
 const TRANSFER: &str = "MATCH (a:Item {_id: $from}), (b:Item {_id: $to})
     SET a.balance = coalesce(a.balance, 0) - 1, b.balance = coalesce(b.balance, 0) + 1";
 const SUM: &str = "MATCH (a:Item) WHERE a.n < 4 RETURN sum(a.balance)";
+
+/// Each row has a text of 64 KiB, so the rows leave in several parts.
+const STREAMED_ITEMS: &str = "MATCH (a:Item) WHERE a.n % 5 = 0 AND a.n < 45
+    RETURN a.n, reduce(text = 'x', _ IN range(1, 16) | text + text)";
+const STREAMED_SUM: &str = "MATCH (a:Item) WHERE a.n < 4 WITH sum(a.balance) AS sum
+    UNWIND range(1, 5) AS row RETURN sum, reduce(text = 'x', _ IN range(1, 16) | text + text)";
 
 /// Reads that run on the partitions, each with a write that changes its rows but not which nodes its scan finds.
 const OVERTAKEN: [(&str, &str); 5] = [
@@ -105,6 +113,43 @@ impl Layouts {
         }
     }
 
+    /// Streams a result until it is whole. Returns the first column of each attempt's rows; the last has all.
+    async fn stream(&self, space: &SpaceClient, text: &str) -> Result<Vec<Vec<v1::Value>>, String> {
+        let attempts = &Mutex::new(Vec::new());
+        let attempt = || async move {
+            let (mut stream, mut values) = (Box::pin(space.query_stream(text)).await?, Vec::new());
+            let mut parts = 0;
+            let end = loop {
+                match Box::pin(stream.next()).await {
+                    Ok(Some(part)) => {
+                        values.extend(part.rows.iter().map(|it| it.values[0].clone()))
+                    }
+                    end => break end,
+                }
+                parts += 1;
+            };
+            attempts.lock().push(values);
+            end.map(|_| parts)
+        };
+        match retry(&self.context.clock, attempt).await? {
+            ..=1_u32 => Err(format!("{text} was not streamed")),
+            _ => Ok(std::mem::take(&mut *attempts.lock())),
+        }
+    }
+
+    async fn compare_streams(&self) -> Result<(), String> {
+        let [whole, parts] = &self.spaces;
+        let expected = self.stream(whole, STREAMED_ITEMS).await?.pop();
+        let (expected, found) = (
+            expected.unwrap_or_default(),
+            self.stream(parts, STREAMED_ITEMS).await?,
+        );
+        match found.last() == Some(&expected) && found.iter().all(|it| expected.starts_with(it)) {
+            true => Ok(()),
+            false => Err(format!("streams give {found:?} instead of {expected:?}")),
+        }
+    }
+
     /// The balances start at 0, and only one space gets them.
     async fn sum_beside_transfers(&self) -> Result<(), String> {
         let (space, clock) = (&self.spaces[1], &self.context.clock);
@@ -121,9 +166,13 @@ impl Layouts {
         };
         let sums = async {
             for _ in 0..SUMS_PER_ROUND {
-                let rows = self.read(space, SUM).await??;
-                if rows[0].values != [v1::Value::from(serde_json::json!(0))] {
-                    return Err(format!("beside transfers, the balances add up to {rows:?}"));
+                let mut sums = self.read(space, SUM).await??.remove(0).values;
+                sums.extend(self.stream(space, STREAMED_SUM).await?.concat());
+                if sums
+                    .iter()
+                    .any(|it| *it != v1::Value::from(serde_json::json!(0)))
+                {
+                    return Err(format!("beside transfers, the balances add up to {sums:?}"));
                 }
             }
             Ok(())
@@ -165,6 +214,7 @@ impl Layouts {
                 let text = reads[self.context.rng.random_range(0..reads.len())];
                 self.compare(text).await?;
             }
+            self.compare_streams().await?;
             self.compare(FAR_ENDS).await?;
             let [gone, back] = [(); 2].map(|()| self.context.rng.random_range(4..12));
             self.forget(&format!("i{gone}")).await?;

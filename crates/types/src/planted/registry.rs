@@ -853,6 +853,11 @@ pub const REGISTRY: &[Bug] = &[
         "who rests has a leader",
     ),
     bug(
+        "stream-sends-unchecked-rows",
+        "the parts of a streamed result leave before their reads are checked to show one moment",
+        "fragments: beside transfers, a streamed sum is not 0",
+    ),
+    bug(
         "switch-keeps-old-codes",
         "the generation that a switch of codes begins has the former codes until its replica restarts",
         "digests: the replicas link it differently",

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
+use engram_core::planted;
 use engram_cypher::{Error, ErrorKind, Outcome, Prepared, RowSink};
 
 use super::Statement;
@@ -26,9 +27,9 @@ const RESULT_STREAM_AGE_MAX: Duration = Duration::from_secs(3_600);
 /// How often a waiting statement checks its limits. The first time, it also frees its caches.
 const WAIT_STEP: Duration = Duration::from_secs(1);
 /// A result that takes less memory is sent whole.
-const HELD_BYTES: usize = 1 << 20;
+const HELD_BYTES: planted::Limit = planted::limit(1 << 20, 256 << 10);
 /// The same where streaming needs a cut, which delays writers: so many bytes, or this share of the statement's memory.
-const HELD_BYTES_BEFORE_CUT: usize = 16 << 20;
+const HELD_BYTES_BEFORE_CUT: planted::Limit = planted::limit(16 << 20, 256 << 10);
 const HELD_SHARE_BEFORE_CUT: usize = 16;
 
 pub struct Delivery<'a> {
@@ -63,6 +64,15 @@ impl<'a> Delivery<'a> {
     /// A later read could meet an unsettled key, and by then the statement could only fail.
     fn needs_cut(&self) -> bool {
         self.may_take_cut && !self.store.snapshot().is_settled()
+    }
+
+    fn check_one_moment(&self, is_first_part: bool) -> Result<(), Error> {
+        let (checked, link) = (self.store.check_settled(), &self.store.link);
+        if is_first_part && self.needs_cut() {
+            link.ask_for_cut();
+            return checked.and_then(|()| Err(link.fail(QueryFailure::Conflict)));
+        }
+        checked
     }
 
     /// Before the first part.
@@ -135,8 +145,9 @@ impl RowSink for Delivery<'_> {
             .memory
             .statement_bytes_max();
         match self.needs_cut() {
-            true => (memory / HELD_SHARE_BEFORE_CUT).clamp(HELD_BYTES, HELD_BYTES_BEFORE_CUT),
-            false => HELD_BYTES,
+            true => (memory / HELD_SHARE_BEFORE_CUT)
+                .clamp(HELD_BYTES.get(), HELD_BYTES_BEFORE_CUT.get()),
+            false => HELD_BYTES.get(),
         }
     }
 
@@ -149,12 +160,10 @@ impl RowSink for Delivery<'_> {
             });
         }
         store.snapshot().check().map_err(|it| link.fail(it))?;
-        let (checked, is_first) = (store.check_settled(), self.place.get().is_none());
-        if is_first && self.needs_cut() {
-            link.ask_for_cut();
-            return checked.and_then(|()| Err(link.fail(QueryFailure::Conflict)));
+        let is_first = self.place.get().is_none();
+        if !planted!("stream-sends-unchecked-rows") {
+            self.check_one_moment(is_first)?;
         }
-        checked?;
         if is_first {
             self.begin()?;
         }
