@@ -5,6 +5,7 @@
 //! A transaction does not commit once another has changed what its fragments have read. All this also holds for the
 //! parts of a streamed result that later fails.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use engram_client::{ErrorKind, Query, SpaceClient, types as v1};
@@ -71,6 +72,8 @@ struct Layouts {
     context: ClientContext,
     spaces: [SpaceClient; 2],
     size: i64,
+    /// A result comes whole while columns are being built.
+    has_streamed: AtomicBool,
 }
 
 impl Layouts {
@@ -131,10 +134,9 @@ impl Layouts {
             attempts.lock().push(values);
             end.map(|_| parts)
         };
-        match retry(&self.context.clock, attempt).await? {
-            ..=1_u32 => Err(format!("{text} was not streamed")),
-            _ => Ok(std::mem::take(&mut *attempts.lock())),
-        }
+        let parts: u32 = retry(&self.context.clock, attempt).await?;
+        self.has_streamed.fetch_or(parts > 1, Ordering::Relaxed);
+        Ok(std::mem::take(&mut *attempts.lock()))
     }
 
     async fn compare_streams(&self) -> Result<(), String> {
@@ -234,7 +236,11 @@ impl Layouts {
         for race in OVERTAKEN {
             self.commit_after(race).await?;
         }
-        self.sum_beside_transfers().await
+        self.sum_beside_transfers().await?;
+        match self.has_streamed.into_inner() {
+            true => Ok(()),
+            false => Err("no result came in several parts".into()),
+        }
     }
 }
 
@@ -248,6 +254,7 @@ pub fn run(seed: u64) -> Vec<String> {
         let layouts = Layouts {
             spaces: [WHOLE, PARTS].map(|it| client.space(it)),
             size: SIZES[usize::from(seed.is_multiple_of(5))],
+            has_streamed: AtomicBool::new(false),
             context,
         };
         layouts.work(healing)

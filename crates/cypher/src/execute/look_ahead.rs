@@ -7,7 +7,7 @@ use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
 use crate::plan::expression::{Expr, Slot};
-use crate::plan::look_ahead::{RowLookup, ends_found_first};
+use crate::plan::look_ahead::{EndSearch, RowLookup, ends_found_first};
 use crate::plan::operator::{LookAhead, Operator};
 use crate::store::Store as _;
 use crate::value::Value;
@@ -60,20 +60,40 @@ impl<'a> Executor<'a> {
         for lookup in RowLookup::all_of(plan, store) {
             self.announce(&lookup, (table, rows.clone(), slots))?;
         }
-        let Some((lookups, ends)) = ends_found_first(plan, store) else {
+        let Some((searches, ends)) = ends_found_first(plan, store) else {
             return Ok(());
         };
         // The lookups run twice, but only the second run counts, and reports errors.
         let (row_counts, mut pairs) = (self.row_counts.take(), Vec::new());
         for at in rows.take(HINTED_PAIRS_MAX) {
             self.load(table.row(at), slots);
-            drop(self.run(lookups, &mut |it| {
-                it.add_pairs(&ends, &mut pairs);
-                Ok(Flow::Stop)
-            }));
+            drop(self.find_ends(&searches, &ends, &mut pairs));
         }
         self.row_counts = row_counts;
         self.graph.prefetch_pairs(&pairs)
+    }
+
+    /// Follows the first row of each search.
+    fn find_ends(
+        &mut self,
+        searches: &[EndSearch<'_>],
+        ends: &[[Expr; 2]],
+        pairs: &mut Vec<[Value; 2]>,
+    ) -> Result<()> {
+        let Some((search, rest)) = searches.split_first() else {
+            self.add_pairs(ends, pairs);
+            return Ok(());
+        };
+        let mut is_found = false;
+        let _ = self.run(search.plan, &mut |it| {
+            is_found = true;
+            it.find_ends(rest, ends, pairs).map(|()| Flow::Stop)
+        })?;
+        if let Some((slot, id)) = search.or_id.filter(|_| !is_found) {
+            self.row[slot] = self.evaluate(id)?;
+            self.find_ends(rest, ends, pairs)?;
+        }
+        Ok(())
     }
 
     /// The creation itself reports an error, if its row is reached.

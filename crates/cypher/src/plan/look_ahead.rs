@@ -7,6 +7,9 @@ use super::operator::{Creation, LookAhead, LookupKey, Op, Operator, Properties, 
 use super::walk::{Use, walk_expr};
 use crate::store::{ID_FIELD, Store, Token};
 
+/// The operators of a subquery that are searched for the ends of its first new relationship.
+const END_SEARCH_OPERATORS_MAX: usize = 32;
+
 /// What an operator looks up first.
 #[derive(Default)]
 pub(crate) struct RowLookup {
@@ -79,24 +82,39 @@ impl RowLookup {
     }
 }
 
-/// The first operators of a plan, if they only look nodes up for relationships that it creates, and the ends of these.
+/// One operator on the way to the ends of a new relationship, without what it writes.
+pub(crate) struct EndSearch<'p> {
+    pub plan: &'p [Operator],
+    /// For a `MERGE` that would create its node with a given id: the node's slot, and that id.
+    pub or_id: Option<(Slot, &'p Expr)>,
+}
+
+/// The first operators of a plan, if they only find nodes for relationships that it creates, and the ends of these.
 pub(crate) fn ends_found_first<'p>(
     plan: &'p [Operator],
     store: &dyn Store,
-) -> Option<(&'p [Operator], Vec<[Expr; 2]>)> {
-    let only_looks_up = |it: &&Operator| match &it.op {
-        Op::Scan(_) | Op::Lookup(_) => RowLookup::of(&it.op, store).is_some(),
-        Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) => true,
-        Op::Filter(_) | Op::Project(_) => it.subqueries.is_empty(),
-        _ => false,
-    };
-    let (first, rest) = plan.split_at(plan.iter().take_while(only_looks_up).count());
-    // The operators after the last filter would ask for the pairs row by row.
-    let last = first
-        .iter()
-        .rposition(|it| !matches!(it.op, Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_)))?;
-    let pairs = RowLookup::of(&rest.first()?.op, store)?.pairs;
-    (!pairs.is_empty()).then_some((&first[..=last], pairs))
+) -> Option<(Vec<EndSearch<'p>>, Vec<[Expr; 2]>)> {
+    let (mut searches, id) = (Vec::new(), store.token(ID_FIELD).ok()?);
+    for operator in plan.iter().take(END_SEARCH_OPERATORS_MAX) {
+        let own = std::slice::from_ref(operator);
+        let (plan, or_id) = match (&operator.op, RowLookup::of(&operator.op, store)) {
+            (_, Some(lookup)) if !lookup.pairs.is_empty() => {
+                return (!searches.is_empty()).then_some((searches, lookup.pairs));
+            }
+            (Op::Merge(merge), Some(_)) => match &merge.create[..] {
+                [node @ Creation::Node { slot, .. }] => {
+                    (&merge.search[..], given_id(node, id).map(|it| (*slot, it)))
+                }
+                _ => return None,
+            },
+            (Op::Scan(_) | Op::Lookup(_), Some(_)) => (own, None),
+            (Op::Filter(_) | Op::Project(_), _) if operator.subqueries.is_empty() => (own, None),
+            (Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) | Op::Update(_), _) => continue,
+            _ => return None,
+        };
+        searches.push(EndSearch { plan, or_id });
+    }
+    None
 }
 
 fn given_id(creation: &Creation, id: Token) -> Option<&Expr> {

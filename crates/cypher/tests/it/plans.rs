@@ -243,3 +243,17 @@ fn a_remote_store_is_read_in_batches() {
         assert!(remote.calls("rounds") <= 30, "{text}: {:?}", remote.calls);
     }
 }
+
+#[test]
+fn only_a_large_scan_that_tests_both_ends_prefers_to_go_forwards() {
+    let scanned = |posts: u32, condition: &str| {
+        let store = graph("UNWIND range(1, 1500) AS i CREATE (:Reply {id: -i})");
+        let replies = "CREATE (:Reply {id: i})-[:TO]->(:Post {id: i})";
+        write(&store, &format!("UNWIND range(1, {posts}) AS i {replies}"));
+        let text = format!("EXPLAIN MATCH (a:Reply)-[:TO]->(b:Post) {condition} RETURN a, b");
+        read(&store, &text).plan.unwrap().remove(0).details
+    };
+    assert_eq!(scanned(10_500, "WHERE a.id <> b.id"), "a:Reply");
+    assert_eq!(scanned(10_500, ""), "b:Post");
+    assert_eq!(scanned(2_000, "WHERE a.id <> b.id"), "b:Post");
+}

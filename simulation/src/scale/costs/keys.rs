@@ -262,6 +262,13 @@ fn a_thousand_relationships_take_a_few_rounds() {
         format!(
             "CALL (i) {{ {ends} MERGE (p)-[r:MET {{number: i}}]->(q) RETURN r }} IN TRANSACTIONS"
         ),
+        format!(
+            "CALL (i) {{ {} MERGE (p)-[r:PAID {{number: i}}]->(q) RETURN r }} IN TRANSACTIONS",
+            ends.replace("MATCH", "MERGE")
+        ),
+        "CALL (i) { MERGE (p {_id: 't' + i}) SET p.seen = true MERGE (q {_id: 'v' + i}) \
+         MERGE (p)-[r:PAID {number: i}]->(q) RETURN r } IN TRANSACTIONS"
+            .to_owned(),
     ];
     with_people(3, move |people| {
         for write in &writes {
@@ -273,7 +280,10 @@ fn a_thousand_relationships_take_a_few_rounds() {
             assert!(requests <= REQUESTS_MAX, "{write}: {requests}");
         }
         let counts = "MATCH ()-[r]->() WITH type(r) AS type, count(r) AS n RETURN n ORDER BY type";
-        assert_eq!(people.run(counts, 0), json!([2_000, 1_000, 1_000, 2_000]));
+        assert_eq!(
+            people.run(counts, 0),
+            json!([2_000, 1_000, 1_000, 2_000, 2_000])
+        );
     });
 }
 
