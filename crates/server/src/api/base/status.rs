@@ -371,7 +371,7 @@ fn judge_input(input: &InputError) -> Verdict {
         InputError::Filter(_) => refused(
             Code::InvalidArgument,
             "INVALID_FILTER",
-            "the grammar is in docs/internals/protocols/filter.md",
+            "the grammar is in docs/reference/filter.md",
         ),
         InputError::Config(_) => invalid("INVALID_CONFIGURATION"),
         InputError::Spread(_)
