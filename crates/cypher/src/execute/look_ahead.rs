@@ -16,18 +16,25 @@ use crate::value::Value;
 const HINTED_PAIRS_MAX: usize = 16 << 10;
 const HINTED_ID_BYTES_MAX: usize = 512;
 
+/// Some rows of a table, and its slots.
+type Rows<'t> = (&'t Table<'t>, Range<usize>, &'t [Slot]);
+
 impl<'a> Executor<'a> {
     /// The last row of a batch is the current one, so replaying a batch leaves the slots as earlier operators set them.
     pub(super) fn look_ahead(
         &mut self,
-        op: &LookAhead,
+        (op, next): (&LookAhead, Option<&Operator>),
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
         let (mut table, mut rows_max) =
             (Table::new(self.budget, op.saved.len()), PREFETCH_ROWS_MIN);
         let mut flush = |it: &mut Self, table: &mut Table<'a>| -> Result<Flow> {
-            it.announce(&op.lookup, (&*table, 0..table.len(), &op.saved))?;
+            let rows = (&*table, 0..table.len(), &op.saved[..]);
+            it.announce(&op.lookups, rows.clone())?;
+            if let Some(plan) = next.and_then(|it| it.op.plan_for_each_row()) {
+                it.announce_found_ends(plan, rows)?;
+            }
             let flow = it.replay(table, &op.saved, sink);
             table.clear();
             flow
@@ -48,26 +55,32 @@ impl<'a> Executor<'a> {
     }
 
     /// For a plan that is about to run once for each of these rows.
-    pub(super) fn look_ahead_of_plan(
-        &mut self,
-        plan: &[Operator],
-        (table, rows, slots): (&Table<'_>, Range<usize>, &[Slot]),
-    ) -> Result<()> {
+    pub(super) fn look_ahead_of_plan(&mut self, plan: &[Operator], rows: Rows<'_>) -> Result<()> {
         let store = self.graph.store;
         if !store.wants_prefetch() {
             return Ok(());
         }
-        for lookup in RowLookup::all_of(plan, store) {
-            self.announce(&lookup, (table, rows.clone(), slots))?;
-        }
-        let Some((searches, ends)) = ends_found_first(plan, store) else {
+        self.announce(&RowLookup::all_of(plan, store), rows.clone())?;
+        self.announce_found_ends(plan, rows)
+    }
+
+    /// Announces the relationships that a plan may create between the nodes that it looks up first.
+    fn announce_found_ends(
+        &mut self,
+        plan: &[Operator],
+        (table, rows, slots): Rows<'_>,
+    ) -> Result<()> {
+        let found_first = (rows.len() > 1).then(|| ends_found_first(plan, self.graph.store));
+        let Some((searches, ends)) = found_first.flatten() else {
             return Ok(());
         };
         // The lookups run twice, but only the second run counts, and reports errors.
         let (row_counts, mut pairs) = (self.row_counts.take(), Vec::new());
         for at in rows.take(HINTED_PAIRS_MAX) {
             self.load(table.row(at), slots);
-            drop(self.find_ends(&searches, &ends, &mut pairs));
+            if self.find_ends(&searches, &ends, &mut pairs).is_err() {
+                break;
+            }
         }
         self.row_counts = row_counts;
         self.graph.prefetch_pairs(&pairs)
@@ -112,12 +125,9 @@ impl<'a> Executor<'a> {
         }
     }
 
-    fn announce(
-        &mut self,
-        lookup: &RowLookup,
-        (table, rows, slots): (&Table<'_>, Range<usize>, &[Slot]),
-    ) -> Result<()> {
-        for start in rows.clone().step_by(PREFETCH_ROWS_MAX) {
+    fn announce(&mut self, lookups: &[RowLookup], (table, rows, slots): Rows<'_>) -> Result<()> {
+        let starts = rows.clone().step_by(PREFETCH_ROWS_MAX);
+        for (start, lookup) in starts.flat_map(|start| lookups.iter().map(move |it| (start, it))) {
             let mut keys = Vec::from_iter(lookup.keys.iter().map(|it| (it.0, Vec::<Value>::new())));
             let (mut held, mut pairs) = (self.budget.reserve(), Vec::new());
             for at in start..rows.end.min(start + PREFETCH_ROWS_MAX) {

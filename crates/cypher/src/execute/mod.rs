@@ -271,15 +271,16 @@ impl<'a> Executor<'a> {
                 None => sink(self),
             };
         };
+        let next = input.consumer;
         let input = Input {
             operators,
             consumer: Some(last),
             ..input
         };
         if self.row_counts.is_none() {
-            return self.operate(&last.op, input, sink);
+            return self.operate((&last.op, next), input, sink);
         }
-        self.operate(&last.op, input, &mut |it| {
+        self.operate((&last.op, next), input, &mut |it| {
             it.row_counts
                 .iter_mut()
                 .for_each(|counts| counts[last.number] += 1);
@@ -306,13 +307,18 @@ impl<'a> Executor<'a> {
         Ok(())
     }
 
-    fn operate(&mut self, op: &Op, input: Input<'_>, sink: Sink<'_, 'a>) -> Result<Flow> {
+    fn operate(
+        &mut self,
+        (op, next): (&Op, Option<&Operator>),
+        input: Input<'_>,
+        sink: Sink<'_, 'a>,
+    ) -> Result<Flow> {
         match op {
             Op::Expand(hop, seek) => self.expand(hop, seek.as_deref(), input, sink),
             Op::Count(count) => self.count(count, input, sink),
             Op::HashJoin(join) => self.hash_join(join, input, sink),
             Op::Prefetch(prefetch) => self.prefetch(prefetch, input, sink),
-            Op::LookAhead(it) => self.look_ahead(it, input, sink),
+            Op::LookAhead(it) => self.look_ahead((it, next), input, sink),
             Op::Filter(conditions) => self.filter(conditions, input, sink),
             Op::Project(items) => self.project(items, input, sink),
             Op::Distinct(slots) => self.distinct(slots, input, sink),

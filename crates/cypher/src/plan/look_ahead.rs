@@ -54,29 +54,34 @@ impl RowLookup {
                 pairs: created_pairs(&merge.create, store.token(ID_FIELD).ok()?),
                 ..Self::of(&merge.search.first()?.op, store).unwrap_or_default()
             },
-            Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => {
-                return Self::of(&plan.first()?.op, store);
-            }
             _ => return None,
         };
         lookup.keys.retain(|it| !it.1.is_constant());
-        (!lookup.keys.is_empty() || !lookup.pairs.is_empty()).then_some(lookup)
+        lookup.without(&[])
+    }
+
+    /// Leaves out what reads any of these ascending slots. `None` if nothing is left.
+    fn without(mut self, slots: &[Slot]) -> Option<Self> {
+        let is_known = |expr: &Expr| {
+            let mut is_known = true;
+            walk_expr(expr, &mut |it| {
+                is_known &= !matches!(it, Use::Read(slot) if slots.binary_search(&slot).is_ok());
+            });
+            is_known
+        };
+        self.keys.retain(|it| is_known(&it.1));
+        self.pairs.retain(|it| it.iter().all(is_known));
+        (!self.keys.is_empty() || !self.pairs.is_empty()).then_some(self)
     }
 
     /// The lookups of a plan that depend only on the row that it runs for.
     pub fn all_of(plan: &[Operator], store: &dyn Store) -> Vec<Self> {
-        let own = written_slots(plan);
-        let is_known = |expr: &Expr| {
-            let mut is_known = true;
-            walk_expr(expr, &mut |it| {
-                is_known &= !matches!(it, Use::Read(slot) if own.contains(&slot));
-            });
-            is_known
-        };
-        let mut lookups = Vec::from_iter(plan.iter().filter_map(|it| Self::of(&it.op, store)));
-        for lookup in &mut lookups {
-            lookup.keys.retain(|it| is_known(&it.1));
-            lookup.pairs.retain(|it| it.iter().all(is_known));
+        let (own, mut lookups, mut plans) = (written_slots(plan), Vec::new(), vec![plan]);
+        while let Some(plan) = plans.pop() {
+            for Operator { op, .. } in plan {
+                plans.extend(op.plan_for_each_row());
+                lookups.extend(Self::of(op, store).and_then(|it| it.without(&own)));
+            }
         }
         lookups
     }
@@ -95,21 +100,31 @@ pub(crate) fn ends_found_first<'p>(
     store: &dyn Store,
 ) -> Option<(Vec<EndSearch<'p>>, Vec<[Expr; 2]>)> {
     let (mut searches, id) = (Vec::new(), store.token(ID_FIELD).ok()?);
-    for operator in plan.iter().take(END_SEARCH_OPERATORS_MAX) {
-        let own = std::slice::from_ref(operator);
-        let (plan, or_id) = match (&operator.op, RowLookup::of(&operator.op, store)) {
-            (_, Some(lookup)) if !lookup.pairs.is_empty() => {
+    let (written, mut rest) = (written_slots(plan), plan);
+    for _ in 0..END_SEARCH_OPERATORS_MAX {
+        let own = rest.split_off(..1)?;
+        let Operator { op, subqueries, .. } = &own[0];
+        if let Some(nested) = op.plan_for_each_row() {
+            rest = nested;
+            continue;
+        }
+        // A lookup that was not announced would take its rounds twice.
+        let is_announced = match RowLookup::of(op, store) {
+            Some(lookup) if !lookup.pairs.is_empty() => {
                 return (!searches.is_empty()).then_some((searches, lookup.pairs));
             }
-            (Op::Merge(merge), Some(_)) => match &merge.create[..] {
+            lookup => lookup.and_then(|it| it.without(&written)).is_some(),
+        };
+        let (plan, or_id) = match op {
+            Op::Merge(merge) if is_announced => match &merge.create[..] {
                 [node @ Creation::Node { slot, .. }] => {
                     (&merge.search[..], given_id(node, id).map(|it| (*slot, it)))
                 }
                 _ => return None,
             },
-            (Op::Scan(_) | Op::Lookup(_), Some(_)) => (own, None),
-            (Op::Filter(_) | Op::Project(_), _) if operator.subqueries.is_empty() => (own, None),
-            (Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) | Op::Update(_), _) => continue,
+            Op::Scan(_) | Op::Lookup(_) if is_announced => (own, None),
+            Op::Filter(_) | Op::Project(_) if subqueries.is_empty() => (own, None),
+            Op::Prefetch(_) | Op::LookAhead(_) | Op::Eager(_) | Op::Update(_) => continue,
             _ => return None,
         };
         searches.push(EndSearch { plan, or_id });
@@ -150,17 +165,23 @@ fn created_pairs(creations: &[Creation], id: Token) -> Vec<[Expr; 2]> {
 impl Planner<'_> {
     /// To be called before the operator is appended. The first of a plan gets one row, so the enclosing plan looks ahead.
     pub(super) fn look_ahead_for(&mut self, op: &Op) {
-        if !self.frame.plan.is_empty()
-            && let Some(lookup) = RowLookup::of(op, self.sources.graph)
-        {
-            let keys = Vec::from_iter(lookup.keys.iter().map(|it| it.0));
-            let pairs = (!lookup.pairs.is_empty()).then(|| "relationships".to_owned());
-            let (saved, subqueries) = (self.held_slots(), std::mem::take(&mut self.subqueries));
-            self.append(Op::LookAhead(LookAhead { lookup, saved }), |planner| {
-                let keys = keys.iter().map(|it| planner.token_name(*it));
-                super::comma_separated(keys.chain(pairs))
-            });
-            self.subqueries = subqueries;
+        if self.frame.plan.is_empty() {
+            return;
         }
+        let lookups = match op.plan_for_each_row() {
+            Some(plan) => RowLookup::all_of(plan, self.sources.graph),
+            None => Vec::from_iter(RowLookup::of(op, self.sources.graph)),
+        };
+        if lookups.is_empty() {
+            return;
+        }
+        let keys = Vec::from_iter(lookups.iter().flat_map(|it| &it.keys).map(|it| it.0));
+        let has_pairs = lookups.iter().any(|it| !it.pairs.is_empty());
+        let (saved, subqueries) = (self.held_slots(), std::mem::take(&mut self.subqueries));
+        self.append(Op::LookAhead(LookAhead { lookups, saved }), |planner| {
+            let keys = keys.iter().map(|it| planner.token_name(*it));
+            super::comma_separated(keys.chain(has_pairs.then(|| "relationships".to_owned())))
+        });
+        self.subqueries = subqueries;
     }
 }

@@ -300,11 +300,10 @@ impl<'q> Planner<'q> {
     fn prefetch_for_nested_plans(&mut self, op: &Op) {
         let subqueries = std::mem::take(&mut self.subqueries);
         let own = match op {
-            Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => Some(plan),
-            Op::Merge(merge) => Some(&merge.search),
-            _ => None,
+            Op::Merge(merge) => Some(&merge.search[..]),
+            _ => op.plan_for_each_row(),
         };
-        let plans = subqueries.iter().map(|it| &it.plan).chain(own);
+        let plans = subqueries.iter().map(|it| &it.plan[..]).chain(own);
         for first in plans.filter_map(|it| it.first()).take(PREFETCHED_PLANS_MAX) {
             if let Op::Prefetch(prefetch) = &first.op {
                 let op = Op::Prefetch(Prefetch {

@@ -78,6 +78,16 @@ pub(crate) enum Op {
     },
 }
 
+impl Op {
+    /// The plan that a subquery, an `OPTIONAL MATCH` or a `FOREACH` runs for each row.
+    pub fn plan_for_each_row(&self) -> Option<&[Operator]> {
+        match self {
+            Self::Optional(plan, _) | Self::Apply(plan) | Self::Run(plan) => Some(plan),
+            _ => None,
+        }
+    }
+}
+
 /// Yields the candidates of a selection. A filter after it checks them.
 pub(crate) struct Scan {
     pub slot: Slot,
@@ -276,7 +286,7 @@ pub(crate) struct Prefetch {
 
 /// Gathers rows, and tells the store what the next operator will look up for them.
 pub(crate) struct LookAhead {
-    pub lookup: super::look_ahead::RowLookup,
+    pub lookups: Vec<super::look_ahead::RowLookup>,
     pub saved: Vec<Slot>,
 }
 

@@ -269,6 +269,11 @@ fn a_thousand_relationships_take_a_few_rounds() {
         "CALL (i) { MERGE (p {_id: 't' + i}) SET p.seen = true MERGE (q {_id: 'v' + i}) \
          MERGE (p)-[r:PAID {number: i}]->(q) RETURN r } IN TRANSACTIONS"
             .to_owned(),
+        format!("CALL (i) {{ {ends} MERGE (p)-[r:SAW {{number: i}}]->(q) RETURN r }}"),
+        format!(
+            "{ends} CALL (*) {{ MERGE (p)-[r:TOLD {{number: i}}]->(q) RETURN r }} IN TRANSACTIONS"
+        ),
+        format!("{ends} FOREACH (it IN [1] | MERGE (p)-[:WROTE]->(q)) WITH {{number: i}} AS r"),
     ];
     with_people(3, move |people| {
         for write in &writes {
@@ -280,10 +285,8 @@ fn a_thousand_relationships_take_a_few_rounds() {
             assert!(requests <= REQUESTS_MAX, "{write}: {requests}");
         }
         let counts = "MATCH ()-[r]->() WITH type(r) AS type, count(r) AS n RETURN n ORDER BY type";
-        assert_eq!(
-            people.run(counts, 0),
-            json!([2_000, 1_000, 1_000, 2_000, 2_000])
-        );
+        let expected = [2, 1, 1, 2, 2, 1, 1, 1].map(|it| it * PEOPLE);
+        assert_eq!(people.run(counts, 0), json!(expected));
     });
 }
 
