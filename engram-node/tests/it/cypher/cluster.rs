@@ -425,16 +425,16 @@ async fn fragments_follow_scopes_expiry_branches_and_tags() {
 async fn cancelling_a_statement_stops_its_work_on_every_node() {
     // Neither its rows nor its deadline end it during the test.
     const ENDLESS: &str = "MATCH (a:Item) UNWIND range(1, 1000000000000000) AS i
-                           WITH i WHERE i + a.n < 0 RETURN count(*)";
+                           WITH i WHERE i + a.n < 0";
     let (cluster, clock) = (
         Cluster::start().await,
         os::seams(RocksOptions::default()).clock,
     );
-    let items = create(&cluster.root, "items", 3, 1).await;
-    items
-        .run("UNWIND range(1, 60) AS n CREATE (:Item {_id: 'i' + n, n: n})")
-        .await;
+    create(&cluster.root, "items", 3, 1).await;
     let space = cluster.root.with_deadline(10 * LIMIT).space("items");
+    // A statement that writes scans fewer nodes by itself.
+    let fill = "UNWIND range(1, 32000) AS n CREATE (:Item {n: n})";
+    space.query(fill).await.unwrap();
     let working_nodes = async |wanted: usize| {
         let has_them = async || {
             let running = cluster.metric("engram_query_fragments_running").await;
@@ -443,11 +443,16 @@ async fn cancelling_a_statement_stops_its_work_on_every_node() {
         let what = format!("not {wanted} nodes were working");
         until(&*clock, LIMIT, &what, has_them).await.unwrap();
     };
-    for is_streamed in [false, true] {
+    let (count, write) = (
+        "RETURN count(*)",
+        "WITH count(*) AS n CREATE (:Total {n: n})",
+    );
+    for (end, is_streamed) in [(count, false), (count, true), (write, false)] {
+        let text = format!("{ENDLESS} {end}");
         let statement = async {
             match is_streamed {
-                true => space.query_stream(ENDLESS).await?.next().await,
-                false => space.query(ENDLESS).await.map(Some),
+                true => space.query_stream(&*text).await?.next().await,
+                false => space.query(&*text).await.map(Some),
             }
         };
         tokio::select! {

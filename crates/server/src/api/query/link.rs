@@ -33,7 +33,6 @@ pub struct Call {
     /// Once rows have left the node.
     streaming: OnceLock<Streaming>,
     cancelled: CancellationToken,
-    only_reads: AtomicBool,
     needs_cut: AtomicBool,
     awaits_columns: AtomicBool,
     /// While the statement works on its thread.
@@ -109,7 +108,6 @@ impl Link {
             timing: Timing { deadline },
             streaming: OnceLock::new(),
             cancelled: CancellationToken::new(),
-            only_reads: AtomicBool::new(false),
             needs_cut: AtomicBool::new(false),
             awaits_columns: AtomicBool::new(false),
             place: Mutex::default(),
@@ -180,11 +178,6 @@ impl Link {
 
     pub fn set_first_attempt(&self, is_first: bool) {
         self.is_first_attempt.store(is_first, Ordering::Relaxed);
-    }
-
-    /// Lets a cancellation drop the work that the statement waits for, since none of it is a commit.
-    pub fn note_only_reads(&self) {
-        self.only_reads.store(true, Ordering::Relaxed);
     }
 
     /// Makes the next attempt read a cut.
@@ -283,7 +276,7 @@ impl Link {
         *self.place.lock() = Place::default();
     }
 
-    /// Blocks until a task has done the work. The work must end by the deadline.
+    /// Blocks until a task has done the work, which must end by the deadline. A cancellation drops the work.
     pub fn wait<T, F>(&self, work: impl FnOnce(Self) -> F) -> Result<T, Error>
     where
         T: Send + 'static,
@@ -301,6 +294,27 @@ impl Link {
         T: Send + 'static,
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
+        self.start_step(work, true)
+    }
+
+    /// As [`Self::wait`], but a cancellation lets the work finish.
+    pub fn wait_for_commit<T, F>(&self, work: impl FnOnce(Self) -> F) -> Result<T, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
+        self.start_step(work, false)?()
+    }
+
+    fn start_step<T, F>(
+        &self,
+        work: impl FnOnce(Self) -> F,
+        may_give_up: bool,
+    ) -> Result<Box<dyn FnOnce() -> Result<T, Error> + '_>, Error>
+    where
+        T: Send + 'static,
+        F: Future<Output = Result<T, Failure>> + Send + 'static,
+    {
         self.check_interrupt()?;
         let ((done, result), link) = (oneshot::channel(), self.clone());
         let work = Box::pin(work(self.clone()));
@@ -308,7 +322,7 @@ impl Link {
             tokio::select! {
                 biased;
                 result = work => drop(done.send(result)),
-                () = link.given_up() => {}
+                () = link.given_up(), if may_give_up => {}
             }
         });
         Ok(Box::new(move || match self.seams().wait(result) {
@@ -322,10 +336,8 @@ impl Link {
         if self.is_streaming() {
             let cancelled = self.cancelled.cancelled();
             let _ = self.seams().timeout(self.work_left(), cancelled).await;
-        } else if self.only_reads.load(Ordering::Relaxed) {
-            self.cancelled.cancelled().await;
         } else {
-            std::future::pending().await
+            self.cancelled.cancelled().await;
         }
     }
 }

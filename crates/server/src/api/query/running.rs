@@ -181,9 +181,6 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
-        if !statement.prepared.writes() {
-            self.store.link.note_only_reads();
-        }
         self.can_catch_up &=
             statement.prepared.changes_schema() && self.store.link.services.spans_partitions();
         if self.can_catch_up && statement.creates_constraint() {
@@ -299,7 +296,7 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
         pauses.next(store.link.seams()),
         store.snapshot().space.clone(),
     );
-    let (snapshot, is_committed) = store.link.wait(|link| async move {
+    let (snapshot, is_committed) = store.link.wait_for_commit(|link| async move {
         let committed = match draft {
             Some(draft) => Box::pin(link.commit(draft)).await,
             None => Err(QueryFailure::Conflict.into()),

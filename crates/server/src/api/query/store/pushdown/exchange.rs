@@ -241,7 +241,6 @@ pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<B
     // The node of the statement has checked its caller.
     let nobody = Principal::of(&tonic::Request::new(()));
     let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), &nobody, deadline);
-    link.note_only_reads();
     let layout = Arc::new(layout);
     let settled = asked.iter().filter(|it| asks_unsettled(&it.1));
     let settled = Vec::from_iter(settled.map(|it| it.0));
