@@ -22,6 +22,8 @@ READ_NODES, SPREAD_NODES = 3, 9
 # For each node. Two long calls keep a node busy, and the client has eight framed connections.
 LONG_CLIENTS, SHORT_CLIENTS = 2, 8
 KEY_WARM_UP_CALLS = 400
+# A node writes new arrays to a checkpoint five to six seconds after it has built them.
+CHECKPOINT_REST_SECONDS = 7
 
 TOP_SCORES = "YIELD node, score RETURN node.id, score ORDER BY score DESC LIMIT 10"
 ALGORITHMS = {
@@ -250,7 +252,9 @@ class Run:
             if name == LARGE_SPREAD:
                 clients, limit = self.on_each_node(LONG_CLIENTS), self.limit_seconds
                 # A node builds arrays only for the hubs that spreads have read often enough.
-                works = self.clients.measure(Spread(hubs), clients, limit, 2 * len(hubs))
+                works = self.clients.measure(
+                    Spread(hubs), clients, limit, 2 * len(hubs), CHECKPOINT_REST_SECONDS
+                )
                 ratio, cells = self.rates(name, works, lambda it: it.counted)
             else:
                 call = Read(Statement(ALGORITHMS[name]))

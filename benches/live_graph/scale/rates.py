@@ -148,7 +148,7 @@ class Clients(ExitStack):
         self.clients_so_far += clients
         return (self.clients_so_far - clients) * CLIENT_STEP
 
-    def warm_up(self, call: Call, layout: Layout, calls: int, limit: float) -> Tally:
+    def warm_up(self, call: Call, layout: Layout, calls: int, limit: float, rest: float) -> Tally:
         """Calls without the shares, and in this process, so that `call` keeps the first answers."""
         tally, began = Tally(), time.monotonic()
         with ExitStack() as stack:
@@ -158,7 +158,7 @@ class Clients(ExitStack):
                 tally.attempt(call, space, number)
                 # The first calls may have started a build, and the rest meet its result.
                 if tally.is_whole and tally.calls == calls // 2:
-                    layout.rest(BUILD_REST_SECONDS)
+                    layout.rest(rest)
                     began = time.monotonic()
                 seconds = time.monotonic() - began
                 is_warm = tally.calls >= calls and seconds >= WARM_UP_SECONDS
@@ -168,10 +168,18 @@ class Clients(ExitStack):
         return tally
 
     def measure(
-        self, call: Call, clients: dict[Layout, int], limit: float, warm_up_calls: int = 1
+        self,
+        call: Call,
+        clients: dict[Layout, int],
+        limit: float,
+        warm_up_calls: int = 1,
+        build_rest: float = BUILD_REST_SECONDS,
     ) -> list[Work]:
         """A cluster takes no further turn after a timeout or an error, or once it has used `limit`."""
-        works = {it: Work(warm_up=self.warm_up(call, it, warm_up_calls, limit)) for it in clients}
+        works = {
+            it: Work(warm_up=self.warm_up(call, it, warm_up_calls, limit, build_rest))
+            for it in clients
+        }
         for _, layout in turns(clients, self.rounds):
             work = works[layout]
             if work.is_whole and work.warm_up.is_whole and work.seconds < limit:
