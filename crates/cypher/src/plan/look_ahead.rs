@@ -57,21 +57,33 @@ impl RowLookup {
             _ => return None,
         };
         lookup.keys.retain(|it| !it.1.is_constant());
-        lookup.without(&[])
+        lookup.unless_empty()
     }
 
-    /// Leaves out what reads any of these ascending slots. `None` if nothing is left.
-    fn without(mut self, slots: &[Slot]) -> Option<Self> {
+    fn unless_empty(self) -> Option<Self> {
+        (!self.keys.is_empty() || !self.pairs.is_empty()).then_some(self)
+    }
+
+    /// What can be evaluated before a plan that fills these ascending slots. A loop is left out too, because the plan
+    /// may skip it.
+    fn known_before(mut self, slots: &[Slot]) -> Option<Self> {
         let is_known = |expr: &Expr| {
             let mut is_known = true;
             walk_expr(expr, &mut |it| {
-                is_known &= !matches!(it, Use::Read(slot) if slots.binary_search(&slot).is_ok());
+                is_known &= match it {
+                    Use::Read(slot) => slots.binary_search(&slot).is_err(),
+                    Use::Write(_) | Use::Plan(_) => false,
+                    Use::Expr(it) => !matches!(
+                        it,
+                        Expr::Comprehension(..) | Expr::Quantified(..) | Expr::Reduce(_)
+                    ),
+                };
             });
             is_known
         };
         self.keys.retain(|it| is_known(&it.1));
         self.pairs.retain(|it| it.iter().all(is_known));
-        (!self.keys.is_empty() || !self.pairs.is_empty()).then_some(self)
+        self.unless_empty()
     }
 
     /// The lookups of a plan that depend only on the row that it runs for.
@@ -80,7 +92,7 @@ impl RowLookup {
         while let Some(plan) = plans.pop() {
             for Operator { op, .. } in plan {
                 plans.extend(op.plan_for_each_row());
-                lookups.extend(Self::of(op, store).and_then(|it| it.without(&own)));
+                lookups.extend(Self::of(op, store).and_then(|it| it.known_before(&own)));
             }
         }
         lookups
@@ -113,7 +125,7 @@ pub(crate) fn ends_found_first<'p>(
             Some(lookup) if !lookup.pairs.is_empty() => {
                 return (!searches.is_empty()).then_some((searches, lookup.pairs));
             }
-            lookup => lookup.and_then(|it| it.without(&written)).is_some(),
+            lookup => lookup.and_then(|it| it.known_before(&written)).is_some(),
         };
         let (plan, or_id) = match op {
             Op::Merge(merge) if is_announced => match &merge.create[..] {

@@ -257,3 +257,20 @@ fn only_a_large_scan_that_tests_both_ends_prefers_to_go_forwards() {
     assert_eq!(scanned(10_500, ""), "b:Post");
     assert_eq!(scanned(2_000, "WHERE a.id <> b.id"), "b:Post");
 }
+
+#[test]
+fn a_loop_that_a_subquery_may_skip_is_not_evaluated_ahead() {
+    let store = people();
+    let mut remote = Observed::new(&store);
+    remote.is_remote = true;
+    let looks_ahead = |key: &str| {
+        let text = format!(
+            "EXPLAIN UNWIND [2, 3, 100000] AS n
+             CALL (n) {{ WITH n WHERE n < 10 MATCH (p:Person {{id: {key}}}) RETURN p }} RETURN p"
+        );
+        let plan = read(&remote, &text).plan.unwrap();
+        plan.iter().any(|it| it.operator == "LookAhead")
+    };
+    assert!(looks_ahead("n + 1"));
+    assert!(!looks_ahead("reduce(sum = 0, x IN range(1, n) | sum + x)"));
+}
