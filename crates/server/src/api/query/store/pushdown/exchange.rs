@@ -155,7 +155,7 @@ pub fn exchange(
     };
     let elsewhere = needs_task.then(|| link.start(elsewhere)).transpose()?;
     let own = own.into_iter().map(|(part, questions, admission)| {
-        let given = answer_all(link, (layout, part), &questions, admission);
+        let given = answer_all(link, (layout, part), &questions, &admission);
         Ok((part, given.map_err(|it| link.fail(it))?))
     });
     let outcome = own.collect::<Result<Answers>>().and_then(|own| {
@@ -294,7 +294,8 @@ async fn answer_off_thread(
         Admission::wait(&link, &questions).await,
         link.seams().clone(),
     );
-    let answers = seams.blocking(move || answer_all(&link, (&layout, part), &questions, admission));
+    let answers =
+        seams.blocking(move || answer_all(&link, (&layout, part), &questions, &admission));
     answers.await
 }
 
@@ -303,7 +304,7 @@ fn answer_all(
     link: &Link,
     (layout, part): (&Arc<Layout>, usize),
     questions: &[Question],
-    admission: Admission,
+    admission: &Admission,
 ) -> Result<Vec<Answer>, Failure> {
     let statement = admission.statement.as_deref();
     let answer = || -> Result<Option<Vec<Answer>>> {
