@@ -433,8 +433,10 @@ async fn cancelling_a_statement_stops_its_work_on_every_node() {
     create(&cluster.root, "items", 3, 1).await;
     let space = cluster.root.with_deadline(10 * LIMIT).space("items");
     // A statement that writes scans fewer nodes by itself.
-    let fill = "UNWIND range(1, 32000) AS n CREATE (:Item {n: n})";
-    space.query(fill).await.unwrap();
+    for _ in 0..8 {
+        let fill = "UNWIND range(1, 4000) AS n CREATE (:Item {n: n})";
+        space.query(fill).await.unwrap();
+    }
     let working_nodes = async |wanted: usize| {
         let has_them = async || {
             let running = cluster.metric("engram_query_fragments_running").await;
