@@ -2,7 +2,7 @@
 //!
 //! [`Filter::parse`] is called where a request enters and wherever a filter arrives over the
 //! wire. [`Filter::matches`] defines what passes; a partition answers from its attribute index. The
-//! grammar is in docs/internals/protocols/filter.md. Parsing is bounded in bytes and depth and
+//! grammar is in docs/reference/filter.md. Parsing is bounded in bytes and depth and
 //! never panics.
 
 mod evaluate;
