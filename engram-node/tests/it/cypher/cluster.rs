@@ -432,7 +432,7 @@ async fn cancelling_a_statement_stops_its_work_on_every_node() {
     );
     create(&cluster.root, "items", 3, 1).await;
     let space = cluster.root.with_deadline(10 * LIMIT).space("items");
-    // A statement that writes scans fewer nodes by itself.
+    // A statement that writes sends its scan to the partitions only above about 29,000 nodes.
     for _ in 0..8 {
         let fill = "UNWIND range(1, 4000) AS n CREATE (:Item {n: n})";
         space.query(fill).await.unwrap();
