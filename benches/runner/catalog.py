@@ -105,6 +105,11 @@ BENCHMARKS = {
         needs=(replace(BASELINE, is_optional=True), Packages("Neo4j's driver", folder="bolt")),
         variables={"BASELINE": ""},
     ),
+    "operations": Benchmark(
+        "writers beside a following backup, and short reads beside a greedy tenant",
+        "{python} -m operations {bin}/engram",
+        needs=(Packages("Neo4j's driver", folder="bolt"),),
+    ),
     "scale": driver("scale", "throughput of five nodes beside one, and a call on nine", WORDNET),
     "failover": driver("failover", "time without writes after kill -9 of a primary"),
     "move": driver("moves", "a replica moves while clients write and read"),
