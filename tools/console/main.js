@@ -5,7 +5,7 @@ import { button, fill, h, icon, onChange, selectField, textField } from "./dom.j
 import { currentRoute, href, inScope, navigate, partsOf, withoutPoint } from "./route.js";
 import { activityView } from "./views/activity.js";
 import { addView } from "./views/add.js";
-import { clusterView } from "./views/cluster.js";
+import { clusterView, workView } from "./views/cluster.js";
 import { conflictsView } from "./views/conflicts.js";
 import { graphView } from "./views/graph.js";
 import { historyView } from "./views/history.js";
@@ -20,7 +20,7 @@ import { messages } from "./writing.js";
 const THEME_ITEM = "engram.theme";
 const THEMES = [["system", "System"], ["light", "Light"], ["dark", "Dark"]];
 
-/** @type {{name: string, title: string, open: (context: Context) => Child, writes?: boolean, outline: string}[]} */
+/** @type {{name: string, title: string, open: (context: Context) => Child, writes?: boolean, spansSpaces?: boolean, outline: string}[]} */
 const VIEWS = [
   { name: "overview", title: "Overview", open: overviewView, outline: "M3 3h6v6H3zM12 3h5v6h-5zM3 12h6v5H3zM12 12h5v5h-5z" },
   { name: "search", title: "Search", open: searchView, outline: "M14 9A5 5 0 1 1 4 9a5 5 0 0 1 10 0M13 13l4 4" },
@@ -31,7 +31,8 @@ const VIEWS = [
   { name: "activity", title: "Activity", open: activityView, outline: "M2 10h4l2-6 4 12 2-6h4" },
   { name: "history", title: "History", open: historyView, outline: "M17 10a7 7 0 1 1-14 0 7 7 0 0 1 14 0M10 6v4l3 2" },
   { name: "conflicts", title: "Conflicts", open: conflictsView, writes: true, outline: "M5 3v2c0 4 5 3 5 7v5M15 3v2c0 4-5 3-5 7M7 14l3 3 3-3" },
-  { name: "cluster", title: "Cluster", open: clusterView, outline: "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h1M6 13.5h1" },
+  { name: "work", title: "Work", open: workView, spansSpaces: true, outline: "M3 5h9M3 10h14M3 15h6" },
+  { name: "cluster", title: "Cluster", open: clusterView, spansSpaces: true, outline: "M3 4h14v5H3zM3 11h14v5H3zM6 6.5h1M6 13.5h1" },
 ];
 
 const main = h("main", { tabindex: -1 });
@@ -67,9 +68,9 @@ async function open() {
   const focused = document.activeElement?.id;
   if (view.name !== name) history.replaceState(null, "", href(view.name, { space }));
   showFrame(view.name, context, spaces);
-  document.title = [view.title, view.name !== "cluster" && space, "Engram"].filter(Boolean).join(" · ");
+  document.title = [view.title, !view.spansSpaces && space, "Engram"].filter(Boolean).join(" · ");
   main.className = view.name;
-  if (!space && view.name !== "cluster") fill(main, noSpaces());
+  if (!space && !view.spansSpaces) fill(main, noSpaces());
   else fill(main, view.writes && !context.mayWrite ? readOnly(space) : view.open(context));
   main.scrollTop = 0;
   const question = ["search", "query"].includes(view.name) && firstField();

@@ -134,6 +134,37 @@ interface HistoryDescription {
   branch?: HistoryDescription["branches"][0];
 }
 
+interface RunningTransaction {
+  id: string;
+  space: string;
+  caller: string;
+  address: string;
+  statement: string;
+  status: string;
+  elapsed_millis: number;
+  memory_bytes: number;
+}
+
+interface BackgroundJob {
+  kind: string;
+  space: string;
+  done: number;
+  total: number;
+  unit: string;
+  detail: string;
+}
+
+interface StatementStatistics {
+  shape: string;
+  space: string;
+  caller: string;
+  calls: number;
+  failures: number;
+  total_micros: number;
+  max_micros: number;
+  max_memory_bytes: number;
+}
+
 interface ClusterStatus {
   version: string;
   control_leader: Wide;
@@ -216,6 +247,10 @@ interface Replies {
   "Cluster/ListNodes": { nodes: ClusterNode[] };
   "Cluster/ListPartitions": { partitions: Partition[] };
   "Cluster/ListMoves": { moves: Move[] };
+  "Activity/ListTransactions": { transactions: RunningTransaction[]; silent_nodes: Wide[]; omitted: number };
+  "Activity/TerminateTransactions": { terminations: { outcome: string }[] };
+  "Activity/ListJobs": { jobs: BackgroundJob[] };
+  "Activity/ListStatementStatistics": { statements: StatementStatistics[]; silent_nodes: Wide[] };
 }
 
 // The console's own types.

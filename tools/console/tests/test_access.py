@@ -81,6 +81,24 @@ def test_a_key_signs_in_sees_only_its_spaces_and_is_revoked(page, tmp_path):
         assert "team-a" not in page.texts("body")[0]
 
 
+def test_a_key_that_reads_sees_and_terminates_only_its_own_work(page, tmp_path):
+    with protected_node(tmp_path) as (node, admin):
+        keys = [
+            engram("key", "create", name, "--role=read", "--space=team-a/*", *admin).strip()
+            for name in ("ann", "bob")
+        ]
+        for key in keys:
+            bearer = {"authorization": f"Bearer {key}"}
+            assert post(node.address, "Cypher/Begin", {"space": "team-a/notes"}, bearer)[0] == 200
+        page.open(node, "work")
+        page.find("#key").send_keys(keys[0], Keys.ENTER)
+        page.shows("key:ann", "[aria-label=Transactions]")
+        assert "key:bob" not in page.texts("main")[0]
+        page.click("Terminate")
+        page.answer("Terminate")
+        page.shows("No transaction is open")
+
+
 def test_only_a_key_that_may_write_gets_controls_that_write(page, tmp_path):
     with protected_node(tmp_path) as (node, admin):
         space = "team-a/notes"

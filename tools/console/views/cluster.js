@@ -1,15 +1,38 @@
-// Nodes, partitions, lag and moves, read again every two seconds.
+// The views of the whole cluster, read again every two seconds: its nodes, partitions and moves, and its running work.
 
 import { ApiError, call } from "../api.js";
 import { button, fill, h } from "../dom.js";
-import { bytes, count, enumName, integer, json, sentence } from "../format.js";
+import { bytes, count, decimal, enumName, excerpt, integer, json, sentence } from "../format.js";
 import { badge, bar, emptyState, errorState, heading, notice, section, table, tiles } from "../widgets.js";
+import { UNTIL_ANSWERED, announce, confirmed, reportFailure } from "../writing.js";
 
 const REFRESH_MILLIS = 2000;
 const PARTITIONS_SHOWN = 200;
+const TRANSACTIONS_SHOWN = 200;
+const SHAPES_SHOWN = 50;
 
 /** @param {Context} context */
 export function clusterView({ signal }) {
+  const { actions, body } = live(signal, read, overview, "the cluster");
+  return [heading("Cluster", `Nodes, partitions and moves, read every ${REFRESH_MILLIS / 1000} seconds.`, actions), body];
+}
+
+/** @param {Context} context */
+export function workView({ signal }) {
+  const { actions, body } = live(signal, readWork, (work) => workTables(work, signal), "running work");
+  const text = `Transactions, jobs and statements in all spaces, read every ${REFRESH_MILLIS / 1000} seconds.`;
+  return [heading("Work", `${text} Only an admin sees the statements of other callers.`, actions), body];
+}
+
+/**
+ * A body that shows the latest reading, and the controls that pause it.
+ * @template T
+ * @param {AbortSignal} signal
+ * @param {(signal: AbortSignal) => Promise<T>} readState
+ * @param {(state: T) => Child} present
+ * @param {string} subject Named to a key that is refused.
+ */
+function live(signal, readState, present, subject) {
   let isPaused = false;
   const pause = button("Pause", () => {
     isPaused = !isPaused;
@@ -20,36 +43,41 @@ export function clusterView({ signal }) {
   let shown = "";
 
   /**
-   * Leaves the page alone if nothing has changed, so that a text selection survives.
+   * Leaves the page alone if nothing has changed, so that a text selection survives. A control with an id keeps the focus.
    * @param {string} state
    * @param {() => Child} build
    */
   const show = (state, build) => {
-    if (state !== shown) fill(body, build());
+    if (state === shown) return;
+    const focused = body.contains(document.activeElement) && document.activeElement?.id;
+    fill(body, build());
+    if (focused) document.getElementById(focused)?.focus({ preventScroll: true });
     shown = state;
   };
   const refresh = async () => {
     try {
       if (!isPaused && !document.hidden) {
-        const cluster = await read(signal);
-        show(json(cluster), () => overview(cluster));
+        const state = await readState(signal);
+        show(json(state), () => present(state));
         readAt.textContent = `Last read at ${new Date().toLocaleTimeString()}`;
       }
     } catch (error) {
       if (signal.aborted) return;
       if (error instanceof ApiError && error.status === 403) {
         pause.remove();
-        const text = "It can still use its spaces in the other views. To see nodes and partitions, sign in with another key.";
-        return fill(body, emptyState("This key may not see the cluster", text), h("p", { class: "muted centre" }, error.message));
+        const text = "It can still use its spaces in the other views. To see this one, sign in with another key.";
+        return fill(body, emptyState(`This key may not see ${subject}`, text), h("p", { class: "muted centre" }, error.message));
       }
       show(String(error), () => errorState(error));
     }
     setTimeout(() => signal.aborted || refresh(), REFRESH_MILLIS);
   };
   refresh();
-  const actions = h("div", { class: "row wide-gaps" }, readAt, pause);
-  return [heading("Cluster", `Nodes, partitions and moves, read every ${REFRESH_MILLIS / 1000} seconds.`, actions), body];
+  return { actions: h("div", { class: "row wide-gaps" }, readAt, pause), body };
 }
+
+/** @param {string} text Stands in for a table without rows. */
+const noRows = (text) => h("p", { class: "card padded muted" }, text);
 
 /** @param {AbortSignal} signal */
 async function read(signal) {
@@ -81,10 +109,10 @@ function overview({ status, nodes, partitions, moves }) {
     ]),
     findings.map((it) => notice(`Verification of partition ${it.partition} of ${it.space} on node ${it.node}: ${it.reason}`)),
     section("Nodes", nodeTable(nodes, status)),
-    section("Moves", moves.length > 0 ? moveTable(moves) : h("p", { class: "card padded muted" }, "No replica is moving.")),
+    section("Moves", moves.length > 0 ? moveTable(moves) : noRows("No replica is moving.")),
     section(
       "Partitions",
-      rated.length > 0 ? partitionTable(rated.slice(0, PARTITIONS_SHOWN)) : h("p", { class: "card padded muted" }, "None yet."),
+      rated.length > 0 ? partitionTable(rated.slice(0, PARTITIONS_SHOWN)) : noRows("None yet."),
       rated.length > PARTITIONS_SHOWN && notice(`These are ${PARTITIONS_SHOWN} of ${integer(rated.length)}, those in trouble first.`),
     ),
   ];
@@ -156,5 +184,115 @@ function moveTable(moves) {
     badge(move.cancelled ? "cancelling" : enumName(move.phase, "PHASE_"), move.phase === "PHASE_UNREACHABLE" ? "bad" : "accent"),
     h("span", { class: "row" }, bar(move.bytes_sent / move.bytes), `${bytes(move.bytes_sent)} of about ${bytes(move.bytes)}`),
     integer(move.entries_left),
+  ]));
+}
+
+/** @param {AbortSignal} signal */
+async function readWork(signal) {
+  const [running, { jobs }, costs] = await Promise.all([
+    call("Activity/ListTransactions", {}, signal),
+    call("Activity/ListJobs", {}, signal),
+    call("Activity/ListStatementStatistics", { limit: SHAPES_SHOWN }, signal),
+  ]);
+  const transactions = running.transactions.slice(0, TRANSACTIONS_SHOWN);
+  const total = running.transactions.length + running.omitted;
+  const silentNodes = [...new Set([...running.silent_nodes, ...costs.silent_nodes])];
+  return { transactions, total, jobs, statements: costs.statements, silentNodes };
+}
+
+/**
+ * @param {Awaited<ReturnType<typeof readWork>>} work
+ * @param {AbortSignal} signal
+ */
+function workTables({ transactions, total, jobs, statements, silentNodes }, signal) {
+  return [
+    silentNodes.map((node) => notice(`Node ${node} did not answer, so its transactions and statements are missing.`)),
+    section(
+      "Transactions",
+      transactions.length > 0 ? transactionTable(transactions, signal) : noRows("No transaction is open."),
+      total > transactions.length && notice(`These are the oldest ${transactions.length} of ${integer(total)}.`),
+    ),
+    section("Background jobs", jobs.length > 0 ? jobTable(jobs) : noRows("No job is running.")),
+    section(
+      "Costliest statements",
+      statements.length > 0 ? statementTable(statements) : noRows("No statement has ended since the nodes started."),
+    ),
+  ];
+}
+
+/** @param {string} text */
+const storedId = (text) => h("span", { class: "id stored" }, text);
+
+/** @param {number} value Nodes report whole MiB. */
+const memoryHeld = (value) => (value > 0 ? bytes(value) : "< 1 MiB");
+
+/** @param {number} millis */
+function timeSpent(millis) {
+  if (millis < 1000) return `${decimal(millis)} ms`;
+  if (millis < 60_000) return `${decimal(millis / 1000)} s`;
+  return millis < 3_600_000 ? `${decimal(millis / 60_000)} min` : `${decimal(millis / 3_600_000)} h`;
+}
+
+/**
+ * @param {RunningTransaction[]} transactions
+ * @param {AbortSignal} signal
+ */
+function transactionTable(transactions, signal) {
+  const headings = ["Transaction", "Caller", "Space", "Statement", "Status", "#Age", "#Memory", "Action"];
+  return table(headings, transactions.map((it) => [
+    h("span", { class: "id" }, it.id),
+    [storedId(it.caller), it.address && h("p", { class: "id muted" }, it.address)],
+    storedId(it.space),
+    it.statement ? storedId(it.statement) : "–",
+    badge(it.status, ["running", "committing"].includes(it.status) ? "accent" : it.status === "idle" ? "" : "warn"),
+    timeSpent(it.elapsed_millis),
+    memoryHeld(it.memory_bytes),
+    button("Terminate", () => terminate(it, signal), { id: `terminate-${it.id}`, class: "danger", "aria-label": `Terminate ${it.id}` }),
+  ]));
+}
+
+/**
+ * @param {RunningTransaction} transaction
+ * @param {AbortSignal} signal
+ */
+async function terminate({ id, caller, space, statement }, signal) {
+  const body = [
+    h("p", {}, storedId(caller), " runs it in ", storedId(space), ". It is rolled back, but batches that it has committed stay."),
+    statement && h("pre", { class: "stored" }, h("code", {}, excerpt(statement, 500))),
+  ];
+  if (!(await confirmed({ title: `Terminate ${id}?`, body, action: "Terminate" }, signal))) return;
+  try {
+    const { terminations } = await call("Activity/TerminateTransactions", { ids: [id] }, UNTIL_ANSWERED);
+    const outcome = enumName(terminations[0].outcome, "TERMINATION_OUTCOME_");
+    if (outcome === "terminated") announce(`Terminated ${id}.`);
+    else if (outcome === "committing") announce(`The commit of ${id} was under way, and may succeed.`);
+    else if (outcome === "not found") announce(`Nothing to terminate: ${id} has ended.`);
+    else reportFailure(new Error(`the node of ${id} did not answer, so it may still run`));
+  } catch (error) {
+    reportFailure(error);
+  }
+}
+
+/** @param {BackgroundJob[]} jobs */
+function jobTable(jobs) {
+  /** @param {BackgroundJob} job */
+  const progress = ({ done, total, unit }) =>
+    unit === "bytes" ? `${bytes(done)} of about ${bytes(total)}` : `${integer(done)} of ${integer(total)} ${unit}`;
+  return table(["Job", "Space", "Progress", "Detail"], jobs.map((job) => [
+    badge(job.kind, "accent"),
+    storedId(job.space),
+    job.total > 0 ? h("span", { class: "row" }, bar(job.done / job.total), progress(job)) : "–",
+    h("span", { class: "stored" }, sentence(job.detail) || "–"),
+  ]));
+}
+
+/** @param {StatementStatistics[]} statements */
+function statementTable(statements) {
+  const headings = ["Shape", "Caller", "Space", "#Calls", "#Failed", "#Total time", "#Mean", "#Longest", "#Most memory"];
+  return table(headings, statements.map((it) => [
+    ...[it.shape, it.caller, it.space].map(storedId),
+    ...[it.calls, it.failures].map(integer),
+    ...[it.total_micros, it.total_micros / Math.max(it.calls, 1), it.max_micros].map((micros) => timeSpent(micros / 1000)),
+    memoryHeld(it.max_memory_bytes),
   ]));
 }
