@@ -227,6 +227,27 @@ tests:
         eval_time: 30m
         exp_samples: [{labels: '{alertname="EngramAssociationsMissing",instance="bad"}', value: 1}]
 
+  - name: EngramBackupLagging
+    interval: 1m
+    input_series:
+      - *up
+      # It reports to another node after ten minutes.
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",caller="good",instance="a"}', values: 0+60x10 600x19}
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",caller="good",instance="b"}', values: _x11 660+60x19}
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",caller="good-after-a-pause",instance="a"}', values: 0x25 1560+60x4}
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",caller="bad",instance="a"}', values: 0+60x20 1200x9}
+      # It dies, and then its node restarts.
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",caller="bad-and-forgotten",instance="c"}', values: 0+60x5 stale}
+      # Another cluster has a caller of the same name.
+      - {series: 'engram_backup_followed_timestamp_seconds{job="engram",namespace="good",caller="bad",instance="d"}', values: 0+60x30}
+    promql_expr_test:
+      - expr: count by (caller, namespace) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples: [{labels: '{caller="bad"}', value: 1}, {labels: '{caller="bad-and-forgotten"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing",caller="bad-and-forgotten"})
+        eval_time: 6h
+        exp_samples: [{labels: '{alertname="EngramBackupLagging"}', value: 1}]
+
   - name: EngramDefect
     interval: 1m
     input_series:

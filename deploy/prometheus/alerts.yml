@@ -159,6 +159,20 @@ groups:
           summary: '{{ $labels.instance }} lacks changes of associations that only a departed replica had.'
           runbook: Start the departed node with its data directory, so that it hands them over. Otherwise they are lost.
 
+      # A follower reports to any one node, and the others keep older values. A node that restarts forgets its value,
+      # so the rule looks back: a dead follower stays noticed for a week after the last node has forgotten it.
+      # A space without history is copied every five minutes, so that much lag can be normal.
+      - alert: EngramBackupLagging
+        expr: |
+          time() - max by (job, namespace, service, caller) (
+            last_over_time(engram_backup_followed_timestamp_seconds[7d])
+          ) > 300
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The backup that {{ $labels.caller }} keeps of {{ $labels.job }} {{ $labels.namespace }} is {{ $value | humanizeDuration }} behind.'
+          runbook: Check that engram backup create --follow runs, and read its log; see "Following the cluster". If it was retired or got another token on purpose, silence this caller.
+
       - alert: EngramDefect
         expr: |
           max by (job, instance) (

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -60,7 +61,12 @@ def test_every_dashboard_query_returns_data(nodes: list[Node], prometheus: Prome
         wait(query, look)
 
 
-def test_alerts_use_existing_series_and_are_silent(prometheus: Prometheus) -> None:
+def test_alerts_use_existing_series_and_are_silent(
+    nodes: list[Node], prometheus: Prometheus
+) -> None:
+    nodes[0].call("Following/ReportBackup", {"current_millis": int(time.time() * 1000)})
+    wait("the report appears", lambda: prometheus.query("engram_backup_followed_timestamp_seconds"))
+
     def evaluated() -> list[dict[str, str]] | None:
         rules = [it for group in prometheus.api("rules")["groups"] for it in group["rules"]]
         return rules if all(it["health"] == "ok" for it in rules) else None

@@ -60,6 +60,38 @@ service:
 bolt:
   enabled: false
 
+# One pod that runs `engram backup create --follow`. Nothing else may follow into the same repository.
+backup:
+  enabled: false
+  # Required, one of the two: s3://BUCKET/PREFIX, or an existing volume claim, whose directory `repository` is used.
+  bucket: ""
+  claimName: ""
+  retention: 7d
+  # Public keys (age1…) to encrypt to.
+  recipients: []
+  # Required unless insecure: a secret with an admin's token itself, not with its hash.
+  token:
+    secretName: ""
+    key: token
+  # Required with tls.clientCa: a secret with tls.crt and tls.key of a client.
+  clientCertificateSecretName: ""
+  # A secret whose keys become variables, such as AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_REGION.
+  credentialsSecretName: ""
+  # An existing service account, for a role in place of keys.
+  serviceAccountName: ""
+  resources:
+    requests:
+      cpu: 100m
+      memory: 256Mi
+    limits:
+      memory: 1Gi
+  # Such as --space=notes.
+  extraArgs: []
+  extraEnv: []
+  extraVolumes: []
+  extraVolumeMounts: []
+  podAnnotations: {}
+
 disruptionBudget:
   enabled: true
   maxUnavailable: 1

@@ -5,10 +5,13 @@ import pytest
 from chart import SECURE, Manifest, find, helm, render
 
 PROMETHEUS = [{"namespaceSelector": {"matchLabels": {"team": "monitoring"}}}]
+BACKUP = {"enabled": True, "bucket": "s3://backups/engram", "token": {"secretName": "follower"}}
 VALUES: dict[str, Manifest] = {
     "secure": SECURE,
     "trial": {"insecure": True, "replicas": 1, "disruptionBudget": {"enabled": False}},
     "bolt": {**SECURE, "bolt": {"enabled": True}, "networkPolicy": {"enabled": True}},
+    "backup": {**SECURE, "backup": BACKUP},
+    "backup-trial": {"insecure": True, "backup": {"enabled": True, "claimName": "backups"}},
     "everything": {
         "replicas": 5,
         "image": {"repository": "example.org/engram", "tag": "1", "pullSecrets": [{"name": "a"}]},
@@ -36,6 +39,19 @@ VALUES: dict[str, Manifest] = {
         "nodeSelector": {"disk": "ssd"},
         "tolerations": [{"key": "storage", "operator": "Exists"}],
         "affinity": {"nodeAffinity": {}},
+        "backup": {
+            **BACKUP,
+            "retention": "30d",
+            "recipients": ["age1first", "age1second"],
+            "clientCertificateSecretName": "client",
+            "credentialsSecretName": "s3",
+            "serviceAccountName": "backup",
+            "extraArgs": ["--space=notes"],
+            "extraEnv": [{"name": "AWS_CA_BUNDLE", "value": "/s3/ca.crt"}],
+            "extraVolumes": [{"name": "s3", "configMap": {"name": "s3"}}],
+            "extraVolumeMounts": [{"name": "s3", "mountPath": "/s3"}],
+            "podAnnotations": {"a": "b"},
+        },
     },
 }
 
@@ -66,6 +82,12 @@ def test_the_chart_passes_lint_and_the_schemas(name: str) -> None:
             {**SECURE, "serviceMonitor": {"enabled": True}, "networkPolicy": {"enabled": True}},
             "would block Prometheus",
         ),
+        ({**SECURE, "backup": {**BACKUP, "bucket": ""}}, "either backup.bucket or"),
+        ({**SECURE, "backup": {**BACKUP, "claimName": "a"}}, "either backup.bucket or"),
+        ({**SECURE, "backup": {**BACKUP, "bucket": "/tmp/backups"}}, "bucket"),
+        ({**SECURE, "backup": {**BACKUP, "token": None}}, "set backup.token.secretName"),
+        ({**SECURE, "backup": {**BACKUP, "recipients": ["AGE-SECRET-KEY-1"]}}, "recipients"),
+        ({**VALUES["everything"], "backup": BACKUP}, "set backup.clientCertificateSecretName"),
     ],
 )
 def test_unsafe_and_mistyped_values_are_refused(values: Manifest, reason: str) -> None:
@@ -107,6 +129,79 @@ def test_the_bolt_port_is_opened_only_on_request() -> None:
         ports = find(manifests, "Service", name)["spec"]["ports"]
         assert {"name": "bolt", "port": 7687, "targetPort": "bolt"} in ports
     assert {"port": 7687} in find(manifests, "NetworkPolicy")["spec"]["ingress"][1]["ports"]
+
+
+def follower(values: Manifest) -> Manifest:
+    spec: Manifest = find(render(values), "Deployment", "engram-backup")["spec"]
+    return spec
+
+
+def test_a_backup_follows_only_on_request_and_restarts_no_node() -> None:
+    # `--reuse-values` from a chart without the value leaves it out, as None does.
+    for off in [None, {"enabled": False}]:
+        assert "backup" not in str(render({**VALUES["everything"], "backup": off}))
+    assert find(render(VALUES["backup"]), "StatefulSet") == find(render(SECURE), "StatefulSet")
+    assert follower({**VALUES["backup"], "replicas": 5}) == follower(VALUES["backup"])
+
+
+def test_one_follower_gets_its_secrets_but_no_key_of_the_nodes() -> None:
+    spec = follower(VALUES["everything"])
+    assert (spec["replicas"], spec["strategy"]) == (1, {"type": "Recreate"})
+    pod = spec["template"]["spec"]
+    (container,) = pod["containers"]
+    assert " ".join(container["args"]) == (
+        "backup create s3://backups/engram --follow --retention=30d"
+        " --recipient=age1first --recipient=age1second --space=notes"
+    )
+    assert container["envFrom"] == [{"secretRef": {"name": "s3"}}]
+    (client,) = (it["projected"] for it in pod["volumes"] if it["name"] == "client")
+    (mount,) = (it["mountPath"] for it in container["volumeMounts"] if it["name"] == "client")
+    files = {
+        f"{mount}/{item['path']}": (source["secret"]["name"], item["key"])
+        for source in client["sources"]
+        for item in source["secret"]["items"]
+    }
+    env = {it["name"]: it.get("value") for it in container["env"]}
+    assert {name: files.pop(path) for name, path in env.items() if path in files} == {
+        "ENGRAM_CA": ("issued", "ca.crt"),
+        "ENGRAM_CLIENT_TOKEN_FILE": ("follower", "token"),
+        "ENGRAM_CERT": ("client", "tls.crt"),
+        "ENGRAM_KEY": ("client", "tls.key"),
+    }
+    assert not files
+
+
+def test_a_follower_writes_to_its_claim_and_dials_every_pod() -> None:
+    values = {**VALUES["backup-trial"], "replicas": 2}
+    pod = follower(values)["template"]["spec"]
+    (container,) = pod["containers"]
+    assert container["args"][2] == "/backup/repository"
+    assert container["volumeMounts"][-1] == {"name": "repository", "mountPath": "/backup"}
+    assert pod["volumes"][-1]["persistentVolumeClaim"] == {"claimName": "backups"}
+    (endpoint,) = container["env"]
+    key = endpoint["valueFrom"]["configMapKeyRef"]["key"]
+    assert find(render(values), "ConfigMap")["data"][key].split(",") == [
+        f"engram-{n}.engram-peers.memory.svc.cluster.local:7400" for n in range(2)
+    ]
+
+
+def test_the_follower_is_no_node_and_reaches_only_the_client_port() -> None:
+    manifests = render(VALUES["everything"])
+    labels = follower(VALUES["everything"])["template"]["metadata"]["labels"].items()
+
+    def selects(selector: Manifest) -> bool:
+        return bool(selector["matchLabels"].items() <= labels)
+
+    assert not selects(find(manifests, "StatefulSet")["spec"]["selector"])
+    admitted = [
+        rule.get("ports")
+        for rule in find(manifests, "NetworkPolicy")["spec"]["ingress"]
+        if any(selects(it["podSelector"]) for it in rule["from"] if "podSelector" in it)
+    ]
+    assert admitted == [[{"port": 7400}]]
+    own = find(manifests, "NetworkPolicy", "engram-backup")["spec"]
+    assert selects(own["podSelector"])
+    assert "ingress" not in own
 
 
 def test_scaling_restarts_no_pod_but_a_new_configuration_does() -> None:

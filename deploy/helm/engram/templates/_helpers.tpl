@@ -21,6 +21,16 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* Another name than the nodes', so that their services, budget and peer port do not take in the follower. */}}
+{{- define "engram.backupSelector" -}}
+app.kubernetes.io/name: engram-backup
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "engram.backupLabels" -}}
+{{ merge (include "engram.backupSelector" . | fromYaml) (include "engram.labels" . | fromYaml) | toYaml }}
+{{- end }}
+
 {{/* Adds to the user's affinity. Soft spread constraints skip every machine without a zone label. */}}
 {{- define "engram.affinity" -}}
 {{- $affinity := deepCopy (.Values.affinity | default dict) -}}
@@ -46,5 +56,17 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- if and .Values.serviceMonitor.enabled .Values.networkPolicy.enabled (not .Values.networkPolicy.metricsFrom) -}}
   {{- fail "the network policy would block Prometheus: list it in networkPolicy.metricsFrom" -}}
+{{- end -}}
+{{- if (.Values.backup).enabled -}}
+  {{- $backup := .Values.backup -}}
+  {{- if eq (empty $backup.bucket) (empty $backup.claimName) -}}
+    {{- fail "set either backup.bucket or backup.claimName" -}}
+  {{- end -}}
+  {{- if not (or .Values.insecure ($backup.token).secretName) -}}
+    {{- fail "the backup needs an admin's token: set backup.token.secretName" -}}
+  {{- end -}}
+  {{- if and .Values.tls.clientCa (not .Values.insecure) (not $backup.clientCertificateSecretName) -}}
+    {{- fail "with tls.clientCa the backup needs a certificate: set backup.clientCertificateSecretName" -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}

@@ -12,4 +12,8 @@ metadata:
 data:
   # Kept out of the pod template, so that scaling restarts no pod.
   initial-members: {{ join "," $members | quote }}
+  {{- if (.Values.backup).enabled }}
+  # Not the client service: it drops unready pods, which still serve their other partitions.
+  endpoints: {{ join "," $members | replace ":7401" ":7400" | quote }}
+  {{- end }}
   engram.toml: {{ .Values.config | quote }}

@@ -31,4 +31,26 @@ spec:
       from:
         {{- toYaml . | nindent 8 }}
     {{- end }}
+{{- if (.Values.backup).enabled }}
+    - ports:
+        - {port: 7400}
+      from:
+        - podSelector:
+            matchLabels:
+              {{- include "engram.backupSelector" . | nindent 14 }}
+---
+# The follower listens on no port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: {{ include "engram.name" . }}-backup
+  namespace: {{ .Release.Namespace | quote }}
+  labels:
+    {{- include "engram.backupLabels" . | nindent 4 }}
+spec:
+  podSelector:
+    matchLabels:
+      {{- include "engram.backupSelector" . | nindent 6 }}
+  policyTypes: [Ingress]
+{{- end }}
 {{- end }}
