@@ -22,11 +22,11 @@ async fn assert_rows(space: &SpaceClient, text: &str, expected: &str) {
     assert_eq!(found.rows, expected.rows, "{text}");
 }
 
-/// The rounds and the bytes of a statement.
-async fn traffic_of(space: &SpaceClient, text: &str) -> [u64; 2] {
+/// The rounds and the bytes of an operator of a statement.
+async fn traffic_of(space: &SpaceClient, text: &str, operator: &str) -> [u64; 2] {
     let plan = space.run(&format!("PROFILE {text}")).await.plan;
-    let network = plan.iter().find(|it| it.name == "Network").unwrap();
-    let (rounds, bytes) = network.details.split_once(", bytes: ").unwrap();
+    let found = plan.iter().find(|it| it.name == operator).unwrap();
+    let (rounds, bytes) = found.details.split_once(", bytes: ").unwrap();
     [rounds.trim_start_matches("rounds: "), bytes].map(|it| it.parse().unwrap())
 }
 
@@ -39,7 +39,8 @@ pub async fn fill(space: &SpaceClient) {
 
 pub async fn far_ends_are_fetched_once_and_show_each_change(space: &SpaceClient) {
     // Each item is the far end of some edge in the other partition. A mirror needs the base that has these edges.
-    let is_mirrored = async || (traffic_of(space, FAR_ENDS).await[1] < 500 * 16).then_some(());
+    let bytes = async || traffic_of(space, FAR_ENDS, "Network").await[1];
+    let is_mirrored = async || (bytes().await < 500 * 16).then_some(());
     let clock = os::seams(RocksOptions::default()).clock;
     let mirrored = || until(&*clock, LIMIT, "the far ends still travel", &is_mirrored);
     mirrored().await.unwrap();
@@ -70,6 +71,7 @@ pub async fn subqueries_of_many_rows_share_their_rounds(space: &SpaceClient) {
     let rows = "MATCH (a:Item) WHERE a.n < 100 WITH a._id AS id, COUNT { (a)<--() } AS degree";
     let text = format!("{rows} RETURN count(id), sum(degree)");
     assert_rows(space, &text, "RETURN 100, 5000").await;
-    let [rounds, _] = traffic_of(space, &text).await;
-    assert!(rounds < 10, "{rounds}");
+    // The index gives the rows in another order than that of their random ids.
+    let [rounds, _] = traffic_of(space, &text, "Gather").await;
+    assert!(rounds <= 3, "{rounds}");
 }

@@ -121,13 +121,14 @@ impl<'p> PartStore<'p> {
         Ok(())
     }
 
-    /// The next nodes of the last hint, if it had this one.
+    /// The next nodes of the last hint, if it had this one. Its first ones follow its last, since rows may come in any order.
     fn hinted_after(&self, node: u32) -> Vec<u32> {
         let hinted = &self.foreign.borrow().hinted;
-        let next = hinted
-            .binary_search(&node)
-            .map_or(hinted.len(), |it| it + 1);
-        hinted[next..].iter().take(READ_AHEAD).copied().collect()
+        let Ok(at) = hinted.binary_search(&node) else {
+            return Vec::new();
+        };
+        let others = hinted[at + 1..].iter().chain(&hinted[..at]);
+        ascending(others.take(READ_AHEAD).copied().collect())
     }
 
     /// The lists of the nodes must be here.
