@@ -99,7 +99,7 @@ pub use records::ConflictRecord;
 pub use records::directory::{Directory, DirectoryEntry, DirectoryStage};
 pub(crate) use records::history::{ENTRIES_PER_RECORD, Entry as LogEntry};
 #[doc(hidden)]
-pub use records::locks::{Decision, Lock, Locks};
+pub use records::locks::{Decision, Lock, Locks, read_decisions};
 pub(crate) use records::numbered::{HASHES_POSITION, Numbered};
 pub(crate) use records::packed::put_loaded_memory;
 pub use records::requests::RequestBounds;

@@ -5,6 +5,7 @@ mod hold;
 mod local;
 mod pack;
 mod pages;
+mod recover;
 pub mod repair;
 pub mod start;
 
@@ -55,6 +56,8 @@ enum Command {
     /// log entries does not vote until the other replicas have restored them.
     #[command(display_order = Group::Operations as usize)]
     Repair(repair::RepairArgs),
+    #[command(skip)]
+    Recover(recover::RecoverArgs),
     /// Serve a directory on its socket until standard input closes
     #[command(hide = true)]
     Hold(hold::HoldArgs),
@@ -81,7 +84,18 @@ enum Command {
 /// The definition of all commands and options, for references and compatibility checks.
 #[must_use]
 pub fn definition() -> clap::Command {
-    with_groups(Cli::command())
+    with_groups(commands())
+}
+
+fn commands() -> clap::Command {
+    recover::add_to(Cli::command())
+}
+
+fn parse(matches: &ArgMatches) -> Result<Command, clap::Error> {
+    match recover::parse(matches) {
+        Some(args) => args.map(Command::Recover),
+        None => Cli::from_arg_matches(matches).map(|it| it.command),
+    }
 }
 
 /// Runs the command line of this process.
@@ -97,17 +111,17 @@ pub fn exit_status() -> u8 {
     pages::fit_to(engram_cluster::memory::detect_limit(|path| {
         std::fs::read_to_string(path).ok()
     }));
-    let parsed = Cli::command().try_get_matches();
-    let parsed = parsed.and_then(|matches| Ok((Cli::from_arg_matches(&matches)?, matches)));
-    let (cli, matches) = match parsed {
+    let parsed = commands().try_get_matches();
+    let parsed = parsed.and_then(|matches| Ok((parse(&matches)?, matches)));
+    let (command, matches) = match parsed {
         Ok(parsed) => parsed,
         Err(error) => return usage_error(error),
     };
-    if matches!(cli.command, Command::ConvertDocument) {
+    if matches!(command, Command::ConvertDocument) {
         return engram_documents::serve();
     }
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    if matches!(cli.command, Command::Start(_)) {
+    if matches!(command, Command::Start(_)) {
         runtime.worker_threads(os::async_threads());
     }
     let runtime = match runtime.enable_all().build() {
@@ -117,10 +131,10 @@ pub fn exit_status() -> u8 {
             return Exit::Unavailable as u8;
         }
     };
-    let output = cli.command.output();
+    let output = command.output();
     let ended = runtime.block_on(async {
         let seams = os::seams(RocksOptions::default());
-        Box::pin(run(cli.command, &matches, &seams)).await
+        Box::pin(run(command, &matches, &seams)).await
     });
     // Tasks that still hold a connection have nothing left to do.
     runtime.shutdown_background();
@@ -161,6 +175,7 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
         Command::Demo(args) => demo::boxed_run(&args, seams).await,
         Command::Start(args) => start::run(args, seams).await,
         Command::Repair(args) => repair::run(&args, seams),
+        Command::Recover(args) => recover::run(&args, seams),
         Command::Hold(args) => Box::pin(hold::run(&args, seams)).await,
         Command::ConvertDocument => unreachable!("it runs before the runtime starts"),
         Command::Client(mut command) => {
@@ -176,7 +191,7 @@ async fn run(command: Command, matches: &ArgMatches, seams: &Seams) -> Result<Ex
             local(token::run(&args, &*seams.entropy).map_err(|error| error.to_string()))
         }
         Command::Completions { shell } => {
-            clap_complete::generate(shell, &mut Cli::command(), "engram", &mut std::io::stdout());
+            clap_complete::generate(shell, &mut commands(), "engram", &mut std::io::stdout());
             Ok(Exit::Ok)
         }
         Command::ExitCodes => output::line(EXIT_CODES).map(|()| Exit::Ok),
@@ -194,6 +209,7 @@ impl Command {
     fn output(&self) -> Output {
         match self {
             Self::Repair(args) => args.output,
+            Self::Recover(args) => args.output,
             Self::Pack(args) => args.client.output,
             Self::Hold(_) => Output::Json,
             Self::Client(command) => command.client().output,

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::failure::{Exit, Failure};
 use super::output::{Output, table};
 
-/// Memory and file descriptors of each of the two stores that a repair has open.
+/// Memory and file descriptors of each store that a repair or a recovery has open.
 const STORE_MEMORY_BYTES: usize = 128 << 20;
 const STORE_DESCRIPTORS: usize = 100;
 
@@ -33,9 +33,12 @@ pub struct RepairArgs {
     pub output: Output,
 }
 
+pub(super) fn store_settings() -> RocksSettings {
+    RocksSettings::from_budgets(STORE_MEMORY_BYTES, STORE_DESCRIPTORS)
+}
+
 pub fn run(args: &RepairArgs, seams: &Seams) -> Result<Exit, Failure> {
-    let settings = RocksSettings::from_budgets(STORE_MEMORY_BYTES, STORE_DESCRIPTORS);
-    let repair = Repair::plan(&*seams.disk, &args.data_dir, settings);
+    let repair = Repair::plan(&*seams.disk, &args.data_dir, store_settings());
     let repair = repair.map_err(|error| failure(&error))?;
     let report = repair.report.clone();
     let applies = args.apply && report.needs_repair();

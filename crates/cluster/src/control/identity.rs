@@ -72,11 +72,15 @@ impl NodeIdentity {
         self.store(storage)
     }
 
-    fn store(&self, storage: &dyn Storage) -> Result<(), StorageError> {
+    pub(crate) fn put(&self, batch: &mut Batch) {
         let encoded = postcard::to_extend(self, vec![FORMAT]);
         let value = encoded.unwrap_or_else(|error| panic!("a plain record is encodable: {error}"));
-        let mut batch = Batch::new();
         batch.put(Family::Metadata, KEY, value);
+    }
+
+    fn store(&self, storage: &dyn Storage) -> Result<(), StorageError> {
+        let mut batch = Batch::new();
+        self.put(&mut batch);
         storage.write(batch, Durability::Sync)
     }
 }

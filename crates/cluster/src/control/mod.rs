@@ -23,6 +23,7 @@ mod scopes;
 pub mod service;
 pub mod splits;
 pub(crate) mod stored;
+mod successor;
 pub mod tenancy;
 mod versions;
 pub mod wire;

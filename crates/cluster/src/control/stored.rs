@@ -71,7 +71,7 @@ fn put_record(map: Vec<u8>, batch: &mut Batch) {
 }
 
 /// Stores the whole map in place of a record that so many commands followed.
-pub(super) fn replace(map: &ClusterMap, followed: usize, batch: &mut Batch) {
+pub(crate) fn replace(map: &ClusterMap, followed: usize, batch: &mut Batch) {
     put_record(map.encode(), batch);
     if followed > 0 {
         let journal = keys::programs(JOURNAL);

@@ -145,6 +145,28 @@ fn self_contained(batch: Batch, marks: &mut BTreeMap<GroupId, Mark>) -> Batch {
     kept
 }
 
+/// Those of a group among the names of snapshot files, relative to the data directory.
+pub fn snapshots_of(group: GroupId, names: &[String]) -> Vec<PathBuf> {
+    let prefix = format!("{:016x}-", group.0);
+    let names = names
+        .iter()
+        .filter(|name| name.starts_with(&prefix) && name.ends_with(".snap"));
+    names.map(|name| Path::new(SNAPSHOTS).join(name)).collect()
+}
+
+pub fn delete_state(
+    group: GroupId,
+    storage: &dyn Storage,
+    batch: &mut Batch,
+) -> Result<(), StorageError> {
+    for partition in GroupPartitions::load(group, storage)?.alive {
+        Partition::drop_state(partition, batch);
+    }
+    GroupPartitions::delete(group, batch);
+    logs::forget_position(group, batch);
+    Ok(())
+}
+
 impl Reconciler<'_> {
     fn group(&mut self, group: GroupId) -> Result<GroupReport, StorageError> {
         let mut batch = Batch::new();
@@ -154,9 +176,9 @@ impl Reconciler<'_> {
         let known = marked.max(log.furthest).max(kept);
         let outcome = self.decide(group, &log, &mut batch)?;
         if matches!(outcome, Outcome::Reset | Outcome::Removed) {
-            self.delete_state(group, &mut batch)?;
+            delete_state(group, &*self.storage, &mut batch)?;
             logs::delete_log(group, &mut batch);
-            let snapshots = self.snapshots_of(group);
+            let snapshots = snapshots_of(group, &self.snapshots);
             self.changes.obsolete_files.extend(snapshots);
             kept = None;
         }
@@ -207,7 +229,7 @@ impl Reconciler<'_> {
             return Ok(usable);
         }
         let reaches = |path: &PathBuf| logs::reaches(self.disk, &self.data_dir.join(path), log);
-        let has_snapshot = self.snapshots_of(group).iter().any(reaches);
+        let has_snapshot = snapshots_of(group, &self.snapshots).iter().any(reaches);
         let is_empty = log.last.is_none() && log.applied.is_none() && !has_snapshot;
         let is_unknown = self.reuses_ids && !self.map.groups.contains_key(&group);
         if !has_peers && (is_empty || is_unknown) {
@@ -218,7 +240,7 @@ impl Reconciler<'_> {
         }
         let can_replay = log.last >= log.applied && (log.purged.is_none() || has_snapshot);
         if can_replay && log.last.is_some() {
-            self.delete_state(group, batch)?;
+            delete_state(group, &*self.storage, batch)?;
             return Ok(usable);
         }
         if has_peers {
@@ -260,22 +282,6 @@ impl Reconciler<'_> {
             open.extend(Some(partition).filter(|it| !it.history_status().pins.is_empty()));
             recomputed.is_ok_and(|(digests, view)| digests == view.digests())
         })
-    }
-
-    fn snapshots_of(&self, group: GroupId) -> Vec<PathBuf> {
-        let prefix = format!("{:016x}-", group.0);
-        let names = self.snapshots.iter();
-        let names = names.filter(|name| name.starts_with(&prefix) && name.ends_with(".snap"));
-        names.map(|name| Path::new(SNAPSHOTS).join(name)).collect()
-    }
-
-    fn delete_state(&self, group: GroupId, batch: &mut Batch) -> Result<(), StorageError> {
-        for partition in GroupPartitions::load(group, &*self.storage)?.alive {
-            Partition::drop_state(partition, batch);
-        }
-        GroupPartitions::delete(group, batch);
-        logs::forget_position(group, batch);
-        Ok(())
     }
 
     /// Deletes the records of partitions that no group lists. They would show up in a new partition with the

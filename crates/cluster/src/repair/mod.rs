@@ -8,6 +8,8 @@
 //! before the salvaged store takes its place, and a node does not start on a half-applied repair.
 
 mod groups;
+#[doc(hidden)]
+pub mod recover;
 mod report;
 
 use std::fs;

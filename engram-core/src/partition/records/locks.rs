@@ -93,10 +93,9 @@ impl Lock {
 pub struct Locks(Arc<Vec<Arc<Lock>>>);
 
 impl Locks {
-    pub(in crate::partition) fn read(
-        reader: &dyn Reader,
-        id: PartitionId,
-    ) -> Result<Self, StorageError> {
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn read(reader: &dyn Reader, id: PartitionId) -> Result<Self, StorageError> {
         let mut locks: Vec<Lock> = read_all(reader, id, Section::Locks, "a lock")?;
         locks.sort_by_key(|it| it.sequence);
         Ok(Self(Arc::new(locks.into_iter().map(Arc::new).collect())))
@@ -149,6 +148,8 @@ pub struct Decision {
 
 pub type Decisions = BTreeMap<TransactionId, Decision>;
 
+/// # Errors
+/// When storage cannot be read.
 pub fn read_decisions(reader: &dyn Reader, id: PartitionId) -> Result<Decisions, StorageError> {
     let decisions: Vec<Decision> = read_all(reader, id, Section::Decisions, "a commit decision")?;
     Ok(decisions.into_iter().map(|it| (it.id, it)).collect())

@@ -15,6 +15,7 @@ pub mod record;
 #[doc(hidden)]
 pub mod salvage;
 mod store;
+pub(crate) mod takeover;
 #[cfg(test)]
 mod tests;
 mod writer;
