@@ -22,6 +22,7 @@
 //! Users' programs and Engram's tools call it. What must hold: it compiles neither the engine nor the server, and a
 //! write whose outcome is unknown is reported as unknown.
 
+mod activity;
 mod builder;
 mod call;
 mod client;
@@ -35,6 +36,7 @@ mod edits;
 mod ends;
 mod error;
 pub mod files;
+mod following;
 mod history;
 mod import;
 mod indexes;
@@ -46,6 +48,7 @@ mod memories;
 mod pipeline;
 mod placement;
 mod pool;
+mod protection;
 mod purges;
 mod recovery;
 mod reembed;

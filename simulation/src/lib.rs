@@ -21,6 +21,7 @@ pub mod commits;
 mod detaches;
 mod documents;
 pub mod edit;
+mod following;
 mod fragments;
 pub mod gossip;
 pub mod history;

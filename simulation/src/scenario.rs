@@ -13,8 +13,8 @@ use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
 use crate::{
-    algorithms, commits, detaches, documents, fragments, imports, keys, quotas, scopes, swarm,
-    transactions,
+    algorithms, commits, detaches, documents, following, fragments, imports, keys, quotas, scopes,
+    swarm, transactions,
 };
 
 const FAULTS: u32 = 3;
@@ -57,6 +57,11 @@ pub const ALL: &[Scenario] = &[
         name: "documents",
         bugs: &["repairs-are-not-resumed"],
         run: documents::run,
+    },
+    Scenario {
+        name: "following",
+        bugs: &["following-", "protection-"],
+        run: following::run,
     },
     Scenario {
         name: "fragments",

@@ -1,5 +1,7 @@
 //! A statement that is ready to run.
 
+use std::sync::{Arc, OnceLock};
+
 use crate::budget::Budget;
 use crate::check::{Checked, check};
 use crate::error::{Error, ErrorKind, Result};
@@ -19,6 +21,7 @@ use crate::value::Value;
 #[derive(Debug)]
 pub struct Prepared {
     text: String,
+    shape: OnceLock<Arc<str>>,
     statement: ast::Statement,
     checked: Checked,
     /// The caller's procedures, if the statement can reach them.
@@ -36,6 +39,7 @@ pub fn prepare(text: &str, procedures: &[Signature]) -> Result<Prepared> {
     let shows = clauses(&statement).any(|it| matches!(it, ClauseKind::Show(_)));
     Ok(Prepared {
         text: text.to_owned(),
+        shape: OnceLock::new(),
         procedures: if calls.get() || shows {
             procedures.to_vec()
         } else {
@@ -56,6 +60,17 @@ fn clauses(statement: &ast::Statement) -> impl Iterator<Item = &ClauseKind> {
 }
 
 impl Prepared {
+    #[doc(hidden)]
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// The beginning of its text, without comments and with `?` for numbers and strings.
+    #[doc(hidden)]
+    pub fn shape(&self) -> &Arc<str> {
+        self.shape.get_or_init(|| syntax::shape(&self.text).into())
+    }
+
     /// Whether running it may change the graph, the schema or the set of databases, also through a procedure.
     pub fn writes(&self) -> bool {
         self.checked.writes && self.statement.mode != Mode::Explain

@@ -17,6 +17,7 @@ mod contract;
 mod db;
 mod cypher;
 mod directions;
+mod disasters;
 mod edges;
 mod faults;
 mod files;

@@ -324,6 +324,7 @@ sessions! {
     the_quickstart_runs: "docs/tutorials/quickstart.md", 23_000..25_000,
         ["coffee with Ada", "written while a node was down"];
     the_data_model_session_runs: "docs/tutorials/data-model.md", NO_SERVER, ["Write the report"];
+    the_activity_session_runs: "docs/guides/operations/activity.md", NO_SERVER, ["CREATE (:Note {text: ?})"];
     the_authored_file_session_runs: "docs/guides/code-authored.md", NO_SERVER, ["label reviewed"];
     the_backup_session_runs: "docs/guides/operations/backup.md", NO_SERVER, ["tea at four"];
     the_code_query_session_runs: "docs/guides/code-queries.md", NO_SERVER, ["api.py:order"];
@@ -335,6 +336,8 @@ sessions! {
     the_conversation_session_runs: "docs/guides/conversations.md", NO_SERVER,
         ["superseded on 2024-03-01"];
     the_cypher_session_runs: "docs/guides/cypher.md", NO_SERVER, ["parse_config"];
+    the_disaster_drill_runs: "docs/guides/operations/disasters.md", 25_000..27_000,
+        ["may-lack-writes", "Recovered as cluster", "healthy", "restored: 1 memories"];
     the_document_session_runs: "docs/guides/documents.md", NO_SERVER, ["rebuilt in 1932"];
     the_history_session_runs: "docs/guides/history.md", NO_SERVER,
         ["conflict in tea (open)", "1 conflict resolved", "reverted notes to v1"];

@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::aws::{self, RegionHint, SettingsError};
 use super::manifest::{BackupId, ChunkHash, Manifest};
 use super::owner::Owner;
+use super::segments::{self, SEGMENT_BYTES_MAX, SEGMENTS, segment_id};
 use super::{
     BACKUPS, CHUNK_FILE_BYTES_MAX, CHUNKS, Chunks, Lock, MANIFEST_BYTES_MAX, MARKER, MARKER_TEXT,
     Repository, RepositoryError,
@@ -276,6 +277,10 @@ impl Bucket {
         self.prefix.clone().join(BACKUPS).join(id.as_str())
     }
 
+    fn segment_path(&self, number: u64) -> Path {
+        (self.prefix.clone().join(SEGMENTS)).join(segments::file_name(number))
+    }
+
     /// Looks at the chunks that are there, or changes what is known of them.
     fn with_chunks<T>(
         &self,
@@ -512,6 +517,33 @@ impl Repository for Bucket {
     fn manifest_bytes(&self, id: &BackupId) -> Result<Vec<u8>, RepositoryError> {
         let bytes = self.read(&self.manifest_path(id), MANIFEST_BYTES_MAX)?;
         bytes.ok_or_else(|| RepositoryError::NoBackup { id: id.clone() })
+    }
+
+    fn put_segment(&self, number: u64, bytes: &[u8]) -> Result<(), RepositoryError> {
+        match self.create(&self.segment_path(number), bytes)? {
+            true => Ok(()),
+            false => Err(RepositoryError::BackupExists {
+                id: segment_id(number),
+            }),
+        }
+    }
+
+    fn segment(&self, number: u64) -> Result<Vec<u8>, RepositoryError> {
+        let bytes = self.read(&self.segment_path(number), SEGMENT_BYTES_MAX)?;
+        bytes.ok_or_else(|| RepositoryError::NoBackup {
+            id: segment_id(number),
+        })
+    }
+
+    fn remove_segment(&self, number: u64) -> Result<(), RepositoryError> {
+        self.remove(&self.segment_path(number)).map(drop)
+    }
+
+    fn segments(&self) -> Result<Vec<u64>, RepositoryError> {
+        let objects = self.list(SEGMENTS)?;
+        Ok(segments::numbers(
+            objects.iter().filter_map(|it| it.location.filename()),
+        ))
     }
 
     fn remove_manifest(&self, id: &BackupId) -> Result<(), RepositoryError> {

@@ -14,6 +14,7 @@ use engram_platform::confined::{Folder, is_link};
 use engram_platform::files::{create_private, hard_links};
 
 use super::manifest::{BackupId, ChunkHash, Manifest};
+use super::segments::{self, SEGMENT_BYTES_MAX, SEGMENTS, segment_id};
 use super::{
     BACKUPS, CHUNK_FILE_BYTES_MAX, CHUNKS, Chunks, Lock, MANIFEST_BYTES_MAX, MARKER, MARKER_TEXT,
     Repository, RepositoryError,
@@ -329,6 +330,47 @@ impl Repository for Directory {
         match directory.read(id.as_str(), MANIFEST_BYTES_MAX) {
             Err(error) if is_missing(&error) => Err(RepositoryError::NoBackup { id: id.clone() }),
             read => read,
+        }
+    }
+
+    fn put_segment(&self, number: u64, bytes: &[u8]) -> Result<(), RepositoryError> {
+        self.root.make_directory(SEGMENTS)?;
+        let (directory, name) = (self.root.directory(SEGMENTS)?, segments::file_name(number));
+        // A rename would replace the segment of a second follower.
+        let lock = directory.folder.lock_file(LOCK);
+        let _lock = lock
+            .and_then(|it| it.lock().map(|()| it))
+            .map_err(|error| directory.error(LOCK, error))?;
+        match directory.plain_file(&name) {
+            Err(error) if is_missing(&error) => directory.write(&name, bytes),
+            Err(error) => Err(error),
+            Ok(_) => Err(RepositoryError::BackupExists {
+                id: segment_id(number),
+            }),
+        }
+    }
+
+    fn segment(&self, number: u64) -> Result<Vec<u8>, RepositoryError> {
+        let directory = self.root.directory(SEGMENTS);
+        match directory.and_then(|it| it.read(&segments::file_name(number), SEGMENT_BYTES_MAX)) {
+            Err(error) if is_missing(&error) => Err(RepositoryError::NoBackup {
+                id: segment_id(number),
+            }),
+            read => read,
+        }
+    }
+
+    fn remove_segment(&self, number: u64) -> Result<(), RepositoryError> {
+        let (directory, name) = (self.root.directory(SEGMENTS)?, segments::file_name(number));
+        remove_if_present(&directory.folder, &name).map_err(|error| directory.error(&name, error))
+    }
+
+    fn segments(&self) -> Result<Vec<u64>, RepositoryError> {
+        match self.root.directory(SEGMENTS) {
+            Err(error) if is_missing(&error) => Ok(Vec::new()),
+            directory => Ok(segments::numbers(
+                directory?.names()?.iter().map(String::as_str),
+            )),
         }
     }
 

@@ -5,6 +5,7 @@
 //! REPOSITORY/engram-backups       what this directory or bucket is
 //!            chunks/ab/abcd...    one chunk, named by its BLAKE3
 //!            backups/ID           one backup: a header with its hash, then JSON, which may be encrypted
+//!            changes/NUMBER       what a following backup has appended
 //! ```
 //!
 //! What must hold: a backup is there, whole and on disk, or not at all; chunks are never overwritten
@@ -25,6 +26,8 @@ mod objects;
 mod owner;
 mod place;
 mod pull;
+#[doc(hidden)]
+pub mod segments;
 mod stored;
 mod system;
 mod writer;
@@ -149,6 +152,26 @@ pub trait Repository: Chunks {
     /// # Errors
     /// See [`RepositoryError`].
     fn backups(&self) -> Result<Vec<BackupId>, RepositoryError>;
+    /// Durable on return, and needs no lock. One that exists already is not replaced.
+    #[doc(hidden)]
+    fn put_segment(&self, _number: u64, _bytes: &[u8]) -> Result<(), RepositoryError> {
+        let (path, source) = (segments::SEGMENTS.into(), io::ErrorKind::Unsupported.into());
+        Err(RepositoryError::Io { path, source })
+    }
+    #[doc(hidden)]
+    fn segment(&self, number: u64) -> Result<Vec<u8>, RepositoryError> {
+        let id = segments::segment_id(number);
+        Err(RepositoryError::NoBackup { id })
+    }
+    #[doc(hidden)]
+    fn remove_segment(&self, _number: u64) -> Result<(), RepositoryError> {
+        Ok(())
+    }
+    /// Their numbers, in order.
+    #[doc(hidden)]
+    fn segments(&self) -> Result<Vec<u64>, RepositoryError> {
+        Ok(Vec::new())
+    }
 }
 
 fn decode_manifest(id: &BackupId, bytes: &[u8]) -> Result<Manifest, RepositoryError> {
@@ -233,6 +256,20 @@ mod tests {
         let gone = opened.chunk(hash);
         assert!(matches!(gone, Err(RepositoryError::NoChunk { .. })));
         assert!(opened.put_chunk(hash, b"one").expect("written again"));
+
+        assert!(opened.segments().expect("readable").is_empty());
+        for number in [10, 9] {
+            opened.put_segment(number, b"one").expect("written");
+        }
+        let again = opened.put_segment(9, b"two");
+        assert!(matches!(again, Err(RepositoryError::BackupExists { .. })));
+        assert_eq!(repository.segments().expect("readable"), [9, 10]);
+        assert_eq!(repository.segment(9).expect("readable"), b"one");
+        opened.remove_segment(9).expect("removed");
+        assert!(matches!(
+            opened.segment(9),
+            Err(RepositoryError::NoBackup { .. })
+        ));
     }
 
     /// One writes, or many read.

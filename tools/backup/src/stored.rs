@@ -90,7 +90,11 @@ pub struct Backup<'a> {
     identities: &'a Identities,
     /// Of an encrypted one: the file of each chunk.
     files: Option<BTreeMap<ChunkHash, ChunkFile>>,
+    derived: BTreeMap<ChunkHash, Derivation>,
 }
+
+/// Makes a chunk that the repository does not have from those that it has.
+type Derivation = Box<dyn Fn(&Backup<'_>) -> Result<Vec<u8>, RepositoryError> + Send + Sync>;
 
 impl Contents {
     #[must_use]
@@ -217,6 +221,7 @@ impl Stored {
             repository,
             identities,
             files,
+            derived: BTreeMap::new(),
         })
     }
 
@@ -245,11 +250,26 @@ impl Backup<'_> {
         file.map_or(chunk, |file| file.hash)
     }
 
+    /// From now on it has a chunk with this hash, which `derive` makes from its others.
+    #[doc(hidden)]
+    pub fn derive_chunk(&mut self, hash: ChunkHash, derive: Derivation) {
+        self.derived.insert(hash, derive);
+    }
+
     /// The plaintext of a chunk, which has that hash.
     ///
     /// # Errors
     /// See [`RepositoryError`].
     pub fn chunk(&self, chunk: ChunkHash) -> Result<Vec<u8>, RepositoryError> {
+        match self.derived.get(&chunk) {
+            Some(derive) => derive(self),
+            None => self.stored_chunk(chunk),
+        }
+    }
+
+    /// As [`Self::chunk`], of those that the repository has.
+    #[doc(hidden)]
+    pub fn stored_chunk(&self, chunk: ChunkHash) -> Result<Vec<u8>, RepositoryError> {
         let hash = self.file_of(chunk);
         let bytes = self.repository.chunk(hash)?;
         if self.files.is_none() {

@@ -56,6 +56,20 @@ pub struct LineEntry {
     pub devices: u64,
     /// The pages of a hub's devices and versions, in order.
     pub sync_records: Vec<ChunkEntry>,
+    /// This and what follows is written only if it is set, so that older programs read the other backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub read_replicas: Option<u32>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[doc(hidden)]
+    pub split_bytes: Option<u64>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub is_protected: bool,
+    /// In the base of a following backup, the first slot of each partition of a space.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[doc(hidden)]
+    pub slot_starts: Vec<u32>,
 }
 
 /// The interval of a consolidation, and the fields of [`v1::ConsolidationRules`].

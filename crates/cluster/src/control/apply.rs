@@ -533,6 +533,12 @@ fn drop_space(map: &mut ClusterMap, name: &str) -> Outcome {
             name: name.to_owned(),
         });
     };
+    if space.extensions.is_protected {
+        let reason = format!(
+            "space {name:?} is protected; to drop it, first run engram space alter {name} --unprotect"
+        );
+        return Err(ControlRefusal::NotPossible { reason });
+    }
     history::check_drop(map, space)?;
     let id = space.config.space;
     let dropped = map.spaces.remove_entry(&id);

@@ -20,6 +20,10 @@ pub struct SpaceExtensions {
     pub last_run: Option<LastRun>,
     /// History may hold semantic memories that a purge has to reach.
     pub was_consolidated: bool,
+    /// A drop is refused. The map encodes this apart.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub is_protected: bool,
     /// Never in the map: set in the copy of a call in one scope.
     #[serde(skip)]
     pub(super) scope: Option<Scope>,
@@ -53,4 +57,7 @@ pub enum ExtensionChange {
     NoteConsolidated,
     /// For the space and its branches. Releases before 0.3 do not read it.
     SetCodes(IndexCodes),
+    /// Releases before 0.4 do not read it.
+    #[doc(hidden)]
+    SetProtected(bool),
 }

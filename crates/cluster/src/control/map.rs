@@ -42,6 +42,8 @@ const FORMAT_WITH_TENANCY: u8 = 8;
 const FORMAT_WITH_ANALYSERS: u8 = 9;
 /// [`FORMAT_WITH_ANALYSERS`], then the read replicas and automatic splits. Written only if there are some.
 const FORMAT_WITH_SCALING: u8 = 10;
+/// [`FORMAT_WITH_SCALING`], then the protected spaces. Written only if there are some.
+const FORMAT_WITH_PROTECTION: u8 = 11;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -51,7 +53,9 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_SCALING}")]
+    #[error(
+        "the cluster map has format {0}, but this version reads up to {FORMAT_WITH_PROTECTION}"
+    )]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -303,7 +307,14 @@ impl ClusterMap {
             .map(|(id, text)| (*id, text.analyser))
             .filter(|(_, analyser)| *analyser != AnalyserVersion::First)
             .collect();
+        let protected = extensions.iter().filter(|it| it.1.is_protected);
+        let protected = Vec::from_iter(protected.map(|it| it.0));
         let encoded = match texts.is_empty() {
+            _ if !protected.is_empty() && !planted!("protection-not-stored") => {
+                let rest = ((((self, texts), histories), extensions), &*self.tenancy);
+                let all = (((rest, analysers), &self.tenancy.scaling), protected);
+                postcard::to_extend(&all, vec![FORMAT_WITH_PROTECTION])
+            }
             _ if self.tenancy.scaling != Scaling::default() => {
                 let rest = ((((self, texts), histories), extensions), &*self.tenancy);
                 let all = ((rest, analysers), &self.tenancy.scaling);
@@ -384,7 +395,19 @@ impl ClusterMap {
             Arc::make_mut(&mut map.tenancy).scaling = scaling;
             map
         };
+        let with_protection = |(rest, protected): (_, Vec<SpaceId>)| {
+            let mut map = with_scaling(rest);
+            for id in protected {
+                if let Some(space) = map.spaces.get_mut(&id) {
+                    Arc::make_mut(&mut space.extensions).is_protected = true;
+                }
+            }
+            map
+        };
         match *format {
+            FORMAT_WITH_PROTECTION => postcard::from_bytes(rest)
+                .map(with_protection)
+                .map_err(damaged),
             FORMAT_WITH_SCALING => postcard::from_bytes(rest)
                 .map(with_scaling)
                 .map_err(damaged),

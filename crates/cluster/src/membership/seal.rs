@@ -3,6 +3,8 @@
 //! The MAC is BLAKE3, keyed by a key that only nodes of the cluster can derive, over the payload.
 //! What must hold: nothing of a datagram is looked at before its MAC was found right.
 
+use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
+
 use subtle::ConstantTimeEq as _;
 
 use crate::control::ClusterId;
@@ -13,9 +15,32 @@ const MAC_BYTES: usize = 16;
 pub const SEAL_BYTES: usize = 1 + MAC_BYTES;
 const KEY_CONTEXT: &str = "engram 2026-11-21 membership datagrams v1";
 
-/// The key of a cluster's datagrams.
+type Key = [u8; 32];
+
+/// The key of a cluster's datagrams. Clones share it, also when it is replaced.
 #[derive(Clone)]
-pub struct ClusterKey([u8; 32]);
+pub struct ClusterKey(Arc<RwLock<Keys>>);
+
+struct Keys {
+    sealing: Key,
+    /// These open datagrams too, while the nodes change their key one by one.
+    accepted: Vec<Key>,
+}
+
+fn derive(cluster: ClusterId, secret: &[u8]) -> Key {
+    let mut hasher = blake3::Hasher::new_derive_key(KEY_CONTEXT);
+    *hasher
+        .update(&cluster.0)
+        .update(secret)
+        .finalize()
+        .as_bytes()
+}
+
+fn mac(key: &Key, payload: &[u8]) -> [u8; MAC_BYTES] {
+    let mut mac = [0; MAC_BYTES];
+    mac.copy_from_slice(&blake3::keyed_hash(key, payload).as_bytes()[..MAC_BYTES]);
+    mac
+}
 
 /// Why a datagram is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -45,23 +70,28 @@ impl ClusterKey {
     /// the key keeps clusters apart; it does not keep out who knows the cluster id.
     #[must_use]
     pub fn derive(cluster: ClusterId, secret: Option<&[u8]>) -> Self {
-        let mut hasher = blake3::Hasher::new_derive_key(KEY_CONTEXT);
-        hasher.update(&cluster.0);
-        hasher.update(secret.unwrap_or_default());
-        Self(*hasher.finalize().as_bytes())
+        let (sealing, accepted) = (derive(cluster, secret.unwrap_or_default()), Vec::new());
+        Self(Arc::new(RwLock::new(Keys { sealing, accepted })))
     }
 
-    fn mac(&self, payload: &[u8]) -> [u8; MAC_BYTES] {
-        let mut mac = [0; MAC_BYTES];
-        mac.copy_from_slice(&blake3::keyed_hash(&self.0, payload).as_bytes()[..MAC_BYTES]);
-        mac
+    /// Seals with `secret` from now on, and opens with `accepted` too.
+    #[doc(hidden)]
+    pub fn replace(&self, cluster: ClusterId, secret: &[u8], accepted: &[&[u8]]) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Keys {
+            sealing: derive(cluster, secret),
+            accepted: accepted.iter().map(|it| derive(cluster, it)).collect(),
+        };
+    }
+
+    fn keys(&self) -> RwLockReadGuard<'_, Keys> {
+        self.0.read().unwrap_or_else(PoisonError::into_inner)
     }
 
     #[must_use]
     pub fn seal(&self, payload: &[u8]) -> Vec<u8> {
         let mut sealed = Vec::with_capacity(SEAL_BYTES + payload.len());
         sealed.push(VERSION);
-        sealed.extend_from_slice(&self.mac(payload));
+        sealed.extend_from_slice(&mac(&self.keys().sealing, payload));
         sealed.extend_from_slice(payload);
         sealed
     }
@@ -75,9 +105,10 @@ impl ClusterKey {
         if *version != VERSION {
             return Err(SealError::Version);
         }
-        let (mac, payload) = rest.split_at_checked(MAC_BYTES).ok_or(SealError::Short)?;
-        let right: bool = self.mac(payload).ct_eq(mac).into();
-        if right {
+        let (given, payload) = rest.split_at_checked(MAC_BYTES).ok_or(SealError::Short)?;
+        let Keys { sealing, accepted } = &*self.keys();
+        let opens = |key: &Key| bool::from(mac(key, payload).ct_eq(given));
+        if opens(sealing) || accepted.iter().any(opens) {
             Ok(payload)
         } else {
             Err(SealError::Forged)

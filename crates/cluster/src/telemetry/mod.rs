@@ -22,7 +22,8 @@ pub use self::layer::Observed;
 pub(crate) use self::observation::is_sampled;
 #[doc(hidden)]
 pub use self::observation::{
-    Observation, Step, carry, note_failure, note_peer_call, note_space, step,
+    Observation, Step, carry, note_caller, note_failure, note_peer_call, note_space,
+    note_statement, step,
 };
 use self::slow_log::SlowLog;
 use self::span::Tracer;

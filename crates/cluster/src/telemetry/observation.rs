@@ -42,6 +42,9 @@ pub type Scoped<F> = TaskLocalFuture<Option<Scope>, F>;
 pub struct Call {
     telemetry: Telemetry,
     space: OnceLock<String>,
+    caller: OnceLock<String>,
+    /// Without its values.
+    statement: OnceLock<Arc<str>>,
     /// The error code of the latest failure.
     failure: Mutex<Option<&'static str>>,
     pub request_bytes: Count,
@@ -105,6 +108,8 @@ impl Telemetry {
             call: Arc::new(Call {
                 telemetry: self.clone(),
                 space: OnceLock::new(),
+                caller: OnceLock::new(),
+                statement: OnceLock::new(),
                 failure: Mutex::new(None),
                 request_bytes: Count::default(),
                 reply_bytes: Count::default(),
@@ -162,6 +167,8 @@ impl Observation {
             target: "engram::slow_query",
             method = &*self.method,
             space = call.space.get().map(String::as_str),
+            caller = call.caller.get().map(String::as_str),
+            statement = call.statement.get().map(|it| &**it),
             duration_millis = took.as_millis() as u64,
             outcome = self.outcome().as_str(),
             trace_id = trace.as_deref(),
@@ -225,6 +232,18 @@ pub fn note_space(name: &str) {
         scope.call.space.get_or_init(|| name.to_owned());
         Some(())
     });
+}
+
+/// `name` runs only if the current call is observed.
+pub fn note_caller(name: impl FnOnce() -> String) {
+    with_scope(|scope| {
+        scope.call.caller.get_or_init(name);
+        Some(())
+    });
+}
+
+pub fn note_statement(shape: &Arc<str>) {
+    with_scope(|scope| scope.call.statement.set(Arc::clone(shape)).ok());
 }
 
 pub fn note_failure(code: &'static str) {

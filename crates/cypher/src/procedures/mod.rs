@@ -6,6 +6,8 @@ mod catalog;
 mod context;
 mod listing;
 mod signature;
+#[doc(hidden)]
+pub mod transactions;
 
 use std::sync::LazyLock;
 

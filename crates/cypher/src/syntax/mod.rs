@@ -5,11 +5,13 @@ pub mod ast;
 mod lexer;
 mod literal;
 mod parser;
+mod shape;
 mod spelling;
 #[cfg(test)]
 mod tests;
 
 pub use parser::parse;
+pub(crate) use shape::shape;
 pub(crate) use spelling::suggestion;
 
 use crate::{Error, ErrorKind, Position};

@@ -33,7 +33,7 @@ use engram_proto::{peer, v1};
 use futures::Stream;
 use tonic::Status;
 
-use self::admin::{codes, scope_size, usage};
+use self::admin::{codes, following, scope_size, usage};
 use self::base::partition_read::{reader, readers};
 use self::base::{claims, schema_copies};
 use self::memories::{constraints, export, purge, turns};
@@ -94,6 +94,7 @@ readers! {
     peer::ReachQuery,
     peer::RecallQuery,
     peer::TextQuery;
+    "changes": following::ChangesQuery => following::ChangesPage, Record;
     "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
     "directory": base::directory::filling::StatusQuery => engram_core::partition::DirectoryStatus, Record;
@@ -107,6 +108,7 @@ readers! {
     "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;
+    "scope-usage": base::access::ScopeUsage => base::access::Amount, Record;
     "standing": base::cuts::StandingQuery => engram_core::partition::Standing, Record;
     "sync-versions": purge::SyncVersions => Vec<(MemoryHash, Version, bool)>, RecordInProtobuf;
     "turns": search::TurnsQuery => search::TurnsAnswer, Protobuf;
@@ -305,6 +307,17 @@ macro_rules! operations {
                 = administers(&it.space).about(it.mark().as_str_name().to_owned());
         }
 
+        following_server::{Following, FollowingServer} with max_encoding_message_size {
+            ReadChanges: Admin, repeatable read_changes(it: ReadChangesRequest) -> ReadChangesResponse = reads(&it.space);
+            ReportBackup: Admin, listing report_backup(_: ReportBackupRequest) -> ReportBackupResponse = lists();
+        }
+
+        protection_server::{Protection, ProtectionServer} {
+            SetProtection: Admin, once set_protection(it: SetProtectionRequest) -> SpaceProtection
+                = administers(&it.space).about(format!("protected {}", it.is_protected));
+            GetProtection: Read, once get_protection(it: GetProtectionRequest) -> SpaceProtection = reads(&it.space);
+        }
+
         disks_server::{Disks, DisksServer} {
             Compact: Admin, once compact(_: CompactRequest) -> CompactResponse = administers_cluster(String::new());
             DescribeDisks: Read, listing describe_disks(_: DescribeDisksRequest) -> DescribeDisksResponse = lists();
@@ -312,6 +325,16 @@ macro_rules! operations {
 
         locks_server::{Locks, LocksServer} {
             ListOverdueLocks: Read, listing list_overdue_locks(_: ListOverdueLocksRequest) -> ListOverdueLocksResponse = lists();
+        }
+
+        activity_server::{Activity, ActivityServer} with max_encoding_message_size {
+            ListTransactions: Read, listing list_transactions(it: ListTransactionsRequest)
+                -> ListTransactionsResponse = reads(&it.space).or_if_unnamed(Reach::Listing);
+            TerminateTransactions: Read, listing terminate_transactions(_: TerminateTransactionsRequest)
+                -> TerminateTransactionsResponse = lists();
+            ListStatementStatistics: Read, listing list_statement_statistics(it: ListStatementStatisticsRequest)
+                -> ListStatementStatisticsResponse = reads(&it.space).or_if_unnamed(Reach::Listing);
+            ListJobs: Read, listing list_jobs(it: ListJobsRequest) -> ListJobsResponse = reads(&it.space).or_if_unnamed(Reach::Listing);
         }
 
         spaces_server::{Spaces, SpacesServer} {

@@ -6,6 +6,7 @@ use engram_cluster::routing::{ForwardService, MESSAGE_BYTES_MAX};
 use engram_cluster::staging::TablesService;
 use engram_cluster::transport::{CallHandler, CallService};
 use engram_proto::peer::forward_server::{Forward as _, ForwardServer};
+use engram_proto::peer::node_activity_server::NodeActivityServer;
 use engram_proto::peer::node_disk_server::NodeDiskServer;
 use engram_proto::peer::overlay_server::OverlayServer;
 use engram_proto::peer::spread_rounds_server::SpreadRoundsServer;
@@ -20,8 +21,8 @@ use super::admin::disk::NodeDiskService;
 use super::base::Base;
 use super::base::access::StewardService;
 use super::graph::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
-use super::query::QueryRoom;
 use super::query::bolt_routes::BoltAddressService;
+use super::query::{NodeActivityService, QueryRoom};
 
 /// The methods that are also called over a stream.
 struct Streamed {
@@ -89,11 +90,14 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         services.reclaimer().clone(),
         services.inner.staging.clone(),
     ));
+    let activity = NodeActivityServer::new(NodeActivityService(QueryRoom::clone(services)))
+        .max_encoding_message_size(MESSAGE_BYTES_MAX);
     let volatile = services.router().here().volatile();
     volatile.connect(Arc::clone(&services.inner.links));
     routes
         .add_service(VolatileServer::from_arc(Arc::clone(volatile)))
         .add_service(disk)
+        .add_service(activity)
         .add_service(BoltAddressService(QueryRoom::clone(services)))
         .add_service(StewardService(Base::clone(services)))
         .add_service(forward)

@@ -21,6 +21,7 @@ pub mod issue;
 pub mod peers;
 mod plaintext;
 mod renewal;
+mod rotation;
 pub mod tls;
 pub mod tokens;
 
@@ -35,6 +36,7 @@ use tonic::transport::{ClientTlsConfig, ServerTlsConfig};
 pub use exposure::{ExposureError, Protection, TokensAlone, check_exposure, check_tokens};
 pub use peers::PeerGuard;
 pub(crate) use renewal::LiveTls;
+pub(crate) use rotation::Secrets;
 pub use tls::TlsFiles;
 pub use tokens::{Role, Tokens};
 
@@ -103,6 +105,8 @@ pub struct Security {
     tls: Option<TlsMaterial>,
     pub(crate) tokens: Option<Arc<Tokens>>,
     cluster_key: Option<ClusterSecret>,
+    token_file: Option<PathBuf>,
+    cluster_key_file: Option<PathBuf>,
     insecure: bool,
 }
 
@@ -129,10 +133,17 @@ impl Security {
             Some(path) => Some(Arc::new(Tokens::load(path, disk)?)),
             None => None,
         };
+        let beside_tls = || Some(options.tls_dir.as_ref()?.join(files::CLUSTER_KEY));
+        let cluster_key_file = options.cluster_key_file.clone().or_else(beside_tls);
+        let cluster_key = cluster_key_file
+            .as_ref()
+            .map(|it| ClusterSecret::load(it, disk));
         Ok(Self {
             tls,
             tokens,
-            cluster_key: cluster_key(options, disk)?,
+            cluster_key: cluster_key.transpose()?,
+            token_file: options.token_file.clone(),
+            cluster_key_file,
             insecure: options.insecure,
         })
     }
@@ -187,25 +198,19 @@ impl Security {
     }
 }
 
-fn cluster_key(
-    options: &SecurityOptions,
-    disk: &dyn Disk,
-) -> Result<Option<ClusterSecret>, SecurityError> {
-    const WHAT: &str = "cluster key";
-    let path = match (&options.cluster_key_file, &options.tls_dir) {
-        (Some(path), _) => path.clone(),
-        (None, Some(directory)) => directory.join(files::CLUSTER_KEY),
-        (None, None) => return Ok(None),
-    };
-    let secret = read(WHAT, &path, disk)?.trim_ascii().to_vec();
-    if secret.len() < CLUSTER_KEY_BYTES_MIN {
-        let reason = format!(
-            "it has {} bytes; at least {CLUSTER_KEY_BYTES_MIN} are required",
-            secret.len()
-        );
-        return Err(unusable(WHAT, &path, reason));
+impl ClusterSecret {
+    fn load(path: &Path, disk: &dyn Disk) -> Result<Self, SecurityError> {
+        const WHAT: &str = "cluster key";
+        let secret = read(WHAT, path, disk)?.trim_ascii().to_vec();
+        if secret.len() < CLUSTER_KEY_BYTES_MIN {
+            let reason = format!(
+                "it has {} bytes; at least {CLUSTER_KEY_BYTES_MIN} are required",
+                secret.len()
+            );
+            return Err(unusable(WHAT, path, reason));
+        }
+        Ok(Self(secret))
     }
-    Ok(Some(ClusterSecret(secret)))
 }
 
 fn read(what: &'static str, path: &Path, disk: &dyn Disk) -> Result<Vec<u8>, SecurityError> {

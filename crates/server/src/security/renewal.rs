@@ -16,7 +16,7 @@ use super::{SecurityError, unusable};
 use crate::jobs::Job;
 
 /// How often the files are read.
-const RELOAD_PERIOD: Duration = Duration::from_secs(2);
+pub(super) const RELOAD_PERIOD: Duration = Duration::from_secs(2);
 /// How often a warning about expiry is repeated.
 const WARNING_PERIOD: Duration = Duration::from_secs(6 * 60 * 60);
 const RENEW: &str =

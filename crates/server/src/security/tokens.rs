@@ -1,4 +1,4 @@
-//! The bearer tokens of clients: a file of hashes, read at start.
+//! The bearer tokens of clients: a file of hashes, which a running node reloads.
 //!
 //! ```text
 //! # name  role   BLAKE3 of the token, hexadecimal
@@ -11,7 +11,9 @@
 
 use std::fmt::Write as _;
 use std::path::Path;
+use std::sync::Arc;
 
+use arc_swap::{ArcSwap, Guard};
 pub use engram_cluster::control::Role;
 use subtle::ConstantTimeEq as _;
 
@@ -64,7 +66,7 @@ pub fn check_name(name: &str) -> Result<(), &'static str> {
     Ok(())
 }
 
-#[derive(Debug)]
+#[derive(Debug, PartialEq, Eq)]
 struct Entry {
     name: String,
     role: Role,
@@ -130,7 +132,10 @@ impl Tokens {
     /// Name and role of the holder of `token`. Every entry is compared, whichever one matches.
     #[must_use]
     pub fn holder(&self, token: &[u8]) -> Option<(&str, Role)> {
-        let hash = blake3::hash(token);
+        self.holder_of_hash(&blake3::hash(token))
+    }
+
+    pub(crate) fn holder_of_hash(&self, hash: &blake3::Hash) -> Option<(&str, Role)> {
         let mut found = None;
         for entry in &self.entries {
             if bool::from(entry.hash.ct_eq(hash.as_bytes())) {
@@ -138,6 +143,29 @@ impl Tokens {
             }
         }
         found
+    }
+}
+
+/// The tokens of a running node. Clones share them, also when they are replaced.
+#[derive(Clone, Debug)]
+pub(crate) struct LiveTokens(Arc<ArcSwap<Tokens>>);
+
+impl LiveTokens {
+    pub fn new(tokens: Arc<Tokens>) -> Self {
+        Self(Arc::new(ArcSwap::new(tokens)))
+    }
+
+    pub fn load(&self) -> Guard<Arc<Tokens>> {
+        self.0.load()
+    }
+
+    /// Returns whether they differ from the ones before.
+    pub fn replace(&self, tokens: Tokens) -> bool {
+        let differs = self.load().entries != tokens.entries;
+        if differs {
+            self.0.store(Arc::new(tokens));
+        }
+        differs
     }
 }
 

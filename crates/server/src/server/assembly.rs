@@ -51,7 +51,7 @@ use super::{Server, ServerError};
 use crate::api::{self, Services};
 use crate::embedding::Embedders;
 use crate::http::{self, Metrics};
-use crate::security::{LiveTls, Security, SecurityOptions, check_exposure, check_tokens};
+use crate::security::{LiveTls, Secrets, Security, SecurityOptions, check_exposure, check_tokens};
 
 /// One attempt of a founder to write the first entry of its cluster.
 const FOUND_WAIT: Duration = Duration::from_secs(2);
@@ -303,7 +303,13 @@ impl Parts {
             let report = move |millis| beats.set_certificate_expiry(node, millis);
             tls.watch(Box::new(report), &background);
         }
-        let membership = self.start_membership(ports.datagrams, &core, &background);
+        let secrets = Secrets::watch(
+            &self.security,
+            self.member().cluster,
+            &self.seams,
+            &background,
+        );
+        let membership = self.start_membership((ports.datagrams, secrets.key), &core, &background);
         let stops = Stops::default();
         let services = Services::assemble(api::Parts {
             seams: self.seams.clone(),
@@ -321,7 +327,7 @@ impl Parts {
             embedders: Arc::clone(&self.embedders),
             telemetry: Telemetry::new(&self.config.telemetry, &self.seams, self.member().node),
             access: api::Access::new(
-                self.security.authenticator(),
+                api::auth::Authenticator::of(secrets.tokens),
                 self.config.audit,
                 &self.config.data_dir,
             ),
@@ -549,7 +555,7 @@ impl Parts {
 
     fn start_membership(
         &self,
-        socket: Arc<dyn Datagrams>,
+        (socket, key): (Arc<dyn Datagrams>, ClusterKey),
         core: &Core,
         background: &CancellationToken,
     ) -> Membership {
@@ -557,7 +563,7 @@ impl Parts {
             local: self.member().node,
             address: self.gossip_address,
             incarnation: self.incarnation,
-            key: ClusterKey::derive(self.member().cluster, self.security.cluster_key()),
+            key,
             timing: SwimTiming::default(),
         };
         let (map, stop) = (core.plane.watch(), background.clone());

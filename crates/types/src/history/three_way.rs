@@ -8,6 +8,7 @@ use super::{MemoryImage, schemas};
 use crate::model::{
     ClientId, Memory, MemoryHash, Value, Values, check_parts_with_values, set_property,
 };
+use crate::scope::Scope;
 use crate::transaction::{DEFINITIONS_PROPERTY, is_schema};
 
 /// One side forgot the memory and the other changed it.
@@ -21,6 +22,8 @@ const PROPERTY: &str = "properties.";
 const ANY: &str = "*";
 /// The field of a rule that decides no conflict, and that no user can name. See [`Policy::combine_schemas`].
 const COMBINES_SCHEMAS: &str = "engram:combine-schemas";
+/// The same before the name of a scope. See [`Policy::confine_to`].
+const CONFINED_TO: &str = "engram:scope:";
 
 /// Which side of a conflict wins. The target is "ours", and wins a tie.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,6 +87,20 @@ impl Policy {
     #[doc(hidden)]
     pub fn combine_schemas(&mut self) {
         self.rules.push((COMBINES_SCHEMAS.to_owned(), Choice::Ours));
+    }
+
+    /// Makes a revert leave alone what is outside a scope. Only a cluster of 0.4 may ask for it.
+    #[doc(hidden)]
+    pub fn confine_to(&mut self, scope: &Scope) {
+        self.rules
+            .push((format!("{CONFINED_TO}{scope}"), Choice::Ours));
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scope(&self) -> Option<Scope> {
+        let mut rules = self.rules.iter();
+        rules.find_map(|(field, _)| Scope::new(field.strip_prefix(CONFINED_TO)?).ok())
     }
 
     pub(crate) fn combines_schemas(&self) -> bool {

@@ -293,6 +293,11 @@ pub const REGISTRY: &[Bug] = &[
         "linearizability: reads right after a write, at another node",
     ),
     bug(
+        "following-without-a-cut",
+        "a following backup reads each partition up to its own moment",
+        "following: a moment in the middle of a transfer",
+    ),
+    bug(
         "forget-expects-nothing",
         "forgetting under a version takes whatever version there is",
         "acknowledged writes: a memory that was written since is gone",
@@ -546,6 +551,11 @@ pub const REGISTRY: &[Bug] = &[
         "prepare-applied-twice",
         "a late copy of a Prepare locks a transaction that has ended",
         "transactions: a part applies twice",
+    ),
+    bug(
+        "protection-not-stored",
+        "the stored cluster map lacks which spaces are protected",
+        "following: a node has forgotten that the space is protected",
     ),
     bug(
         "purge-keeps-embeddings",

@@ -15,6 +15,7 @@ use crate::keys;
 use crate::partition::records::history::MergedMark;
 use crate::partition::records::read;
 use crate::planted;
+use crate::scope::Scope;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_schema;
 use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Release, Sequence, Values};
@@ -31,6 +32,8 @@ pub struct Merger<'a> {
     pub fork: Option<Fork>,
     /// The release whose rules decide.
     pub release: Release,
+    /// Of a revert that concerns only one.
+    scope: Option<Scope>,
 }
 
 #[derive(Default)]
@@ -110,6 +113,7 @@ impl<'a> Merger<'a> {
             until,
             fork,
             release: Release::THIRD,
+            scope: spec.policy.scope(),
         })
     }
 
@@ -132,10 +136,25 @@ impl<'a> Merger<'a> {
         let Some(subject) = self.theirs.own_subject(logged) else {
             return Ok(None);
         };
+        if !self.is_in_scope(subject)? {
+            return Ok(None);
+        }
         // A write that follows the start of a revert stays.
         let until = self.fork.map_or(self.ours.sequence, |_| self.until);
         let later = self.theirs.last_change(subject, logged.sequence, until)?;
         Ok(later.is_none().then_some(subject))
+    }
+
+    /// An association belongs to the scope of its source.
+    fn is_in_scope(&self, subject: &Subject) -> Result<bool, StorageError> {
+        let Some(scope) = &self.scope else {
+            return Ok(true);
+        };
+        let id = match (self.ours.any_id(subject.home())?, subject) {
+            (None, Subject::Edge(key)) => self.ours.source_id(key, self.after)?,
+            (id, _) => id,
+        };
+        Ok(id.is_some_and(|it| scope.contains(it.as_str())))
     }
 
     fn marks(&self, fork: Fork, subject: &Subject) -> Result<Marks, StorageError> {

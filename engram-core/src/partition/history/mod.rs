@@ -25,7 +25,7 @@ mod past;
 mod recording;
 mod split;
 mod tables;
-mod timeline;
+pub(super) mod timeline;
 mod vectors;
 
 pub(super) use as_of::PastStates;

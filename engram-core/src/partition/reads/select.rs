@@ -14,7 +14,7 @@ use crate::partition::records::read;
 use crate::partition::{Partition, Published};
 use crate::scope::Scope;
 use crate::storage::StorageError;
-use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation, Sequence};
+use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Relation, Sequence, values_bytes};
 
 /// A listing sorts the matches when fewer than one memory in so many passes; otherwise it goes
 /// through all memories in order.
@@ -281,6 +281,27 @@ impl Selection {
 }
 
 impl Selection {
+    /// How many records the memories of a filter and their outgoing associations are, and the bytes of their contents.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    #[doc(hidden)]
+    pub fn measure(&self) -> Result<(usize, usize), ReadError> {
+        let (reader, partition) = (&*self.view.reader, self.view.partition);
+        let (mut records, mut bytes) = (0, 0);
+        for hash in self.members().into_iter().flatten() {
+            let image = read::image_of(reader, partition, read::memory(reader, partition, hash)?)?;
+            (records, bytes) = (records + 1, bytes + image.map_or(0, |it| it.bytes()));
+            for key in read::out_edges(reader, partition, hash) {
+                if let Some(edge) = read::edge_image(reader, partition, &key?)? {
+                    records += 1;
+                    bytes += edge.to.as_str().len() + values_bytes(&edge.properties);
+                }
+            }
+        }
+        Ok((records, bytes))
+    }
+
     /// As [`PartitionView::export_edges_with`], for the associations between memories of its scope.
     ///
     /// # Errors

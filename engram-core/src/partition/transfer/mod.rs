@@ -5,4 +5,5 @@ pub(crate) mod load;
 mod record_list;
 pub(super) mod snapshot;
 mod snapshot_check;
+mod touched;
 pub(super) mod unpacked;

@@ -26,7 +26,7 @@ mod reading;
 mod schema;
 mod shell;
 mod streams;
-mod support;
+pub mod support;
 mod tck;
 mod times;
 mod transactions;

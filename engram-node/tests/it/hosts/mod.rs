@@ -5,7 +5,7 @@ mod certificates;
 mod founding;
 mod memory;
 mod stopping;
-mod store;
+pub mod store;
 mod traces;
 mod updates;
 

@@ -1,5 +1,6 @@
 //! The client commands. A new one is a file in this folder, and here its `mod` line and its row.
 
+mod activity;
 mod add;
 pub mod backup;
 mod bench;
@@ -240,6 +241,7 @@ commands! {
         /// While conflicts are open, nothing is changed and the exit code is 1. The target is "ours".
         Merge(history::merge::MergeArgs) => history::merge::merge(args, client);
         /// Undo all changes since a point, as new changes
+        #[command(arg = scope::arg())]
         Revert(history::merge::RevertArgs) => history::merge::revert(args, client);
         /// Work offline in a directory, and sync it with a cluster
         ///
@@ -285,6 +287,10 @@ commands! {
     Operations {
         /// Inspect and manage nodes and partitions
         Cluster(cluster::ClusterArgs) => cluster::run(args, client, seams);
+        /// Show the running transactions and background jobs, end a transaction, or see which statements cost most
+        ///
+        /// It covers all nodes. A key sees only its own statements, unless it is an admin.
+        Activity(activity::ActivityArgs) => activity::run(args, client);
         /// Open the web console
         ///
         /// For a cluster, this opens the console that its nodes serve, which asks for a key if it needs one. With
@@ -302,7 +308,7 @@ commands! {
         Backup(backup::BackupArgs) => backup::run_parsed(args, matches, client, seams),
             database: args.database_use();
         /// Create spaces from a backup, with their keys, quotas, schedules and devices, or one from a pack
-        #[command(arg = backup::identity_arg(), args = backup::part_args())]
+        #[command(arg = backup::identity_arg(), args = backup::part_args(), arg = backup::as_of_arg(), arg = scope::arg())]
         Restore(backup::RestoreArgs) => backup::restore_parsed(args, (matches, open), client, seams),
             database: args.database_use();
         /// Measure throughput and latency with synthetic data in a scratch space
@@ -316,7 +322,8 @@ commands! {
     Access {
         /// Create, list and revoke API keys, which give access to some spaces
         Key(key::KeyArgs) => key::run(args, client, seams);
-        /// Show or set the limits on the size of a space
+        /// Show or set the limits on the size of a space, or of its scopes
+        #[command(arg = scope::arg())]
         Quota(quota::QuotaArgs) => quota::run(args, client);
     }
 }

@@ -18,6 +18,9 @@ pub struct QuotaArgs {
     /// Set the limit on the size of the space with its indexes, history and branches, such as 500MB or 2GiB, or "none"
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     bytes: Option<u64>,
+    /// Show or set the default for each scope that has no limits of its own
+    #[arg(long, conflicts_with = "scope")]
+    each_scope: bool,
 }
 
 /// 0 is no limit.
@@ -49,26 +52,34 @@ pub(super) fn parse_size(text: &str) -> Result<u64, String> {
 }
 
 pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
-    let client = client_args.connect()?;
+    let client = client_args.connect()?.without_scope();
+    let scope = client_args.scope().or(args.each_scope.then_some("*"));
+    let name = scope.map_or(args.space.clone(), |it| format!("{}{{{it}}}", args.space));
     let (quota, measured) = if args.memories.is_some() || args.bytes.is_some() {
         let request = v1::SetQuotaRequest {
-            space: args.space.clone(),
+            space: name.clone(),
             memories: args.memories,
             bytes: args.bytes,
         };
         let quota = client.set_quota(request).await?;
         // The change is made, even if the space does not exist or cannot be measured now.
-        (quota, client.quota(&args.space).await.ok())
+        let measured = client.quota(&name).await.ok();
+        // A scope without limits of its own has the default.
+        let default = measured
+            .and_then(|it| it.quota)
+            .filter(|_| scope.is_some() && quota == v1::Quota::default());
+        (default.unwrap_or(quota), measured)
     } else {
-        let measured = client.quota(&args.space).await?;
+        let measured = client.quota(&name).await?;
         (measured.quota.unwrap_or_default(), Some(measured))
     };
+    let measured = measured.filter(|_| !args.each_scope);
     let limit = |number: u64| (number > 0).then_some(number);
     let memories = (measured.map(|it| it.used_memories), limit(quota.memories));
     // Nodes before 0.3 do not tell the parts.
     let parts = match measured {
-        Some(_) => client.usage(&args.space).await.unwrap_or_default(),
-        None => Vec::new(),
+        Some(_) if scope.is_none() => client.usage(&args.space).await.unwrap_or_default(),
+        _ => Vec::new(),
     };
     let total = parts.iter().map(|it| it.bytes).reduce(u64::saturating_add);
     let bytes = (
@@ -77,7 +88,7 @@ pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Ex
     );
     let by_name = Value::from_iter(parts.iter().map(|it| (it.name.as_str(), it.bytes)));
     let value = json!({
-        "space": args.space,
+        "space": name,
         "memories": { "used": memories.0, "limit": memories.1 },
         "bytes": { "used": bytes.0, "limit": bytes.1, "parts": by_name },
     });

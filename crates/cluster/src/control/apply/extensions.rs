@@ -19,6 +19,7 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange
                 config.index = config.index.with_codes(*codes, config.metric);
             }
         }),
+        ExtensionChange::SetProtected(is_protected) => extensions.is_protected = *is_protected,
         ExtensionChange::NoteConsolidated => extensions.was_consolidated = true,
         ExtensionChange::SetSchedule(schedule) if extensions.schedule == *schedule => {}
         ExtensionChange::SetSchedule(schedule) => {

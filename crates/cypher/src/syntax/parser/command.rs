@@ -296,6 +296,7 @@ impl Parser<'_> {
             self.note("CONSTRAINTS");
             self.note("PROCEDURES");
             self.note("FUNCTIONS");
+            self.note("TRANSACTIONS");
             self.expected("DATABASES")
         })
     }

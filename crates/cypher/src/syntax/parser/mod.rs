@@ -9,6 +9,7 @@ mod label;
 mod operator;
 mod pattern;
 mod projection;
+mod transactions;
 mod types;
 mod update;
 
@@ -33,7 +34,9 @@ pub fn parse(text: &str) -> Result<Statement> {
 impl Parser<'_> {
     fn statement(&mut self) -> Result<Statement> {
         let mode = self.prefixes()?;
-        let body = if self.at("SHOW") {
+        let body = if self.at_transactions() {
+            Body::Query(self.transactions()?)
+        } else if self.at("SHOW") {
             Body::Query(self.show()?)
         } else if self.at_command() {
             Body::Command(Box::new(self.command()?))

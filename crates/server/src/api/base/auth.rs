@@ -17,6 +17,7 @@ use tower::{Layer, Service};
 
 use super::status;
 use crate::api::operations;
+use crate::security::tokens::LiveTokens;
 use crate::security::{Role, Security, Tokens};
 
 macro_rules! methods {
@@ -52,7 +53,7 @@ pub struct Caller {
 /// Admits requests by token and role; with no tokens configured, all of them.
 #[derive(Clone, Debug)]
 pub struct Authenticator {
-    tokens: Option<Arc<Tokens>>,
+    tokens: Option<LiveTokens>,
 }
 
 impl Security {
@@ -66,7 +67,17 @@ impl Security {
 impl Authenticator {
     #[must_use]
     pub fn new(tokens: Option<Arc<Tokens>>) -> Self {
+        Self::of(tokens.map(LiveTokens::new))
+    }
+
+    pub(crate) fn of(tokens: Option<LiveTokens>) -> Self {
         Self { tokens }
+    }
+
+    /// Whether the token with this hash still has at least `role`.
+    pub(crate) fn grants(&self, hash: &blake3::Hash, role: Role) -> bool {
+        let grants = |tokens: &Tokens| tokens.holder_of_hash(hash).is_some_and(|it| it.1 >= role);
+        self.tokens.as_ref().is_some_and(|it| grants(&it.load()))
     }
 
     /// Whether a request would be admitted.
@@ -83,7 +94,7 @@ impl Authenticator {
 
     /// Whether the token file has this token.
     pub(crate) fn knows(&self, token: &[u8]) -> bool {
-        (self.tokens.as_ref()).is_some_and(|tokens| tokens.holder(token).is_some())
+        (self.tokens.as_ref()).is_some_and(|tokens| tokens.load().holder(token).is_some())
     }
 
     /// As [`Self::check`], with the token's holder.
@@ -103,7 +114,7 @@ impl Authenticator {
         let Some(needed) = required_role(path) else {
             return Ok(None);
         };
-        let token = bearer(headers)?;
+        let (token, tokens) = (bearer(headers)?, tokens.load());
         let (name, role) = tokens.holder(token).ok_or(Refusal::UnknownToken)?;
         if role < needed {
             return Err(Refusal::Role {

@@ -577,7 +577,9 @@ fn judge_access(failure: &AccessFailure) -> Verdict {
             "pass --token-file or ENGRAM_TOKEN",
         ),
         AccessFailure::KeyNotRecognized => refused(Code::Unauthenticated, "TOKEN_UNKNOWN", NEW_KEY),
-        AccessFailure::Revoked(_) => refused(Code::Unauthenticated, "KEY_REVOKED", NEW_KEY),
+        AccessFailure::Revoked(_) | AccessFailure::TokenWithdrawn(_) => {
+            refused(Code::Unauthenticated, "KEY_REVOKED", NEW_KEY)
+        }
         AccessFailure::Expired(_) => refused(Code::Unauthenticated, "KEY_EXPIRED", NEW_KEY),
         AccessFailure::Unconfirmed => passing(
             Code::Unavailable,
@@ -691,10 +693,20 @@ fn judge_query(failure: &QueryFailure) -> Verdict {
             )
         },
         QueryFailure::TooLarge { .. } => refused(Code::ResourceExhausted, "QUERY_LIMIT", BATCHES),
-        QueryFailure::MemoryFull { .. } => refused(
+        QueryFailure::MemoryFull { .. } | QueryFailure::MemoryShareFull => passing(
             Code::ResourceExhausted,
             "QUERY_LIMIT",
-            "try again when fewer statements run, or let this one read less",
+            "read open results to their end, or try again when fewer statements run",
+        ),
+        QueryFailure::ExceedsMemory { .. } => refused(
+            Code::ResourceExhausted,
+            "QUERY_LIMIT",
+            "let the statement read less, or raise the node's --memory-limit-bytes",
+        ),
+        QueryFailure::Terminated => refused(
+            Code::FailedPrecondition,
+            "TRANSACTION_TERMINATED",
+            "the audit log names who ended it",
         ),
         QueryFailure::IndexMemoryFull { .. } => refused(
             Code::ResourceExhausted,

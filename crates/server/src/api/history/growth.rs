@@ -57,7 +57,9 @@ impl HistoryRoom {
         specs: &[MergeSpec],
         nonce: [u8; 16],
     ) -> Result<Option<oneshot::Sender<()>>, Failure> {
-        if !self.has_quota(target.space) || self.require_nodes_of(Release::FOURTH, "").is_err() {
+        let scope = specs.first().and_then(|it| it.policy.scope());
+        let charged = target.space.clone().narrowed_to(scope.as_ref());
+        if !self.has_quota(&charged) || self.require_nodes_of(Release::FOURTH, "").is_err() {
             return Ok(None);
         }
         let places = target.space.partitions.iter().zip(specs);
@@ -66,7 +68,7 @@ impl HistoryRoom {
         for (more, forgotten) in try_join_all(parts).await? {
             (added, freed) = (added.plus(more), freed + forgotten);
         }
-        let room = self.reserve_planned(target.space, added, freed).await?;
+        let room = self.reserve_planned(&charged, added, freed).await?;
         let ((ends, ended), mut maps) = (oneshot::channel(), self.router().watch_map());
         let space = target.space.config.space;
         self.router().seams().spawn("merge-room", async move {

@@ -3,6 +3,7 @@
 use engram_cluster::control::{ControlRefusal, HistoryChange, MergeJob, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::history::{HistoryCommand, MergeKind, MergeSpec, Policy};
+use engram_core::scope::Scope;
 use engram_core::types::{MemoryId, Release, SpaceId};
 use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
@@ -15,6 +16,7 @@ use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::input;
 use crate::api::base::past::POINT_SEPARATOR;
 use crate::api::base::reads::linearizable;
+use crate::api::base::views::unavailable;
 
 const MERGE_RULES_MAX: usize = 256;
 const MERGE_RESOLUTIONS_MAX: usize = 4_096;
@@ -110,7 +112,12 @@ impl HistoryRoom {
             return Err(HistoryFailure::Invalid(why).into());
         }
         let Some(applied) = self
-            .finish_earlier(&target, source.config.space, request.dry_run, deadline)
+            .finish_earlier(
+                &target,
+                (source.config.space, None),
+                request.dry_run,
+                deadline,
+            )
             .await?
         else {
             return Ok(response(State::Running, Plan::default(), None));
@@ -149,18 +156,43 @@ impl HistoryRoom {
             let why = "a revert needs a point to go back to, as in notes:v1".into();
             return Err(HistoryFailure::Invalid(why).into());
         }
-        let (target, to) = self.resolved(&request.revision, deadline).await?;
+        let (reverted, to) = self.resolved(&request.revision, deadline).await?;
+        let mut policy = Policy::default();
+        if let Some(scope) = reverted.scope() {
+            self.require_release(Release::FOURTH, "a revert of one scope")?;
+            policy.confine_to(scope);
+        }
+        // A job has a part for each partition of its space.
+        let target = match reverted.scope() {
+            Some(_) => self.space_with_id(reverted.config.space)?,
+            None => reverted.clone(),
+        };
+        let source = (target.config.space, reverted.scope());
         let Some(applied) = self
-            .finish_earlier(&target, target.config.space, request.dry_run, deadline)
+            .finish_earlier(&target, source, request.dry_run, deadline)
             .await?
         else {
             return Ok(response(State::Running, Plan::default(), None));
         };
-        self.check_kept(&target, &to, deadline).await?;
+        self.check_kept(&reverted, &to, deadline).await?;
         let now = self.cursor_at(&target, None, deadline).await?;
+        if !reverted
+            .partitions
+            .iter()
+            .all(|it| target.partitions.contains(it))
+        {
+            return Err(unavailable(
+                reverted.partitions[0].id,
+                "it has just been split".into(),
+            ));
+        }
         let specs = target.partitions.iter().map(|place| {
-            let (to, until) = (to.sequence(place.id), now.sequence(place.id));
-            MergeSpec::new(MergeKind::Revert { to, until }, Policy::default(), writer)
+            let until = now.sequence(place.id);
+            let to = match reverted.partitions.contains(place) {
+                true => to.sequence(place.id),
+                false => until,
+            };
+            MergeSpec::new(MergeKind::Revert { to, until }, policy.clone(), writer)
         });
         let merging = Merging {
             specs: specs.collect(),
@@ -175,11 +207,11 @@ impl HistoryRoom {
     }
 
     /// Finishes the job that the target has, if any. What it did counts for this call if it has the
-    /// same source. `None`: it has the same source, and goes on.
+    /// same source and scope. `None`: it has the same ones, and goes on.
     async fn finish_earlier(
         &self,
         target: &SpaceRecord,
-        source: SpaceId,
+        (source, scope): (SpaceId, Option<&Scope>),
         dry_run: bool,
         deadline: Deadline,
     ) -> Result<Option<Applied>, Failure> {
@@ -194,7 +226,11 @@ impl HistoryRoom {
             .wait_for_job((&target, job), None, &mut applied, deadline)
             .await?;
         applied.open_conflicts = 0;
-        match (job.source == source, is_done) {
+        let has_scope = job
+            .parts
+            .iter()
+            .all(|it| it.policy.scope().as_ref() == scope);
+        match (job.source == source && has_scope, is_done) {
             (true, _) => Ok(is_done.then_some(applied)),
             (false, true) => Ok(Some(Applied::default())),
             // RUNNING would promise that this call's merge finishes by itself, but it has not started.
@@ -310,7 +346,8 @@ impl HistoryRoom {
         if applied.open_conflicts == 0 {
             // The target may have taken a value since the check.
             if may_have_constraints {
-                self.check_stayed_unique(&target, deadline).await?;
+                let changed = target.clone().narrowed_to(specs[0].policy.scope().as_ref());
+                self.check_stayed_unique(&changed, deadline).await?;
             }
             return Ok(response(State::Merged, plan, Some(&applied)));
         }

@@ -16,7 +16,7 @@ use engram_cypher::{Changes, Error, ErrorKind, Options, Store as _};
 
 use super::changes::{Draft, draft};
 use super::link::Link;
-use super::memory::Memory;
+use super::memory::Grant;
 use super::running::limits;
 use super::schema;
 use super::snapshot::{Settle, Snapshot};
@@ -34,7 +34,7 @@ pub struct CatchUp {
     constraints: Vec<NewConstraint>,
     /// The states that satisfy the constraints.
     checked: Vec<(PartitionId, Sequence)>,
-    memory: Memory,
+    memory: Grant,
 }
 
 fn states_of(store: &EngineStore) -> Vec<(PartitionId, Sequence)> {
@@ -82,7 +82,7 @@ impl CatchUp {
         store: &EngineStore,
         changes: Changes,
         constraints: Vec<NewConstraint>,
-        memory: Memory,
+        memory: Grant,
     ) -> Result<Box<Self>, Error> {
         let space = store.snapshot().space.clone();
         Ok(Box::new(Self {
@@ -149,7 +149,7 @@ impl CatchUp {
             None => store.begin_statement(false).map(|()| None)?,
         };
         let interrupt = || link.check_interrupt();
-        let memory = |bytes| self.memory.grow(bytes).map_err(|it| link.fail(it));
+        let memory = |bytes| link.cover(&self.memory, bytes);
         let mut options = Options::new(0, &|| 0);
         (options.interrupt, options.memory) = (&interrupt, &memory);
         options.limits = limits(&link);

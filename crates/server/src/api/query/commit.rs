@@ -18,6 +18,7 @@ use super::turns::Opening;
 use crate::api::base::access::rules;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::reads::Reading;
+use crate::api::base::status::is_not_applied;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::base::views::Pin;
 use crate::api::base::writes::{only_outcome, unfit, write_of};
@@ -33,12 +34,23 @@ const ROOMY_BYTES: u64 = 16 * COMMAND_BYTES_MAX as u64;
 
 impl Link {
     pub async fn commit(&self, mut draft: Draft) -> Result<Positions, Failure> {
-        match (draft.catch_up.take(), self.commit_once(draft).await) {
+        self.work.as_ref().map_or(Ok(()), |it| it.begin_commit())?;
+        let committed = match (draft.catch_up.take(), self.commit_once(draft).await) {
             (Some(catch_up), Err(Failure::Query(QueryFailure::Conflict))) => {
                 Box::pin(catch_up.commit(self)).await
             }
             (_, committed) => committed,
+        };
+        let failure = committed.as_ref().err();
+        if let Some(work) = self
+            .work
+            .as_ref()
+            .filter(|_| failure.is_some_and(is_not_applied))
+        {
+            work.resume();
         }
+        self.audit_schema_changes(failure);
+        committed
     }
 
     pub async fn commit_once(&self, draft: Draft) -> Result<Positions, Failure> {

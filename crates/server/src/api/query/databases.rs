@@ -8,6 +8,7 @@ use engram_cluster::routing::Deadline;
 use engram_cypher::{Databases, Error, ErrorKind, MemoryStore, Options};
 use engram_proto::v1;
 
+use super::activity::TransactionProcedures;
 use super::link::Link;
 use super::running::limits;
 use super::{Memory, QueryRoom, Reply, Statement};
@@ -85,22 +86,23 @@ impl QueryRoom {
             names: names.chain([SYSTEM_DATABASE.to_owned()]).collect(),
             changes: RefCell::default(),
         };
-        let own = link.clone();
-        link.off_thread(move || {
+        let (own, measured) = (link.clone(), link.begin_statement(prepared));
+        let ran = link.off_thread(move || {
             let (link, seams) = (&own, own.seams());
             let now_nanos = i128::from(seams.clock.wall_millis()) * 1_000_000;
             let random = || u128::from_le_bytes(seams.random_id()) as u64;
-            let memory = Memory::new(&link.services);
-            let (interrupt, cover) = (|| link.check_interrupt(), |bytes| memory.cover(bytes));
+            let (memory, procedures) = (Memory::for_result(link), TransactionProcedures(link));
+            let (interrupt, cover) = (|| link.pace(), |bytes| memory.cover(bytes));
             let mut options = Options::new(now_nanos, &random);
             (options.parameters, options.limits) = (statement.parameters, limits(link));
             (options.interrupt, options.memory) = (&interrupt, &cover);
             options.databases = Some(&catalog);
+            options.procedures = Some(&procedures);
             let outcome = MemoryStore::new().run(&statement.prepared, &options)?;
-            let reply = R::of(outcome, &statement.prepared, &link.services)?;
+            let reply = R::of(outcome, &statement.prepared, Memory::for_result(link))?;
             Ok((reply, catalog.changes.take()))
-        })
-        .await
+        });
+        measured.end(ran.await)
     }
 
     /// Each is authorized and audited as the operation on spaces that it is.

@@ -13,6 +13,7 @@ use engram_core::planted;
 use engram_cypher::{Error, ErrorKind, Outcome, Prepared, RowSink};
 
 use super::Statement;
+use super::activity::Phase;
 use super::link::Link;
 use super::places::Place;
 use super::store::EngineStore;
@@ -113,6 +114,7 @@ impl<'a> Delivery<'a> {
         let seams = link.seams();
         let mut patience = Deadline::after(seams, READER_IDLE_MAX);
         link.leave_place();
+        let waiting = link.enter(Phase::WaitingForClient);
         loop {
             link.set_work_left(READER_IDLE_MAX);
             let room = self.outlet.parts.room();
@@ -130,6 +132,7 @@ impl<'a> Delivery<'a> {
                 return Err(too_slow(&format!("was not read for {seconds} s")));
             }
         }
+        drop(waiting);
         link.set_work_left(self.work_time);
         link.wait(|link| async move { link.take_place().await })
     }

@@ -12,7 +12,8 @@ use futures::FutureExt as _;
 use futures::future::ready;
 
 use super::store::EngineStore;
-use super::{QueryRoom, Reply};
+use super::{Memory, QueryRoom, Reply};
+use crate::api::base::access::Tenant;
 use crate::api::base::failure::Failure;
 use crate::api::base::token::Freshness;
 use crate::api::memories::constraints::describe;
@@ -118,6 +119,10 @@ impl QueryRoom {
         let statement = self.prepared(request.text.clone()).await?;
         let mut outcome = Outcome::default();
         outcome.columns.push("description".to_owned());
-        Ok(Some(R::of(outcome, &statement, self)?))
+        Ok(Some(R::of(
+            outcome,
+            &statement,
+            Memory::new(self, Tenant::Anonymous),
+        )?))
     }
 }

@@ -1,20 +1,25 @@
 //! What a statement on a blocking thread has of its call: the deadline, the caller, and a way to wait for tasks.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
 use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
+use futures::FutureExt as _;
 use futures::channel::oneshot;
 use parking_lot::Mutex;
+use tokio::sync::OwnedSemaphorePermit;
 use tokio_util::sync::CancellationToken;
 
 use super::QueryRoom;
+use super::activity::{Phase, Work};
+use super::memory::Account;
 use super::places::Place;
+use super::processors::Shift;
 use super::turns::Overwritten;
-use crate::api::base::access::Principal;
+use crate::api::base::access::{Principal, Tenant};
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::input::Requester;
 use crate::api::base::token::Freshness;
@@ -23,12 +28,35 @@ use crate::api::base::token::Freshness;
 #[derive(Clone)]
 pub struct Link(Arc<Call>);
 
+pub struct WeakLink(Weak<Call>);
+
+impl WeakLink {
+    pub fn upgrade(&self) -> Option<Link> {
+        self.0.upgrade().map(Link)
+    }
+}
+
+/// Whom a call works for.
+pub enum Owner<'a> {
+    /// A client of this node.
+    Work(&'a Arc<Work>),
+    /// A statement on another node.
+    Remote(Tenant),
+}
+
 pub struct Call {
     pub services: QueryRoom,
     /// As the request names it.
     pub space: String,
     pub freshness: Freshness,
     pub caller: Principal,
+    pub tenant: Tenant,
+    /// `None` for the statement of another node.
+    pub work: Option<Arc<Work>>,
+    pub account: Arc<Account>,
+    /// While it runs again after it has given way for lack of memory.
+    pub rerun_turn: Mutex<Option<OwnedSemaphorePermit>>,
+    may_run_again: AtomicBool,
     timing: Timing,
     /// Once rows have left the node.
     streaming: OnceLock<Streaming>,
@@ -90,6 +118,7 @@ pub struct Cancel(Link);
 impl Drop for Cancel {
     fn drop(&mut self) {
         self.0.cancelled.cancel();
+        self.0.forbid_running_again();
     }
 }
 
@@ -97,17 +126,27 @@ impl Link {
     pub fn new(
         services: &QueryRoom,
         (space, freshness): (&str, &Freshness),
-        caller: &Principal,
+        (caller, owner): (&Principal, Owner<'_>),
         deadline: Deadline,
     ) -> (Self, Cancel) {
+        let (tenant, work) = match owner {
+            Owner::Work(work) => (caller.tenant(), Some(Arc::clone(work))),
+            Owner::Remote(tenant) => (tenant, None),
+        };
         let link = Self(Arc::new(Call {
             services: services.clone(),
             space: space.to_owned(),
             freshness: freshness.clone(),
             caller: caller.clone(),
+            tenant,
+            account: services.queries.memory.account(tenant),
+            rerun_turn: Mutex::default(),
+            may_run_again: AtomicBool::new(true),
             timing: Timing { deadline },
             streaming: OnceLock::new(),
-            cancelled: CancellationToken::new(),
+            cancelled: (work.as_ref())
+                .map_or_else(CancellationToken::new, |it| it.ended.child_token()),
+            work,
             needs_cut: AtomicBool::new(false),
             awaits_columns: AtomicBool::new(false),
             place: Mutex::default(),
@@ -122,6 +161,27 @@ impl Link {
         (link.clone(), Cancel(link))
     }
 
+    /// For an attempt of the same statement that may take less time.
+    pub fn until(&self, deadline: Deadline) -> (Self, Cancel) {
+        let owner = (self.work.as_ref()).map_or(Owner::Remote(self.tenant), Owner::Work);
+        let named = (self.space.as_str(), &self.freshness);
+        Self::new(&self.services, named, (&self.caller, owner), deadline)
+    }
+
+    pub fn downgrade(&self) -> WeakLink {
+        WeakLink(Arc::downgrade(&self.0))
+    }
+
+    /// Whether the node may still run the statement from its beginning, when it lacks memory.
+    pub fn may_run_again(&self) -> bool {
+        self.may_run_again.load(Ordering::Relaxed)
+    }
+
+    pub fn forbid_running_again(&self) {
+        self.may_run_again.store(false, Ordering::Relaxed);
+        self.rerun_turn.lock().take();
+    }
+
     pub fn seams(&self) -> &Seams {
         self.services.router().seams()
     }
@@ -133,6 +193,8 @@ impl Link {
 
     pub fn note_committed_batch(&self) {
         self.has_committed.store(true, Ordering::Relaxed);
+        self.forbid_running_again();
+        self.work.iter().for_each(|it| it.resume());
         (self.age).store(self.seams().clock.wall_millis(), Ordering::Relaxed);
     }
 
@@ -204,6 +266,7 @@ impl Link {
     }
 
     pub fn begin_stream(&self, ends: Deadline) {
+        self.forbid_running_again();
         self.streaming.get_or_init(|| Streaming {
             timing: Timing { deadline: ends },
             work_ends: Mutex::new(self.timing.deadline),
@@ -225,9 +288,33 @@ impl Link {
 
     pub fn check_interrupt(&self) -> Result<(), Error> {
         match self.cancelled.is_cancelled() || self.work_left().is_zero() {
-            true => Err(self.fail(QueryFailure::Timeout)),
+            true => Err(self.interrupt()),
             false => Ok(()),
         }
+    }
+
+    /// Fails if the statement was terminated, or its key was revoked.
+    fn check_work(&self) -> Result<(), Failure> {
+        self.work.as_ref().map_or(Ok(()), |it| it.check())
+    }
+
+    /// The error of a statement that is out of time, or was ended.
+    fn interrupt(&self) -> Error {
+        let cause = self.check_work().err();
+        let cause = cause.unwrap_or_else(|| QueryFailure::Timeout.into());
+        let error = Error::new(ErrorKind::Interrupted, "Failure", cause.to_string());
+        *self.failure.lock() = Some(cause);
+        error
+    }
+
+    /// Waits for a future. `None` if the statement's time ends first.
+    pub async fn while_running<T>(
+        &self,
+        wait: impl Future<Output = T>,
+    ) -> Result<Option<T>, Failure> {
+        let wait = self.cancelled.run_until_cancelled(wait);
+        let waited = self.seams().timeout(self.work_left(), wait).await;
+        self.check_work().map(|()| waited.ok().flatten())
     }
 
     /// The error that ends the statement with this failure.
@@ -258,6 +345,7 @@ impl Link {
         self.take_place().await?;
         let leave = Leave(self.clone());
         let done = self.seams().blocking(move || {
+            let _shift = Shift(leave.0.clone());
             let _leave = leave;
             work()
         });
@@ -266,9 +354,16 @@ impl Link {
 
     pub async fn take_place(&self) -> Result<(), Failure> {
         let key = self.caller.key().map(|it| it.name.as_str());
-        let place = self.services.queries.places.take(key);
-        let place = self.seams().timeout(self.work_left(), place).await;
-        *self.place.lock() = place.map_err(|_| QueryFailure::Timeout)?;
+        let mut waiting = std::pin::pin!(self.services.queries.places.take(key));
+        let place = match waiting.as_mut().now_or_never() {
+            Some(place) => place,
+            None => {
+                let _phase = self.enter(Phase::Queued);
+                let place = self.while_running(waiting).await?;
+                place.ok_or(QueryFailure::Timeout)?
+            }
+        };
+        *self.place.lock() = place;
         Ok(())
     }
 
@@ -325,9 +420,12 @@ impl Link {
                 () = link.given_up(), if may_give_up => {}
             }
         });
-        Ok(Box::new(move || match self.seams().wait(result) {
-            Ok(result) => result.map_err(|failure| self.fail(failure)),
-            Err(_) => Err(self.fail(QueryFailure::Timeout)),
+        Ok(Box::new(move || {
+            self.leave_processor();
+            match self.seams().wait(result) {
+                Ok(result) => result.map_err(|failure| self.fail(failure)),
+                Err(_) => Err(self.interrupt()),
+            }
         }))
     }
 

@@ -12,6 +12,7 @@
 //! What must hold: a caller without the role `write` runs no statement that can write; a statement that fails has
 //! changed nothing, unless its error says otherwise.
 
+mod activity;
 mod algorithms;
 pub(super) mod bolt_routes;
 mod catch_up;
@@ -30,6 +31,7 @@ mod memory;
 mod places;
 mod point;
 mod procedures;
+mod processors;
 mod reply;
 mod rereads;
 mod running;
@@ -56,9 +58,10 @@ use engram_core::types::{HashSlot, Release};
 use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
 
+pub(in crate::api) use self::activity::NodeActivityService;
 pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::installed::install_procedures;
-use self::link::Link;
+use self::link::{Link, Owner};
 pub(crate) use self::memory::{Memory, ReplyMemory};
 pub(crate) use self::reply::{Messages, QueryReply, Reply};
 use self::rereads::Rereads;
@@ -77,6 +80,7 @@ use super::stands_on;
 
 /// What the statements of one node share.
 struct Queries {
+    activity: Arc<activity::Activity>,
     algorithms: algorithms::Jobs,
     prepared: statements::Cache,
     samples: store::SharedSamples,
@@ -84,6 +88,8 @@ struct Queries {
     hands: OnceLock<Hands>,
     indexes: indexes::Indexes,
     memory: Arc<memory::Pool>,
+    reruns: memory::Reruns,
+    processors: processors::Processors,
     lone_reads: lone_reads::LoneReads,
     places: places::Places,
     streams: places::Places,
@@ -101,6 +107,7 @@ impl Queries {
     pub fn new(memory: MemoryBudget) -> Self {
         let pool = memory::Pool::new(memory);
         Self {
+            activity: Arc::default(),
             algorithms: algorithms::Jobs::default(),
             prepared: statements::Cache::default(),
             samples: store::SharedSamples::default(),
@@ -109,6 +116,8 @@ impl Queries {
             streams: places::Places::for_streams(pool.bytes_max()),
             mirrors: store::Mirrors::new(pool.bytes_max()),
             memory: Arc::new(pool),
+            reruns: memory::Reruns::default(),
+            processors: processors::Processors::default(),
             lone_reads: lone_reads::LoneReads::default(),
             places: places::Places::default(),
             workers: store::Workers::default(),
@@ -175,11 +184,30 @@ impl QueryRoom {
             true => Freshness::Linearizable,
             false => Freshness::of(request.consistency, request.token.take())?,
         };
-        let (link, _cancel) = Link::new(self, (&request.space, &freshness), caller, deadline);
+        let (listed, named) = (
+            self.list_work(&request.space, caller),
+            (&*request.space, &freshness),
+        );
+        let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
         self.run_alone(&link, &statement).await
     }
 
+    /// Runs a statement as a transaction of its own.
     async fn run_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
+        let measured = link.begin_statement(&statement.prepared);
+        loop {
+            match self.attempt_alone(link, statement).await {
+                Ok(reply) => return measured.end(Ok(reply)),
+                Err(failure) => Box::pin(link.await_rerun(failure)).await?,
+            }
+        }
+    }
+
+    async fn attempt_alone<R: Reply>(
+        &self,
+        link: &Link,
+        statement: &Statement,
+    ) -> Result<R, Failure> {
         if statement.prepared.writes() {
             return Box::pin(self.query_alone(link, statement)).await;
         }

@@ -10,6 +10,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 const STATEMENTS_MAX: usize = 64;
 /// Those of them that one API key may have.
 const STATEMENTS_PER_KEY_MAX: usize = 32;
+/// Further places, one for each key that has none, so that two keys cannot keep all others waiting.
+const RESERVED_STATEMENTS_MAX: usize = 32;
 /// Results that one node streams at once. Each keeps a thread while it waits for its reader. One API key may have half.
 const RESULT_STREAMS_MAX: usize = 128;
 /// A node has no more streams than its memory for statements has room for, at so many bytes each.
@@ -17,6 +19,7 @@ const STREAM_BYTES: usize = 4 << 20;
 
 pub struct Places {
     all: Arc<Semaphore>,
+    reserve: Arc<Semaphore>,
     count: usize,
     per_key: usize,
     /// By the names of the keys that have a place or wait for one.
@@ -36,6 +39,7 @@ impl Places {
     fn new(count: usize, per_key: usize) -> Self {
         Self {
             all: Arc::new(Semaphore::new(count)),
+            reserve: Arc::new(Semaphore::new(RESERVED_STATEMENTS_MAX)),
             count,
             per_key,
             shares: Mutex::default(),
@@ -61,6 +65,14 @@ impl Places {
             Some(name) => self.share_of(name).acquire_owned().await.ok(),
             None => None,
         };
+        let is_first =
+            (own.as_ref()).is_some_and(|it| it.semaphore().available_permits() + 1 == self.per_key);
+        if is_first
+            && self.all.available_permits() == 0
+            && let Ok(reserved) = Arc::clone(&self.reserve).try_acquire_owned()
+        {
+            return [own, Some(reserved)];
+        }
         [own, Arc::clone(&self.all).acquire_owned().await.ok()]
     }
 
@@ -96,6 +108,15 @@ mod tests {
         assert!(take(Some("other")).is_some() && take(None).is_some());
         held.pop();
         assert!(take(Some("greedy")).is_some());
+    }
+
+    #[test]
+    fn two_keys_that_have_all_places_leave_one_to_a_third() {
+        let places = Places::default();
+        let all_of =
+            |key| Vec::from_iter(std::iter::from_fn(|| places.take(Some(key)).now_or_never()));
+        let held = ["first", "second", "third"].map(all_of);
+        assert_eq!(held.map(|it| it.len()), [32, 32, 1]);
     }
 
     #[test]

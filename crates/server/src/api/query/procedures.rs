@@ -12,6 +12,7 @@ use engram_proto::v1::neighbors_request::Direction;
 use engram_proto::v1::{self, recall_request, spread_event};
 use futures::TryStreamExt as _;
 
+use super::activity::{self, TransactionProcedures};
 use super::changes::vector_of;
 use super::link::Link;
 use super::store::{EngineStore, Region};
@@ -46,7 +47,10 @@ pub fn signatures() -> &'static [Signature] {
             of(SPREAD, spread, ("seeds", FieldType::Any)),
             duplicates::signature(),
         ];
-        own.into_iter().chain(indexes::signatures()).collect()
+        let others = indexes::signatures()
+            .into_iter()
+            .chain(activity::signatures());
+        own.into_iter().chain(others).collect()
     });
     &ALL
 }
@@ -65,6 +69,9 @@ impl Procedures for Retrieval<'_> {
     ) -> Result<Rows, Error> {
         if signature.name == duplicates::PROCEDURE {
             return duplicates::rows(self.0);
+        }
+        if TransactionProcedures::has(signature) {
+            return TransactionProcedures(&self.0.link).call(signature, arguments, context);
         }
         if let Some(rows) = indexes::call(self.0, &signature.name, arguments, context) {
             return rows;

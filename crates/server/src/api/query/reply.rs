@@ -13,7 +13,6 @@ use engram_cypher::{Error, ErrorKind, Outcome, Output, Prepared, Value};
 use engram_proto::v1::{self, value::Kind};
 use prost::Message as _;
 
-use super::QueryRoom;
 use super::memory::{Memory, ReplyMemory};
 use crate::api::memories::cypher_values::looks_tagged;
 
@@ -37,7 +36,7 @@ const TREE_NODE_FIELDS: usize = 11;
 /// The form in which a door wants a result.
 pub(crate) trait Reply: Send + Sized + 'static {
     /// May block. It runs before the commit, so a result that is too large changes nothing.
-    fn of(outcome: Outcome, statement: &Prepared, on: &QueryRoom) -> Result<Self, Error>;
+    fn of(outcome: Outcome, statement: &Prepared, memory: Memory) -> Result<Self, Error>;
 
     fn set_token(&mut self, token: v1::SessionToken);
 }
@@ -49,8 +48,8 @@ pub(crate) struct QueryReply {
 }
 
 impl Reply for QueryReply {
-    fn of(outcome: Outcome, _: &Prepared, on: &QueryRoom) -> Result<Self, Error> {
-        let builder = Builder::new(on);
+    fn of(outcome: Outcome, _: &Prepared, memory: Memory) -> Result<Self, Error> {
+        let builder = Builder::new(memory);
         Ok(Self {
             message: builder.response(outcome, None)?,
             memory: builder.memory.for_reply(),
@@ -70,8 +69,8 @@ pub(crate) struct Messages {
 }
 
 impl Reply for Messages {
-    fn of(outcome: Outcome, _: &Prepared, on: &QueryRoom) -> Result<Self, Error> {
-        let (builder, mut messages) = (Builder::new(on), Vec::new());
+    fn of(outcome: Outcome, _: &Prepared, memory: Memory) -> Result<Self, Error> {
+        let (builder, mut messages) = (Builder::new(memory), Vec::new());
         let last = builder.response(outcome, Some(&mut messages))?;
         messages.push(last);
         let memory = builder.memory.for_reply();
@@ -105,9 +104,9 @@ struct Builder {
 }
 
 impl Builder {
-    fn new(on: &QueryRoom) -> Self {
+    fn new(memory: Memory) -> Self {
         Self {
-            memory: Memory::new(on),
+            memory,
             bytes: Cell::new(0),
         }
     }

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Pauses;
 use engram_core::partition::PendingColumns;
+use engram_cypher::outcome::Counters;
 use engram_cypher::{Changes, Error, ErrorKind, Limits, Options, RowSink, Store as _, Transaction};
 use engram_proto::v1;
 
@@ -13,7 +14,7 @@ use super::changes::{Draft, draft};
 use super::delivery::Delivery;
 use super::installed::installed;
 use super::link::Link;
-use super::memory::Memory;
+use super::memory::{Grant, Memory};
 use super::procedures::Retrieval;
 use super::snapshot::{Settle, Snapshot};
 use super::store::EngineStore;
@@ -30,7 +31,7 @@ pub struct Running {
     store: EngineStore,
     transaction: Transaction,
     /// For the executor's buffers and the transaction's writes.
-    memory: Memory,
+    memory: Grant,
     pub may_write: bool,
     /// Whether its client has seen the result of a statement.
     pub has_answered: bool,
@@ -66,7 +67,7 @@ impl Running {
         Box::new(Self {
             store: EngineStore::new(link.clone(), snapshot, observes),
             transaction: Transaction::new(),
-            memory: Memory::new(&link.services),
+            memory: Grant::new(&link.account),
             may_write,
             has_answered: false,
             can_catch_up: true,
@@ -85,7 +86,7 @@ impl Running {
     /// Goes on from an excerpt to a full snapshot, for a further statement.
     pub async fn widen(mut self: Box<Self>, link: &Link) -> Result<Box<Self>, Failure> {
         let snapshot = Snapshot::reopen(link, &self.space(), Settle::Now).await?;
-        self.store.link = link.clone();
+        self.attach(link.clone());
         (self.off_thread(move |mut running| running.store.widen(snapshot).map(|()| running))).await
     }
 
@@ -110,8 +111,14 @@ impl Running {
     }
 
     pub fn with_link(mut self: Box<Self>, link: Link) -> Box<Self> {
-        self.store.link = link;
+        self.attach(link);
         self
+    }
+
+    /// From now on it works for this call, which also answers for its memory.
+    fn attach(&mut self, link: Link) {
+        self.memory.move_to(&link.account);
+        self.store.attach(link);
     }
 
     /// Runs the only statement, and returns its result with what is left to commit.
@@ -138,7 +145,7 @@ impl Running {
         link: &Link,
         statement: Statement,
     ) -> Result<(R, Box<Self>), Failure> {
-        self.store.link = link.clone();
+        self.attach(link.clone());
         self.off_thread(move |mut running| {
             let response = running.execute_here(&statement, Batches::Refused);
             let response = running.if_settled(response)?;
@@ -155,7 +162,7 @@ impl Running {
 
     /// Lets go of the snapshot, and returns what is left to commit.
     pub async fn finish(mut self: Box<Self>, link: &Link) -> Result<Option<Draft>, Failure> {
-        self.store.link = link.clone();
+        self.attach(link.clone());
         match self.transaction.has_writes() {
             true => {
                 let finish = |mut running: Box<Self>| match running.finish_here() {
@@ -201,8 +208,8 @@ impl Running {
             u64::from_le_bytes(bits)
         };
         let now_nanos = i128::from(link.seams().clock.wall_millis()) * 1_000_000;
-        let interrupt = || link.check_interrupt();
-        let memory = |bytes| self.memory.grow(bytes).map_err(|it| link.fail(it));
+        let interrupt = || link.pace();
+        let memory = |bytes| link.cover(&self.memory, bytes);
         let pauses = RefCell::new(Pauses::default());
         let commit_batch = |changes| {
             // A batch that was too large runs again in halves, and their commits must validate their reads.
@@ -227,7 +234,15 @@ impl Running {
         let outcome = (self.transaction).execute(store, &statement.prepared, &options);
         // A damaged index may be the cause of an error, too.
         store.snapshot().check().map_err(|it| link.fail(it))?;
-        let mut response = R::of(outcome?, &statement.prepared, &link.services)?;
+        let outcome = outcome?;
+        if let Some(work) = link
+            .work
+            .as_ref()
+            .filter(|_| changes_schema(&outcome.counters))
+        {
+            work.note_schema_change(statement.prepared.shape());
+        }
+        let mut response = R::of(outcome, &statement.prepared, Memory::for_result(link))?;
         response.set_token(self.token());
         if statement.prepared.writes() && !statement.prepared.commits_batches() {
             *link.overwritten.lock() = Overwritten::of(store, &self.transaction);
@@ -260,12 +275,15 @@ impl Running {
             && self.can_catch_up
             && !constraints.is_empty()
         {
-            let memory =
-                std::mem::replace(&mut self.memory, Memory::new(&self.store.link.services));
+            let memory = std::mem::replace(&mut self.memory, Grant::new(&self.store.link.account));
             draft.catch_up = Some(CatchUp::new(&self.store, changes, constraints, memory)?);
         }
         Ok(draft)
     }
+}
+
+fn changes_schema(it: &Counters) -> bool {
+    it.indexes_added + it.indexes_removed + it.constraints_added + it.constraints_removed > 0
 }
 
 pub fn limits(link: &Link) -> Limits {

@@ -8,7 +8,7 @@ use engram_cypher::Map;
 use engram_proto::v1;
 
 use super::databases::{Change, SYSTEM_DATABASE};
-use super::link::Link;
+use super::link::{Link, Owner};
 use super::transactions::Purpose;
 use super::turns::Opening;
 use super::{Outlet, QueryRoom, Reply, Statement};
@@ -82,8 +82,16 @@ impl SessionTransaction {
             return Err(InputError::Invalid(why.into()).into());
         }
         if is_for_catalog(target, &statement) {
-            let (link, _cancel) =
-                Link::new(services, (name, &Freshness::Linearizable), caller, deadline);
+            let (listed, named) = (
+                services.list_work(name, caller),
+                (name, &Freshness::Linearizable),
+            );
+            let (link, _cancel) = Link::new(
+                services,
+                named,
+                (caller, Owner::Work(&listed.work)),
+                deadline,
+            );
             let (reply, changes) = services.run_on_catalog(&link, statement, default).await?;
             self.database_changes = changes;
             return Ok(Ran {
@@ -216,7 +224,8 @@ impl QueryRoom {
         let default = asked.default_database;
         let statement = self.session_statement(target, asked, caller).await?;
         let named = (&*target.database, &Freshness::Linearizable);
-        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let listed = self.list_work(&target.database, caller);
+        let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
         let (reply, changes) = match is_for_catalog(target, &statement) {
             true => Box::pin(self.run_on_catalog(&link, statement, default)).await?,
             false => (self.run_alone(&link, &statement).await?, Vec::new()),

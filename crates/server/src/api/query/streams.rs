@@ -11,8 +11,8 @@ use engram_cypher::{Error, Outcome, Prepared};
 use futures::future::ready;
 use tokio::sync::mpsc;
 
-use super::Reply;
 use super::store::EngineStore;
+use super::{Memory, Reply};
 use crate::api::base::failure::QueryFailure;
 
 /// The statement's end of a stream.
@@ -55,7 +55,7 @@ impl<R: Reply, T: Send + 'static> Parts for mpsc::Sender<Item<R, T>> {
     }
 
     fn put(&self, part: Outcome, statement: &Prepared, store: &EngineStore) -> Result<(), Error> {
-        let mut part = R::of(part, statement, &store.link.services)?;
+        let mut part = R::of(part, statement, Memory::for_result(&store.link))?;
         part.set_token(store.snapshot().positions.token());
         let sent = self.try_send(Item::Part(part));
         sent.map_err(|_| store.link.fail(QueryFailure::Timeout))

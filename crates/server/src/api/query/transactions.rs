@@ -11,7 +11,8 @@ use engram_core::types::{NodeId, Release};
 use engram_proto::v1;
 use parking_lot::Mutex;
 
-use super::link::Link;
+use super::activity::{Listed, Work};
+use super::link::{Link, Owner};
 use super::point::{open_point, unless_beyond_excerpt};
 use super::rereads::Rereads;
 use super::running::Running;
@@ -48,6 +49,9 @@ struct Entry {
     space: String,
     /// The name of the key that began it.
     key: Option<String>,
+    work: Arc<Work>,
+    /// `None` once it was ended from outside. The entry then stays only to tell its client.
+    listed: Option<Listed>,
     /// `None` while a statement runs.
     running: Option<Box<Running>>,
     contender: Option<Contender>,
@@ -74,6 +78,7 @@ pub enum Purpose {
 pub struct Borrowed<'a> {
     registry: &'a Registry,
     id: Option<&'a str>,
+    work: Arc<Work>,
     /// `None` before the first statement, and in a transaction that is declared read-only.
     pub contender: Option<Contender>,
 }
@@ -85,9 +90,10 @@ impl Borrowed<'_> {
         }
     }
 
-    /// Fails if the transaction was rolled back meanwhile.
-    fn give_back(mut self, running: Box<Running>, now: Duration) -> Result<(), QueryFailure> {
+    /// Fails if the transaction was rolled back or terminated meanwhile.
+    fn give_back(mut self, running: Box<Running>, now: Duration) -> Result<(), Failure> {
         let mut state = self.registry.0.lock();
+        self.work.check()?;
         let entry = self.id.take().and_then(|id| state.open.get_mut(id));
         let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
         (entry.running, entry.used) = (Some(running), now);
@@ -127,7 +133,13 @@ impl QueryRoom {
     ) -> Result<String, Failure> {
         self.require_nodes_of(Release::THIRD, "a transaction")?;
         let freshness = &Freshness::Linearizable;
-        let (link, _cancel) = Link::new(self, (&name, freshness), caller, deadline);
+        let listed = self.list_work(&name, caller);
+        let (link, _cancel) = Link::new(
+            self,
+            (&name, freshness),
+            (caller, Owner::Work(&listed.work)),
+            deadline,
+        );
         let running = self.across_splits(|| async {
             let mut space = self.space_for(&name, freshness, deadline).await?;
             let may_write = match purpose {
@@ -170,6 +182,8 @@ impl QueryRoom {
         let entry = Entry {
             space: name,
             key,
+            work: Arc::clone(&listed.work),
+            listed: Some(listed),
             running,
             contender: None,
             begun: now,
@@ -224,7 +238,12 @@ impl QueryRoom {
             outlet.transaction = borrowed.id.map(Arc::from);
         }
         let named = (space, &Freshness::Linearizable);
-        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let (link, _cancel) =
+            Link::new(self, named, (caller, Owner::Work(&borrowed.work)), deadline);
+        let measured = link.begin_statement(&statement.prepared);
+        if running.has_answered {
+            link.forbid_running_again();
+        }
         if let Some(contender) = &mut borrowed.contender {
             contender.statements += 1;
         }
@@ -232,17 +251,19 @@ impl QueryRoom {
             running = Box::pin(running.widen(&link)).await?;
         }
         let contender = borrowed.contender.as_mut().filter(|it| it.turn.is_some());
-        let is_final = running.is_settled() && !running.is_on_excerpt() && contender.is_none();
-        let executed = match running.has_answered || is_final {
+        let executed = match running.has_answered {
             true => running.execute(&link, statement).await,
             false => Box::pin(self.execute_first(running, &link, statement, contender)).await,
         };
-        let (response, running) = executed.inspect_err(|it| borrowed.note_failure(self, it))?;
+        let (response, running) = measured
+            .end(executed)
+            .inspect_err(|it| borrowed.note_failure(self, it))?;
         borrowed.give_back(running, self.router().seams().clock.monotonic())?;
         Ok(response)
     }
 
-    /// The client has seen nothing yet, so the transaction can begin again after a conflict, or in its turn.
+    /// The client has seen nothing yet, so the transaction can begin again after a conflict, in its turn, or when there
+    /// is memory for it.
     async fn execute_first<R: Reply>(
         &self,
         mut running: Box<Running>,
@@ -254,6 +275,12 @@ impl QueryRoom {
         if contender.as_deref().is_some_and(Contender::is_outdated) {
             running = self.begin_again(link, may_write, Settle::Now).await?;
         }
+        // In a cut no statement conflicts, which a transaction that cannot write may rely on.
+        let after_shortage = match running.is_settled() && !may_write {
+            true => Settle::Cut,
+            false => Settle::Now,
+        };
+        let is_final = running.is_settled() && !running.is_on_excerpt() && contender.is_none();
         let mut turn = contender.and_then(|it| it.turn.as_mut());
         loop {
             let is_on_excerpt = running.is_on_excerpt();
@@ -273,7 +300,11 @@ impl QueryRoom {
             } else {
                 match executed {
                     Ok(executed) => return Ok(executed),
-                    Err(failure) => rereads.after(link, failure).await?,
+                    Err(failure) => match link.await_rerun(failure).await {
+                        Ok(()) => after_shortage,
+                        Err(failure) if is_final => return Err(failure),
+                        Err(failure) => rereads.after(link, failure).await?,
+                    },
                 }
             };
             running = self.begin_again(link, may_write, settle).await?;
@@ -301,7 +332,9 @@ impl QueryRoom {
     ) -> Result<v1::CommitResponse, Failure> {
         let (running, borrowed) = self.borrow_transaction(&request.transaction, &request.space)?;
         let named = (request.space.as_str(), &Freshness::Linearizable);
-        let (link, _cancel) = Link::new(self, named, caller, deadline);
+        let (link, _cancel) =
+            Link::new(self, named, (caller, Owner::Work(&borrowed.work)), deadline);
+        link.forbid_running_again();
         let turn = borrowed.contender.as_ref().and_then(|it| it.turn.as_ref());
         link.set_requester(turn.and_then(|it| it.requester));
         let read = running.token();
@@ -354,19 +387,31 @@ impl QueryRoom {
         &'a self,
         id: &'a str,
         space: &str,
-    ) -> Result<(Box<Running>, Borrowed<'a>), QueryFailure> {
+    ) -> Result<(Box<Running>, Borrowed<'a>), Failure> {
         self.check_holder(id)?;
         let registry = &self.queries.transactions;
         let mut state = registry.0.lock();
         let entry = state.open.get_mut(id).filter(|it| it.space == space);
         let entry = entry.ok_or(QueryFailure::UnknownTransaction)?;
+        entry.work.check()?;
         let running = entry.running.take().ok_or(QueryFailure::InUse)?;
         let borrowed = Borrowed {
             registry,
             id: Some(id),
+            work: Arc::clone(&entry.work),
             contender: entry.contender.take(),
         };
         Ok((running, borrowed))
+    }
+
+    /// Frees what the transactions hold that were ended between two statements.
+    pub(super) fn release_ended_transactions(&self) {
+        let open = &mut self.queries.transactions.0.lock().open;
+        for entry in open.values_mut() {
+            if entry.running.is_some() && entry.work.ended.is_cancelled() {
+                (entry.running, entry.contender, entry.listed) = (None, None, None);
+            }
+        }
     }
 
     /// Ends the transactions that are past a time limit, and returns whether any is left.
@@ -374,7 +419,8 @@ impl QueryRoom {
         let clock = &self.router().seams().clock;
         let (mut state, now) = (self.queries.transactions.0.lock(), clock.monotonic());
         state.open.retain(|_, it| {
-            let is_idle = it.running.is_some() && now - it.used >= TRANSACTION_IDLE_MAX;
+            let is_resting = it.running.is_some() || it.listed.is_none();
+            let is_idle = is_resting && now - it.used >= TRANSACTION_IDLE_MAX;
             !stops && !is_idle && now - it.begun < TRANSACTION_AGE_MAX
         });
         let resting = state.open.values().filter_map(|it| it.running.as_deref());

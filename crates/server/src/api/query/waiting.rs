@@ -44,12 +44,7 @@ pub async fn read_alone<R: Reply>(
         let time =
             FIRST_ATTEMPT + Duration::from_micros((records / RECORDS_PER_MICROSECOND) as u64);
         let deadline = Deadline::after(seams, time.min(share));
-        let (first, _cancel) = Link::new(
-            &link.services,
-            (&link.space, &link.freshness),
-            &link.caller,
-            deadline,
-        );
+        let (first, _cancel) = link.until(deadline);
         // No row leaves before it is known that this attempt is the last.
         let statement = Statement {
             outlet: None,
@@ -95,7 +90,12 @@ fn with_cause(failure: Failure, lacks_columns: bool) -> Failure {
 fn is_exhaustion(failure: &Failure) -> bool {
     match failure {
         Failure::Query(QueryFailure::Statement(error)) => error.kind() == ErrorKind::Limit,
-        Failure::Query(QueryFailure::Timeout | QueryFailure::MemoryFull { .. }) => true,
+        Failure::Query(
+            QueryFailure::Timeout
+            | QueryFailure::MemoryFull { .. }
+            | QueryFailure::MemoryShareFull
+            | QueryFailure::ExceedsMemory { .. },
+        ) => true,
         _ => false,
     }
 }

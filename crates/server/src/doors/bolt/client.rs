@@ -28,7 +28,7 @@ use crate::api::base::access::rules::{self, Need};
 use crate::api::base::failure;
 use crate::api::base::failure::QueryFailure;
 use crate::api::query::{
-    Memory, Outlet, Progress, QueryRoom, Ran, Reply, Rest, SYSTEM_DATABASE, SessionStatement,
+    Memory, Outlet, Progress, Ran, Reply, Rest, SYSTEM_DATABASE, SessionStatement,
     SessionTransaction, Target, new_database, stream,
 };
 
@@ -93,8 +93,8 @@ impl Room for Memory {
 }
 
 impl Reply for Box<Cursor> {
-    fn of(outcome: Outcome, statement: &Prepared, on: &QueryRoom) -> engram_cypher::Result<Self> {
-        Cursor::new(outcome, StatementKind::of(statement), Memory::new(on)).map(Box::new)
+    fn of(outcome: Outcome, statement: &Prepared, memory: Memory) -> engram_cypher::Result<Self> {
+        Cursor::new(outcome, StatementKind::of(statement), memory).map(Box::new)
     }
 
     fn set_token(&mut self, token: v1::SessionToken) {
@@ -296,7 +296,11 @@ impl Client {
     }
 
     async fn gather_rest(&mut self) -> Result<Box<Cursor>, Failure> {
-        let mut backlog = Backlog::new(Memory::new(&self.caller.door.services));
+        let tenant = self.caller.principal.as_ref().map(Principal::tenant);
+        let mut backlog = Backlog::new(Memory::new(
+            &self.caller.door.services,
+            tenant.unwrap_or_default(),
+        ));
         loop {
             let part = self.next_part().await?;
             if !part.is_partial {

@@ -18,6 +18,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use super::BoltDoor;
 use super::client::Client;
 use super::errors::short_of_memory;
+use crate::api::base::access::Tenant;
 use crate::api::query::Memory;
 
 const READ_BYTES: usize = 16 << 10;
@@ -57,7 +58,7 @@ pub async fn serve(
         outbox: Outbox::default(),
         session: Session::new(version, door.config.agent.clone(), format!("bolt-{number}")),
         client: Client::new(Arc::clone(&door), remote),
-        memory: Memory::new(&door.services),
+        memory: Memory::new(&door.services, Tenant::Anonymous),
         in_use: None,
         door,
     };

@@ -119,6 +119,7 @@ fn by_code(code: &str) -> Option<&'static str> {
         "PROCEDURE_ERROR" => "Neo.ClientError.Procedure.ProcedureCallFailed",
         "CONSTRAINT_VIOLATED" => "Neo.ClientError.Schema.ConstraintValidationFailed",
         "QUERY_TIMEOUT" => "Neo.ClientError.Transaction.TransactionTimedOut",
+        "TRANSACTION_TERMINATED" => "Neo.ClientError.Transaction.Terminated",
         "TRANSACTION_CONFLICT" => "Neo.TransientError.Transaction.Outdated",
         "UNKNOWN_SPACE" => "Neo.ClientError.Database.DatabaseNotFound",
         "SPACE_EXISTS" => "Neo.ClientError.Database.ExistingDatabaseFound",

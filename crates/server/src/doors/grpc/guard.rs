@@ -47,9 +47,9 @@ pub(crate) fn call(
             }
         }
         let principal = head.extensions.get::<Principal>();
-        let with_key = principal.filter(|it| it.key().is_some()).cloned();
+        let revocable = principal.filter(|it| it.is_revocable()).cloned();
         let Ok(response) = routes.call(http::Request::from_parts(head, body)).await;
-        match with_key {
+        match revocable {
             Some(principal) => {
                 response.map(|body| Body::new(Revocable::new(body, services, principal)))
             }

@@ -9,13 +9,22 @@ use serde_json::{Value, json};
 use super::{FOREIGN, HIDDEN, OWN, Tenants, key, mcp, wire};
 
 /// Methods that name no space and answer a tenant, with what concerns its own spaces.
-const LISTINGS: [&str; 6] = [
+const LISTINGS: [&str; 8] = [
     "ListSpaces",
     "Status",
     "ListNodes",
     "ListMoves",
     "DescribeDisks",
     "ListOverdueLocks",
+    "ReportBackup",
+    "TerminateTransactions",
+];
+/// Methods that take an empty name for all of the caller's spaces.
+const FILTERED: [&str; 4] = [
+    "ListPartitions",
+    "ListJobs",
+    "ListTransactions",
+    "ListStatementStatistics",
 ];
 /// Methods that name a space and are for an admin of all spaces nevertheless.
 const CLUSTER_WIDE: [&str; 3] = ["AlterSpace", "SetQuota", "SetScaling"];
@@ -224,11 +233,10 @@ async fn another_tenant_learns_nothing(operation: &Operation, door: (&str, Door)
                 "{what} tells whether a space exists"
             );
         }
-        // Some methods take an empty name for all spaces.
         let outcome = operation.call(door, Some(secret), field, "").await;
         assert_eq!(
             outcome.is_ok(),
-            name == "ListPartitions",
+            FILTERED.contains(&name),
             "{what}: {outcome:?}"
         );
         assert!(

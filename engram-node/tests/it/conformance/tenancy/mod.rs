@@ -1,12 +1,15 @@
 //! API keys, rate limits, quotas and the audit log, on real nodes.
 
+mod activity;
 mod embedders;
 mod every_operation;
 mod fairness;
 mod imports;
 mod limits;
 mod mcp;
+mod memory;
 mod revocation;
+mod rotation;
 mod wire;
 
 use std::path::Path;

@@ -694,6 +694,8 @@ impl Sequence {
         let place = nodes.scratch(&name).display().to_string();
         // The default id is the time in seconds, which two steps can share.
         let id = format!("step{:04}", self.log.len());
+        let hub = self.space(nodes, Place::Hub);
+        hub.set_protected(true).await?;
         (nodes.command(&["backup", "create", &place, "--space", &name, "--id", &id])).await?;
         self.backup = Some(self.oracle.copy_hub());
         Ok(())
@@ -705,12 +707,16 @@ impl Sequence {
             self.drop_branch(nodes).await?;
         }
         let name = self.name(Place::Hub);
+        self.space(nodes, Place::Hub).set_protected(false).await?;
         nodes.client(Place::Hub).drop_space(&name).await?;
         self.dropped.clone_from(&self.written);
         let place = nodes.scratch(&name).display().to_string();
         nodes
             .command(&["restore", &place, "--space", &name])
             .await?;
+        if nodes.client(Place::Hub).drop_space(&name).await.is_ok() {
+            fail!("protection: the restored space was dropped");
+        }
         (self.oracle).put_back(self.backup.as_ref().expect("a backup"));
         self.observe_hub(nodes).await
     }

@@ -42,6 +42,14 @@ pub struct CreateArgs {
     pub parallel: u8,
     #[command(flatten)]
     pub encryption: RecipientArgs,
+    /// Keep running, and append the cluster's changes every few seconds, for `restore --as-of`
+    #[arg(long, conflicts_with = "id")]
+    #[doc(hidden)]
+    pub follow: bool,
+    /// How far back a following backup can be restored; it deletes what is older
+    #[arg(long, value_name = "TIME", default_value = "7d", requires = "follow", value_parser = humantime::parse_duration)]
+    #[doc(hidden)]
+    pub retention: std::time::Duration,
 }
 
 pub async fn run(
@@ -191,7 +199,7 @@ async fn chosen(client: &Client, names: &[String]) -> Result<BTreeSet<String>, F
 }
 
 /// Tells the writer of the encrypted chunks that it can reuse, and returns the last backup in the clear.
-fn earlier(
+pub fn earlier(
     repository: &dyn Repository,
     writer: &BackupWriter,
     is_encrypted: bool,

@@ -9,6 +9,7 @@ use engram_backup::{
 };
 use serde_json::json;
 
+use super::follow;
 use super::inventory::Inventory;
 use super::{
     ChunkDamage, Listed, backup_id, checked_chunk, history_note, manifest_json, manifests,
@@ -109,7 +110,16 @@ pub fn list(
         value["new_bytes"] = json!(new);
         values.push(value);
     }
-    let value = with_credentials(json!({ "backups": values }), repository);
+    let (mut value, span) = (json!({ "backups": values }), follow::span(repository)?);
+    let mut followed = String::new();
+    if let Some([first, last]) = span {
+        value["followed"] = json!({ "first_millis": first, "last_millis": last });
+        let [first, last] = [first, last].map(|it| engram_types::time::format(it as i64));
+        followed = format!(
+            "\n\nfollowed from {first} to {last}; engram restore PLACE --as-of TIME chooses a moment"
+        );
+    }
+    let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
         if rows.is_empty() {
             return "no backups yet; try: engram backup create PLACE".to_owned();
@@ -122,7 +132,7 @@ pub fn list(
             ">BYTES",
             ">NEW",
         ];
-        table(&headings, rows)
+        table(&headings, rows) + &followed
     })?;
     Ok(Exit::Ok)
 }
@@ -228,6 +238,10 @@ pub fn verify(
         }
     }
     checks.bar.finish_and_clear();
+    if id.is_none() {
+        let problems = follow::check_segments(repository)?.into_iter();
+        (checks.damage).extend(problems.map(|why| ("followed changes".to_owned(), why)));
+    }
     let Checks {
         files,
         bytes,

@@ -6,11 +6,13 @@
 mod capture;
 mod create;
 mod encryption;
+mod follow;
 mod history;
 mod inspect;
 mod inventory;
 mod restore;
 mod restore_pack;
+mod restore_scope;
 mod session;
 mod source;
 mod system;
@@ -23,6 +25,7 @@ use engram_types::command::Op;
 use serde_json::{Value, json};
 
 pub(super) use encryption::identity_arg;
+pub(super) use follow::as_of_arg;
 pub(super) use restore::restore_parsed;
 pub use restore::{RestoreArgs, restore};
 pub(super) use system::part_args;
@@ -150,6 +153,9 @@ pub(super) async fn run_parsed(
     session::run(place, client_args, seams, async |interrupt| {
         let open = || place.open_until(seams, interrupt);
         match &args.command {
+            BackupCommand::Create(create) if create.follow => {
+                Box::pin(follow::run(create, client_args, seams, interrupt)).await
+            }
             BackupCommand::Create(create) => {
                 Box::pin(create::run(create, client_args, seams, interrupt)).await
             }
@@ -298,6 +304,26 @@ fn unlock(repository: &dyn Repository, client_args: &ClientArgs) -> Result<Exit,
     Ok(Exit::Ok)
 }
 
+/// Needs the lock for writing. Returns how many chunks no other backup needed.
+fn remove_backups(repository: &dyn Repository, ids: &[BackupId]) -> Result<u64, Failure> {
+    let mut needed = BTreeSet::new();
+    for other in repository.backups()?.iter().filter(|it| !ids.contains(it)) {
+        // One that cannot be read may need any chunk: nothing is removed then.
+        let files = Stored::read(repository, other)?.files();
+        needed.extend(files.into_iter().map(|file| file.hash));
+    }
+    ids.iter()
+        .try_for_each(|id| repository.remove_manifest(id))?;
+    let mut removed = 0;
+    for hash in repository.chunks()? {
+        if !needed.contains(&hash) {
+            repository.remove_chunk(hash)?;
+            removed += 1;
+        }
+    }
+    Ok(removed)
+}
+
 fn remove(
     repository: &dyn Repository,
     id: &str,
@@ -305,21 +331,8 @@ fn remove(
 ) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_writing()?;
     let id = backup_id(id)?;
-    let mut needed = BTreeSet::new();
-    for (other, manifest) in manifests(repository)? {
-        if other != id {
-            // One that cannot be read may need any chunk: nothing is removed then.
-            needed.extend(manifest?.files().into_iter().map(|file| file.hash));
-        }
-    }
-    repository.remove_manifest(&id)?;
-    let mut removed = 0_u64;
-    for hash in repository.chunks()? {
-        if !needed.contains(&hash) {
-            repository.remove_chunk(hash)?;
-            removed += 1;
-        }
-    }
+    follow::refuse_removing_base(repository, &id)?;
+    let removed = remove_backups(repository, std::slice::from_ref(&id))?;
     let value = json!({ "removed": id.as_str(), "chunks_removed": removed });
     let value = with_credentials(value, repository);
     client_args.output.print(&value, || {

@@ -11,7 +11,7 @@ use super::history::{Plan, Rebuild};
 use super::inventory::Inventory;
 use super::system::{self, Parts, Selection};
 use super::{
-    RepositoryArgs, backup_id, checked_chunk, encryption, manifests, session, with_credentials,
+    RepositoryArgs, checked_chunk, encryption, follow, restore_scope, session, with_credentials,
 };
 use crate::bulk::duplicates;
 use crate::commands::space::ensure;
@@ -20,9 +20,11 @@ use crate::formats::layout::{Settings, UnknownSetting};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
 use crate::terminal::progress::{Progress, rate, thousands};
-use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, Stored, SystemEntry};
+use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, SystemEntry};
 use engram_seams::Seams;
+use engram_types::scope::Scope;
 use engram_types::state::StateKind;
+use engram_types::time;
 
 /// Chunks that may be unanswered.
 const CHUNKS_IN_FLIGHT: usize = 4;
@@ -33,7 +35,7 @@ const REJECTS_SHOWN: usize = 10;
 pub struct RestoreArgs {
     #[command(flatten)]
     pub repository: RepositoryArgs,
-    /// Name of the backup [default: the newest]
+    /// Name of the backup [default: the newest backup or followed moment]
     #[arg(long, value_name = "ID")]
     pub id: Option<String>,
     /// Space to restore; may be repeated [default: all spaces in the backup]
@@ -99,7 +101,20 @@ pub async fn restore_parsed(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let (identities, parts) = (encryption::identities(matches)?, Parts::of(matches));
-    let place = &args.repository.place;
+    let (place, as_of) = (&args.repository.place, follow::as_of_in(matches));
+    let is_pack = matches!(place, engram_backup::Place::Directory(path) if path.is_file());
+    if is_pack && (as_of.is_some() || client_args.scope().is_some()) {
+        return Err(Failure::usage(
+            "a pack is restored whole, without --as-of and --scope",
+            "engram restore FILE",
+        ));
+    }
+    if client_args.scope().is_some() && (args.spaces.len() != 1 || !parts.has_spaces) {
+        return Err(Failure::usage(
+            "--scope requires exactly one --space, and excludes --only",
+            "engram restore --help",
+        ));
+    }
     if let (engram_backup::Place::Directory(path), Some(open)) = (place, open)
         && path.is_file()
     {
@@ -116,7 +131,7 @@ pub async fn restore_parsed(
         Box::pin(restore_from(
             &*repository,
             &identities,
-            (args, &parts),
+            (args, &parts, as_of),
             client_args,
             seams,
         ))
@@ -128,14 +143,31 @@ pub async fn restore_parsed(
 async fn restore_from(
     repository: &dyn Repository,
     identities: &Identities,
-    (args, parts): (&RestoreArgs, &Parts),
+    (args, parts, as_of): (&RestoreArgs, &Parts, Option<u64>),
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_reading()?;
-    let backup = stored(args, repository)?.open(repository, identities)?;
-    let manifest = &backup.contents.manifest;
+    let (backup, current_millis) = follow::open(repository, identities, args, as_of)?;
+    let (manifest, origin) = (
+        &backup.contents.manifest,
+        Origin {
+            repository,
+            manifest: &backup.contents.manifest,
+            current_millis,
+        },
+    );
     let mut spaces = chosen(args, manifest)?;
+    if let Some(scope) = client_args.scope().and_then(|it| Scope::new(it).ok()) {
+        return Box::pin(restore_one_scope(
+            (&backup, &origin),
+            (spaces[0], &scope),
+            args,
+            client_args,
+            seams,
+        ))
+        .await;
+    }
     let mut creations = spaces
         .iter()
         .map(|space| creation(args, space))
@@ -159,7 +191,7 @@ async fn restore_from(
     if args.dry_run {
         let plans = plans(&backup, &spaces, true)?;
         let planned = (&spaces[..], &plans[..], &inventory);
-        return dry_run(repository, manifest, planned, &creations, client_args);
+        return dry_run(&origin, planned, &creations, client_args);
     }
     let client = client_args.connect()?;
     refuse_existing(args, &client, &creations).await?;
@@ -208,9 +240,62 @@ async fn restore_from(
     })?;
     let (warnings, is_broken) = duplicates_of(&client, &restored).await;
     let result = (&restored[..], &inventory, &warnings[..]);
-    report(repository, manifest, result, client_args)?;
+    report(&origin, result, client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
     Ok(Exit::answer(!refused && !is_broken))
+}
+
+async fn restore_one_scope(
+    (backup, origin): (&Backup<'_>, &Origin<'_>),
+    (space, scope): (&SpaceEntry, &Scope),
+    args: &RestoreArgs,
+    client_args: &ClientArgs,
+    seams: &Seams,
+) -> Result<Exit, Failure> {
+    let (space, creation) = (
+        restore_scope::narrow(backup, space, scope)?,
+        creation(args, space)?,
+    );
+    let inventory = Inventory::of([&space].into_iter(), &SystemEntry::default());
+    if args.dry_run {
+        return dry_run(
+            origin,
+            (&[&space], &[None], &inventory),
+            &[creation],
+            client_args,
+        );
+    }
+    let client = client_args.connect()?.without_scope();
+    let restored =
+        restore_scope::restore((&client, seams), (backup, &space, scope), creation, args);
+    let restored = [restored.await?];
+    let (warnings, is_broken) = duplicates_of(&client, &restored).await;
+    report(origin, (&restored, &inventory, &warnings), client_args)?;
+    Ok(Exit::answer(restored[0].rejected == 0 && !is_broken))
+}
+
+/// What a restore reads.
+struct Origin<'a> {
+    repository: &'a dyn Repository,
+    manifest: &'a Manifest,
+    /// Of a followed moment: it has every write that was acknowledged before.
+    current_millis: Option<u64>,
+}
+
+impl Origin<'_> {
+    fn name(&self) -> String {
+        let until = self
+            .current_millis
+            .map(|it| format!(", with all writes before {}", time::format(it as i64)));
+        format!("backup {}{}", self.manifest.id, until.unwrap_or_default())
+    }
+
+    fn add_to(&self, mut value: Value) -> Value {
+        if let Some(millis) = self.current_millis {
+            value["current_millis"] = json!(millis);
+        }
+        with_credentials(value, self.repository)
+    }
 }
 
 /// As [`duplicates::warnings`], for all spaces.
@@ -270,24 +355,6 @@ async fn keeps_merges(
         inventory.omit(StateKind::MergeRecord, u64::MAX, system::OLDER_CLUSTER);
     }
     Ok(!is_older)
-}
-
-fn stored(args: &RestoreArgs, repository: &dyn Repository) -> Result<Stored, Failure> {
-    if let Some(text) = &args.id {
-        return Ok(Stored::read(repository, &backup_id(text)?)?);
-    }
-    // By its time: names need not follow it. One that cannot be read may be the newest.
-    let all = manifests(repository)?.into_iter().map(|(_, stored)| stored);
-    let all = all.collect::<Result<Vec<Stored>, _>>()?;
-    all.into_iter()
-        .max_by_key(Stored::started_millis)
-        .ok_or_else(|| {
-            Failure::new(
-                Exit::Refused,
-                "the repository contains no backups",
-                "engram backup create PLACE",
-            )
-        })
 }
 
 fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
@@ -537,8 +604,7 @@ impl Restored {
 }
 
 fn dry_run(
-    repository: &dyn Repository,
-    manifest: &Manifest,
+    origin: &Origin<'_>,
     (spaces, plans, inventory): (&[&SpaceEntry], &[Option<Plan<'_>>], &Inventory),
     creations: &[v1::CreateSpaceRequest],
     client_args: &ClientArgs,
@@ -559,8 +625,9 @@ fn dry_run(
         }
         value
     });
-    let value = json!({ "id": manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
-    let mut value = with_credentials(value, repository);
+    let value =
+        json!({ "id": origin.manifest.id.as_str(), "would_restore": planned.collect::<Vec<_>>() });
+    let mut value = origin.add_to(value);
     inventory.add_to(&mut value);
     client_args.output.print(&value, || {
         let rows = pairs().map(|(space, creation)| {
@@ -580,8 +647,8 @@ fn dry_run(
             ">REPLICAS",
         ];
         format!(
-            "backup {} is intact; it would restore:\n\n{}{notes}\n\n{}",
-            manifest.id,
+            "{} is intact; it would restore:\n\n{}{notes}\n\n{}",
+            origin.name(),
             table(&headings, rows),
             inventory.text("in all")
         )
@@ -590,21 +657,20 @@ fn dry_run(
 }
 
 fn report(
-    repository: &dyn Repository,
-    manifest: &Manifest,
+    origin: &Origin<'_>,
     (restored, inventory, warnings): (&[Restored], &Inventory, &[String]),
     client_args: &ClientArgs,
 ) -> Result<(), Failure> {
     let value = json!({
-        "id": manifest.id.as_str(),
+        "id": origin.manifest.id.as_str(),
         "restored": restored.iter().map(Restored::json).collect::<Vec<_>>(),
         "warnings": warnings,
     });
     warnings.iter().for_each(|it| client_args.output.warn(it));
-    let mut value = with_credentials(value, repository);
+    let mut value = origin.add_to(value);
     inventory.add_to(&mut value);
     client_args.output.print(&value, || {
-        let mut lines = vec![format!("from backup {}", manifest.id)];
+        let mut lines = vec![format!("from {}", origin.name())];
         lines.extend(restored.iter().flat_map(Restored::lines));
         lines.push(inventory.text("restored"));
         lines.join("\n")

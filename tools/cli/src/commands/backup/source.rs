@@ -28,6 +28,8 @@ pub struct Source {
     lines: Vec<(String, Option<u64>)>,
     /// Why a branch has no record of its merges.
     unrecorded: BTreeMap<String, String>,
+    /// The first slot of each partition.
+    pub slot_starts: Vec<u32>,
     /// An estimate for the progress bar.
     pub records: u64,
 }
@@ -78,6 +80,8 @@ impl Source {
         let root = line.split_once('@').map_or(line, |(root, _)| root);
         let described = client.describe_space(line).await?;
         let partitions = partition_ids(&described);
+        let mut slot_starts = Vec::from_iter(described.partitions.iter().map(|it| it.slot_start));
+        slot_starts.sort_unstable();
         let mut space = described.space.unwrap_or_default();
         if root != line {
             let root = client.describe_space(root).await?.space;
@@ -93,6 +97,7 @@ impl Source {
             }],
             lines: Vec::from_iter((name == line).then(|| (name.to_owned(), None))),
             unrecorded: BTreeMap::new(),
+            slot_starts,
             records: described.memories + described.edges,
         };
         if has_history {

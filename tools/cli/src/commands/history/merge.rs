@@ -100,8 +100,12 @@ pub(crate) async fn merge(args: &MergeArgs, client_args: &ClientArgs) -> Result<
 }
 
 pub(crate) async fn revert(args: &RevertArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
+    let scope = client_args
+        .scope()
+        .map(|it| format!("{{{it}}}"))
+        .unwrap_or_default();
     let request = v1::RevertRequest {
-        revision: revision(&args.space, Some(&args.to))?,
+        revision: revision(&args.space, Some(&args.to))? + &scope,
         dry_run: args.dry_run,
         ..Default::default()
     };
@@ -111,7 +115,7 @@ pub(crate) async fn revert(args: &RevertArgs, client_args: &ClientArgs) -> Resul
     } else {
         "reverted"
     };
-    let what = format!("{verb} {} to {}", args.space, args.to);
+    let what = format!("{verb} {}{scope} to {}", args.space, args.to);
     report(&answer.map_err(failure)?, &what, args.dry_run, client_args)
 }
 

@@ -2,6 +2,7 @@
 
 pub(super) mod ensure;
 pub(super) mod keywords;
+mod protection;
 mod reembed;
 mod scaling;
 mod split;
@@ -47,12 +48,12 @@ pub enum SpaceCommand {
         name: String,
     },
     /// Change the replicas, partitions, history or refractory period of a space, or give it a keyword index
-    #[command(args = scaling::args())]
+    #[command(args = scaling::args(), args = protection::args())]
     Alter {
         /// Name of the space
         name: String,
         /// Number of replicas of each partition
-        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory", "read_replicas", "split_at"])]
+        #[arg(long, required_unless_present_any = ["keywords", "history", "partitions", "refractory", "read_replicas", "split_at", "protect", "unprotect"])]
         replicas: Option<u32>,
         /// Split the space into this many partitions while it serves; Ctrl-C only ends the wait
         #[arg(long, conflicts_with_all = ["replicas", "keywords", "history", "on_interrupt"])]
@@ -219,6 +220,9 @@ pub(super) async fn run_parsed(
 ) -> Result<Exit, Failure> {
     let client = client_args.connect()?;
     match &args.command {
+        SpaceCommand::Alter { name, .. } if let Some(wanted) = protection::wanted(matches) => {
+            return protection::alter((&client.space(name), name), wanted, client_args).await;
+        }
         SpaceCommand::Alter { name, wait, .. }
             if let Some(request) = scaling::request_of(matches) =>
         {
@@ -480,8 +484,17 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
     };
     let history_text =
         (layout.iter().map(scaling::text)).fold(history_text, |all, it| format!("{all}\n{it}"));
+    let protection = match answer.confirmed {
+        true => client.space(name).protection().await.ok(),
+        false => None,
+    };
+    let history_text = match protection.is_some_and(|it| it.is_protected) {
+        true => format!("{history_text}\nprotected against a drop"),
+        false => history_text,
+    };
     let value = json!({
         "space": space_json(&space),
+        "protected": protection.map(|it| it.is_protected),
         "scaling": layout.as_ref().map(scaling::to_json),
         "index": codes.as_ref().map(reindex::index_json),
         "history": history,

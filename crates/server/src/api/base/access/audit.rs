@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 use tonic::Status;
 
 use super::limiter::Bucket;
-use super::principal::{Identity, Principal};
+use super::principal::Principal;
 use super::quoted;
 use super::rules::{Effect, Need};
 use super::steward::Reservation;
@@ -42,6 +42,15 @@ pub(super) enum Kind {
     Write,
     /// A change by a key that is limited to some spaces.
     TenantChange,
+}
+
+impl Kind {
+    pub fn change_by(principal: &Principal) -> Self {
+        match principal.sees_all_spaces() {
+            true => Self::Change,
+            false => Self::TenantChange,
+        }
+    }
 }
 
 /// In the order of [`Kind`].
@@ -71,11 +80,7 @@ impl Entry {
     ) -> Self {
         Self {
             operation: snake_case(operation),
-            caller: match &principal.identity {
-                Identity::Anonymous => "anonymous".to_owned(),
-                Identity::Token(caller) => format!("token:{}", caller.name),
-                Identity::Key(key) => format!("key:{}", key.name),
-            },
+            caller: principal.label(),
             address: principal.address.map(|it| it.to_string()),
             space: space.map(|it| without_secrets(&quoted(it))),
             detail: without_secrets(detail),
@@ -221,10 +226,7 @@ impl AuditLog {
         need: &Need<'_>,
     ) -> Receipt {
         let kind = match need.effect {
-            Effect::Administer if self.is_on() => match principal.sees_all_spaces() {
-                true => Kind::Change,
-                false => Kind::TenantChange,
-            },
+            Effect::Administer if self.is_on() => Kind::change_by(principal),
             Effect::Write(_) if self.config.level >= AuditLevel::Writes => Kind::Write,
             Effect::Read | Effect::Write(_) | Effect::Administer => return Receipt(None, None),
         };

@@ -19,14 +19,17 @@ mod meter;
 mod principal;
 mod quotas;
 pub(crate) mod rules;
+mod scope_quotas;
 mod steward;
 mod stored_keys;
+mod tenants;
 
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use engram_cluster::telemetry;
 use engram_core::device_sync::DeviceId;
 use parking_lot::Mutex;
 use tonic::Status;
@@ -40,8 +43,11 @@ use self::principal::Identity;
 pub(crate) use self::principal::Principal;
 use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
+pub(in crate::api) use self::scope_quotas::ScopeUsage;
 use self::steward::Loans;
 pub(crate) use self::steward::{Reservation, StewardService};
+use self::tenants::RecentTenants;
+pub(crate) use self::tenants::Tenant;
 use super::Base;
 use super::auth::{Authenticator, bearer_token, method_name, required_role};
 use super::failure::Failure;
@@ -62,6 +68,8 @@ pub enum AccessFailure {
     KeyNotRecognized,
     #[error("key '{0}' was revoked")]
     Revoked(String),
+    #[error("token '{0}' was removed from the token file, or has a lower role now")]
+    TokenWithdrawn(String),
     #[error("key '{0}' has expired")]
     Expired(String),
     #[error("this node cannot reach the control plane, so it does not know which keys are valid")]
@@ -112,6 +120,7 @@ pub struct Access {
     limiter: Mutex<Limiter>,
     meters: Meters,
     loans: Mutex<Loans>,
+    tenants: Mutex<RecentTenants>,
     audit: Arc<AuditLog>,
 }
 
@@ -124,6 +133,7 @@ impl Access {
             limiter: Mutex::default(),
             meters: Meters::default(),
             loans: Mutex::default(),
+            tenants: Mutex::default(),
             audit: Arc::new(AuditLog::new(audit, data_dir)),
         }
     }
@@ -180,7 +190,7 @@ impl Base {
         let Some(secret) = bearer_token(headers).filter(is_key) else {
             let caller = tokens.caller(path, headers)?;
             let caller = caller.ok_or_else(|| denied(AccessFailure::KeyRequired))?;
-            principal.identity = Identity::Token(caller);
+            principal.identity = Identity::Token(caller, bearer_token(headers).map(blake3::hash));
             return Ok(());
         };
         let key = self.find_key(*blake3::hash(secret).as_bytes()).await;
@@ -213,7 +223,12 @@ impl Base {
     pub(crate) fn recheck(&self, principal: &Principal) -> Result<(), AccessFailure> {
         let hash = match &principal.identity {
             Identity::Key(key) => &key.hash,
-            Identity::Token(_) => return Ok(()),
+            Identity::Token(caller, Some(hash))
+                if !self.state.access.tokens.grants(hash, caller.role) =>
+            {
+                return Err(AccessFailure::TokenWithdrawn(caller.name.to_string()));
+            }
+            Identity::Token(..) => return Ok(()),
             Identity::Anonymous if self.is_open() => return Ok(()),
             Identity::Anonymous => return Err(AccessFailure::KeyRequired),
         };
@@ -268,9 +283,38 @@ impl Base {
         principal: &Principal,
         need: Need<'_>,
     ) -> Result<Receipt, Failure> {
+        telemetry::note_caller(|| principal.label());
         let room = self.permit(principal, &need).await?;
+        if need.space().is_some() {
+            self.note_tenant(principal.tenant());
+        }
         let (audit, seams) = (&self.state.access.audit, self.router().seams());
         Ok(audit.receipt(seams, principal, &need).holding(room))
+    }
+
+    pub(in crate::api) fn note_tenant(&self, tenant: Tenant) {
+        if tenant != Tenant::Anonymous {
+            let now = self.router().seams().clock.monotonic();
+            self.state.access.tenants.lock().note(tenant, now);
+        }
+    }
+
+    /// Whether another caller has lately used a space through this node.
+    pub(in crate::api) fn has_other_tenant(&self, tenant: Tenant) -> bool {
+        let now = self.router().seams().clock.monotonic();
+        self.state.access.tenants.lock().has_other_than(tenant, now)
+    }
+
+    /// Audits a change that needs no admin, and so has no receipt.
+    pub(in crate::api) fn audit_change(
+        &self,
+        principal: &Principal,
+        (operation, space): (&str, &str),
+        detail: &str,
+        result: &str,
+    ) {
+        let entry = || audit::Entry::new(principal, operation, Some(space), detail, result);
+        (self.state.access.audit).record(self.router().seams(), Kind::change_by(principal), entry);
     }
 
     /// As [`Self::authorize_step`], but the audit log gets only a refusal.

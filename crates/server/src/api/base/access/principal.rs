@@ -1,11 +1,14 @@
 //! The authenticated caller of a request.
 
+use std::hash::BuildHasher as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 use engram_cluster::control::tenancy::Key;
+use engram_core::scope::split_space;
+use rustc_hash::FxBuildHasher;
 
-use super::AccessFailure;
+use super::{AccessFailure, Tenant};
 use crate::api::base::auth::Caller;
 use crate::security::Role;
 
@@ -20,8 +23,8 @@ pub(crate) struct Principal {
 pub(super) enum Identity {
     /// Admitted only while the cluster is open.
     Anonymous,
-    /// A token of the token file, which reaches all spaces.
-    Token(Caller),
+    /// A token of the token file, which reaches all spaces. It has no hash if another layer has checked it.
+    Token(Caller, Option<blake3::Hash>),
     /// As it was when the call began.
     Key(Arc<Key>),
 }
@@ -33,7 +36,7 @@ impl Principal {
             // The services are behind the plain token layer, or behind none.
             let caller = extensions.get::<Caller>().cloned();
             Self {
-                identity: caller.map_or(Identity::Anonymous, Identity::Token),
+                identity: caller.map_or(Identity::Anonymous, |it| Identity::Token(it, None)),
                 address: None,
             }
         })
@@ -42,8 +45,46 @@ impl Principal {
     pub fn key(&self) -> Option<&Key> {
         match &self.identity {
             Identity::Key(key) => Some(key),
-            Identity::Anonymous | Identity::Token(_) => None,
+            Identity::Anonymous | Identity::Token(..) => None,
         }
+    }
+
+    /// Whether its work ends when its key is revoked, or its token leaves the token file.
+    pub fn is_revocable(&self) -> bool {
+        matches!(
+            self.identity,
+            Identity::Key(_) | Identity::Token(_, Some(_))
+        )
+    }
+
+    /// `key:NAME`, `token:NAME` or `anonymous`.
+    pub fn label(&self) -> String {
+        match &self.identity {
+            Identity::Anonymous => "anonymous".to_owned(),
+            Identity::Token(caller, _) => format!("token:{}", caller.name),
+            Identity::Key(key) => format!("key:{}", key.name),
+        }
+    }
+
+    pub fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    pub fn tenant(&self) -> Tenant {
+        match &self.identity {
+            Identity::Anonymous => Tenant::Anonymous,
+            Identity::Token(caller, _) => Tenant::Token(FxBuildHasher.hash_one(&*caller.name)),
+            Identity::Key(key) => {
+                Tenant::Key(u64::from_le_bytes(std::array::from_fn(|at| key.hash[at])))
+            }
+        }
+    }
+
+    /// Whether it is an admin of all that `name` stands for, which may end in a scope.
+    pub fn administers(&self, name: &str) -> bool {
+        let (space, scope) = split_space(name);
+        self.require(Role::Admin).is_ok()
+            && self.key().is_none_or(|key| key.covers_scope(space, scope))
     }
 
     /// Whether listings show this space to the caller.
@@ -63,7 +104,7 @@ impl Principal {
     pub(super) fn require(&self, needed: Role) -> Result<(), AccessFailure> {
         let (name, role) = match &self.identity {
             Identity::Anonymous => return Ok(()),
-            Identity::Token(caller) => (&*caller.name, caller.role),
+            Identity::Token(caller, _) => (&*caller.name, caller.role),
             Identity::Key(key) => (key.name.as_str(), key.role),
         };
         match role >= needed {

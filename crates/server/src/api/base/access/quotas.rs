@@ -13,6 +13,7 @@ use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
 use engram_core::command::Op;
 use engram_core::device_sync::{Model, Push, SyncCommand};
 use engram_core::limits::CONTENT_BYTES_MAX;
+use engram_core::scope::{Scope, split_space};
 use engram_core::types::Release;
 use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
@@ -24,11 +25,12 @@ use super::AccessFailure;
 use super::keys::{can_begin_space_name, invalid};
 use super::meter::{Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Room, SharedMeter, Unit, Verdict};
 use super::rules::{Growth, Need, stored_bytes};
-use super::steward::{Claim, Reservation};
-use crate::api::base::Base;
+use super::scope_quotas::{quota_in, quotas_over};
+use super::steward::{Claim, Held, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::linearizable;
 use crate::api::base::token::Positions;
+use crate::api::base::{Base, scopes};
 use crate::jobs::Job;
 
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
@@ -36,6 +38,8 @@ const MEASURE_LIMIT: Duration = Duration::from_secs(60);
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// A node of 0.2 reads all records to measure bytes, so the pause after that is this many times as long.
 const SCAN_PAUSE_FACTOR: u32 = 20;
+/// The same holds for the bytes of a scope, if reading them takes longer than this.
+const SHORT_SCAN: Duration = Duration::from_millis(250);
 /// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
 const GROWTH_FACTOR: u64 = 16;
 /// The same for a write whose records and vectors have been counted.
@@ -45,20 +49,33 @@ const BRANCH_FORGETS_FACTOR: u64 = 2;
 /// A text may become a chunk or a name for so many of its bytes.
 const TEXT_BYTES_PER_MEMORY: u64 = 128;
 
-/// By the name of the space.
+/// With so many meters, or twice as many as were last in use, a node forgets the others.
+const METERS_KEPT: usize = 1_024;
+
 #[derive(Default)]
-pub(super) struct Meters(Mutex<BTreeMap<String, (bool, Arc<SharedMeter>)>>);
+pub(super) struct Meters(Mutex<MeterTable>);
+
+#[derive(Default)]
+struct MeterTable {
+    /// By the name of the space or scope.
+    meters: BTreeMap<String, (bool, Arc<SharedMeter>)>,
+    in_use: usize,
+}
 
 impl Meters {
     /// A meter measures bytes only if it was started for a limit on them.
-    fn of(&self, space: &str, quota: Quota, quotas: &BTreeMap<String, Quota>) -> Arc<SharedMeter> {
-        let (mut meters, has_bytes) = (self.0.lock(), quota.bytes > 0);
-        if let Some((_, meter)) = meters.get(space).filter(|(of, _)| *of == has_bytes) {
+    fn of(&self, name: &str, quota: Quota) -> Arc<SharedMeter> {
+        let (mut table, has_bytes) = (self.0.lock(), quota.bytes > 0);
+        if let Some((_, meter)) = table.meters.get(name).filter(|(of, _)| *of == has_bytes) {
             return Arc::clone(meter);
         }
-        meters.retain(|space, _| quotas.contains_key(space));
+        // A meter without writes under way loses nothing: its successor begins with a measurement.
+        if table.meters.len() >= METERS_KEPT.max(2 * table.in_use) {
+            table.meters.retain(|_, (_, it)| Arc::strong_count(it) > 1);
+            table.in_use = table.meters.len();
+        }
         let meter = Arc::<SharedMeter>::default();
-        meters.insert(space.to_owned(), (has_bytes, Arc::clone(&meter)));
+        (table.meters).insert(name.to_owned(), (has_bytes, Arc::clone(&meter)));
         meter
     }
 }
@@ -116,7 +133,11 @@ impl Base {
             memories,
             bytes,
         } = request;
-        if space.is_empty() || !can_begin_space_name(&space) {
+        let (name, scope) = scopes::parse(&space)?;
+        if scope.is_some() {
+            self.require_release(Release::FOURTH, "the quota of a scope")?;
+        }
+        if name.is_empty() || !can_begin_space_name(name) {
             return Err(invalid(
                 "a quota belongs to the name of one space, without a branch or a '*'",
             ));
@@ -127,7 +148,8 @@ impl Base {
             bytes,
         };
         self.change_tenancy(change, deadline).await?;
-        let known = self.quota_of(&space);
+        let known = self.router().map().tenancy.quotas.get(&space).copied();
+        let known = known.unwrap_or_default();
         Ok(v1::Quota {
             memories: memories.unwrap_or(known.memories),
             bytes: bytes.unwrap_or(known.bytes),
@@ -140,12 +162,19 @@ impl Base {
         deadline: Deadline,
     ) -> Result<v1::GetQuotaResponse, Failure> {
         self.confirm_keys().await?;
-        let space = root_space(&request.space);
-        let quota = self.quota_of(space);
+        let (revision, scope) = scopes::parse(&request.space)?;
+        let space = root_space(revision);
+        let name = scope
+            .as_ref()
+            .map_or(space.to_owned(), |it| it.of_space(space));
+        if scope.is_some() {
+            self.require_nodes_of(Release::FOURTH, "the quota of a scope")?;
+        }
+        let quota = self.quota_of(&name);
         if quota == Quota::default() {
             self.space(space, deadline).await?;
         }
-        let used = self.measure(space, quota, deadline).await?;
+        let used = self.measure(&name, quota, deadline).await?;
         Ok(v1::GetQuotaResponse {
             quota: Some(api_quota(quota)),
             used_memories: used.memories,
@@ -154,8 +183,12 @@ impl Base {
     }
 
     fn quota_of(&self, space: &str) -> Quota {
-        let quota = self.router().map().tenancy.quotas.get(space).copied();
-        quota.unwrap_or_default()
+        quota_in(&self.router().map().tenancy, space)
+    }
+
+    fn quotas_of(&self, space: &SpaceRecord) -> Vec<(String, Quota)> {
+        let scope = space.scope().map(Scope::name);
+        quotas_over(&self.router().map().tenancy, space.root_name(), scope)
     }
 
     /// Admits a write, and holds its room for as long as the reservation lives.
@@ -165,10 +198,11 @@ impl Base {
         need: &Need<'_>,
         growth: Growth<'_>,
     ) -> Result<Option<Reservation>, Failure> {
-        let space = root_space(revision);
-        let quota = self.quota_of(space);
+        // The operation refuses the name of a scope that is not valid.
+        let scope = need.scope.filter(|it| Scope::new(it).is_ok());
+        let quotas = quotas_over(&self.router().map().tenancy, root_space(revision), scope);
         let likely = match growth {
-            _ if quota == Quota::default() => return Ok(None),
+            _ if quotas.is_empty() => return Ok(None),
             Growth::None => Amount::default(),
             Growth::Known { memories, bytes } | Growth::Preview { memories, bytes } => {
                 Amount { memories, bytes }
@@ -178,7 +212,7 @@ impl Base {
             Growth::Chunk(chunk) => Box::pin(self.growth_of_chunk(revision, chunk)).await,
             Growth::Inherited => Amount {
                 memories: 0,
-                bytes: quota.bytes.min(1),
+                bytes: quotas.iter().any(|it| it.1.bytes > 0).into(),
             },
         };
         if likely == Amount::default() {
@@ -190,13 +224,17 @@ impl Base {
             Growth::Inherited => (estimate, BRANCH_FORGETS_FACTOR),
             _ => (estimate, 1),
         };
-        let reserved = self.reserve(Claim::new(space, quota, estimate.likely, held), factor);
-        Box::pin(reserved).await.map(Some)
+        let claims = quotas
+            .iter()
+            .map(|(name, quota)| Claim::new(name, *quota, estimate.likely, held));
+        Box::pin(self.reserve(claims.collect(), factor))
+            .await
+            .map(Some)
     }
 
     /// Whether an operation has to work out what it adds, for [`Self::reserve_planned`].
     pub(in crate::api) fn has_quota(&self, space: &SpaceRecord) -> bool {
-        self.quota_of(space.root_name()) != Quota::default()
+        !self.quotas_of(space).is_empty()
     }
 
     /// Holds room for an operation whose request does not tell what it adds. It also removes `freed` memories, but
@@ -207,8 +245,8 @@ impl Base {
         added: Amount,
         freed: u64,
     ) -> Result<Option<Reservation>, Failure> {
-        let (name, quota) = (space.root_name(), self.quota_of(space.root_name()));
-        if quota == Quota::default() || added == Amount::default() {
+        let quotas = self.quotas_of(space);
+        if quotas.is_empty() || added == Amount::default() {
             return Ok(None);
         }
         let checked = Amount {
@@ -222,8 +260,10 @@ impl Base {
                 ..added
             },
         };
-        let reserved = self.reserve(Claim::new(name, quota, checked, held), 1);
-        Box::pin(reserved).await.map(Some)
+        let claims = quotas
+            .iter()
+            .map(|(name, quota)| Claim::new(name, *quota, checked, held));
+        Box::pin(self.reserve(claims.collect(), 1)).await.map(Some)
     }
 
     /// Holds room for the memories that an admitted write derives.
@@ -232,22 +272,31 @@ impl Base {
         space: &SpaceRecord,
         memories: u64,
     ) -> Result<Reservation, Failure> {
-        let (name, likely) = (space.root_name(), Amount { memories, bytes: 0 });
-        let possible = likely;
-        let claim = Claim {
-            is_more: true,
-            ..Claim::new(
-                name,
-                self.quota_of(name),
-                likely,
-                Estimate { likely, possible },
-            )
+        let likely = Amount { memories, bytes: 0 };
+        let held = Estimate {
+            likely,
+            possible: likely,
         };
-        Box::pin(self.reserve(claim, 1)).await
+        let claims = self
+            .quotas_of(space)
+            .into_iter()
+            .map(|(name, quota)| Claim {
+                is_more: true,
+                ..Claim::new(&name, quota, likely, held)
+            });
+        Box::pin(self.reserve(claims.collect(), 1)).await
     }
 
-    /// `factor` raises the limit of bytes.
-    async fn reserve(&self, mut claim: Claim, factor: u64) -> Result<Reservation, Failure> {
+    /// `factor` raises the limits of bytes.
+    async fn reserve(&self, claims: Vec<Claim>, factor: u64) -> Result<Reservation, Failure> {
+        let mut reservation = Reservation::default();
+        for claim in claims {
+            reservation.0.push(self.reserve_one(claim, factor).await?);
+        }
+        Ok(reservation)
+    }
+
+    async fn reserve_one(&self, mut claim: Claim, factor: u64) -> Result<Held, Failure> {
         claim.quota.bytes = claim.quota.bytes.saturating_mul(factor);
         let space = claim.space.clone();
         self.claim(claim).await.map_err(|verdict| match verdict {
@@ -271,8 +320,7 @@ impl Base {
     }
 
     fn meter_of(&self, claim: &Claim) -> Arc<SharedMeter> {
-        let (meters, map) = (&self.state.access.meters, self.router().map());
-        meters.of(&claim.space, claim.quota, &map.tenancy.quotas)
+        self.state.access.meters.of(&claim.space, claim.quota)
     }
 
     /// Decides as the steward.
@@ -406,6 +454,14 @@ impl Base {
             let scans = quota.bytes > 0 && self.require_nodes_of(Release::THIRD, "").is_err();
             let pause = match &measured {
                 Ok(_) if scans => ((ended - began) * SCAN_PAUSE_FACTOR).min(MEASURE_LIMIT),
+                // A short scan needs no pause, during which writes would be admitted by their estimates.
+                Ok(_)
+                    if quota.bytes > 0
+                        && split_space(&space).1.is_some()
+                        && ended - began > SHORT_SCAN =>
+                {
+                    ((ended - began) * SCAN_PAUSE_FACTOR).min(MEASURE_LIMIT)
+                }
                 Ok(_) => MEASURE_PAUSE,
                 Err(error) => {
                     tracing::warn!(%error, "cannot measure a space; its quota goes by an estimate");
@@ -430,6 +486,9 @@ impl Base {
         quota: Quota,
         deadline: Deadline,
     ) -> Result<Amount, Failure> {
+        if let (space, Some(scope)) = scopes::parse(name)? {
+            return Box::pin(self.measure_scope((space, &scope), quota.bytes > 0, deadline)).await;
+        }
         let (map, mut usage) = (self.router().map(), Amount::default());
         let spaces = Vec::from_iter(map.family_named(name));
         for space in spaces {

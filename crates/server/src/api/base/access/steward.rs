@@ -82,7 +82,11 @@ enum Step {
 }
 
 /// The room that an admitted write holds until it ends, however it ends.
-pub(crate) struct Reservation {
+#[derive(Default)]
+pub(crate) struct Reservation(pub(super) Vec<Held>);
+
+/// The room in one quota.
+pub(super) struct Held {
     _here: Option<Room>,
     /// Dropping it returns the loan.
     _borrowed: Option<oneshot::Sender<()>>,
@@ -104,9 +108,9 @@ enum Silence {
 
 impl Base {
     /// The error is a verdict other than [`Verdict::Admit`].
-    pub(super) async fn claim(&self, claim: Claim) -> Result<Reservation, Verdict> {
+    pub(super) async fn claim(&self, claim: Claim) -> Result<Held, Verdict> {
         if self.stewards_before_this(&claim.space).is_empty() {
-            return Ok(Reservation {
+            return Ok(Held {
                 _here: Some(self.claim_here(&claim).await?),
                 _borrowed: None,
             });
@@ -116,7 +120,7 @@ impl Base {
         let borrowing = self.clone().borrow_room(claim, told, ended);
         self.router().seams().spawn("quota-loan", borrowing);
         match verdict.await.unwrap_or(Verdict::Undecided) {
-            Verdict::Admit => Ok(Reservation {
+            Verdict::Admit => Ok(Held {
                 _here: None,
                 _borrowed: Some(ends),
             }),

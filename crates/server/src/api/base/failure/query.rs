@@ -48,6 +48,16 @@ pub enum QueryFailure {
     )]
     MemoryFull { max: usize },
     #[error(
+        "the statements, transactions and unread results of this key hold its share of the node's memory"
+    )]
+    MemoryShareFull,
+    #[error(
+        "the statement needs more than the {max} bytes of memory that this node has for all statements"
+    )]
+    ExceedsMemory { max: usize },
+    #[error("the transaction was terminated on request")]
+    Terminated,
+    #[error(
         "the index needs more than the {max} bytes of memory that this node has for declared indexes"
     )]
     IndexMemoryFull { max: usize },

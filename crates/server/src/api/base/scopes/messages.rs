@@ -59,6 +59,7 @@ requests! {
     FindPathRequest { from, to; filter }
     GetCursorRequest {}
     GetLayoutRequest {}
+    GetQuotaRequest {}
     GetRequest { ids }
     ImportEdgesRequest { edges }
     ListMessagesRequest {}
@@ -77,6 +78,7 @@ requests! {
     ReplaceEdgesRequest { from, edges }
     RetrievalContextRequest { ; filter }
     RetrievalRequest { ; filter }
+    RevertRequest {}
     SearchRequest { ; filter }
     SpreadRequest { seeds, nearest; filter }
     StrengthenRequest { edge }
@@ -89,12 +91,14 @@ requests! {
 whole_space! {
     AlterSpaceRequest BackUpRequest CancelMovesRequest CompactRequest CreateBranchRequest CreateKeyRequest
     CreateSpaceRequest CreateTagRequest DescribeIndexRequest DropSpaceRequest DropTagRequest
-    ExportTenancyRequest FinishUpgradeRequest GetMergeBaseRequest GetQuotaRequest GetScheduleRequest GetSplitRequest
+    ExportTenancyRequest FinishUpgradeRequest GetMergeBaseRequest GetScheduleRequest GetSplitRequest
     GetUsageRequest IndexKeywordsRequest ListConflictsRequest ListDevicesRequest ListKeysRequest MarkRestoreRequest
     MergeRequest MoveReplicaRequest ProbeRequest RebalanceRequest ReembedRequest RestoreKeyRequest RetireDeviceRequest
-    RevertRequest RevokeKeyRequest SetCodesRequest SetNodeStateRequest SetQuotaRequest SetRefractoryPeriodRequest
+    RevokeKeyRequest SetCodesRequest SetNodeStateRequest SetQuotaRequest SetRefractoryPeriodRequest
     SetRetentionRequest SetScalingRequest SetScheduleRequest SplitSpaceRequest SyncRequest TransferPrimaryRequest VerifyRequest
     DescribeDisksRequest ListMovesRequest ListNodesRequest ListOverdueLocksRequest ListPartitionsRequest StatusRequest
+    ListJobsRequest ListStatementStatisticsRequest ListTransactionsRequest TerminateTransactionsRequest
+    GetProtectionRequest ReadChangesRequest ReportBackupRequest SetProtectionRequest
 }
 
 ids! {
@@ -163,6 +167,8 @@ without_ids! {
     RetireDeviceResponse SetNodeStateResponse SetRetentionResponse Space SplitProgress SyncResponse Tag
     TransferPrimaryResponse UpdateResponse VerifyResponse
     DescribeDisksResponse ListMovesResponse ListNodesResponse ListOverdueLocksResponse ListPartitionsResponse StatusResponse
+    ListJobsResponse ListStatementStatisticsResponse ListTransactionsResponse TerminateTransactionsResponse
+    ReadChangesResponse ReportBackupResponse SpaceProtection
 }
 
 impl Ids for Memory {

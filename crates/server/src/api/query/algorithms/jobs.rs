@@ -26,6 +26,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::load::{Plan, load};
+use crate::api::base::access::Tenant;
 use crate::api::base::views::{Address, VIEW_LOST};
 use crate::api::query::QueryRoom;
 use crate::api::query::memory::Grant;
@@ -308,7 +309,7 @@ impl QueryRoom {
             is_closed: AtomicBool::new(false),
             worker: Mutex::default(),
             memory: Mutex::new(Held {
-                grant: Grant::new(pool),
+                grant: Grant::new(&pool.account(Tenant::Anonymous)),
                 bytes_max: pool.statement_bytes_max(),
                 worker_bytes: 0,
                 fetched_bytes: 0,

@@ -95,7 +95,7 @@ impl EngineStore {
 
     fn sharing(link: Link, snapshot: Arc<Snapshot>, may_write: bool) -> Self {
         Self {
-            memory: Grant::new(&link.services.queries.memory),
+            memory: Grant::new(&link.account),
             link,
             snapshot: RefCell::new(snapshot),
             direct: None,
@@ -108,6 +108,11 @@ impl EngineStore {
             caches: RefCell::default(),
             observed: may_write.then(RefCell::default),
         }
+    }
+
+    pub fn attach(&mut self, link: Link) {
+        self.memory.move_to(&link.account);
+        self.link = link;
     }
 
     /// May block. To be called before each statement; the first call decides what handles are. Positions last for one
@@ -265,11 +270,14 @@ impl EngineStore {
         let mut caches = self.caches.borrow_mut();
         caches.trim(self.memory.cache_bytes_max());
         let bytes = self.handles.borrow().bytes();
-        let covered = self.memory.cover(bytes + caches.bytes).or_else(|_| {
+        self.memory.cover(bytes + caches.bytes).or_else(|_| {
             caches.trim(0);
-            self.memory.cover(bytes)
-        });
-        covered.map_err(|it| self.link.fail(it))
+            match self.has_begun {
+                true => self.link.cover(&self.memory, bytes),
+                // The thread of a piece cannot wait.
+                false => self.memory.cover(bytes).map_err(|it| self.link.fail(it)),
+            }
+        })
     }
 }
 

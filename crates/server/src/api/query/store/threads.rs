@@ -24,7 +24,11 @@ impl EngineStore {
             return 1;
         }
         let others = self.link.services.queries.places.taken().saturating_sub(1);
-        self.hands().lanes().saturating_sub(others).max(1)
+        let lanes = self
+            .hands()
+            .lanes()
+            .min(self.link.shared_cores().unwrap_or(usize::MAX));
+        lanes.saturating_sub(others).max(1)
     }
 
     pub(super) fn run_pieces(&self, pieces: usize, work: &(dyn Fn(Piece<'_>) + Sync)) {

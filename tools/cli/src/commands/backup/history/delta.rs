@@ -39,6 +39,11 @@ pub fn edge_of(op: &Op) -> Option<&RestoreEdge> {
     }
 }
 
+/// The memory, or the source of the association, which decides a record's partition and scope.
+pub fn source_of(op: &Op) -> Option<&MemoryId> {
+    (memory_of(op).map(|it| &it.id)).or_else(|| edge_of(op).map(|it| &it.from))
+}
+
 /// `None` for an operation that no chunk holds.
 pub fn key_of(op: &Op) -> Option<BackupKey> {
     let memory = memory_of(op).map(|memory| BackupKey::Memory(memory.id.hash()));

@@ -4,7 +4,7 @@
 //! What must hold: these steps remove records, so they run only in a space that this restore began.
 //! A tag marks that space from before its first record until after its last.
 
-mod delta;
+pub(super) mod delta;
 mod plan;
 mod writer;
 

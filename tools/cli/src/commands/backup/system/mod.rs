@@ -12,7 +12,7 @@ use engram_client::{Error, ErrorKind};
 
 pub use self::parts::{Parts, part_args};
 pub use self::restore::{Selection, restore};
-pub use self::save::save;
+pub use self::save::{save, save_lines, save_tenancy, settings_of};
 
 pub const OLDER_CLUSTER: &str =
     "the cluster runs an older release, or has not finished its upgrade";

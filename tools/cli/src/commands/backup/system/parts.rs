@@ -57,7 +57,10 @@ impl Parts {
         system.keys.retain(|_| !lacks(StateKind::Key));
         system.quotas.retain(|_, _| !lacks(StateKind::Quota));
         for line in system.lines.values_mut() {
-            line.refractory_millis.take_if(|_| !self.has_spaces);
+            if !self.has_spaces {
+                (line.refractory_millis, line.is_protected) = (None, false);
+                (line.read_replicas, line.split_bytes) = (None, None);
+            }
             line.schedule.take_if(|_| lacks(StateKind::Schedule));
             if lacks(StateKind::Device) {
                 (line.devices, line.sync_records) = (0, Vec::new());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use engram_backup::{Backup, KeyEntry, LineEntry, Omission, QuotaEntry, SystemEntry};
 use engram_client::{Client, ErrorKind, types as v1};
+use engram_types::scope::split_space;
 use engram_types::state::StateKind;
 
 use super::{is_confined_to, unless_refused};
@@ -91,8 +92,8 @@ impl Selection<'_> {
             );
         }
         for (name, quota) in &all.quotas {
-            let name = self
-                .renamed(name)
+            let (space, scope) = name.split_at(split_space(name).0.len());
+            let name = (self.renamed(space).map(|it| it + scope))
                 .or_else(|| self.is_whole.then(|| name.clone()));
             chosen.quotas.extend(name.map(|name| (name, *quota)));
         }
@@ -124,6 +125,26 @@ async fn restore_line(
     let space = client.space(name);
     if let Some(millis) = line.refractory_millis {
         space.set_refractory_period(millis).await?;
+    }
+    let mut refusals = Vec::new();
+    if line.read_replicas.is_some() || line.split_bytes.is_some() {
+        let request = v1::SetScalingRequest {
+            read_replicas: line.read_replicas,
+            split_bytes: line.split_bytes,
+            ..Default::default()
+        };
+        let refusal = unless_refused(space.set_scaling(request).await)?.err();
+        refusals.extend(
+            refusal
+                .map(|why| format!("the read replicas and the size for splits of {name}: {why}")),
+        );
+    }
+    if line.is_protected {
+        let refusal = unless_refused(space.set_protected(true).await)?.err();
+        refusals.extend(refusal.map(|why| format!("the protection of {name}: {why}")));
+    }
+    for reason in refusals {
+        inventory.omit(StateKind::SpaceSettings, 0, reason);
     }
     for page in &line.sync_records {
         let page = backup.chunk(page.hash)?;

@@ -5,6 +5,7 @@ use engram_backup::{
     QuotaEntry, ScheduleEntry, SystemEntry,
 };
 use engram_client::{Client, Error, ErrorKind, HubRecordsAfter, SpaceClient};
+use engram_types::scope::split_space;
 use engram_types::state::StateKind;
 
 use super::{is_confined_to, unless_refused};
@@ -22,10 +23,32 @@ pub async fn save(
     let mut system = SystemEntry::default();
     let spaces = Vec::from_iter(sources.iter().map(Source::name));
     save_tenancy(client, &spaces, is_whole, &mut system).await?;
+    save_lines(client, writer, sources, &mut system).await?;
+    Ok(system)
+}
+
+/// The settings of a space or branch that its entry in the manifest lacks.
+pub async fn settings_of(client: &Client, name: &str) -> Result<LineEntry, Error> {
+    let (space, mut line) = (client.space(name), LineEntry::default());
+    line.schedule = ScheduleEntry::from_api(or_none(space.consolidation_schedule().await)?);
+    line.is_protected = or_none(space.protection().await)?.is_protected;
+    if !name.contains('@') {
+        let layout = or_none(space.layout().await)?;
+        line.read_replicas = Some(layout.read_replicas).filter(|it| *it > 0);
+        line.split_bytes = Some(layout.split_bytes).filter(|it| *it > 0);
+    }
+    Ok(line)
+}
+
+pub async fn save_lines(
+    client: &Client,
+    writer: &BackupWriter,
+    sources: &[Source],
+    system: &mut SystemEntry,
+) -> Result<(), Failure> {
     for (name, refractory_millis) in sources.iter().flat_map(Source::lines) {
-        let (space, mut line) = (client.space(name), LineEntry::default());
+        let (space, mut line) = (client.space(name), settings_of(client, name).await?);
         line.refractory_millis = refractory_millis;
-        line.schedule = ScheduleEntry::from_api(or_none(space.consolidation_schedule().await)?);
         line.devices = or_none(space.devices().await)?.len() as u64;
         if line.devices > 0
             && let Err(why) = save_devices(&space, writer, &mut line).await?
@@ -48,7 +71,7 @@ pub async fn save(
             system.lines.insert(name.to_owned(), line);
         }
     }
-    Ok(system)
+    Ok(())
 }
 
 /// A cluster that does not know a feature has no state of it, and nor has a branch that was dropped meanwhile.
@@ -96,7 +119,7 @@ async fn save_devices(
     }
 }
 
-async fn save_tenancy(
+pub async fn save_tenancy(
     client: &Client,
     spaces: &[&str],
     is_whole: bool,
@@ -118,7 +141,7 @@ async fn save_tenancy(
                 system.left_out.push(omitted(why));
             }
             quotas.extend(tenancy.quotas.into_iter().map(|it| (it.space, it.quota)));
-            quotas.retain(|(name, _)| is_whole || spaces.contains(&name.as_str()));
+            quotas.retain(|(name, _)| is_whole || spaces.contains(&split_space(name).0));
         }
         Err(why) => {
             // An older cluster lists its keys, though not their hashes.

@@ -21,7 +21,8 @@ use crate::api::base::failure::Failure;
 use crate::api::base::token::Freshness;
 use crate::api::base::views::{Address, Pin};
 use crate::api::query::QueryRoom;
-use crate::api::query::link::Link;
+use crate::api::query::link::{Link, Owner};
+use crate::api::query::processors::Shift;
 use crate::api::query::snapshot::Snapshot;
 use crate::api::query::store::EngineStore;
 use crate::api::query::tasks::Kind;
@@ -205,7 +206,14 @@ fn send(
     let layout = layout.with_sites(sites.cloned().collect());
     let head = [&[KIND], VERSION.as_bytes()].concat();
     let (task, link) = (
-        postcard::to_extend(&Message { layout, asked }, head),
+        postcard::to_extend(
+            &Message {
+                tenant: link.tenant,
+                layout,
+                asked,
+            },
+            head,
+        ),
         link.clone(),
     );
     Box::pin(async move {
@@ -229,7 +237,11 @@ fn send(
 
 pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<Bytes, Refusal> {
     let message = task.strip_prefix(VERSION.as_bytes());
-    let Some(Message { mut layout, asked }) = message.and_then(|it| postcard::from_bytes(it).ok())
+    let Some(Message {
+        tenant,
+        mut layout,
+        asked,
+    }) = message.and_then(|it| postcard::from_bytes(it).ok())
     else {
         return Ok(Bytes::new());
     };
@@ -240,7 +252,9 @@ pub async fn serve(room: QueryRoom, task: Bytes, deadline: Deadline) -> Result<B
     }
     // The node of the statement has checked its caller.
     let nobody = Principal::of(&tonic::Request::new(()));
-    let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), &nobody, deadline);
+    let owner = (&nobody, Owner::Remote(tenant));
+    let (link, _cancel) = Link::new(&room, ("", &Freshness::Stale), owner, deadline);
+    room.note_tenant(tenant);
     let layout = Arc::new(layout);
     let settled = asked.iter().filter(|it| asks_unsettled(&it.1));
     let settled = Vec::from_iter(settled.map(|it| it.0));
@@ -295,7 +309,7 @@ async fn answer_off_thread(
         link.seams().clone(),
     );
     let answers =
-        seams.blocking(move || answer_all(&link, (&layout, part), &questions, &admission));
+        seams.blocking(move || answer_all(&Shift(link).0, (&layout, part), &questions, &admission));
     answers.await
 }
 

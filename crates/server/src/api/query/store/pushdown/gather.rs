@@ -252,7 +252,7 @@ impl<'s> Gather<'s> {
             are_linked: job.leaves_part,
             has_input_rows: !matches!(start, Start::Scan(_)),
             row_counts: Vec::new(),
-            memory: Grant::new(&store.link.services.queries.memory),
+            memory: Grant::new(&store.link.account),
         }))
     }
 

@@ -11,6 +11,7 @@ use engram_core::types::{EdgeKey, MemoryHash, SlotRange};
 use serde::{Deserialize, Serialize};
 
 use super::packing::Blob;
+use crate::api::base::access::Tenant;
 use crate::api::base::views::Address;
 
 /// The snapshot of a statement, as every node can reach it.
@@ -53,6 +54,7 @@ pub struct Outline {
 /// The questions for the parts on one node.
 #[derive(Serialize, Deserialize)]
 pub struct Message {
+    pub tenant: Tenant,
     pub layout: Layout,
     pub asked: Vec<(usize, Vec<Question>)>,
 }

@@ -100,9 +100,9 @@ pub fn fill(
             messages::Form::Groups => Form::Groups,
         },
     };
-    let grant = Grant::new(&link.services.queries.memory);
+    let grant = Grant::new(&link.account);
     let (interrupt, memory) = (
-        || store.check(),
+        || store.check().and_then(|()| link.pace()),
         |bytes| grant.cover(bytes).map_err(|it| link.fail(it)),
     );
     let mut options = Options::new(request.now_unix_nanos, &|| 0);

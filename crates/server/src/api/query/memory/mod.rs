@@ -1,121 +1,113 @@
 //! The memory of all statements and open transactions of one node.
 
+mod pool;
+mod waits;
+
 use std::cell::Cell;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
-use engram_cluster::memory::MemoryBudget;
 use engram_cypher::{Error, ErrorKind};
 use parking_lot::Mutex;
 
+pub use self::pool::{Account, Pool};
+pub use self::waits::Reruns;
 use super::QueryRoom;
+use super::link::{Link, WeakLink};
+use crate::api::base::access::Tenant;
 use crate::api::base::failure::QueryFailure;
 
-/// Statements may take this share of what the memory limit leaves for data, within these bounds.
-const POOL_SHARE: u64 = 2;
-const POOL_BYTES_MIN: usize = 32 << 20;
-const POOL_BYTES_MAX: usize = 4 << 30;
 /// A statement takes memory from the pool in such steps, and the first is free.
 const STEP_BYTES: usize = 1 << 20;
 
-pub struct Pool {
-    used: AtomicUsize,
-    max: usize,
-}
-
-impl Pool {
-    pub fn new(budget: MemoryBudget) -> Self {
-        let share = budget.data_bytes().map(|bytes| bytes / POOL_SHARE);
-        let share = share.and_then(|bytes| usize::try_from(bytes).ok());
-        Self {
-            used: AtomicUsize::new(0),
-            max: share.map_or(POOL_BYTES_MAX, |it| {
-                it.clamp(POOL_BYTES_MIN, POOL_BYTES_MAX)
-            }),
-        }
-    }
-
-    pub fn bytes_max(&self) -> usize {
-        self.max
-    }
-
-    /// The most that one statement may hold, which leaves room for others.
-    pub fn statement_bytes_max(&self) -> usize {
-        (self.max / 2).min(engram_cypher::limits::MEMORY_BYTES_MAX)
-    }
-}
-
 /// Memory that returns to the pool when this is dropped.
 pub struct Grant {
-    pool: Arc<Pool>,
+    account: Arc<Account>,
     bytes: Cell<usize>,
 }
 
 impl Grant {
-    pub fn new(pool: &Arc<Pool>) -> Self {
+    pub fn new(account: &Arc<Account>) -> Self {
         Self {
-            pool: Arc::clone(pool),
+            account: Arc::clone(account),
             bytes: Cell::new(0),
         }
+    }
+
+    /// For the next statement of its transaction.
+    pub fn move_to(&mut self, account: &Arc<Account>) {
+        self.account.hand_over(self.bytes.get(), account);
+        self.account = Arc::clone(account);
     }
 
     /// The most that a statement keeps of what it can read again.
     #[inline]
     pub fn cache_bytes_max(&self) -> usize {
-        self.pool.max / 4
+        self.account.pool.bytes_max() / 4
     }
 
-    /// Grows to cover so many bytes.
+    /// What it lacks to cover so many bytes.
+    #[inline]
+    fn lack(&self, bytes: usize) -> usize {
+        (bytes / STEP_BYTES * STEP_BYTES).saturating_sub(self.bytes.get())
+    }
+
+    /// Grows to cover so many bytes, without waiting.
     #[inline]
     pub fn cover(&self, bytes: usize) -> Result<(), QueryFailure> {
-        let wanted = bytes / STEP_BYTES * STEP_BYTES;
-        let Some(more) = wanted.checked_sub(self.bytes.get()).filter(|it| *it > 0) else {
-            return Ok(());
-        };
-        let max = self.pool.max;
-        let take = |used: usize| used.checked_add(more).filter(|it| *it <= max);
-        let taken = (self.pool.used).fetch_update(Ordering::Relaxed, Ordering::Relaxed, take);
-        taken.map_err(|_| QueryFailure::MemoryFull { max })?;
-        self.bytes.set(wanted);
+        let more = self.lack(bytes);
+        if more > 0 {
+            self.account.take(more)?;
+            self.bytes.set(self.bytes.get() + more);
+        }
         Ok(())
     }
 
     /// Gives back what it does not need to cover so many bytes.
     pub fn shrink(&self, bytes: usize) {
         let kept = self.bytes.get().min(bytes / STEP_BYTES * STEP_BYTES);
-        (self.pool.used).fetch_sub(self.bytes.replace(kept) - kept, Ordering::Relaxed);
+        self.account.give_back(self.bytes.replace(kept) - kept);
     }
 }
 
 impl Drop for Grant {
     fn drop(&mut self) {
-        (self.pool.used).fetch_sub(self.bytes.get(), Ordering::Relaxed);
+        self.account.give_back(self.bytes.get());
     }
 }
 
-/// What a transaction holds of the pool, or a door for a message or a result.
+/// What a door holds of the pool for a message or a result.
 pub(crate) struct Memory {
     grant: Grant,
+    /// The statement whose thread may wait for more.
+    link: Option<WeakLink>,
 }
 
 impl Memory {
-    pub fn new(services: &QueryRoom) -> Self {
+    pub fn new(services: &QueryRoom, tenant: Tenant) -> Self {
         Self {
-            grant: Grant::new(&services.queries.memory),
+            grant: Grant::new(&services.queries.memory.account(tenant)),
+            link: None,
+        }
+    }
+
+    /// Only the statement's own thread may make it grow.
+    pub(super) fn for_result(link: &Link) -> Self {
+        Self {
+            grant: Grant::new(&link.account),
+            link: Some(link.downgrade()),
         }
     }
 
     /// Grows to cover so many bytes.
-    pub(super) fn grow(&self, bytes: usize) -> Result<(), QueryFailure> {
-        self.grant.cover(bytes)
-    }
-
-    /// The same with an error for a door.
     pub fn cover(&self, bytes: usize) -> Result<(), Error> {
-        self.grow(bytes).map_err(|full| {
-            let message = format!("{full}; try again when fewer statements run");
-            Error::new(ErrorKind::Limit, "MemoryLimit", message)
-        })
+        let Err(full) = self.grant.cover(bytes) else {
+            return Ok(());
+        };
+        if let Some(link) = self.link.as_ref().and_then(WeakLink::upgrade) {
+            return link.cover(&self.grant, bytes);
+        }
+        let message = format!("{full}; try again when fewer statements run");
+        Err(Error::new(ErrorKind::Limit, "MemoryLimit", message))
     }
 
     /// The same without a free first step, for what one client can have many of.
@@ -125,7 +117,7 @@ impl Memory {
 
     /// Fails if one statement may not have a reply of so many bytes, however free the pool is.
     pub fn check_reply(&self, bytes: usize) -> Result<(), Error> {
-        let max = self.grant.pool.statement_bytes_max();
+        let max = self.grant.account.pool.statement_bytes_max();
         if bytes > max {
             let message = format!(
                 "the reply needs more than the statement's {max} bytes of memory; return less, or page with ORDER BY \
@@ -162,11 +154,9 @@ mod tests {
 
     #[test]
     fn statements_share_the_pool_and_give_back_what_they_took() {
-        let pool = Arc::new(Pool {
-            used: AtomicUsize::new(0),
-            max: 4 * STEP_BYTES,
-        });
-        let (first, second) = (Grant::new(&pool), Grant::new(&pool));
+        let pool = Arc::new(Pool::of(4 * STEP_BYTES));
+        let grant = || Grant::new(&pool.account(Tenant::Anonymous));
+        let (first, second) = (grant(), grant());
         first.cover(3 * STEP_BYTES).unwrap();
         assert!(second.cover(2 * STEP_BYTES).is_err());
         second.cover(STEP_BYTES).unwrap();

@@ -1,0 +1,180 @@
+//! Finds the backup or the followed moment that a restore asks for.
+
+use clap::{Arg, ArgMatches};
+use engram_backup::segments::{Header, Segment, line_tag, segment_id, segment_number};
+use engram_backup::{Backup, BackupId, Identities, Repository, RepositoryError, Stored};
+use engram_types::time;
+
+use super::{is_base, patches};
+use crate::commands::backup::{RestoreArgs, backup_id};
+use crate::terminal::failure::{Exit, Failure};
+
+const AS_OF: &str = "as_of";
+
+/// The released type of the command can gain no field, so this is read from the matches.
+pub fn as_of_arg() -> Arg {
+    Arg::new(AS_OF)
+        .long("as-of")
+        .value_name("TIME")
+        .value_parser(time::parse)
+        .conflicts_with("id")
+        .help("Restore the last consistent moment before this time, such as 2026-05-01T12:00:00Z")
+}
+
+pub fn as_of_in(matches: Option<&ArgMatches>) -> Option<u64> {
+    let millis: &i64 = matches?.try_get_one(AS_OF).ok()??;
+    Some(u64::try_from(*millis).unwrap_or(0))
+}
+
+/// The times of the first and the last segment.
+pub fn span(repository: &dyn Repository) -> Result<Option<[u64; 2]>, RepositoryError> {
+    let numbers = repository.segments()?;
+    let Some((first, last)) = numbers.first().zip(numbers.last()) else {
+        return Ok(None);
+    };
+    let millis =
+        |number: &u64| Segment::read(repository, *number).map(|it| it.header.written_millis);
+    Ok(Some([millis(first)?, millis(last)?]))
+}
+
+/// Returns what is wrong with the segments.
+pub fn check_segments(repository: &dyn Repository) -> Result<Vec<String>, RepositoryError> {
+    let (numbers, mut problems) = (repository.segments()?, Vec::new());
+    for pair in numbers.windows(2).filter(|it| it[0] + 1 < it[1]) {
+        problems.push(format!(
+            "the changes between {} and {} are missing",
+            segment_id(pair[0]),
+            segment_id(pair[1])
+        ));
+    }
+    for number in &numbers {
+        match Segment::read(repository, *number) {
+            Ok(_) => {}
+            Err(error @ RepositoryError::Store { .. }) => return Err(error),
+            Err(error) => problems.push(error.to_string()),
+        }
+    }
+    Ok(problems)
+}
+
+pub fn refuse_removing_base(repository: &dyn Repository, id: &BackupId) -> Result<(), Failure> {
+    if !is_base(id) {
+        return Ok(());
+    }
+    let last = Segment::last_moment(repository, &repository.segments()?, u64::MAX)?;
+    if last.and_then(|it| it.moment).is_none_or(|it| it.base > *id) {
+        return Ok(());
+    }
+    let message = format!("the newest followed changes build on backup {id}");
+    let next = "leave it to --retention, or delete the whole repository";
+    Err(Failure::new(Exit::Refused, message, next))
+}
+
+/// Opens what a restore asks for. For a followed moment, it also returns the time before which that has every write.
+pub fn open<'a>(
+    repository: &'a dyn Repository,
+    identities: &'a Identities,
+    args: &RestoreArgs,
+    as_of: Option<u64>,
+) -> Result<(Backup<'a>, Option<u64>), Failure> {
+    let plain = |stored: &Stored| Ok((stored.open(repository, identities)?, None));
+    if let Some(id) = args.id.as_deref().map(backup_id).transpose()? {
+        return match (Stored::read(repository, &id), segment_number(&id)) {
+            (Err(RepositoryError::NoBackup { .. }), Some(number)) => open_moment(
+                repository,
+                identities,
+                Segment::read(repository, number)?.header,
+                args,
+            ),
+            (stored, _) => plain(&stored?),
+        };
+    }
+    let (millis, numbers) = (as_of.unwrap_or(u64::MAX), repository.segments()?);
+    let moment = Segment::last_moment(repository, &numbers, millis)?;
+    // By their times: names need not follow those. One that cannot be read may be the newest.
+    let mut ids = repository.backups()?;
+    ids.retain(|it| numbers.is_empty() || !is_base(it));
+    let mut backups =
+        (ids.iter().map(|id| Stored::read(repository, id))).collect::<Result<Vec<_>, _>>()?;
+    backups.sort_by_key(Stored::started_millis);
+    for stored in backups
+        .iter()
+        .rev()
+        .filter(|it| it.started_millis() <= millis)
+    {
+        if moment
+            .as_ref()
+            .is_some_and(|it| it.written_millis >= stored.started_millis())
+        {
+            break;
+        }
+        let opened = plain(stored)?;
+        if opened.0.contents.manifest.finished_millis <= millis {
+            return Ok(opened);
+        }
+    }
+    match (moment, as_of) {
+        (Some(header), _) => open_moment(repository, identities, header, args),
+        (None, Some(millis)) => Err(too_early(millis)),
+        (None, None) => {
+            let message = "the repository contains no backups";
+            Err(Failure::new(
+                Exit::Refused,
+                message,
+                "engram backup create PLACE",
+            ))
+        }
+    }
+}
+
+fn too_early(millis: u64) -> Failure {
+    let message = format!(
+        "the repository has no complete state from {} or before",
+        time::format(millis as i64)
+    );
+    Failure::new(
+        Exit::Refused,
+        message,
+        "engram backup list PLACE, and a later --as-of",
+    )
+}
+
+fn open_moment<'a>(
+    repository: &'a dyn Repository,
+    identities: &'a Identities,
+    header: Header,
+    args: &RestoreArgs,
+) -> Result<(Backup<'a>, Option<u64>), Failure> {
+    let id = segment_id(header.number);
+    let Some(moment) = header.moment else {
+        return Err(RepositoryError::NoBackup { id }.into());
+    };
+    let mut backup = match Stored::read(repository, &moment.base) {
+        Err(RepositoryError::NoBackup { .. }) => return Err(too_early(header.written_millis)),
+        stored => stored?.open(repository, identities)?,
+    };
+    let manifest = &backup.contents.manifest;
+    let is_chosen = |name: &String| args.spaces.is_empty() || args.spaces.contains(name);
+    let mut lines = Vec::new();
+    for space in manifest.spaces.iter().filter(|it| is_chosen(&it.name)) {
+        for branch in [None]
+            .into_iter()
+            .chain(space.branches.iter().map(|it| Some(it.name.clone())))
+        {
+            let name = branch
+                .as_ref()
+                .map_or(space.name.clone(), |it| format!("{}@{it}", space.name));
+            let tag = line_tag(&manifest.cluster, &name);
+            lines.extend(moment.lines.get(&tag).map(|state| patches::Line {
+                space: space.name.clone(),
+                branch,
+                tag,
+                state,
+            }));
+        }
+    }
+    let current = lines.iter().map(|it| it.state.millis).min();
+    patches::apply((repository, identities), &mut backup, &lines)?;
+    backup.contents.manifest.id = id;
+    Ok((backup, current.or(Some(header.written_millis))))
+}

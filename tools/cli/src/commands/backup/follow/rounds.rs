@@ -1,0 +1,204 @@
+//! Appends the changes of all spaces and branches to the repository, round by round.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use engram_backup::segments::{Header, Moment, Section, Segment};
+use engram_backup::{ChunkHash, Recipients, Repository, RepositoryError};
+use engram_client::{Client, ErrorKind};
+use engram_seams::Seams;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use parking_lot::Mutex;
+use serde_json::json;
+
+use super::ROUND_PERIOD;
+use super::log::Log;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::output::Output;
+
+/// A segment is written once it has so many bytes.
+const SEGMENT_BYTES: usize = 4 << 20;
+const LINES_IN_FLIGHT: usize = 8;
+/// A space that does not answer delays the others by so much.
+const CALL_WAIT: Duration = Duration::from_secs(5);
+const REPORT_WAIT: Duration = Duration::from_secs(1);
+/// Without changes, a segment is written this often, so that the repository shows how current it is.
+const IDLE_SEGMENT_MILLIS: u64 = 60_000;
+
+pub struct Rounds<'a> {
+    pub client: &'a Client,
+    pub repository: &'a dyn Repository,
+    pub recipients: &'a Recipients,
+    pub log: &'a Mutex<Log>,
+    pub seams: &'a Seams,
+    pub output: Output,
+}
+
+/// The segment that is being filled.
+struct Tail {
+    number: u64,
+    sections: Vec<u8>,
+    written_millis: u64,
+    /// Of the last moment that this run has written.
+    base: Option<engram_backup::BackupId>,
+}
+
+impl Rounds<'_> {
+    /// `written_millis` is the time of the repository's last moment.
+    pub async fn run(&self, written_millis: u64) -> Failure {
+        let tail = RefCell::new(Tail {
+            number: self.log.lock().next_segment(),
+            sections: Vec::new(),
+            written_millis,
+            base: None,
+        });
+        let mut is_unsure = false;
+        loop {
+            let began = self.seams.clock.monotonic();
+            match self.round(&tail, is_unsure).await {
+                Ok(()) => is_unsure = false,
+                Err(RepositoryError::BackupExists { .. }) => {
+                    let message = "another command is following into this repository";
+                    return Failure::new(Exit::Refused, message, "stop one of the two");
+                }
+                Err(error) => {
+                    self.output
+                        .warn(&format!("cannot append to the repository: {error}"));
+                    is_unsure = true;
+                }
+            }
+            let took = self.seams.clock.monotonic() - began;
+            self.seams
+                .clock
+                .sleep(ROUND_PERIOD.saturating_sub(took))
+                .await;
+        }
+    }
+
+    /// `is_unsure`: a segment whose write has failed may be there all the same.
+    async fn round(&self, tail: &RefCell<Tail>, is_unsure: bool) -> Result<(), RepositoryError> {
+        if is_unsure {
+            let mut tail = tail.borrow_mut();
+            tail.sections.clear();
+            tail.number = self.repository.segments()?.last().map_or(0, |it| it + 1);
+        }
+        let (first, millis) = (tail.borrow().number, self.seams.clock.wall_millis());
+        let lines = self.log.lock().begin_round(first);
+        let read = stream::iter(&lines)
+            .map(|(tag, name, since)| self.read_line((*tag, name), since, tail));
+        let read = read.buffer_unordered(LINES_IN_FLIGHT);
+        let cursors = read.try_filter_map(async |it| Ok(it));
+        let cursors: BTreeMap<ChunkHash, String> = cursors.try_collect().await?;
+        let Some(current) = self.finish(&mut tail.borrow_mut(), first, (&cursors, millis))? else {
+            return Ok(());
+        };
+        // Without it, the cluster's alert fires, which is right if the cluster cannot be reached.
+        drop(
+            self.client
+                .with_deadline(REPORT_WAIT)
+                .report_backup(current)
+                .await,
+        );
+        Ok(())
+    }
+
+    /// Returns the time up to which the repository has all lines.
+    fn finish(
+        &self,
+        tail: &mut Tail,
+        first: u64,
+        (cursors, millis): (&BTreeMap<ChunkHash, String>, u64),
+    ) -> Result<Option<u64>, RepositoryError> {
+        let has_records = tail.number > first || !tail.sections.is_empty();
+        let Some(moment) = self.log.lock().moment(cursors, tail.number + 1, millis) else {
+            return Ok(None);
+        };
+        let current = moment
+            .lines
+            .values()
+            .map(|it| it.millis)
+            .min()
+            .unwrap_or(millis);
+        let is_idle_for_long =
+            millis >= tail.written_millis + IDLE_SEGMENT_MILLIS && !cursors.is_empty();
+        let is_news = has_records || self.log.lock().is_unsaved(cursors);
+        if is_news || is_idle_for_long || tail.base.as_ref() != Some(&moment.base) {
+            self.write(tail, Some(moment.clone()))?;
+            if tail.base.replace(moment.base.clone()).as_ref() != Some(&moment.base) {
+                let (base, spaces) = (moment.base.as_str(), moment.lines.len());
+                let value = json!({ "base": base, "lines": spaces, "current_millis": current });
+                let text =
+                    || format!("following from backup {base}; spaces and branches: {spaces}");
+                drop(self.output.print(&value, text));
+            }
+            self.log.lock().reach(moment);
+        }
+        Ok(Some(current))
+    }
+
+    /// Returns the cursor of the cut that the line has reached, unless the cluster has failed.
+    async fn read_line(
+        &self,
+        (tag, name): (ChunkHash, &str),
+        since: &str,
+        tail: &RefCell<Tail>,
+    ) -> Result<Option<(ChunkHash, String)>, RepositoryError> {
+        let space = self.client.with_deadline(CALL_WAIT).space(name);
+        let (mut token, mut cursor) = (Bytes::new(), None);
+        loop {
+            let page = match space.read_changes(since, token).await {
+                Ok(page) => page,
+                Err(error) => {
+                    self.output
+                        .warn(&format!("cannot read the changes of {name}: {error}"));
+                    let is_lost = matches!(error.kind, ErrorKind::NotFound | ErrorKind::Invalid)
+                        || matches!(
+                            &*error.code,
+                            "NO_HISTORY"
+                                | "CURSOR_EXPIRED"
+                                | "CURSOR_DIVERGED"
+                                | "INVALID_REVISION"
+                        );
+                    if is_lost && cursor.is_none() {
+                        self.log.lock().give_up(tag);
+                    }
+                    return Ok(None);
+                }
+            };
+            for it in &page.changes {
+                let mut tail = tail.borrow_mut();
+                if tail.sections.len() >= SEGMENT_BYTES {
+                    self.write(&mut tail, None)?;
+                }
+                let (line, written, removed) = (tag, &it.written[..], &it.removed[..]);
+                Section {
+                    line,
+                    written,
+                    removed,
+                }
+                .append_to(&mut tail.sections);
+                (self.log.lock()).note_records(tag, tail.number, written.len() + removed.len());
+            }
+            let cursor = cursor.get_or_insert(page.cursor);
+            token = page.next_page_token;
+            if token.is_empty() {
+                return Ok(Some((tag, std::mem::take(cursor))));
+            }
+        }
+    }
+
+    fn write(&self, tail: &mut Tail, moment: Option<Moment>) -> Result<(), RepositoryError> {
+        let header = Header {
+            number: tail.number,
+            written_millis: self.seams.clock.wall_millis().max(tail.written_millis),
+            is_encrypted: !self.recipients.is_empty(),
+            moment,
+        };
+        Segment::write(self.repository, (&header, &tail.sections), self.recipients)?;
+        tail.sections.clear();
+        (tail.number, tail.written_millis) = (header.number + 1, header.written_millis);
+        Ok(())
+    }
+}
