@@ -324,7 +324,7 @@ sessions! {
     the_quickstart_runs: "docs/tutorials/quickstart.md", 23_000..25_000,
         ["coffee with Ada", "written while a node was down"];
     the_data_model_session_runs: "docs/tutorials/data-model.md", NO_SERVER, ["Write the report"];
-    the_activity_session_runs: "docs/guides/operations/activity.md", NO_SERVER, ["CREATE (:Note {text: ?})"];
+    the_activity_session_runs: "docs/guides/operations/activity.md", NO_SERVER, ["Running"];
     the_authored_file_session_runs: "docs/guides/code-authored.md", NO_SERVER, ["label reviewed"];
     the_backup_session_runs: "docs/guides/operations/backup.md", NO_SERVER, ["tea at four"];
     the_code_query_session_runs: "docs/guides/code-queries.md", NO_SERVER, ["api.py:order"];

@@ -469,14 +469,12 @@ impl Repository for Bucket {
     }
 
     fn lock_for_writing(&self) -> Result<Lock, RepositoryError> {
-        let lock = self.lock(WRITING)?;
-        // Others may have written before.
-        *self.there.lock() = None;
-        Ok(lock)
+        // Others may have written or removed chunks before.
+        self.lock(WRITING).inspect(|_| *self.there.lock() = None)
     }
 
     fn lock_for_reading(&self) -> Result<Lock, RepositoryError> {
-        self.lock(READING)
+        self.lock(READING).inspect(|_| *self.there.lock() = None)
     }
 
     fn unlock(&self) -> Result<u64, RepositoryError> {

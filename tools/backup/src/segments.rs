@@ -74,6 +74,8 @@ pub struct Moment {
     pub cluster: ChunkHash,
     pub base: BackupId,
     pub lines: BTreeMap<ChunkHash, LineState>,
+    /// It has a line for each space and branch that existed at this time.
+    pub listed_millis: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

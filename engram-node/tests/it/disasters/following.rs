@@ -2,7 +2,6 @@
 
 use std::process::{Child, Command, Stdio};
 
-use engram_seams::time::timestamp;
 use serde_json::{Value, json};
 
 use super::bank::{self, Bank};
@@ -15,16 +14,21 @@ use crate::rig::{self, LIMIT, Rig};
 
 const MISSING_MILLIS_MAX: u64 = 10_000;
 
+fn timestamp(millis: u64) -> String {
+    let seconds = engram_seams::time::timestamp(millis);
+    seconds.replace('Z', &format!(".{:03}Z", millis % 1_000))
+}
+
 /// Killed when it is dropped.
-struct Follower(Child);
+pub struct Follower(pub Child);
 
 impl Follower {
-    fn start(mut command: Command) -> Self {
+    pub fn start(mut command: Command) -> Self {
         Self(command.stdout(Stdio::null()).spawn().unwrap())
     }
 
     /// Returns once the repository has all writes so far, and the time that it has reached.
-    async fn catch_up(&mut self, rig: &Rig, nodes: &[usize]) -> u64 {
+    pub async fn catch_up(&mut self, rig: &Rig, nodes: &[usize]) -> u64 {
         let now = rig.seams.clock.wall_millis();
         rig.wait("the follower did not catch up", async || {
             assert_eq!(self.0.try_wait().unwrap(), None);
@@ -205,6 +209,13 @@ async fn a_purged_memory_leaves_the_repository_with_the_retention() {
     rig.wait("the repository kept the purged memory", is_gone)
         .await;
     drop(follower);
+    let first = db.json("backup list repository")["followed"]["first_millis"]
+        .as_u64()
+        .unwrap();
+    db.run(&format!(
+        "restore repository --space test --as first --as-of {}",
+        timestamp(first)
+    ));
     db.run("restore repository --space test --as copy");
     assert_eq!(db.ids("copy"), ["stays"]);
 }
@@ -235,4 +246,34 @@ fn a_backup_has_all_settings_and_a_protected_space_is_not_dropped() {
         (&json!(2), &json!(7))
     );
     new.run("space alter s --unprotect\n space drop s --yes");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_renews_tags_after_a_purge_beside_other_commands() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let db = Db::of(&rig);
+    db.run("remember test secret --id secret\n tag create test v1\n backup create repository --id follow-1st");
+    let mut follower = Follower::start(db.command("backup create repository --follow"));
+    follower.catch_up(&rig, &[0]).await;
+    // As a long restore does.
+    let lock = std::fs::File::open(db.at("repository/lock")).unwrap();
+    lock.lock_shared().unwrap();
+    db.run("forget test secret --purge --wait");
+    let bases = async || {
+        (std::fs::read_dir(db.at("repository/backups"))
+            .unwrap()
+            .count()
+            > 2)
+        .then_some(())
+    };
+    rig.wait("the purge caused no full backup", bases).await;
+    db.run("space create fresh --replicas 1\n remember fresh text --id new");
+    follower.catch_up(&rig, &[0]).await;
+    drop((lock, follower));
+
+    db.run(
+        "backup create repository --space fresh --id partial\n backup remove repository follow-1st",
+    );
+    db.run("space drop test --yes\n space drop fresh --yes\n restore repository");
+    assert_eq!((db.ids("test:v1").len(), db.ids("fresh").len()), (0, 1));
 }

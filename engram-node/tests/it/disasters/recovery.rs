@@ -6,6 +6,7 @@ use engram_client::{SpaceClient, types as v1};
 use serde_json::{Value, json};
 
 use super::bank::{self, Bank};
+use super::following::Follower;
 use crate::cypher::support::{Ask as _, create};
 use crate::db::Db;
 use crate::hosts::http_get;
@@ -134,6 +135,8 @@ async fn watchers_and_devices_notice_lost_writes_and_an_old_node_stays_out() {
     db.run(&format!(
         "remember test kept --id kept\n sync register test --name laptop {device}\n sync all test {device}"
     ));
+    let mut follower = Follower::start(db.command("backup create repository --follow"));
+    follower.catch_up(&rig, &[0, 1, 2]).await;
     rig.equal(3).await;
     rig.kill(2);
     let on_device = Db {
@@ -151,6 +154,12 @@ async fn watchers_and_devices_notice_lost_writes_and_an_old_node_stays_out() {
     db.run(&recover(&rig, &[2], "--yes"));
     restart(&mut rig, &[2]).await;
     assert_eq!(db.ids("test"), ["kept"]);
+    let ended = rig
+        .wait("the follower went on", async || {
+            follower.0.try_wait().unwrap()
+        })
+        .await;
+    assert_eq!(ended.code(), Some(4));
     for number in 0..12 {
         db.run(&format!("remember test new --id n{number}"));
     }

@@ -11,7 +11,7 @@ use crate::rig;
 async fn a_scope_has_a_quota_and_goes_back_alone() {
     let rig = rig::rig(2, 1, &[]).await;
     let (db, whole) = (Db::of(&rig), create(&rig.client, "s", 3, 1).await);
-    db.run("quota s --each-scope --memories 5\n quota s --scope ann --memories 12");
+    db.run("quota s --each-scope --memories 5\n quota s --scope ann --memories 12\n quota s --scope eve --bytes 1GiB");
     let doors = [0, 1].map(|it| {
         rig.cluster
             .client_of(it)

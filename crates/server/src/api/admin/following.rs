@@ -38,6 +38,7 @@ pub(in crate::api) struct ChangesPage {
     written: Vec<u8>,
     removed: Vec<u8>,
     next: Option<Position>,
+    has_purge: bool,
 }
 
 impl PartitionRead for ChangesQuery {
@@ -51,15 +52,18 @@ impl PartitionRead for ChangesQuery {
                 }
                 written.bytes() < PAGE_BYTES
             })?;
+        let has_purge = partition.purges().last > self.after;
         Ok(match written.records() + removed.len() {
             0 => ChangesPage {
                 next,
+                has_purge,
                 ..ChangesPage::default()
             },
             _ => ChangesPage {
                 written: written.finish(),
                 removed: encode_record(&removed).to_vec(),
                 next,
+                has_purge,
             },
         })
     }
@@ -77,7 +81,10 @@ impl AdminRoom {
     ) -> Result<v1::ReadChangesResponse, Failure> {
         self.require_release(Release::FOURTH, "following a backup")?;
         let space = self.space_with_history(&request.space, deadline).await?;
-        let mut response = v1::ReadChangesResponse::default();
+        let mut response = v1::ReadChangesResponse {
+            cluster_id: self.router().map().cluster.to_string(),
+            ..Default::default()
+        };
         let mut queries: Vec<ChangesQuery> = Vec::new();
         if !request.page_token.is_empty() {
             queries = decode_record(&request.page_token).map_err(|_| InputError::PageToken)?;
@@ -117,6 +124,7 @@ impl AdminRoom {
             .iter()
             .zip(try_join_all(Vec::from_iter(pages)).await?)
         {
+            response.has_purge |= page.has_purge;
             rest.extend(page.next.map(|from| ChangesQuery {
                 from,
                 ..query.clone()

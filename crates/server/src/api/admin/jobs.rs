@@ -26,8 +26,8 @@ fn job(
 }
 
 fn of_move(it: &v1::Move, space: &str) -> v1::BackgroundJob {
-    let phase = it.phase().as_str_name().trim_start_matches("PHASE_");
-    let phase = phase.to_ascii_lowercase().replace('_', " ");
+    let phase = it.phase().as_str_name().to_ascii_lowercase();
+    let phase = phase.trim_start_matches("phase_").replace('_', " ");
     let detail = format!("from nodes {:?} to nodes {:?}: {phase}", it.from, it.to);
     job("move", space, (it.bytes_sent, it.bytes, "bytes"), detail)
 }

@@ -17,12 +17,17 @@ use crate::api::base::{Base, scopes};
 /// Stands for each scope that has no quota of its own.
 const EACH_SCOPE: &str = "*";
 
-/// The quota that holds for a space or a scope.
+/// The quota that holds for a space or a scope. A scope has the default of each limit that it lacks.
 pub(super) fn quota_in(tenancy: &Tenancy, name: &str) -> Quota {
     let (space, scope) = split_space(name);
-    let default = || scope.and_then(|_| tenancy.quotas.get(&format!("{space}{{{EACH_SCOPE}}}")));
-    let quota = tenancy.quotas.get(name).or_else(default);
-    quota.copied().unwrap_or_default()
+    let default = scope.and_then(|_| tenancy.quotas.get(&format!("{space}{{{EACH_SCOPE}}}")));
+    let [own, default] =
+        [tenancy.quotas.get(name), default].map(|it| it.copied().unwrap_or_default());
+    let either = |own, default| if own > 0 { own } else { default };
+    let mut quota = own;
+    quota.memories = either(own.memories, default.memories);
+    quota.bytes = either(own.bytes, default.bytes);
+    quota
 }
 
 /// The quotas that a write has to fit, with their names: that of its scope, then that of its space.

@@ -16,7 +16,7 @@ use engram_seams::Seams;
 use parking_lot::Mutex;
 
 use super::log::{Base, Log, Pulled};
-use super::{BASE_PREFIX, ROUND_PERIOD, is_base};
+use super::{BASE_PREFIX, ROUND_PERIOD, another_cluster, is_base};
 use crate::commands::backup::capture::Capture;
 use crate::commands::backup::create::{CreateArgs, earlier};
 use crate::commands::backup::{remove_backups, system};
@@ -39,6 +39,7 @@ const CHANGES_SEGMENTS_MAX: u64 = 8_192;
 const SPACES_PER_LOOK: usize = 32;
 /// The repository is pruned after this share of the retention.
 const PRUNES_PER_RETENTION: u32 = 8;
+const PRUNE_PERIOD_MAX: Duration = Duration::from_secs(3_600);
 
 pub struct Bases {
     args: CreateArgs,
@@ -53,6 +54,8 @@ pub struct Bases {
     tenancy: Option<SystemEntry>,
     looks: usize,
     pruned_millis: u64,
+    /// The spaces of a base that was begun and is not written yet.
+    owed: BTreeSet<String>,
 }
 
 #[derive(Clone)]
@@ -95,6 +98,7 @@ impl Bases {
             tenancy: None,
             looks: 0,
             pruned_millis: 0,
+            owed: BTreeSet::new(),
         }
     }
 
@@ -103,8 +107,13 @@ impl Bases {
         let is_resumed = self.log.lock().next_segment() > 0;
         loop {
             if !self.log.lock().has_pending_base() {
-                match Box::pin(self.look()).await.and_then(|()| self.prune()) {
+                let looked = Box::pin(self.look()).await;
+                if looked.is_err() {
+                    self.log.lock().note_listing(None);
+                }
+                match looked.and(self.prune()) {
                     Ok(()) => {}
+                    Err(failure) if failure.message == another_cluster().message => return failure,
                     Err(failure)
                         if self.tenancy.is_none()
                             && !is_resumed
@@ -125,6 +134,7 @@ impl Bases {
 
     /// Writes a base if anything needs one.
     async fn look(&mut self) -> Result<(), Failure> {
+        let listed_millis = self.seams.clock.wall_millis();
         let mut spaces = self.client.list_spaces().await?;
         let chosen = &self.args.spaces;
         spaces.retain(|it| chosen.is_empty() || chosen.contains(&it.name));
@@ -158,6 +168,12 @@ impl Bases {
         let names = Vec::from_iter(spaces.iter().map(|it| it.name.as_str()));
         let mut tenancy = SystemEntry::default();
         system::save_tenancy(&self.client, &names, chosen.is_empty(), &mut tenancy).await?;
+        let mut lines = due.values().flat_map(|it| it.lines.keys());
+        let is_complete = lines.all(|it| self.log.lock().backlog(it).is_some())
+            && self.tenancy.as_ref().is_none_or(|it| *it == tenancy);
+        self.log
+            .lock()
+            .note_listing(is_complete.then_some(listed_millis));
         let mut kept = self.parts.keys();
         if due.is_empty()
             && self.tenancy.as_ref() == Some(&tenancy)
@@ -169,7 +185,7 @@ impl Bases {
         parts.retain(|name, _| names.contains(&name.as_str()) && !due.contains_key(name));
         let outlines = parts.values().map(|it| &it.outline).chain(due.values());
         check_count(outlines.map(|it| it.lines.len()).sum())?;
-        Box::pin(self.write_base(parts, due, tenancy)).await
+        Box::pin(self.write_base(parts, due, (tenancy, listed_millis))).await
     }
 
     fn changed_bytes(&self, part: &Part) -> u64 {
@@ -208,11 +224,17 @@ impl Bases {
             return age >= PULL_PERIOD_WITHOUT_HISTORY.min(self.args.retention);
         }
         let bytes: u64 = part.entry.chunks().map(|it| it.bytes).sum();
+        // A purge changes the tags and the forks of branches too, which segments do not carry.
+        let has_past = part.outline.lines.len() > 1
+            || part.outline.lines.values().any(|it| !it.tags.is_empty());
         let is_behind = |name: &String| {
             let backlog = self.log.lock().backlog(name);
-            backlog.is_none_or(|it| !it.is_followed || it.segments > CHANGES_SEGMENTS_MAX)
+            backlog.is_none_or(|it| {
+                !it.is_followed || it.segments > CHANGES_SEGMENTS_MAX || (it.has_purge && has_past)
+            })
         };
         age >= PULL_PERIOD.min(self.args.retention)
+            || self.owed.contains(&part.outline.space.name)
             || self.changed_bytes(part) > CHANGES_BYTES_MIN.max(bytes / 2)
             || part.outline.lines.keys().any(is_behind)
     }
@@ -251,21 +273,17 @@ impl Bases {
         &mut self,
         mut parts: BTreeMap<String, Part>,
         due: BTreeMap<String, Outline>,
-        tenancy: SystemEntry,
+        (tenancy, listed_millis): (SystemEntry, u64),
     ) -> Result<(), Failure> {
         let (started_millis, status) =
             (self.seams.clock.wall_millis(), self.client.status().await?);
         if status.cluster_id != self.log.lock().cluster() {
-            let next = "follow it into another directory or prefix";
-            return Err(Failure::new(
-                Exit::Refused,
-                "the endpoints now lead to another cluster",
-                next,
-            ));
+            return Err(another_cluster());
         }
+        // It only adds files, so it excludes those who remove some, but not a restore.
         let (recipients, _lock) = (
             self.args.encryption.read()?,
-            self.repository.lock_for_writing()?,
+            self.repository.lock_for_reading()?,
         );
         let is_encrypted = !recipients.is_empty();
         let writer = Arc::new(BackupWriter::new(
@@ -290,6 +308,7 @@ impl Bases {
         let kept = parts.values().flat_map(|it| it.outline.lines.keys());
         let mut lines = BTreeMap::from_iter(kept.map(|name| (name.clone(), None)));
         for (name, outline) in due {
+            self.owed.insert(name.clone());
             let begun = self.begin_pull(&outline).await?;
             if let Some(part) = Box::pin(self.pull_part((&capture, &writer), outline)).await? {
                 lines.extend(begun.into_iter().map(|(name, it)| (name, Some(it))));
@@ -316,7 +335,12 @@ impl Bases {
             spaces: parts.values().map(|it| it.entry.clone()).collect(),
         };
         writer.finish(&Contents::new(manifest, system))?;
-        self.log.lock().publish(Base { id, lines });
+        self.log.lock().publish(Base {
+            id,
+            listed_millis,
+            lines,
+        });
+        self.owed.clear();
         (self.parts, self.tenancy) = (parts, Some(tenancy));
         Ok(())
     }
@@ -325,6 +349,7 @@ impl Bases {
         let (millis, mut begun) = (self.seams.clock.wall_millis(), BTreeMap::new());
         for name in outline.lines.keys() {
             let continues_at = self.log.lock().continuation(name);
+            self.log.lock().set_purged(name, false);
             let cursor = match self.client.space(name).cursor().await {
                 Err(error) if error.code == "NO_HISTORY" || error.kind == ErrorKind::NotFound => {
                     None
@@ -382,13 +407,19 @@ impl Bases {
     fn prune(&mut self) -> Result<(), Failure> {
         let (now, retention) = (self.seams.clock.wall_millis(), self.args.retention);
         if Duration::from_millis(now.saturating_sub(self.pruned_millis))
-            < retention / PRUNES_PER_RETENTION
+            < PRUNE_PERIOD_MAX.min(retention / PRUNES_PER_RETENTION)
         {
             return Ok(());
         }
+        self.remove_before(
+            now.saturating_sub(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX)),
+        )?;
         self.pruned_millis = now;
+        Ok(())
+    }
+
+    fn remove_before(&self, begins: u64) -> Result<(), Failure> {
         let (repository, numbers) = (&*self.repository, self.repository.segments()?);
-        let begins = now.saturating_sub(u64::try_from(retention.as_millis()).unwrap_or(u64::MAX));
         let Some(header) = Segment::last_moment(repository, &numbers, begins)? else {
             return Ok(());
         };
@@ -399,6 +430,9 @@ impl Bases {
         let first = first.unwrap_or(header.number).min(header.number);
         let mut bases = repository.backups()?;
         bases.retain(|it| is_base(it) && *it < moment.base);
+        if bases.is_empty() && numbers.first() >= Some(&first) {
+            return Ok(());
+        }
         let _lock = repository.lock_for_writing()?;
         if !bases.is_empty() {
             remove_backups(repository, &bases)?;

@@ -16,6 +16,10 @@ pub struct Log {
     round_begins: u64,
     /// It takes effect between two rounds.
     pending: Option<Base>,
+    /// When the cluster last had no space, branch or key that the base lacks.
+    listed_millis: u64,
+    /// It may have such things now.
+    is_incomplete: bool,
 }
 
 struct Line {
@@ -26,11 +30,14 @@ struct Line {
     records_end: u64,
     /// Of its records since its pull began.
     bytes: u64,
+    has_purge: bool,
 }
 
 /// A backup that has been written.
 pub struct Base {
     pub id: BackupId,
+    /// When its spaces were listed.
+    pub listed_millis: u64,
     /// By the name of each of its lines. `None` for one that it has taken over from the base before.
     pub lines: BTreeMap<String, Option<Pulled>>,
 }
@@ -50,10 +57,12 @@ pub struct Backlog {
     pub is_followed: bool,
     pub segments: u64,
     pub bytes: u64,
+    pub has_purge: bool,
 }
 
 impl Log {
     pub fn new(cluster: String, last: Option<Moment>, next_segment: u64) -> Self {
+        let listed_millis = last.as_ref().map_or(0, |it| it.listed_millis);
         let (base, lines) = last.map(|it| (it.base, it.lines)).unzip();
         let line = |(tag, state)| {
             let line = Line {
@@ -61,6 +70,7 @@ impl Log {
                 state,
                 records_end: next_segment,
                 bytes: 0,
+                has_purge: false,
             };
             (tag, line)
         };
@@ -70,6 +80,8 @@ impl Log {
             lines: lines.into_iter().flatten().map(line).collect(),
             round_begins: next_segment,
             pending: None,
+            listed_millis,
+            is_incomplete: true,
         }
     }
 
@@ -103,6 +115,7 @@ impl Log {
             is_followed: line.state.cursor.is_some(),
             segments: line.state.segments.end - line.state.segments.start,
             bytes: line.bytes,
+            has_purge: line.has_purge,
         })
     }
 
@@ -113,6 +126,19 @@ impl Log {
             .cursor
             .as_ref()
             .map(|_| self.round_begins)
+    }
+
+    /// Notes that the base has all that the cluster had at this time, or with `None` that it may not.
+    pub fn note_listing(&mut self, millis: Option<u64>) {
+        self.is_incomplete = millis.is_none();
+        self.listed_millis = millis.unwrap_or(self.listed_millis);
+    }
+
+    /// A pull that begins now has the purges so far.
+    pub fn set_purged(&mut self, name: &str, has_purge: bool) {
+        if let Some(line) = self.lines.get_mut(&line_tag(&self.cluster, name)) {
+            line.has_purge = has_purge;
+        }
     }
 
     pub fn publish(&mut self, base: Base) {
@@ -144,6 +170,7 @@ impl Log {
                 self.lines.extend(old.map(|it| (tag, it)));
                 continue;
             };
+            let has_purge = old.as_ref().is_some_and(|it| it.has_purge);
             let followed = old.and_then(|it| {
                 // The segments before those that the line still needs have no records of it, and may be pruned.
                 Some((
@@ -164,10 +191,12 @@ impl Log {
                 },
                 records_end: self.round_begins,
                 bytes: 0,
+                has_purge,
             };
             self.lines.insert(tag, line);
         }
         self.base = Some(base.id);
+        self.note_listing(Some(base.listed_millis));
     }
 
     pub fn note_records(&mut self, tag: ChunkHash, segment: u64, bytes: usize) {
@@ -212,6 +241,11 @@ impl Log {
             cluster: line_tag(&self.cluster, ""),
             base: self.base.clone()?,
             lines: self.lines.iter().map(state).collect(),
+            listed_millis: if self.is_incomplete {
+                self.listed_millis
+            } else {
+                millis
+            },
         })
     }
 
@@ -237,6 +271,7 @@ mod tests {
         };
         Base {
             id: BackupId::new(id).unwrap(),
+            listed_millis: 1,
             lines: lines
                 .iter()
                 .map(|(name, it)| ((*name).to_owned(), it.map(pulled)))
@@ -285,6 +320,21 @@ mod tests {
             segments(round(&mut log, 4, &["a"])),
             [Some(1..5), Some(4..4)]
         );
+    }
+
+    #[test]
+    fn a_moment_is_no_later_than_the_last_listing_while_the_base_may_lack_something() {
+        let mut log = Log::new("c".into(), None, 0);
+        log.publish(base("one", &[("a", Some(None))]));
+        round(&mut log, 0, &["a"]);
+        let listed = |log: &Log| log.moment(&BTreeMap::new(), 1, 50).unwrap().listed_millis;
+        log.note_listing(Some(20));
+        assert_eq!(listed(&log), 50);
+        log.note_listing(None);
+        log.publish(base("two", &[("a", None), ("b", Some(None))]));
+        assert_eq!(listed(&log), 20);
+        round(&mut log, 1, &["a"]);
+        assert_eq!(listed(&log), 50);
     }
 
     #[test]

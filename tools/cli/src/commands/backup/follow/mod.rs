@@ -38,8 +38,19 @@ const BASE_PREFIX: &str = "follow-";
 /// A shorter retention would have the follower pull all spaces without a pause.
 const RETENTION_MIN: Duration = Duration::from_secs(5);
 
+/// Users choose names too, so it takes the whole form of one that a follower gives.
 fn is_base(id: &BackupId) -> bool {
-    id.as_str().starts_with(BASE_PREFIX)
+    let rest = id.as_str().strip_prefix(BASE_PREFIX);
+    rest.is_some_and(|it| it.replace(|it: char| it.is_ascii_digit(), "0") == "00000000T000000Z-000")
+}
+
+fn another_cluster() -> Failure {
+    let next = "engram restore PLACE to get its data; follow this cluster into another directory or prefix";
+    Failure::new(
+        Exit::Refused,
+        "the repository follows another cluster",
+        next,
+    )
 }
 
 /// Waits for the thread of the bases when it is dropped, so that no lock stays in the repository.
@@ -97,12 +108,7 @@ pub async fn run(
         .as_ref()
         .is_some_and(|it| it.cluster != line_tag(&cluster, ""))
     {
-        let next = "engram restore PLACE to get its data; follow this cluster into another directory or prefix";
-        return Err(Failure::new(
-            Exit::Refused,
-            "the repository follows another cluster",
-            next,
-        ));
+        return Err(another_cluster());
     }
     let next = numbers.last().map_or(0, |it| it + 1);
     let log = Arc::new(Mutex::new(Log::new(cluster, moment, next)));
@@ -121,6 +127,7 @@ pub async fn run(
     seams.tasks.spawn_blocking(work);
     let rounds = Rounds {
         client: &client,
+        spaces: &args.spaces,
         repository: &*repository,
         recipients: &recipients,
         log: &log,

@@ -1,10 +1,15 @@
 //! Finds the backup or the followed moment that a restore asks for.
 
+use std::collections::BTreeSet;
+
 use clap::{Arg, ArgMatches};
-use engram_backup::segments::{Header, Segment, line_tag, segment_id, segment_number};
-use engram_backup::{Backup, BackupId, Identities, Repository, RepositoryError, Stored};
+use engram_backup::segments::{Header, Moment, Segment, line_tag, segment_id, segment_number};
+use engram_backup::{
+    Backup, BackupId, Identities, Manifest, Repository, RepositoryError, SpaceEntry, Stored,
+};
 use engram_types::time;
 
+use super::rounds::IDLE_SEGMENT_MILLIS;
 use super::{is_base, patches};
 use crate::commands::backup::{RestoreArgs, backup_id};
 use crate::terminal::failure::{Exit, Failure};
@@ -26,15 +31,30 @@ pub fn as_of_in(matches: Option<&ArgMatches>) -> Option<u64> {
     Some(u64::try_from(*millis).unwrap_or(0))
 }
 
-/// The times of the first and the last segment.
+/// The times of the first and the last moment that can be restored.
 pub fn span(repository: &dyn Repository) -> Result<Option<[u64; 2]>, RepositoryError> {
-    let numbers = repository.segments()?;
-    let Some((first, last)) = numbers.first().zip(numbers.last()) else {
+    let (numbers, bases) = (repository.segments()?, repository.backups()?);
+    let restorable_until = |end: usize| {
+        let is_whole = |it: &Moment| {
+            let mut needed = it.lines.values().filter(|it| !it.segments.is_empty());
+            bases.contains(&it.base) && needed.all(|it| it.segments.start >= numbers[0])
+        };
+        let header = Segment::last_moment(repository, &numbers[..end], u64::MAX)?;
+        let header = header.filter(|it| it.moment.as_ref().is_some_and(is_whole));
+        Ok::<_, RepositoryError>(header.map(|it| it.written_millis))
+    };
+    let Some(last) = restorable_until(numbers.len())? else {
         return Ok(None);
     };
-    let millis =
-        |number: &u64| Segment::read(repository, *number).map(|it| it.header.written_millis);
-    Ok(Some([millis(first)?, millis(last)?]))
+    let (mut low, mut high, mut first) = (0, numbers.len(), last);
+    while low < high {
+        let middle = low.midpoint(high);
+        match restorable_until(middle)? {
+            Some(millis) => (high, first) = (middle, millis),
+            None => low = middle + 1,
+        }
+    }
+    Ok(Some([first, last]))
 }
 
 /// Returns what is wrong with the segments.
@@ -109,7 +129,15 @@ pub fn open<'a>(
             break;
         }
         let opened = plain(stored)?;
-        if opened.0.contents.manifest.finished_millis <= millis {
+        let manifest = &opened.0.contents.manifest;
+        let is_outdone = args.spaces.is_empty()
+            && moment.as_ref().is_some_and(|it| has_more(it, manifest))
+            || moment.is_some()
+                && args
+                    .spaces
+                    .iter()
+                    .any(|name| manifest.spaces.iter().all(|it| it.name != *name));
+        if manifest.finished_millis <= millis && !is_outdone {
             return Ok(opened);
         }
     }
@@ -125,6 +153,28 @@ pub fn open<'a>(
             ))
         }
     }
+}
+
+/// Whether a follower that was running during a backup has spaces that the backup lacks.
+fn has_more(header: &Header, backup: &Manifest) -> bool {
+    let tag = |name: &str| line_tag(&backup.cluster, name);
+    let branches = |space: &SpaceEntry| {
+        Vec::from_iter(
+            space
+                .branches
+                .iter()
+                .map(|it| tag(&format!("{}@{}", space.name, it.name))),
+        )
+    };
+    let lines = backup
+        .spaces
+        .iter()
+        .flat_map(|it| branches(it).into_iter().chain([tag(&it.name)]));
+    let lines = BTreeSet::from_iter(lines);
+    backup.started_millis <= header.written_millis + 2 * IDLE_SEGMENT_MILLIS
+        && header.moment.as_ref().is_some_and(|it| {
+            it.cluster == tag("") && it.lines.keys().any(|it| !lines.contains(it))
+        })
 }
 
 fn too_early(millis: u64) -> Failure {
@@ -173,8 +223,8 @@ fn open_moment<'a>(
             }));
         }
     }
-    let current = lines.iter().map(|it| it.state.millis).min();
+    let current = (lines.iter().map(|it| it.state.millis)).fold(moment.listed_millis, u64::min);
     patches::apply((repository, identities), &mut backup, &lines)?;
     backup.contents.manifest.id = id;
-    Ok((backup, current.or(Some(header.written_millis))))
+    Ok((backup, Some(current)))
 }

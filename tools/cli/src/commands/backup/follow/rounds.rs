@@ -13,8 +13,8 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use serde_json::json;
 
-use super::ROUND_PERIOD;
 use super::log::Log;
+use super::{ROUND_PERIOD, another_cluster};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::Output;
 
@@ -25,10 +25,12 @@ const LINES_IN_FLIGHT: usize = 8;
 const CALL_WAIT: Duration = Duration::from_secs(5);
 const REPORT_WAIT: Duration = Duration::from_secs(1);
 /// Without changes, a segment is written this often, so that the repository shows how current it is.
-const IDLE_SEGMENT_MILLIS: u64 = 60_000;
+pub(super) const IDLE_SEGMENT_MILLIS: u64 = 60_000;
 
 pub struct Rounds<'a> {
     pub client: &'a Client,
+    /// Empty for all.
+    pub spaces: &'a [String],
     pub repository: &'a dyn Repository,
     pub recipients: &'a Recipients,
     pub log: &'a Mutex<Log>,
@@ -43,6 +45,8 @@ struct Tail {
     written_millis: u64,
     /// Of the last moment that this run has written.
     base: Option<engram_backup::BackupId>,
+    /// Another cluster has answered.
+    is_astray: bool,
 }
 
 impl Rounds<'_> {
@@ -53,11 +57,13 @@ impl Rounds<'_> {
             sections: Vec::new(),
             written_millis,
             base: None,
+            is_astray: false,
         });
         let mut is_unsure = false;
         loop {
             let began = self.seams.clock.monotonic();
             match self.round(&tail, is_unsure).await {
+                _ if tail.borrow().is_astray => return another_cluster(),
                 Ok(()) => is_unsure = false,
                 Err(RepositoryError::BackupExists { .. }) => {
                     let message = "another command is following into this repository";
@@ -91,6 +97,10 @@ impl Rounds<'_> {
         let read = read.buffer_unordered(LINES_IN_FLIGHT);
         let cursors = read.try_filter_map(async |it| Ok(it));
         let cursors: BTreeMap<ChunkHash, String> = cursors.try_collect().await?;
+        if tail.borrow().is_astray {
+            return Ok(());
+        }
+        self.look_for_new_spaces().await;
         let Some(current) = self.finish(&mut tail.borrow_mut(), first, (&cursors, millis))? else {
             return Ok(());
         };
@@ -102,6 +112,17 @@ impl Rounds<'_> {
                 .await,
         );
         Ok(())
+    }
+
+    /// The thread of the bases does not notice them while it pulls.
+    async fn look_for_new_spaces(&self) {
+        let listed = self.client.with_deadline(REPORT_WAIT).list_spaces().await;
+        let (mut names, mut log) = (listed.iter().flatten().map(|it| &it.name), self.log.lock());
+        if names.any(|it| {
+            (self.spaces.is_empty() || self.spaces.contains(it)) && log.backlog(it).is_none()
+        }) {
+            log.note_listing(None);
+        }
     }
 
     /// Returns the time up to which the repository has all lines.
@@ -119,8 +140,7 @@ impl Rounds<'_> {
             .lines
             .values()
             .map(|it| it.millis)
-            .min()
-            .unwrap_or(millis);
+            .fold(moment.listed_millis, u64::min);
         let is_idle_for_long =
             millis >= tail.written_millis + IDLE_SEGMENT_MILLIS && !cursors.is_empty();
         let is_news = has_records || self.log.lock().is_unsaved(cursors);
@@ -167,6 +187,13 @@ impl Rounds<'_> {
                     return Ok(None);
                 }
             };
+            if page.cluster_id != self.log.lock().cluster() {
+                tail.borrow_mut().is_astray = true;
+                return Ok(None);
+            }
+            if page.has_purge {
+                self.log.lock().set_purged(name, true);
+            }
             for it in &page.changes {
                 let mut tail = tail.borrow_mut();
                 if tail.sections.len() >= SEGMENT_BYTES {
