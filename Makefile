@@ -213,6 +213,7 @@ JEPSEN_SELECTION := kill-all,pause,partition-one,partition-bridge,torn-writes,fs
 
 jepsen: build-all ## real clusters under eight kinds of faults, with checkers: jepsen/README.md
 	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
+	@$(TARGET_DIR)/debug/engram-jepsen run --workload disasters --nemesis none --time 25 --output $(JEPSEN_OUTPUT)/disasters
 
 jepsen-long: JEPSEN_JOBS ?= 3
 jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)

@@ -169,7 +169,18 @@ impl RunArgs {
             workload::find(name)?;
         }
         let is_named = |name| self.workload.iter().any(|it| it == name || it == "all");
-        let all = workload::ALL.iter();
+        let is_disaster = self
+            .workload
+            .iter()
+            .any(|it| it == workload::DISASTERS.name());
+        anyhow::ensure!(
+            !is_disaster || self.workload.len() == 1,
+            "the workload `disasters` runs alone"
+        );
+        let all = [workload::DISASTERS]
+            .into_iter()
+            .filter(|_| is_disaster)
+            .chain(workload::ALL.iter().copied());
         let chosen = all.filter(|it| is_named(it.name()) || it.required().is_empty());
         Ok(chosen.map(|it| it.name().to_owned()).collect())
     }
@@ -247,7 +258,7 @@ fn print(judgement: &Judgement) -> Status {
 
 fn list() -> Status {
     println!("Workloads:");
-    for it in workload::ALL {
+    for it in workload::ALL.iter().chain([&workload::DISASTERS]) {
         println!("  {:<20}{}", it.name(), it.summary());
     }
     println!("\nNemeses, and their layers; A+B combines nemeses of different layers:");

@@ -2,6 +2,7 @@
 
 mod bank;
 mod client;
+mod disasters;
 mod edges;
 mod merge;
 mod recall;
@@ -37,6 +38,9 @@ pub const ALL: &[&dyn Workload] = &[
     &replicas::Replicas,
 ];
 
+/// Not among [`ALL`], because it destroys the cluster under the others.
+pub const DISASTERS: &dyn Workload = &disasters::Disasters;
+
 #[async_trait(?Send)]
 pub trait Workload {
     /// Also the name of its space.
@@ -66,7 +70,11 @@ pub trait Workload {
 }
 
 pub fn find(name: &str) -> Result<&'static dyn Workload> {
-    let found = ALL.iter().copied().find(|it| it.name() == name);
+    let found = ALL
+        .iter()
+        .copied()
+        .chain([DISASTERS])
+        .find(|it| it.name() == name);
     found.with_context(|| format!("no workload is called {name:?}; see `engram-jepsen list`"))
 }
 
