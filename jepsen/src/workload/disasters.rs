@@ -144,11 +144,9 @@ async fn transfer(mut client: Client<'_>, is_over: &Cell<bool>) {
         let from = rng.random_range(0..ACCOUNTS);
         let to = (from + rng.random_range(1..ACCOUNTS)) % ACCOUNTS;
         let query = Query::new(TRANSFER).parameter("amount", rng.random_range(1..=100));
-        let query = query.parameters([
-            ("from", from.to_string()),
-            ("to", to.to_string()),
-            ("id", id.clone()),
-        ]);
+        let query = (query.parameter("from", from.to_string()))
+            .parameter("to", to.to_string())
+            .parameter("id", id.clone());
         let space = client.space();
         client
             .call("transfer", json!(id), Box::pin(space.query(query)), |_| {
