@@ -17,14 +17,18 @@ class ReadChangesRequest(_message.Message):
     def __init__(self, space: _Optional[str] = ..., since: _Optional[str] = ..., page_token: _Optional[bytes] = ...) -> None: ...
 
 class ReadChangesResponse(_message.Message):
-    __slots__ = ("cursor", "changes", "next_page_token")
+    __slots__ = ("cursor", "changes", "next_page_token", "cluster_id", "has_purge")
     CURSOR_FIELD_NUMBER: _ClassVar[int]
     CHANGES_FIELD_NUMBER: _ClassVar[int]
     NEXT_PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    HAS_PURGE_FIELD_NUMBER: _ClassVar[int]
     cursor: str
     changes: _containers.RepeatedCompositeFieldContainer[ChangedRecords]
     next_page_token: bytes
-    def __init__(self, cursor: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[ChangedRecords, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ...) -> None: ...
+    cluster_id: str
+    has_purge: bool
+    def __init__(self, cursor: _Optional[str] = ..., changes: _Optional[_Iterable[_Union[ChangedRecords, _Mapping]]] = ..., next_page_token: _Optional[bytes] = ..., cluster_id: _Optional[str] = ..., has_purge: _Optional[bool] = ...) -> None: ...
 
 class ChangedRecords(_message.Message):
     __slots__ = ("written", "removed")
