@@ -33,7 +33,8 @@ fi
 for name in $(compgen -e); do
   [[ $name != ENGRAM_* && $name != NEO4J_* ]] || unset "$name"
 done
-export ENGRAM_BINARY="$binary" PYTHONPATH="$root/crates/bolt/tests:$root/python/tests" PYTHONDONTWRITEBYTECODE=1
+export ENGRAM_BINARY="$binary" PYTHONDONTWRITEBYTECODE=1 SE_OFFLINE=true SE_AVOID_STATS=true
+imports="$PWD:$PWD/guard:$root/python/tests:$root/tools/console/tests"
 
 failed=()
 for suite in "${suites[@]}"; do
@@ -41,6 +42,6 @@ for suite in "${suites[@]}"; do
   requirements="$directory/requirements${suite#"$directory"}.txt"
   venv="$("$root/scripts/python-venv.sh" "$requirements" "clients-$suite")"
   echo "==> $suite"
-  "$venv/bin/python" -m pytest -q -p no:cacheprovider "$directory" "${selection[@]}" "$@" || failed+=("$suite")
+  PYTHONPATH=$imports "$venv/bin/python" -m pytest -q -rfEs -p no:cacheprovider "$directory" "${selection[@]}" "$@" || failed+=("$suite")
 done
 ((${#failed[@]} == 0)) || { echo "FAILED: ${failed[*]}"; exit 1; }
