@@ -28,7 +28,7 @@ READING = "--enforce-schema --id-type=INTEGER --separator=| --quote=3 --escapech
 
 
 @contextmanager
-def server(prefix: Path, data: Path) -> Iterator[tuple[int, int]]:
+def server(prefix: Path, data: Path, *settings: str) -> Iterator[tuple[int, int]]:
     """Yields the process id and the port."""
     data.mkdir(parents=True)
     with socket.create_server((HOST, 0)) as free:
@@ -37,7 +37,7 @@ def server(prefix: Path, data: Path) -> Iterator[tuple[int, int]]:
     command += ["--appendonly", "yes", "--appendfsync", "always"]
     command += ["--loadmodule", f"{prefix}/falkordb/redislite/bin/falkordb.so"]
     # CMD_INFO is the telemetry stream. Without TIMEOUT_MAX, writes ignore their time limit.
-    command += ["CMD_INFO", "no", "TIMEOUT_MAX", "86400000", "RESULTSET_SIZE", "-1"]
+    command += ["CMD_INFO", "no", "TIMEOUT_MAX", "86400000", "RESULTSET_SIZE", "-1", *settings]
     # Otherwise idle OpenMP threads spin, which would count as FalkorDB's processor time.
     environment = os.environ | {"OMP_WAIT_POLICY": "passive"}
     log, deadline = data.with_suffix(".log"), time.monotonic() + START_SECONDS_MAX

@@ -143,6 +143,11 @@ BENCHMARKS = {
         QUERY + " answers",
         needs=(CYPHER, SNB, LADYBUG),
     ),
+    "load-csv": Benchmark(
+        "LOAD CSV of a million rows, beside FalkorDB",
+        "{python} -m live_graph.load_csv {bin}/engram {conda}",
+        needs=(Packages("Ladybug, FalkorDB's client and loader", folder="live_graph"), FALKORDB),
+    ),
     "live-graph": Benchmark(
         "Cypher on a graph that is being written to, beside Ladybug and FalkorDB",
         "env OPENBLAS_NUM_THREADS=1 {python} -m live_graph {bin}/engram {conda}",

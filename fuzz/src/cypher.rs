@@ -12,6 +12,10 @@ pub fn seeds() -> Vec<Vec<u8>> {
         "EXPLAIN CALL db.labels() YIELD label CALL { WITH label RETURN toUpper(label) AS x UNION ALL RETURN 1 AS x } RETURN any(y IN collect(x) WHERE y =~ 'a')",
         "CREATE FULLTEXT INDEX names IF NOT EXISTS FOR (n:A|B) ON EACH [n.a, n.b] OPTIONS {indexConfig: $config}",
         "CREATE CONSTRAINT FOR (n:A) REQUIRE (n.a, n.b) IS UNIQUE;",
+        "USE films LOAD CSV WITH HEADERS FROM 'file:///a.csv' AS row FIELDTERMINATOR ';' CALL (row) { INSERT (:A&B {n: trim(BOTH 'x' FROM row.n)}) } IN 2 CONCURRENT TRANSACTIONS ON ERROR BREAK REPORT STATUS AS s RETURN s, linenumber()",
+        "MATCH SHORTEST 2 GROUPS (p = (a)-[:R]->+(b) WHERE length(p) > 1) RETURN normalize(a.n, NFKC) IS NOT NFD NORMALIZED",
+        "CREATE CONSTRAINT c FOR ()-[r:R]-() REQUIRE r.a IS :: STRING | LIST<INTEGER NOT NULL>",
+        "SHOW NODE KEY CONSTRAINTS YIELD createStatement",
         "SHOW VECTOR INDEXES YIELD name AS n, type WHERE type <> 'TEXT' RETURN n /* c */",
     ];
     statements.map(|text| text.as_bytes().to_vec()).into()

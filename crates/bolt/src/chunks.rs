@@ -155,6 +155,20 @@ pub(crate) fn length_of_messages(framed: &[u8], count: usize) -> usize {
     at
 }
 
+/// Calls `visit` with each message of `framed`, which this module has written.
+pub(crate) fn for_each_message(mut framed: &[u8], mut visit: impl FnMut(&[u8])) {
+    let mut message = Vec::new();
+    while let Some((header, rest)) = framed.split_first_chunk() {
+        let (chunk, rest) = rest.split_at(usize::from(u16::from_be_bytes(*header)));
+        message.extend_from_slice(chunk);
+        if chunk.is_empty() {
+            visit(&message);
+            message.clear();
+        }
+        framed = rest;
+    }
+}
+
 /// The answers that wait to be written.
 #[derive(Default)]
 pub struct Outbox {

@@ -1,4 +1,4 @@
-//! The server's side of Bolt 5.0 to 5.4, the protocol of Neo4j's drivers (ADR 0051).
+//! The server's side of Bolt 4.1 to 5.4, the protocol of Neo4j's drivers (ADR 0051).
 //!
 //! This crate does no I/O and knows no server. Its caller passes the bytes that arrive through [`handshake`] and an
 //! [`Inbox`], decodes each [`Request`], and gives it to the [`Session`]. The session answers into an [`Outbox`], or asks

@@ -115,7 +115,11 @@ impl Request {
             (ROUTE, [context, _bookmarks, extra]) => {
                 let none = Map::default();
                 Self::Route {
-                    database: settings(extra.as_map().unwrap_or(&none))?.database,
+                    database: match extra {
+                        // Bolt 4.3
+                        Value::String(_) => name(&Map::from_iter([("db", extra.clone())]), "db")?,
+                        _ => settings(extra.as_map().unwrap_or(&none))?.database,
+                    },
                     dialled: name(context.as_map().unwrap_or(&none), "address")?,
                 }
             }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::options::{COMMIT_TOO_LARGE, WRITE_REFUSED};
+
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 /// The class of an error. The first nine are those of the openCypher specification.
@@ -60,6 +62,8 @@ struct Details {
     code: &'static str,
     message: String,
     position: Option<Position>,
+    /// Whether the message names a line of a file.
+    has_line: bool,
 }
 
 impl Error {
@@ -71,6 +75,7 @@ impl Error {
             code,
             message: message.into(),
             position: None,
+            has_line: false,
         }))
     }
 
@@ -78,6 +83,24 @@ impl Error {
     pub fn at(mut self, position: Position) -> Self {
         self.0.position.get_or_insert(position);
         self
+    }
+
+    /// Names the row of `LOAD CSV` that caused the error, unless one is named or the error has another cause.
+    pub(crate) fn in_line(mut self, file: &str, line: i64) -> Self {
+        if self.is_due_to_values() && !std::mem::replace(&mut self.0.has_line, true) {
+            self.0.message = format!("{file}, line {line}: {}", self.0.message);
+        }
+        self
+    }
+
+    /// Whether the values that the statement worked on caused it, so that other rows may succeed.
+    pub(crate) fn is_due_to_values(&self) -> bool {
+        match self.0.kind {
+            ErrorKind::Store => [WRITE_REFUSED, COMMIT_TOO_LARGE].contains(&self.0.code),
+            ErrorKind::Interrupted | ErrorKind::Conflict => false,
+            ErrorKind::Limit => self.0.code != "MemoryLimit",
+            _ => true,
+        }
     }
 
     pub fn kind(&self) -> ErrorKind {

@@ -24,6 +24,7 @@
 pub mod algorithms;
 mod budget;
 mod check;
+mod csv;
 mod error;
 mod execute;
 pub mod fulltext;
@@ -48,9 +49,9 @@ pub use error::{Error, ErrorKind, Position, Result};
 pub use execute::share_small_scans;
 pub use limits::Limits;
 pub use memory::MemoryStore;
-#[doc(hidden)]
-pub use options::RowSink;
 pub use options::{COMMIT_TOO_LARGE, Databases, Options};
+#[doc(hidden)]
+pub use options::{Environment, RowSink, WRITE_REFUSED};
 pub use outcome::{Outcome, Output};
 #[doc(hidden)]
 pub use plan::point::Point;

@@ -1,16 +1,23 @@
 //! What the caller supplies to one execution of a statement.
 
+use std::io::Read;
 use std::ops::ControlFlow;
+use std::time::Duration;
 
 use crate::error::Result;
 use crate::limits::Limits;
 use crate::outcome::Outcome;
 use crate::procedures::Procedures;
 use crate::transaction::Changes;
-use crate::value::Map;
+use crate::value::{Map, Value};
 
 /// The code of an error of [`Options::commit_batch`] after which the batch runs again in halves.
 pub const COMMIT_TOO_LARGE: &str = "CommitTooLarge";
+
+/// The code of an error of the store or of [`Options::commit_batch`] that is due to the statement's values, so that
+/// `ON ERROR` applies to it.
+#[doc(hidden)]
+pub const WRITE_REFUSED: &str = "WriteRefused";
 
 #[derive(Clone)]
 #[non_exhaustive]
@@ -38,6 +45,9 @@ pub struct Options<'a> {
     /// Takes the rows of a large result while the statement runs. A statement that writes does not use it.
     #[doc(hidden)]
     pub sink: Option<&'a dyn RowSink>,
+    /// Serves `LOAD CSV`, which is refused without it, and describes the server.
+    #[doc(hidden)]
+    pub environment: Option<&'a dyn Environment>,
 }
 
 impl<'a> Options<'a> {
@@ -54,6 +64,7 @@ impl<'a> Options<'a> {
             commit_batch: None,
             databases: None,
             sink: None,
+            environment: None,
         }
     }
 }
@@ -66,6 +77,26 @@ pub trait RowSink {
 
     /// May block. A part has only columns and rows. `Break` ends the statement as a `LIMIT` would.
     fn take(&self, part: Outcome) -> Result<ControlFlow<()>>;
+}
+
+/// What surrounds a statement: files, its caller and the server.
+#[doc(hidden)]
+pub trait Environment {
+    /// The file at a URL of `LOAD CSV`, as UTF-8. If reading fails with an [`Error`](crate::Error) inside, that is the
+    /// error of the statement.
+    fn open(&self, url: &str) -> Result<Box<dyn Read + '_>>;
+
+    /// The name of the database that the statement runs on.
+    fn database(&self) -> String;
+
+    /// The caller's name and role.
+    fn user(&self) -> (String, String);
+
+    /// The name, value and description of each setting that concerns statements.
+    fn settings(&self) -> Vec<(&'static str, Value, &'static str)>;
+
+    /// Blocks, unless the statement is interrupted.
+    fn sleep(&self, time: Duration) -> Result<()>;
 }
 
 /// The caller's set of databases. Changes to it take effect at once, outside any transaction.

@@ -9,7 +9,7 @@ use crate::execute::{run_command, run_fragment, run_program};
 use crate::options::Options;
 use crate::outcome::{Outcome, PlanNode};
 use crate::plan::{self, Program, Sources};
-use crate::procedures::{Procedure, Signature};
+use crate::procedures::{PERIODIC_PREFIX, Procedure, Signature};
 use crate::store::Store;
 use crate::store::pushdown::{Part, Partitions, Task};
 use crate::syntax;
@@ -131,11 +131,20 @@ impl Prepared {
         self.changes_databases() || clauses(&self.statement).any(lists)
     }
 
-    /// Whether it has `CALL { .. } IN TRANSACTIONS`. Such a statement may fail after some batches have committed, so
-    /// it must not be retried as a whole.
+    /// The database that it names with `USE`. The caller must run it there.
+    #[doc(hidden)]
+    pub fn database(&self) -> Option<&str> {
+        self.statement.database.as_deref()
+    }
+
+    /// Whether it has `CALL { .. } IN TRANSACTIONS`, or calls `apoc.periodic.*`. Such a statement may fail after some
+    /// batches have committed, so it must not be retried as a whole.
     pub fn commits_batches(&self) -> bool {
-        clauses(&self.statement)
-            .any(|it| matches!(it, ClauseKind::Subquery(it) if it.in_transactions.is_some()))
+        clauses(&self.statement).any(|clause| match clause {
+            ClauseKind::Subquery(it) => it.in_transactions.is_some(),
+            ClauseKind::Call(it) => it.name.text.starts_with(PERIODIC_PREFIX),
+            _ => false,
+        })
     }
 
     /// What it demands of its node, if it concerns a single one.
@@ -182,6 +191,20 @@ impl Prepared {
                 outcome.plan = (mode != Mode::Run).then(|| vec![self.command_plan(command)]);
                 Ok(outcome)
             }
+        }
+    }
+
+    /// Plans it for a procedure that runs it within another statement.
+    pub(crate) fn plan_nested(&self, graph: &Graph<'_>, options: &Options<'_>) -> Result<Program> {
+        match &self.statement.body {
+            Body::Query(query) if self.statement.mode == Mode::Run && self.database().is_none() => {
+                plan::plan_query(query, self.sources(graph, options))
+            }
+            _ => Err(Error::new(
+                ErrorKind::Semantic,
+                "Unsupported",
+                "a procedure cannot run a command, EXPLAIN, PROFILE or USE; send that as a statement of its own",
+            )),
         }
     }
 
@@ -251,9 +274,8 @@ fn plan_with<'q>(
 /// The `OPTIONS` of a command.
 fn settings(command: &CommandKind) -> Option<&ast::Expr> {
     match command {
-        CommandKind::CreateIndex { definition, .. } | CommandKind::CreateConstraint(definition) => {
-            definition.options.as_ref()
-        }
+        CommandKind::CreateIndex { definition, .. }
+        | CommandKind::CreateConstraint(definition, _) => definition.options.as_ref(),
         _ => None,
     }
 }

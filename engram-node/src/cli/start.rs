@@ -16,6 +16,8 @@ use super::failure::{Exit, Failure};
 /// Runs a node until SIGTERM or SIGINT.
 pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
     let usage = |error: ConfigError| Failure::usage(error.to_string(), "engram start --help");
+    let csv_sources = server::CsvSources::new(&args.load_csv_from().map_err(usage)?);
+    let csv_sources = csv_sources.map_err(|why| Failure::usage(why, "engram start --help"))?;
     let (mut config, allowed_keys, bolt) = args.resolve_with_bolt().map_err(usage)?;
     logging::install(&config);
     server::declare_only_node();
@@ -43,7 +45,9 @@ pub async fn run(args: StartArgs, seams: &Seams) -> Result<Exit, Failure> {
         let starting = Box::pin(server::start_attached_with_embedders(
             config.clone(),
             seams.clone(),
-            attached.with_bolt(bolt.clone()),
+            attached
+                .with_bolt(bolt.clone())
+                .with_csv_sources(csv_sources.clone()),
             Arc::<Configured>::clone(&embedders),
         ));
         let server = tokio::select! {

@@ -30,6 +30,7 @@ mod local;
 mod manual;
 mod mcp;
 mod moves;
+mod moving;
 mod network;
 mod pack;
 mod promises;

@@ -66,6 +66,9 @@ pub struct LineEntry {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[doc(hidden)]
     pub is_protected: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    #[doc(hidden)]
+    pub has_short_ids: bool,
     /// In the base of a following backup, the first slot of each partition of a space.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[doc(hidden)]

@@ -1,11 +1,13 @@
 //! PackStream, the encoding of Bolt's messages, to and from Cypher's values.
 
+mod fourth;
 mod read;
 #[cfg(test)]
 mod tests;
 mod values;
 mod write;
 
+pub(crate) use fourth::to_fourth;
 pub use read::Reader;
 pub use values::encode;
 pub(crate) use values::{Encoder, STEP_BYTES};
@@ -43,6 +45,9 @@ mod tag {
     pub const LOCAL_DATE_TIME: u8 = b'd';
     pub const DATE_TIME: u8 = b'I';
     pub const ZONED_DATE_TIME: u8 = b'i';
+    /// The two forms of Bolt 4, whose seconds are those of the local clock.
+    pub const OLD_DATE_TIME: u8 = b'F';
+    pub const OLD_ZONED_DATE_TIME: u8 = b'f';
     pub const DURATION: u8 = b'E';
     pub const POINT_2D: u8 = b'X';
     pub const POINT_3D: u8 = b'Y';

@@ -178,6 +178,20 @@ fn structure(tag: u8, fields: &[Value]) -> Result<Value, Failure> {
         (tag::ZONED_DATE_TIME, [Int(seconds), Int(part), Value::String(zone)]) => {
             DateTime::from_epoch_nanos(nanos(seconds, part), Zone::from_name(zone)?)?.into()
         }
+        (tag::OLD_DATE_TIME, [Int(seconds), Int(part), Int(offset)]) => DateTime::from_local(
+            LocalDateTime::from_epoch_nanos(nanos(seconds, part))?,
+            Zone::from_offset(*offset)?,
+            None,
+        )?
+        .into(),
+        (tag::OLD_ZONED_DATE_TIME, [Int(seconds), Int(part), Value::String(zone)]) => {
+            DateTime::from_local(
+                LocalDateTime::from_epoch_nanos(nanos(seconds, part))?,
+                Zone::from_name(zone)?,
+                None,
+            )?
+            .into()
+        }
         (tag::DURATION, [Int(months), Int(days), Int(seconds), Int(nanos)]) => {
             Duration::new(*months, *days, *seconds, *nanos)?.into()
         }

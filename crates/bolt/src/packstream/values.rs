@@ -27,7 +27,7 @@ pub(crate) struct Encoder<'a> {
     allow: &'a dyn Fn(usize) -> Result<()>,
 }
 
-fn seconds_and_nanos(out: &mut Vec<u8>, epoch_nanos: i128) -> &mut Vec<u8> {
+pub(super) fn seconds_and_nanos(out: &mut Vec<u8>, epoch_nanos: i128) -> &mut Vec<u8> {
     let seconds = epoch_nanos.div_euclid(NANOS_PER_SECOND);
     out.int(seconds as i64)
         .int(epoch_nanos.rem_euclid(NANOS_PER_SECOND) as i64)

@@ -13,12 +13,12 @@ mod tests;
 
 use std::collections::BTreeMap;
 
-use crate::chunks::Outbox;
+use crate::chunks::{Outbox, for_each_message};
 use crate::cursor::Cursor;
 use crate::failure::Failure;
 use crate::handshake::Version;
 use crate::limits::{BOLT_OPEN_RESULTS_MAX, BOLT_RECEIVE_TIMEOUT, BOLT_SILENCE_MAX};
-use crate::packstream::Write as _;
+use crate::packstream::{Write as _, to_fourth};
 use crate::request::{Portion, Request, Secret, Settings, Statement};
 use crate::routing::RoutingTable;
 
@@ -374,7 +374,11 @@ impl Session {
             return self.fail(&Failure::invalid(message), out);
         };
         let lacking = cursor.take(portion.records, |records| {
-            if sends {
+            if sends && self.version.is_fourth() {
+                for_each_message(&records, |mut record| {
+                    out.message(|it| to_fourth(&mut record, it))
+                });
+            } else if sends {
                 out.framed(records);
             }
         });

@@ -4,6 +4,8 @@ import pytest
 from neo4j import Query
 from neo4j.exceptions import ClientError
 
+pytestmark = pytest.mark.short
+
 HEALTH = """CALL dbms.components() YIELD versions, name, edition WHERE name = 'Neo4j Kernel'
             RETURN edition, versions[0] as version"""
 

@@ -39,6 +39,15 @@ pub struct BoltArgs {
     /// Time after which a Bolt connection without a request is closed, in milliseconds. [default: 3900000]
     #[arg(long, env = "ENGRAM_BOLT_IDLE_TIMEOUT_MILLIS", value_name = "MILLIS")]
     pub bolt_idle_timeout_millis: Option<u64>,
+    /// Origin of a web page that may use Bolt over WebSocket, such as http://localhost:8080. Repeatable.
+    /// [default: none]
+    #[arg(
+        long,
+        env = "ENGRAM_BOLT_ORIGINS",
+        value_name = "ORIGIN",
+        value_delimiter = ','
+    )]
+    pub bolt_origins: Vec<String>,
 }
 
 /// The settings of a node that serves Bolt.
@@ -50,6 +59,8 @@ pub struct BoltConfig {
     pub database: String,
     pub agent: String,
     pub idle_timeout: Duration,
+    /// In lower case, as browsers send them.
+    pub origins: Vec<String>,
     /// As asked for. The bound in force is among the `ConnectionLimits`.
     pub(super) connections_max: usize,
 }
@@ -79,6 +90,10 @@ impl BoltArgs {
                 return Err(invalid(option, "0", "at least 1 is needed"));
             }
         }
+        let origins = match self.bolt_origins.is_empty() {
+            true => file.bolt_origins,
+            false => self.bolt_origins,
+        };
         let database = self.bolt_database.or(file.bolt_database);
         let agent = self.bolt_agent.or(file.bolt_agent);
         Ok(Some(BoltConfig {
@@ -87,7 +102,22 @@ impl BoltArgs {
             database: text("--bolt-database", database, DATABASE_DEFAULT)?,
             agent: text("--bolt-agent", agent, AGENT_DEFAULT)?,
             idle_timeout: idle.map_or(IDLE_TIMEOUT_DEFAULT, Duration::from_millis),
+            origins: origins.into_iter().map(origin).collect::<Result<_, _>>()?,
             connections_max: connections.unwrap_or(CONNECTIONS_DEFAULT) as usize,
         }))
     }
+}
+
+fn origin(given: String) -> Result<String, ConfigError> {
+    let text = given.trim().trim_end_matches('/').to_ascii_lowercase();
+    let Some((scheme, host)) = text
+        .split_once("://")
+        .filter(|(_, host)| !host.is_empty() && !host.contains(['/', '*', '?', '#', '@']))
+    else {
+        let rule = "give a scheme, a host and its port, such as http://localhost:8080";
+        return Err(invalid("--bolt-origins", given, rule));
+    };
+    let default_port = if scheme == "https" { ":443" } else { ":80" };
+    let host = host.strip_suffix(default_port).unwrap_or(host);
+    Ok(format!("{scheme}://{host}"))
 }

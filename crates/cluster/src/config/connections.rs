@@ -33,6 +33,15 @@ pub struct ConnectionArgs {
     #[command(flatten)]
     #[serde(skip)]
     pub bolt: super::BoltArgs,
+    /// Directory, or prefix of http(s) URLs, from which LOAD CSV may read. Repeatable. [default: none]
+    #[arg(
+        long,
+        env = "ENGRAM_LOAD_CSV_FROM",
+        value_name = "DIR|URL",
+        value_delimiter = ','
+    )]
+    #[serde(skip)]
+    pub load_csv_from: Vec<String>,
 }
 
 /// The bounds that a node runs with.

@@ -40,6 +40,7 @@ pub(super) struct FileConfig {
     pub model_cache_dir: Option<PathBuf>,
     pub embed_threads: Option<NonZeroU16>,
     pub allowed_models: Vec<String>,
+    pub load_csv_from: Vec<String>,
     pub embedders: BTreeMap<String, EmbedderTable>,
     pub limits: LimitArgs,
     pub connections: super::ConnectionArgs,

@@ -388,6 +388,15 @@ impl StartArgs {
         Ok((config, keys, bolt))
     }
 
+    /// The directories and URL prefixes from which `LOAD CSV` may read, which a [`Config`] cannot hold.
+    #[doc(hidden)]
+    pub fn load_csv_from(&self) -> Result<Vec<String>, ConfigError> {
+        match (&self.connections.load_csv_from[..], &self.config) {
+            ([], Some(path)) => Ok(file::read::<file::FileConfig>(path)?.load_csv_from),
+            (given, _) => Ok(given.to_vec()),
+        }
+    }
+
     fn over(self, file: file::FileConfig) -> Result<Config, ConfigError> {
         let address = |ours: Option<String>, file: Option<String>, default: &str| {
             ours.or(file).unwrap_or_else(|| default.to_owned())

@@ -343,6 +343,10 @@ fn create_space(
         analyser: map.newest_analyser(),
         ..text.clone()
     });
+    let extensions = Arc::new(super::extensions::SpaceExtensions {
+        has_short_ids: map.release >= Release::FOURTH,
+        ..Default::default()
+    });
     map.spaces.insert(
         id,
         SpaceRecord {
@@ -352,7 +356,7 @@ fn create_space(
             local_fallback: space.local_fallback,
             text,
             history: retention_millis.map(|millis| Arc::new(SpaceHistory::new(millis))),
-            extensions: Default::default(),
+            extensions,
             as_of: None,
         },
     );

@@ -24,6 +24,10 @@ pub struct SpaceExtensions {
     #[serde(skip)]
     #[doc(hidden)]
     pub is_protected: bool,
+    /// Cypher's `id()` has 53 bits, which JavaScript holds exactly, and not 63. The map encodes this apart.
+    #[serde(skip)]
+    #[doc(hidden)]
+    pub has_short_ids: bool,
     /// Never in the map: set in the copy of a call in one scope.
     #[serde(skip)]
     pub(super) scope: Option<Scope>,
@@ -60,4 +64,7 @@ pub enum ExtensionChange {
     /// Releases before 0.4 do not read it.
     #[doc(hidden)]
     SetProtected(bool),
+    /// For a copy of a space from before 0.4. Those releases do not read it.
+    #[doc(hidden)]
+    KeepLongIds,
 }

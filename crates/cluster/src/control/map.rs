@@ -42,7 +42,7 @@ const FORMAT_WITH_TENANCY: u8 = 8;
 const FORMAT_WITH_ANALYSERS: u8 = 9;
 /// [`FORMAT_WITH_ANALYSERS`], then the read replicas and automatic splits. Written only if there are some.
 const FORMAT_WITH_SCALING: u8 = 10;
-/// [`FORMAT_WITH_SCALING`], then the protected spaces. Written only if there are some.
+/// [`FORMAT_WITH_SCALING`], then the protected spaces and those with short ids. Written only if there are some.
 const FORMAT_WITH_PROTECTION: u8 = 11;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
@@ -307,12 +307,15 @@ impl ClusterMap {
             .map(|(id, text)| (*id, text.analyser))
             .filter(|(_, analyser)| *analyser != AnalyserVersion::First)
             .collect();
-        let protected = extensions.iter().filter(|it| it.1.is_protected);
-        let protected = Vec::from_iter(protected.map(|it| it.0));
+        let having = |has: fn(&SpaceExtensions) -> bool| {
+            Vec::from_iter(extensions.iter().filter(|it| has(it.1)).map(|it| it.0))
+        };
+        let protected = having(|it| it.is_protected && !planted!("protection-not-stored"));
+        let short = having(|it| it.has_short_ids);
         let encoded = match texts.is_empty() {
-            _ if !protected.is_empty() && !planted!("protection-not-stored") => {
+            _ if !protected.is_empty() || !short.is_empty() => {
                 let rest = ((((self, texts), histories), extensions), &*self.tenancy);
-                let all = (((rest, analysers), &self.tenancy.scaling), protected);
+                let all = (((rest, analysers), &self.tenancy.scaling), protected, short);
                 postcard::to_extend(&all, vec![FORMAT_WITH_PROTECTION])
             }
             _ if self.tenancy.scaling != Scaling::default() => {
@@ -395,11 +398,16 @@ impl ClusterMap {
             Arc::make_mut(&mut map.tenancy).scaling = scaling;
             map
         };
-        let with_protection = |(rest, protected): (_, Vec<SpaceId>)| {
+        let with_protection = |(rest, protected, short): (_, Vec<SpaceId>, Vec<SpaceId>)| {
             let mut map = with_scaling(rest);
             for id in protected {
                 if let Some(space) = map.spaces.get_mut(&id) {
                     Arc::make_mut(&mut space.extensions).is_protected = true;
+                }
+            }
+            for id in short {
+                if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {
+                    Arc::make_mut(&mut space.extensions).has_short_ids = true;
                 }
             }
             map

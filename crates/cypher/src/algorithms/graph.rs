@@ -62,6 +62,10 @@ impl Graph {
     }
 
     #[inline]
+    pub(crate) fn has_outgoing_weight(&self, node: usize) -> bool {
+        self.neighbors(node).any(|it| it.1 > 0.0)
+    }
+
     pub(super) fn edges(&self, node: usize) -> Range<usize> {
         self.offsets[node]..self.offsets[node + 1]
     }

@@ -1,8 +1,9 @@
 //! Calls of procedures, against their signatures.
 
 use super::{Checker, StaticType, hint};
-use crate::procedures::{Signature, built_ins};
+use crate::procedures::{FieldType, Signature, built_ins};
 use crate::syntax::ast::{Expr, Name, ProcedureCall, Yield};
+use crate::value::Types;
 use crate::{ErrorKind, Result};
 
 impl<'a> Checker<'a> {
@@ -95,7 +96,11 @@ impl<'a> Checker<'a> {
         for (argument, input) in arguments.iter().zip(inputs) {
             self.operand(
                 argument,
-                input.kind.types(),
+                if input.kind == FieldType::Integer {
+                    Types::NUMBER
+                } else {
+                    input.kind.types()
+                },
                 &format!("the argument `{}`", input.name),
             )?;
         }

@@ -195,7 +195,9 @@ impl<'a> Checker<'a> {
         })?;
         Ok(match pattern.selector {
             Selector::Shortest => StaticType::PATH,
-            Selector::All | Selector::AllShortest => StaticType::list_of(StaticType::PATH),
+            Selector::All | Selector::AllShortest | Selector::Counted { .. } => {
+                StaticType::list_of(StaticType::PATH)
+            }
         })
     }
 

@@ -88,7 +88,7 @@ impl<'a> Checker<'a> {
         self.writes = true;
         let (name, options) = match &command.kind {
             CommandKind::CreateIndex { definition, .. }
-            | CommandKind::CreateConstraint(definition) => {
+            | CommandKind::CreateConstraint(definition, _) => {
                 (definition.name.as_ref(), definition.options.as_ref())
             }
             CommandKind::DropIndex { name, .. }

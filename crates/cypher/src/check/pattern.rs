@@ -26,9 +26,10 @@ impl<'a> Checker<'a> {
                 self.declare(name, StaticType::PATH)?;
             }
         }
-        patterns
-            .into_iter()
-            .try_for_each(|pattern| self.chain_filters(&pattern.chain))
+        patterns.into_iter().try_for_each(|pattern| {
+            self.chain_filters(&pattern.chain)?;
+            self.predicate(pattern.predicate.as_deref())
+        })
     }
 
     fn bind_chain(

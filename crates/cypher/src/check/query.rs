@@ -4,7 +4,10 @@ use super::scope::{Scope, Variables};
 use super::{Checker, StaticType};
 use crate::Result;
 use crate::procedures::listing_columns;
-use crate::syntax::ast::{Clause, ClauseKind, Imports, Query, SingleQuery, Span, Subquery};
+use crate::syntax::ast::{
+    Clause, ClauseKind, Imports, Query, Selector, SingleQuery, Span, Subquery,
+};
+use crate::value::Types;
 
 /// Where a query stands.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -133,12 +136,29 @@ impl<'a> Checker<'a> {
     pub(super) fn clause(&mut self, clause: &'a Clause) -> Result<bool> {
         match &clause.kind {
             ClauseKind::Match(body) => {
+                let mut counted = body
+                    .patterns
+                    .iter()
+                    .filter(|it| matches!(it.selector, Selector::Counted { .. }));
+                if let Some(path) = counted.next().filter(|_| body.patterns.len() > 1) {
+                    let message = "a path with this selector needs a MATCH of its own; move the other paths to another";
+                    return Err(self.error(path.span, "InvalidClauseComposition", message));
+                }
                 self.match_patterns(&body.patterns)?;
                 self.predicate(body.predicate.as_ref())?;
             }
             ClauseKind::Unwind(unwind) => {
                 let element = self.expr(&unwind.list)?.element();
                 self.declare(&unwind.variable, element)?;
+            }
+            ClauseKind::LoadCsv(load) => {
+                self.operand(&load.url, Types::STRING, "LOAD CSV")?;
+                let row = if load.with_headers {
+                    Types::MAP
+                } else {
+                    Types::LIST
+                };
+                self.declare(&load.variable, StaticType::of(row))?;
             }
             ClauseKind::With(body) => self.with_clause(body, clause.span)?,
             ClauseKind::Show(show) => {
@@ -174,12 +194,12 @@ impl<'a> Checker<'a> {
             }
         };
         let columns = self.within(scope, |checker| checker.query(&subquery.query, role))?;
-        if let Some(rows) = subquery
-            .in_transactions
-            .as_ref()
-            .and_then(|it| it.rows.as_ref())
-        {
-            self.row_count(rows, "OF .. ROWS")?;
+        if let Some(batches) = &subquery.in_transactions {
+            (batches.rows.iter()).try_for_each(|it| self.row_count(it, "OF .. ROWS"))?;
+            (batches.concurrency.iter())
+                .try_for_each(|it| self.constant(it, Types::INTEGER, "CONCURRENT"))?;
+            (batches.status.iter())
+                .try_for_each(|it| self.declare(it, StaticType::of(Types::MAP)))?;
         }
         for (name, of_type) in columns.iter().flatten() {
             self.declare_at(name, span, *of_type)?;

@@ -32,6 +32,7 @@ impl<'a> Checker<'a> {
             ClauseKind::Foreach(foreach) => self.foreach(foreach),
             ClauseKind::Match(_)
             | ClauseKind::Unwind(_)
+            | ClauseKind::LoadCsv(_)
             | ClauseKind::With(_)
             | ClauseKind::Return(_)
             | ClauseKind::Finish
@@ -128,6 +129,9 @@ impl<'a> Checker<'a> {
     fn new_path(&mut self, pattern: &'a PathPattern, creator: Creator) -> Result<()> {
         if pattern.selector != Selector::All {
             return Err(self.only_for_matching(pattern.span, "a shortest path"));
+        }
+        if let Some(predicate) = &pattern.predicate {
+            return Err(self.only_for_matching(predicate.span, "WHERE"));
         }
         let chain = &pattern.chain;
         self.new_node(&chain.start, creator, chain.steps.is_empty())?;

@@ -1,6 +1,6 @@
 //! Calls procedures, and lists what `SHOW` asks for.
 
-use super::{Executor, Flow, Sink, proceed};
+use super::{Caller, Executor, Flow, Sink, proceed};
 use crate::algorithms::Meter;
 use crate::algorithms::sharded::{NodeRows, Top};
 use crate::budget::{Budget, Reservation};
@@ -32,6 +32,10 @@ impl Meter for Held<'_> {
     }
 }
 
+fn is_call(op: &Op, call: &Call) -> bool {
+    matches!(op, Op::Call(it) if std::ptr::eq(it, call))
+}
+
 fn slot_of(call: &Call, column: usize) -> Option<Slot> {
     call.outputs.iter().find(|it| it.0 == column).map(|it| it.1)
 }
@@ -47,7 +51,7 @@ impl<'a> Executor<'a> {
             .zip(&signature.inputs);
         let arguments = arguments.map(|(value, input)| convert(value, input, signature));
         let arguments = arguments.collect::<Result<Vec<_>>>()?;
-        let rows = match self.invoke(procedure, &arguments, self.top_after(call))? {
+        let rows = match self.invoke(procedure, &arguments, call)? {
             Yielded::Rows(rows) => rows,
             Yielded::Stream(mut rows, held) => {
                 return self.yield_stream(call, &mut rows, held, sink);
@@ -97,7 +101,6 @@ impl<'a> Executor<'a> {
 
     /// The limit of a sort by the call's second column, if the call's rows go there and none can fail on its way.
     fn top_after(&self, call: &Call) -> Option<Top> {
-        let is_call = |op: &Op| matches!(op, Op::Call(it) if std::ptr::eq(it, call));
         let is_safe = |expr: &Expr| match expr {
             Expr::Property(of, _) => {
                 matches!(**of, Expr::Slot(it) if Some(it) == slot_of(call, NODE_COLUMN))
@@ -105,7 +108,7 @@ impl<'a> Executor<'a> {
             other => matches!(other, Expr::Slot(_)),
         };
         let ops = self.program.plan.iter().map(|it| &it.op);
-        let mut later = ops.skip_while(|it| !is_call(it)).skip(1);
+        let mut later = ops.skip_while(|it| !is_call(it, call)).skip(1);
         let passes =
             |op: &Op| matches!(op, Op::Project(items) if items.iter().all(|it| is_safe(&it.1)));
         let Op::Sort(sort) = later.find(|it| !passes(it))? else {
@@ -128,12 +131,22 @@ impl<'a> Executor<'a> {
         &mut self,
         procedure: Procedure<'_>,
         arguments: &[Value],
-        top: Option<Top>,
+        call: &Call,
     ) -> Result<Yielded<'a>> {
         // A call may take long without counting any work.
         self.budget.check_interrupt()?;
-        let mut context = Context::new(&mut self.graph, procedure.signature().writes);
-        context.top = top;
+        let top = self.top_after(call);
+        // In a subquery, or after a write, a commit would split what the statement must keep together.
+        let is_outermost = self.program.plan.iter().any(|it| is_call(&it.op, call));
+        let may_commit = is_outermost && !self.graph.buffer.has_entities();
+        let caller = Caller {
+            options: self.options,
+            procedures: self.procedures,
+            running_operators: self.running_operators,
+            text: self.text,
+        };
+        let mut context = Context::new(&mut self.graph, caller, procedure.signature().writes);
+        (context.top, context.commit) = (top, self.options.commit_batch.filter(|_| may_commit));
         let rows = match procedure {
             Procedure::BuiltIn(procedure) => (procedure.call)(arguments, &mut context),
             Procedure::Supplied(signature) => {
@@ -156,12 +169,7 @@ impl<'a> Executor<'a> {
         columns: &[(&str, Slot)],
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        for row in procedures::listing_rows(
-            listing,
-            &self.graph,
-            self.procedures,
-            self.options.databases,
-        )? {
+        for row in procedures::listing_rows(listing, &self.graph, self.procedures, self.options)? {
             for &(name, slot) in columns {
                 self.row[slot] = row.get(name).cloned().unwrap_or_default();
             }
@@ -179,6 +187,7 @@ fn unavailable(name: &str) -> Error {
 fn convert(value: Value, input: &Field, signature: &Signature) -> Result<Value> {
     match (input.kind, &value) {
         (FieldType::Float, Value::Int(number)) => Ok(Value::Float(*number as f64)),
+        (FieldType::Integer, _) if let Some(number) = value.as_whole() => Ok(Value::Int(number)),
         (kind, _) if value.is_null() || kind.types().contains(Types::of(&value)) => Ok(value),
         (kind, _) => {
             let message = format!(

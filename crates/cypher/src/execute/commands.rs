@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
+use engram_types::transaction::requirements::{KEY_OPTION, TYPE_OPTION};
+
 use super::{Executor, type_error};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result, invalid};
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::plan::Program;
 use crate::procedures::required_databases;
 use crate::schema::{Definition, DefinitionKind};
 use crate::store::Store;
-use crate::syntax::ast::{self, CommandKind, ObjectName};
+use crate::syntax::ast::{self, CommandKind, ObjectName, Requirement};
 use crate::transaction::Graph;
 use crate::value::Value;
 
@@ -26,10 +28,10 @@ pub(crate) fn run_command<'a>(
     let settings = &settings.row(0)[0];
     match command {
         CommandKind::CreateIndex { kind, definition } => {
-            executor.define(*kind, definition, settings)
+            executor.define((*kind, None), definition, settings)
         }
-        CommandKind::CreateConstraint(it) => {
-            executor.define(DefinitionKind::UniqueConstraint, it, settings)
+        CommandKind::CreateConstraint(it, requirement) => {
+            executor.define(stored_form(requirement), it, settings)
         }
         CommandKind::DropIndex { name, if_exists } => executor.undefine(name, *if_exists, "index"),
         CommandKind::DropConstraint { name, if_exists } => {
@@ -46,6 +48,24 @@ pub(crate) fn run_command<'a>(
         counters: executor.graph.counters,
         ..Outcome::default()
     })
+}
+
+/// The kind of a definition, and the option that completes it.
+type StoredForm = (DefinitionKind, Option<(&'static str, Value)>);
+
+fn stored_form(requirement: &Requirement) -> StoredForm {
+    match requirement {
+        Requirement::Unique => (DefinitionKind::UniqueConstraint, None),
+        Requirement::Key => (
+            DefinitionKind::UniqueConstraint,
+            Some((KEY_OPTION, true.into())),
+        ),
+        Requirement::NotNull => (DefinitionKind::ExistenceConstraint, None),
+        Requirement::Typed(types) => (
+            DefinitionKind::TypeConstraint,
+            Some((TYPE_OPTION, types.as_str().into())),
+        ),
+    }
 }
 
 fn schema_error(code: &'static str, message: String) -> Result<()> {
@@ -71,7 +91,7 @@ impl Executor<'_> {
 
     fn define(
         &mut self,
-        kind: DefinitionKind,
+        (kind, option): StoredForm,
         source: &ast::Definition,
         settings: &Value,
     ) -> Result<()> {
@@ -91,24 +111,19 @@ impl Executor<'_> {
         if !settings.is_null() {
             new.options = self.as_map(settings)?.iter().cloned().collect();
         }
-        if let Some(old) = schema
-            .definitions
-            .iter()
-            .find(|it| it.name == new.name || it.is_equivalent(&new))
+        if new
+            .options
+            .keys()
+            .any(|it| [KEY_OPTION, TYPE_OPTION].contains(&&**it))
         {
-            let (code, reason) = match old.is_equivalent(&new) {
-                _ if source.if_not_exists => return Ok(()),
-                true => ("EquivalentSchemaRuleAlreadyExists", "an equivalent"),
-                false => ("SchemaNameTaken", "another"),
-            };
-            let message = format!(
-                "{reason} {} `{}` already exists; drop it, or add IF NOT EXISTS",
-                old.noun(),
-                old.name
-            );
-            return schema_error(code, message);
+            return Err(invalid(format!(
+                "the options {KEY_OPTION} and {TYPE_OPTION} are reserved"
+            )));
         }
-        self.graph.define(new)
+        new.options
+            .extend(option.map(|(key, value)| (key.into(), value)));
+        self.graph
+            .define_if_free(new, (source.name.is_some(), source.if_not_exists))
     }
 
     fn undefine(&mut self, name: &ObjectName, if_exists: bool, wanted: &str) -> Result<()> {

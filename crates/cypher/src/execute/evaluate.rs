@@ -255,7 +255,7 @@ impl Executor<'_> {
     pub(super) fn apply(&self, function: &Function, arguments: &[Value]) -> Result<Value> {
         let (now, random) = (self.options.now_unix_nanos, self.options.random);
         let context = functions::Context::new(now, random, self.budget.bytes_left());
-        let value = function.call(arguments, &context)?;
+        let value = function.call(arguments, &context.within(&self.graph, &self.regexes))?;
         arguments
             .iter()
             .chain([&value])

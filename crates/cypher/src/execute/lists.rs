@@ -2,8 +2,8 @@
 
 use rustc_hash::FxHashSet;
 
+use super::Executor;
 use super::table::{ENTRY_BYTES, is_same};
-use super::{Executor, type_error};
 use crate::budget::Reservation;
 use crate::error::Result;
 use crate::plan::expression::{Expr, Iteration, Reduce, Slot};
@@ -94,7 +94,8 @@ impl<'a> Executor<'a> {
         match value {
             Value::List(list) => Ok(Some((list, held))),
             Value::Null => Ok(None),
-            other => Err(type_error("a list", &other)),
+            // As in Neo4j, a property may hold one value or several.
+            single => Ok(Some((List::from_iter([single]), held))),
         }
     }
 

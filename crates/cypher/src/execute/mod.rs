@@ -12,7 +12,9 @@ mod count;
 mod entities;
 mod evaluate;
 mod expand;
+mod inner;
 mod lists;
+mod load_csv;
 mod look_ahead;
 mod nested;
 mod output;
@@ -20,9 +22,11 @@ mod paths;
 mod pushdown;
 mod rows;
 mod scan;
+mod select;
 mod shortest;
 mod sort;
 mod table;
+mod transactions;
 mod value_join;
 mod writes;
 
@@ -31,6 +35,7 @@ use rustc_hash::FxHashMap;
 use self::batch::Consumer;
 pub use self::batch::share_small_scans;
 pub(crate) use self::commands::run_command;
+pub(crate) use self::inner::Caller;
 use self::lists::MemberSet;
 use self::output::Results;
 pub(crate) use self::pushdown::run_fragment;
@@ -111,6 +116,8 @@ struct Executor<'a> {
     /// Empty vectors for reuse, since a subquery starts its operators anew for each row.
     spare_neighbors: Vec<Vec<Neighbor>>,
     running_operators: usize,
+    /// Of the statement. Empty in a fragment or an inner statement.
+    text: &'a str,
     /// The rows of each operator, under `PROFILE`.
     row_counts: Option<Vec<u64>>,
 }
@@ -128,6 +135,7 @@ pub(crate) fn run_program<'a>(
         ..Outcome::default()
     };
     let mut executor = Executor::new(program, graph, options, procedures);
+    executor.text = text;
     if mode == Mode::Profile {
         executor.row_counts = Some(vec![0; program.operator_count]);
     } else {
@@ -139,6 +147,7 @@ pub(crate) fn run_program<'a>(
         let slots: Vec<Slot> = program.columns.iter().map(|it| it.1).collect();
         let mut results = Results::new(executor.budget, &slots, sink);
         let ran = executor.result(program, &mut results);
+        let ran = ran.map_err(|it| executor.in_current_line(it));
         let ran = ran.and_then(|()| executor.graph.check_writes());
         outcome.rows = results.finish(&executor, ran)?;
         outcome.counters = executor.graph.counters;
@@ -178,6 +187,7 @@ impl<'a> Executor<'a> {
             regexes: Regexes::default(),
             spare_neighbors: Vec::new(),
             running_operators: 0,
+            text: "",
             row_counts: None,
         }
     }
@@ -332,7 +342,12 @@ impl<'a> Executor<'a> {
 
     /// Runs an operator that keeps nothing from one row to the next.
     fn operate_on_row(&mut self, op: &Op, sink: Sink<'_, 'a>) -> Result<Flow> {
+        if !self.program.csv_origins.is_empty() {
+            self.graph.line = self.current_line();
+        }
         match op {
+            Op::Select(select) => self.select(select, sink),
+            Op::LoadCsv(load) => self.load_csv(load, sink),
             Op::Scan(scan) => self.scan(scan, sink),
             Op::Lookup(lookup) => self.lookup(lookup, sink),
             Op::Ends(ends) => self.ends(ends, sink),

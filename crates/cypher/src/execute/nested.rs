@@ -1,16 +1,13 @@
 //! Operators that run plans of their own, or gather rows into batches.
 
-use std::ops::Range;
-
 use super::table::{Groups, Table};
 use super::{Executor, Flow, Input, Sink, proceed};
-use crate::error::{Error, ErrorKind, Result};
-use crate::options::COMMIT_TOO_LARGE;
+use crate::error::Result;
 use crate::plan::expression::{Expr, Slot, Subquery, SubqueryResult};
 use crate::plan::hints::Pace;
-use crate::plan::operator::{Batches, HashJoin, Operator, Plan, Prefetch};
+use crate::plan::operator::{HashJoin, Operator, Plan, Prefetch};
 use crate::store::{Store, Way};
-use crate::transaction::{Changes, narrow};
+use crate::transaction::narrow;
 use crate::value::{NodeId, Value};
 
 /// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
@@ -18,8 +15,6 @@ pub(super) const PREFETCH_ROWS_MAX: usize = 1024;
 pub(super) const PREFETCH_ROWS_MIN: usize = 64;
 /// A fragment fetches single values instead of records, so it takes more rows.
 const FRAGMENT_PREFETCH_ROWS_MAX: usize = 16 << 10;
-/// The rows of a transaction in `IN TRANSACTIONS` without `OF n ROWS`.
-const DEFAULT_BATCH_ROWS: usize = 1000;
 
 /// The build side of a hash join.
 struct JoinTable<'a> {
@@ -217,94 +212,5 @@ impl<'a> Executor<'a> {
             }
         }
         pairs
-    }
-
-    pub(super) fn batches(
-        &mut self,
-        batches: &Batches,
-        input: Input<'_>,
-        sink: Sink<'_, 'a>,
-    ) -> Result<Flow> {
-        let refused = |code, message| Err(Error::new(ErrorKind::Semantic, code, message));
-        let Some(commit) = self.options.commit_batch else {
-            return refused(
-                "BatchesInExplicitTransaction",
-                "CALL { ... } IN TRANSACTIONS can only run in an implicit transaction; send it as a statement of its own",
-            );
-        };
-        if self.graph.buffer.has_entities() {
-            return refused(
-                "BatchesAfterWrite",
-                "CALL { ... } IN TRANSACTIONS cannot follow a write; move the write into the braces",
-            );
-        }
-        let batch_rows = match self.row_count(batches.rows.as_ref(), "IN TRANSACTIONS OF")? {
-            Some(0) => return refused("InvalidArgumentValue", "a batch needs at least one row"),
-            rows => rows.unwrap_or(DEFAULT_BATCH_ROWS),
-        };
-        // The planner puts a barrier before this operator, so its slots are all that a row consists of.
-        let slots = input.source.map_or(&[][..], |it| it.1);
-        let mut batch = Table::new(self.budget, slots.len());
-        let mut table = Table::new(self.budget, batches.saved.len());
-        let mut rows_max = batch_rows;
-        let mut flush = |it: &mut Self, batch: &mut Table<'a>| -> Result<()> {
-            let mut start = 0;
-            while start < batch.len() {
-                let part = start..batch.len().min(start.saturating_add(rows_max));
-                let Some(rows) = it.batch(batches, (&*batch, part.clone(), slots), commit)? else {
-                    rows_max = part.len().div_ceil(2);
-                    continue;
-                };
-                (0..rows.len()).try_for_each(|at| table.push(rows.row(at).iter()))?;
-                start = part.end;
-            }
-            batch.clear();
-            Ok(())
-        };
-        self.consume(input, |it| {
-            let _ = batch.save(&it.row, slots)?;
-            match batch.len() == batch_rows {
-                true => flush(it, &mut batch),
-                false => Ok(()),
-            }
-        })?;
-        flush(self, &mut batch)?;
-        if !self.program.columns.is_empty() {
-            self.graph.store.end_batches()?;
-        }
-        self.replay(&table, &batches.saved, sink)
-    }
-
-    /// Runs the subquery for some rows until it commits, and returns the rows of that attempt. `None` if they write more
-    /// than one commit holds.
-    fn batch(
-        &mut self,
-        batches: &Batches,
-        (input, part, slots): (&Table<'_>, Range<usize>, &[Slot]),
-        commit: &dyn Fn(Changes) -> Result<()>,
-    ) -> Result<Option<Table<'a>>> {
-        let counters = self.graph.counters;
-        loop {
-            let mut rows = Table::new(self.budget, batches.saved.len());
-            self.look_ahead_of_plan(&batches.body, (input, part.clone(), slots))?;
-            for at in part.clone() {
-                self.budget.work(1)?;
-                self.load(input.row(at), slots);
-                let _ = self.run(&batches.body, &mut |it| rows.save(&it.row, &batches.saved))?;
-            }
-            let Err(error) = self.graph.commit_batch(commit, rows.values_mut()) else {
-                return Ok(Some(rows));
-            };
-            let is_too_large = error.code() == COMMIT_TOO_LARGE && part.len() > 1;
-            if !is_too_large && error.kind() != ErrorKind::Conflict {
-                return Err(error);
-            }
-            self.budget.check_interrupt()?;
-            self.graph.discard_writes();
-            self.graph.counters = counters;
-            if is_too_large {
-                return Ok(None);
-            }
-        }
     }
 }

@@ -226,6 +226,9 @@ impl Loader<'_, '_> {
     fn output(&mut self, value: &Value) -> Result<Output> {
         if !value.holds_entity() {
             self.charge(value.size_bytes())?;
+            if let Some(entities) = self.graph.virtuals.output(value) {
+                return Ok(entities);
+            }
             return Ok(Output::Value(value.clone()));
         }
         Ok(match value {

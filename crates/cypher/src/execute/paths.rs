@@ -16,7 +16,7 @@ const SCANNED_STEPS: usize = 16;
 
 /// The relationships of a path, which grows and shrinks at its end.
 #[derive(Default)]
-struct Trail {
+pub(super) struct Trail {
     steps: Vec<RelationshipId>,
     /// Those after the first [`SCANNED_STEPS`].
     later: FxHashSet<RelationshipId>,
@@ -281,7 +281,7 @@ impl<'a> Executor<'a> {
         loop {
             self.budget.work(1)?;
             if (min..=max).contains(&taken.len()) && self.reach(op.hop.to, node) {
-                self.store_repetitions(op, &trail, &taken)?;
+                self.store_repetitions(op, &trail.steps, &taken.iter())?;
                 proceed!(sink(self));
             }
             if taken.len() < max {
@@ -306,7 +306,7 @@ impl<'a> Executor<'a> {
     }
 
     /// The repetition in the current row, unless it uses a relationship again.
-    fn repetition(&self, op: &Repeat, trail: &Trail) -> Result<Option<Repetition>> {
+    pub(super) fn repetition(&self, op: &Repeat, trail: &Trail) -> Result<Option<Repetition>> {
         let steps = op
             .relationships
             .iter()
@@ -331,27 +331,27 @@ impl<'a> Executor<'a> {
         }))
     }
 
-    fn store_repetitions(
+    pub(super) fn store_repetitions<'r>(
         &mut self,
         op: &Repeat,
-        trail: &Trail,
-        taken: &[Repetition],
+        steps: &[RelationshipId],
+        taken: &(impl DoubleEndedIterator<Item = &'r Repetition> + ExactSizeIterator + Clone),
     ) -> Result<()> {
         for (at, &(_, list)) in op.variables.iter().enumerate() {
             if self.is_read[list] {
                 self.budget.work(taken.len())?;
-                let values = taken.iter().map(|it| it.values[at].clone());
+                let values = taken.clone().map(|it| it.values[at].clone());
                 self.row[list] = Value::List(left_to_right(&op.hop, values));
             }
         }
-        self.store_steps(&op.hop, &trail.steps)
+        self.store_steps(&op.hop, steps)
     }
 }
 
 /// One match of the body of a quantified path pattern.
-struct Repetition {
-    exit: NodeId,
-    steps: Vec<RelationshipId>,
+pub(super) struct Repetition {
+    pub exit: NodeId,
+    pub steps: Vec<RelationshipId>,
     values: Vec<Value>,
 }
 

@@ -2,7 +2,8 @@
 
 use super::{Function, Kind};
 use crate::error::invalid;
-use crate::value::{List, Map, Types, check_size};
+use crate::transaction::{Entity, Graph};
+use crate::value::{List, Map, Regexes, Types, check_size};
 use crate::{Error, ErrorKind, Result, Value};
 
 /// What a function may use besides its arguments.
@@ -11,6 +12,7 @@ pub struct Context<'a> {
     now_unix_nanos: i128,
     random: &'a dyn Fn() -> u64,
     bytes_left: usize,
+    statement: Option<(&'a Graph<'a>, &'a Regexes)>,
 }
 
 impl<'a> Context<'a> {
@@ -20,6 +22,14 @@ impl<'a> Context<'a> {
             now_unix_nanos,
             random,
             bytes_left,
+            statement: None,
+        }
+    }
+
+    pub(crate) fn within(self, graph: &'a Graph<'a>, regexes: &'a Regexes) -> Self {
+        Self {
+            statement: Some((graph, regexes)),
+            ..self
         }
     }
 }
@@ -127,6 +137,38 @@ impl<'a> Call<'a> {
                 .ok_or_else(|| self.wrong_item("strings", item))
         };
         self.list(index).iter().map(text).collect()
+    }
+
+    pub(super) fn graph(&self) -> Result<&'a Graph<'a>> {
+        let statement = self.context.statement;
+        statement
+            .map(|it| it.0)
+            .ok_or_else(|| self.invalid("the graph cannot be read here"))
+    }
+
+    /// Counts work that grows faster than the arguments, before it is done.
+    pub(super) fn work(&self, units: usize) -> Result<()> {
+        self.context
+            .statement
+            .map_or(Ok(()), |it| it.0.budget.work(units))
+    }
+
+    /// A regular expression that searches within a text.
+    pub(super) fn searcher(&self, index: usize) -> Result<std::sync::Arc<regex::Regex>> {
+        match self.context.statement {
+            Some((_, regexes)) => regexes.searcher(self.text(index)),
+            None => Regexes::default().searcher(self.text(index)),
+        }
+    }
+
+    /// A map, or the properties of a node or a relationship. Null has none.
+    pub(super) fn entries_of(&self, value: &Value) -> Result<Map> {
+        match (Entity::of(value), value) {
+            (Some(entity), _) => self.graph()?.named_entries(entity),
+            (None, Value::Map(map)) => Ok(map.clone()),
+            (None, Value::Null) => Ok(Map::default()),
+            (None, other) => Err(self.wrong_item("maps", other)),
+        }
     }
 
     pub(super) fn now_nanos(&self) -> i128 {

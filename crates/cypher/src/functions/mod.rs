@@ -5,6 +5,7 @@
 
 mod aggregate;
 mod aggregator;
+mod apoc;
 mod call;
 mod conversion;
 mod float_sum;
@@ -22,6 +23,7 @@ use std::sync::LazyLock;
 
 pub use aggregate::Aggregation;
 pub use aggregator::Aggregator;
+pub(crate) use apoc::{formatted, type_of as apoc_type};
 pub use call::{Call, Context};
 pub use graph::GraphFunction;
 use rustc_hash::FxHashMap;
@@ -42,8 +44,13 @@ pub const GROUPS: [(&str, &[Function]); 9] = [
     ("Other", scalar::FUNCTIONS),
 ];
 
+/// [`GROUPS`], and then the functions of Neo4j's libraries.
+pub(crate) fn groups() -> impl Iterator<Item = (&'static str, &'static [Function])> {
+    GROUPS.into_iter().chain(apoc::GROUPS)
+}
+
 pub fn all() -> impl Iterator<Item = &'static Function> {
-    GROUPS.into_iter().flat_map(|(_, functions)| functions)
+    groups().flat_map(|(_, functions)| functions)
 }
 
 /// The function of a name such as `toUpper` or `date.truncate`, in any case.
@@ -100,6 +107,10 @@ enum Source {
     Arguments,
     Clock,
     Random,
+    /// The properties, labels or relationships of the entities among its arguments.
+    Entities,
+    /// Any part of the graph.
+    Graph,
 }
 
 #[derive(Debug)]
@@ -205,6 +216,20 @@ impl Function {
 
     pub fn is_random(&self) -> bool {
         self.source == Source::Random
+    }
+
+    pub(crate) fn reads_graph(&self) -> bool {
+        matches!(self.source, Source::Entities | Source::Graph)
+    }
+
+    /// Whether it reads the graph even if no argument is a node or a relationship.
+    pub(crate) fn finds_entities(&self) -> bool {
+        self.source == Source::Graph
+    }
+
+    /// Whether it belongs to APOC or GDS, and not to the language.
+    pub(crate) fn is_of_library(&self) -> bool {
+        self.name.starts_with("apoc.") || self.name.starts_with("gds.")
     }
 
     /// Whether the arguments alone decide the result, so that it may be kept from one statement to the next.

@@ -29,6 +29,21 @@ pub(super) const FUNCTIONS: &[Function] = &[
         |call| Ok(Value::Bool(!call.value(0).is_null())),
     )
     .taking_null(),
+    // After a `LOAD CSV`, the planner replaces these two.
+    scalar(
+        "file",
+        &[],
+        Types::STRING,
+        "The file that `LOAD CSV` is reading, or null.",
+        |_| Ok(Value::Null),
+    ),
+    scalar(
+        "linenumber",
+        &[],
+        Types::INTEGER,
+        "The line on which the row of `LOAD CSV` begins, or null.",
+        |_| Ok(Value::Null),
+    ),
     scalar(
         "nullIf",
         &[required("value", Types::ANY), required("other", Types::ANY)],
@@ -63,7 +78,7 @@ fn null_if(call: &Call) -> Result<Value> {
     })
 }
 
-fn random_uuid(call: &Call) -> Result<Value> {
+pub(super) fn random_uuid(call: &Call) -> Result<Value> {
     const VERSION_AND_VARIANT: u128 = (0xF << 76) | (0b11 << 62);
     let random = (u128::from(call.random()) << 64) | u128::from(call.random());
     let hex = format!(

@@ -1,6 +1,7 @@
 //! Functions of strings. Positions and lengths count Unicode code points.
 
 use rustc_hash::FxHashSet;
+use unicode_normalization::UnicodeNormalization as _;
 
 use super::call::length;
 use super::{Call, Function, Parameter, optional, required, scalar};
@@ -9,6 +10,9 @@ use crate::{Result, Value};
 
 /// How many delimiters `split()` takes. It tries each of them at every position.
 const DELIMITERS_MAX: usize = 64;
+
+/// The most by which normalising multiplies the bytes of UTF-8.
+const NORMALIZED_GROWTH: usize = 11;
 
 const TEXT: &[Parameter] = &[required("text", Types::STRING)];
 const TRIM: &[Parameter] = &[
@@ -37,6 +41,23 @@ pub(super) const FUNCTIONS: &[Function] = &[
         characters,
     ),
     scalar(
+        "isNormalized",
+        &[
+            required("value", Types::ANY),
+            optional("form", Types::STRING),
+        ],
+        Types::BOOLEAN,
+        "The same as `value IS NORMALIZED`: whether `normalize` leaves a string as it is. Null for other types.",
+        |call| {
+            Ok(call
+                .value(0)
+                .as_str()
+                .map(|it| normalized(call).map(|own| own == it))
+                .transpose()?
+                .into())
+        },
+    ),
+    scalar(
         "left",
         TEXT_AND_LENGTH,
         Types::STRING,
@@ -56,6 +77,16 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Types::STRING,
         "The text without white space, or the given characters, at its start.",
         |call| Ok(call.text(0).trim_start_matches(trimmed(call)).into()),
+    ),
+    scalar(
+        "normalize",
+        &[
+            required("text", Types::STRING),
+            optional("form", Types::STRING),
+        ],
+        Types::STRING,
+        "The text in a normal form of Unicode: `NFC`, which is the default, `NFD`, `NFKC` or `NFKD`.",
+        |call| Ok(normalized(call)?.into()),
     ),
     scalar(
         "replace",
@@ -130,16 +161,6 @@ pub(super) const FUNCTIONS: &[Function] = &[
         Types::STRING,
         "The same as `toUpper`.",
         upper,
-    ),
-    scalar(
-        "apoc.text.join",
-        &[
-            required("texts", Types::LIST),
-            required("delimiter", Types::STRING),
-        ],
-        Types::STRING,
-        "The strings of a list, with a delimiter between them.",
-        join,
     ),
 ];
 
@@ -263,14 +284,24 @@ fn parts<'a>(call: &Call, parts: impl Iterator<Item = &'a str> + Clone) -> Resul
     Ok(parts.collect::<List>().into())
 }
 
-fn join(call: &Call) -> Result<Value> {
-    let (texts, delimiter) = (call.texts(0)?, call.text(1));
+fn normalized(call: &Call) -> Result<String> {
+    let (text, form) = (
+        call.text(0),
+        call.optional(1).and_then(Value::as_str).unwrap_or("NFC"),
+    );
     call.reserve(
-        1,
-        texts
-            .len()
-            .saturating_mul(delimiter.len())
-            .saturating_add(call.value(0).size_bytes()),
+        text.len(),
+        if text.is_ascii() {
+            1
+        } else {
+            NORMALIZED_GROWTH
+        },
     )?;
-    Ok(texts.join(delimiter).into())
+    Ok(match form.to_ascii_uppercase().as_str() {
+        "NFC" => text.nfc().collect(),
+        "NFD" => text.nfd().collect(),
+        "NFKC" => text.nfkc().collect(),
+        "NFKD" => text.nfkd().collect(),
+        _ => return Err(call.invalid("the form must be NFC, NFD, NFKC or NFKD")),
+    })
 }

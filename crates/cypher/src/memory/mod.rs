@@ -140,7 +140,14 @@ impl Store for MemoryStore {
 
     fn properties(&self, node: NodeId) -> Result<Vec<(Token, Value)>> {
         let data = self.data.borrow();
-        Ok(without(&data, &data.node(node)?.properties, &NODE_FIELDS))
+        let node = data.node(node)?;
+        let is_data = |it: &&(Token, Value)| {
+            *data.names[it.0.0 as usize] == *ID_FIELD
+                && it.1.as_str() != Some(&node.identity.element_id)
+        };
+        let mut properties = without(&data, &node.properties, &NODE_FIELDS);
+        properties.extend(node.properties.iter().find(is_data).cloned());
+        Ok(properties)
     }
 
     fn element_id(&self, node: NodeId) -> Result<Arc<str>> {

@@ -1,7 +1,7 @@
-//! Plans a sequence of clauses, and those that read: `MATCH`, `UNWIND`, `CALL` and `SHOW`.
+//! Plans a sequence of clauses, and those that read: `MATCH`, `UNWIND`, `LOAD CSV`, `CALL` and `SHOW`.
 
 use super::expression::{Expr, Slot};
-use super::operator::{Call, Op, Plan};
+use super::operator::{Call, CsvOrigin, LoadCsv, Op, Plan};
 use super::{Columns, Planner, unsupported};
 use crate::error::Result;
 use crate::procedures::{Procedure, Signature, listing_columns};
@@ -11,6 +11,9 @@ use crate::value::Value;
 
 /// The estimated length of a list that is not known yet, and the estimated rows of a procedure.
 pub(super) const UNKNOWN_LENGTH: f64 = 10.0;
+
+/// The estimated rows of a file.
+const UNKNOWN_FILE_ROWS: f64 = 1000.0;
 
 impl<'q> Planner<'q> {
     /// Returns the columns of the result, if there is one.
@@ -61,6 +64,7 @@ impl<'q> Planner<'q> {
             ClauseKind::Match(it) if it.optional => self.optional_match(run, ignores_duplicates),
             ClauseKind::Match(_) => self.matches(run, ignores_duplicates),
             ClauseKind::Unwind(unwind) => self.unwind(&unwind.list, &unwind.variable),
+            ClauseKind::LoadCsv(load) => self.load_csv(load),
             ClauseKind::Finish => Ok(()),
             ClauseKind::Create(_) => self.create(run),
             ClauseKind::Merge(merge) => self.merge(merge),
@@ -105,6 +109,27 @@ impl<'q> Planner<'q> {
         self.push(Op::Unwind(compiled, slot), |it| {
             format!("{} AS {}", it.source(list.span), variable.text)
         });
+        Ok(())
+    }
+
+    fn load_csv(&mut self, load: &'q ast::LoadCsv) -> Result<()> {
+        let url = self.expression(&load.url)?;
+        let origin = CsvOrigin {
+            file: self.slot(""),
+            line: self.slot(""),
+        };
+        self.frame.csv_origin = Some(origin);
+        self.csv_origins.push(origin);
+        self.may_wait = true;
+        self.scale_rows(UNKNOWN_FILE_ROWS);
+        let op = Op::LoadCsv(Box::new(LoadCsv {
+            url,
+            slot: self.declare(&load.variable.text),
+            with_headers: load.with_headers,
+            delimiter: load.delimiter,
+            origin,
+        }));
+        self.push(op, |_| load.variable.text.clone());
         Ok(())
     }
 

@@ -265,10 +265,17 @@ impl<'q> Planner<'q> {
         if call.name == "coalesce" {
             return Ok(Expr::Coalesce(arguments));
         }
+        match (function.name, self.frame.csv_origin) {
+            ("file", Some(origin)) => return Ok(Expr::Slot(self.read(origin.file))),
+            ("linenumber", Some(origin)) => return Ok(Expr::Slot(self.read(origin.line))),
+            _ => {}
+        }
+        self.may_wait |= function.reads_graph();
         self.random_calls += usize::from(function.is_random());
         // The time is the same throughout a statement.
         let is_constant = matches!(function.kind, Kind::Scalar(..))
             && !function.is_random()
+            && !function.finds_entities()
             && arguments.iter().all(Expr::is_constant);
         Ok(self.once_if(is_constant, Expr::Function(function, arguments)))
     }

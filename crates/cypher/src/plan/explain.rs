@@ -51,6 +51,7 @@ fn children(op: &Op) -> Vec<&Plan> {
     match op {
         Op::Shortest(it) => vec![&it.check],
         Op::Repeat(it) => vec![&it.body],
+        Op::Select(it) => it.segments.iter().map(|it| &it.repeat.body).collect(),
         Op::HashJoin(it) => vec![&it.build],
         Op::Optional(plan, _) | Op::Apply(plan) | Op::Run(plan) => vec![plan],
         Op::Union(plans) => plans.iter().collect(),
@@ -82,6 +83,8 @@ fn name(op: &Op, is_read: &[bool]) -> &'static str {
         Op::Shortest(it) if it.all => "AllShortestPaths",
         Op::Shortest(_) => "ShortestPath",
         Op::Repeat(_) => "Repeat",
+        Op::Select(_) => "SelectPaths",
+        Op::LoadCsv(_) => "LoadCSV",
         Op::Path(_) => "BuildPath",
         Op::HashJoin(it) if it.build_keys.is_empty() => "CartesianProduct",
         Op::HashJoin(_) => "HashJoin",

@@ -73,6 +73,10 @@ pub(crate) fn fragments(program: &Program) -> Vec<Fragment<'_>> {
     };
     walk(&program.plan, &mut |it| finder.note(it));
     (program.columns.iter()).for_each(|it| finder.reads[it.1] += 1);
+    for origin in &program.csv_origins {
+        finder.reads[origin.file] += 1;
+        finder.reads[origin.line] += 1;
+    }
     finder.search(&program.plan, Repeats::No);
     finder.found
 }
@@ -369,7 +373,9 @@ fn is_shared(operator: &Operator) -> bool {
 fn is_portable(operator: &Operator) -> bool {
     let mut is_portable = true;
     walk(std::slice::from_ref(operator), &mut |it| match it {
-        Use::Expr(Expr::Function(function, _)) => is_portable &= !function.is_random(),
+        Use::Expr(Expr::Function(function, _)) => {
+            is_portable &= !function.is_random() && !function.reads_graph()
+        }
         Use::Plan(plan) => {
             is_portable &= plan.iter().all(|it| {
                 is_streaming(&it.op)

@@ -3,6 +3,7 @@
 //! A plan is made for each execution, because it holds the store's tokens and the values of parameters, and follows the
 //! store's estimates. The planner relies on `check` for scopes and types.
 
+mod batches;
 mod clauses;
 mod compile;
 pub(crate) mod counting;
@@ -23,9 +24,10 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
+pub(crate) use self::batches::ignores_graph;
 pub(crate) use self::explain::explain;
 use self::expression::{Expr, Slot, Subquery};
-use self::operator::{Op, Operator, PathParts, Plan, Prefetch};
+use self::operator::{CsvOrigin, Op, Operator, PathParts, Plan, Prefetch};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::procedures::Signature;
@@ -49,6 +51,8 @@ pub(crate) struct Program {
     /// Whether it draws no random number and waits for no task, so that other threads can run parts of it.
     pub is_pure: bool,
     pub writes: bool,
+    /// One for each `LOAD CSV`. Errors name the row that these slots show.
+    pub csv_origins: Vec<CsvOrigin>,
 }
 
 /// What a plan depends on, apart from the syntax tree.
@@ -111,6 +115,8 @@ struct Frame {
     stage_start: usize,
     /// Whether the last operator writes, so that it must finish before the next one starts.
     is_writing: bool,
+    /// That of the latest `LOAD CSV`, also of an enclosing plan.
+    csv_origin: Option<CsvOrigin>,
     /// Holds [`Planner::subqueries`] while a nested plan is built.
     subqueries: Vec<Arc<Subquery>>,
 }
@@ -153,6 +159,7 @@ struct Planner<'q> {
     paths: Vec<PathParts>,
     /// The first few labels that the statement's patterns name.
     labels_seen: Vec<Token>,
+    csv_origins: Vec<CsvOrigin>,
 }
 
 impl<'q> Planner<'q> {
@@ -175,10 +182,12 @@ impl<'q> Planner<'q> {
             subqueries: Vec::new(),
             paths: Vec::new(),
             labels_seen: Vec::new(),
+            csv_origins: Vec::new(),
         }
     }
 
-    fn finish(self, columns: &[(&str, Slot)]) -> Program {
+    fn finish(mut self, columns: &[(&str, Slot)]) -> Program {
+        batches::stream_if_possible(&mut self.frame.plan);
         let mut is_read: Vec<bool> = self.slots.iter().map(|it| it.is_read).collect();
         for &(_, slot) in columns {
             is_read[slot] = true;
@@ -197,6 +206,7 @@ impl<'q> Planner<'q> {
             operator_count: self.operator_count,
             is_pure: self.random_calls == 0 && !self.may_wait,
             writes: self.sources.writes,
+            csv_origins: self.csv_origins,
         }
     }
 
@@ -358,6 +368,7 @@ impl<'q> Planner<'q> {
             clause_start: self.slots.len(),
             rows: 1.0,
             stage_start: self.operator_count,
+            csv_origin: self.frame.csv_origin,
             ..Frame::default()
         };
         self.frame.subqueries = std::mem::take(&mut self.subqueries);
@@ -371,7 +382,12 @@ impl<'q> Planner<'q> {
 
     /// The slots that a buffer must keep for later operators: the plan's variables, and all from `first_hidden` on.
     fn live_slots(&self, first_hidden: Slot) -> Result<Vec<Slot>> {
-        let variables = self.scope.variables.values().copied();
+        let origin = self
+            .frame
+            .csv_origin
+            .iter()
+            .flat_map(|it| [it.file, it.line]);
+        let variables = self.scope.variables.values().copied().chain(origin);
         let own = variables.filter(|&it| it >= self.frame.base);
         let mut slots: Vec<Slot> = own.chain(first_hidden..self.slots.len()).collect();
         slots.sort_unstable();

@@ -9,7 +9,7 @@ use super::expression::{Expr, Name, Slot, Subquery};
 use crate::error::Result;
 use crate::functions::Aggregation;
 use crate::store::{Direction, Relevant, Test, Token};
-use crate::syntax::ast::{Bounds, Listing};
+use crate::syntax::ast::{Bounds, Listing, OnError};
 use crate::value::{Value, operators};
 
 pub(crate) type Plan = Vec<Operator>;
@@ -44,6 +44,7 @@ pub(crate) enum Op {
     VariableExpand(VariableExpand),
     Shortest(Box<Shortest>),
     Repeat(Box<Repeat>),
+    Select(Box<Select>),
     Path(PathParts),
     HashJoin(Box<HashJoin>),
     Prefetch(Prefetch),
@@ -51,6 +52,7 @@ pub(crate) enum Op {
     Filter(Vec<Expr>),
     Project(Vec<(Slot, Expr)>),
     Unwind(Expr, Slot),
+    LoadCsv(Box<LoadCsv>),
     Distinct(Vec<Slot>),
     Aggregate(Aggregate),
     Count(Count),
@@ -257,6 +259,42 @@ pub(crate) struct Repeat {
     pub variables: Vec<(Slot, Slot)>,
 }
 
+/// Finds the shortest matches of a whole path pattern from one node.
+pub(crate) struct Select {
+    /// In the order of the search, which starts at the `from` of the first.
+    pub segments: Vec<Segment>,
+    pub start: Slot,
+    pub path: PathParts,
+    /// What a whole path must satisfy to count.
+    pub conditions: Vec<Expr>,
+    /// For each end, the paths that are wanted, or with `groups` the lengths.
+    pub count: u64,
+    pub groups: bool,
+}
+
+/// A link of a path pattern, and the node after it.
+pub(crate) struct Segment {
+    pub repeat: Repeat,
+    /// Whether its slot takes one relationship, and not a list.
+    pub is_single: bool,
+    pub on_node: Vec<Expr>,
+}
+
+pub(crate) struct LoadCsv {
+    pub url: Expr,
+    pub slot: Slot,
+    pub with_headers: bool,
+    pub delimiter: Option<char>,
+    pub origin: CsvOrigin,
+}
+
+/// The slots that say where a row of `LOAD CSV` comes from.
+#[derive(Clone, Copy)]
+pub(crate) struct CsvOrigin {
+    pub file: Slot,
+    pub line: Slot,
+}
+
 #[derive(Clone)]
 pub(crate) struct PathParts {
     pub slot: Slot,
@@ -342,7 +380,13 @@ pub(crate) struct Sort {
 pub(crate) struct Batches {
     pub body: Plan,
     pub rows: Option<Expr>,
+    /// The slots of an incoming row, and those of a row that the operator passes on.
+    pub inputs: Vec<Slot>,
     pub saved: Vec<Slot>,
+    pub on_error: OnError,
+    pub status: Option<Slot>,
+    /// Whether it passes rows on after each batch, and not after the last. No later operator then reads the graph.
+    pub streams: bool,
 }
 
 pub(crate) struct Call {

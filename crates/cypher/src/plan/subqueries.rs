@@ -140,6 +140,10 @@ impl<'q> Planner<'q> {
         if self.write_count > write_count || subquery.in_transactions.is_some() {
             self.begin_write()?;
         }
+        let inputs = match subquery.in_transactions {
+            Some(_) => self.live_slots(self.slots.len())?,
+            None => Vec::new(),
+        };
         if returns {
             self.scope.variables.extend(columns);
         }
@@ -162,6 +166,10 @@ impl<'q> Planner<'q> {
         self.scale_rows(rows);
         let op = Op::Batches(Box::new(Batches {
             body,
+            inputs,
+            on_error: batches.on_error,
+            status: batches.status.as_ref().map(|it| self.declare(&it.text)),
+            streams: false,
             rows: self.optional(batches.rows.as_ref())?,
             saved: self.live_slots(self.slots.len())?,
         }));

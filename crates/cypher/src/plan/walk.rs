@@ -2,8 +2,8 @@
 
 use super::expression::{Expr, Labels, MapSelector, Name, Slot, SubqueryResult};
 use super::operator::{
-    Branch, Change, Creation, Hop, Op, Operator, PathParts, Properties, Scan, StepFilter, Target,
-    Update,
+    Branch, Change, Creation, Hop, Op, Operator, PathParts, Properties, Repeat, Scan, StepFilter,
+    Target, Update,
 };
 
 /// An operator that only holds rows back does not read their slots.
@@ -66,11 +66,21 @@ impl<'p> Walker<'_, 'p> {
                 self.steps(&it.hop, &it.filter);
                 self.plan(&it.check);
             }
-            Op::Repeat(it) => {
-                self.hop(&it.hop);
-                self.write(it.entry);
-                self.plan(&it.body);
-                it.variables.iter().for_each(|it| self.write(it.1));
+            Op::Repeat(it) => self.repeat(it),
+            Op::Select(select) => {
+                self.read(&[select.start]);
+                for segment in &select.segments {
+                    self.repeat(&segment.repeat);
+                    self.exprs(&segment.on_node);
+                }
+                self.path(&select.path);
+                self.exprs(&select.conditions);
+            }
+            Op::LoadCsv(load) => {
+                self.expr(&load.url);
+                [load.slot, load.origin.file, load.origin.line]
+                    .into_iter()
+                    .for_each(|it| self.write(it));
             }
             Op::Path(parts) => self.path(parts),
             Op::HashJoin(join) => {
@@ -111,6 +121,7 @@ impl<'p> Walker<'_, 'p> {
             Op::Batches(batches) => {
                 self.exprs(&batches.rows);
                 self.plan(&batches.body);
+                batches.status.iter().for_each(|it| self.write(*it));
             }
             Op::Call(call) => {
                 self.exprs(&call.arguments);
@@ -146,6 +157,13 @@ impl<'p> Walker<'_, 'p> {
         self.read(&hop.distinct_from);
         self.target(hop.to);
         self.write(hop.slot);
+    }
+
+    fn repeat(&mut self, repeat: &'p Repeat) {
+        self.hop(&repeat.hop);
+        self.write(repeat.entry);
+        self.plan(&repeat.body);
+        repeat.variables.iter().for_each(|it| self.write(it.1));
     }
 
     fn steps(&mut self, hop: &Hop, filter: &'p StepFilter) {

@@ -23,6 +23,8 @@ const RESOLUTION: &str = "resolution";
 const COST_MAX: &str = "maxCost";
 const PATHS: &str = "paths";
 
+const PAGE_RANK_KEYS: &[&str] = &[DIRECTION, WEIGHT, DAMPING, TOLERANCE, SOURCES, METHOD];
+
 const DEFAULT_WEIGHT: &str = "_weight";
 /// A row of up to three values, without what they point to.
 const ROW_BYTES: usize = size_of::<Vec<Value>>() + 3 * size_of::<Value>();
@@ -116,11 +118,7 @@ impl Meter for Context<'_, '_> {
     }
 }
 
-fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
-    let config = Config::new(
-        &arguments[0],
-        &[DIRECTION, WEIGHT, DAMPING, TOLERANCE, SOURCES, METHOD],
-    )?;
+fn page_rank_settings(config: &Config) -> Result<(PageRank, Vec<NodeId>)> {
     let defaults = PageRank::default();
     let damping = config.number(DAMPING, "at least 0 and less than 1", |it| {
         (0.0..1.0).contains(&it)
@@ -132,6 +130,17 @@ fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
         Value::Node(node) => Some(*node),
         _ => None,
     })?;
+    let settings = PageRank {
+        damping: damping.unwrap_or(defaults.damping),
+        tolerance: tolerance.unwrap_or(defaults.tolerance),
+        ..defaults
+    };
+    Ok((settings, sources))
+}
+
+fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let config = Config::new(&arguments[0], PAGE_RANK_KEYS)?;
+    let (settings, sources) = page_rank_settings(&config)?;
     let is_partitioned =
         config.setting(METHOD, "'sequential' or 'partitioned'", |value| match value
             .as_str()?
@@ -146,11 +155,6 @@ fn page_rank(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
     if sources.is_empty() && config.map.contains_key(SOURCES) {
         return Ok(Rows::new());
     }
-    let settings = PageRank {
-        damping: damping.unwrap_or(defaults.damping),
-        tolerance: tolerance.unwrap_or(defaults.tolerance),
-        ..defaults
-    };
     match is_partitioned {
         Some(true) => partitioned_page_rank(&config, &settings, &sources, context),
         _ => sequential_page_rank(&config, settings, &sources, context),
@@ -199,6 +203,35 @@ fn gathered_page_rank(
     rows(nodes, context, |number, node| {
         vec![node, scores[number].into()]
     })
+}
+
+/// The scores on the scale of GDS, where each restart adds 1 - damping and a node without relationships keeps its rank.
+pub(super) fn unnormalised_page_rank(
+    config: &Value,
+    context: &mut Context<'_, '_>,
+) -> Result<Rows> {
+    let config = Config::new(config, PAGE_RANK_KEYS)?;
+    let (settings, sources) = page_rank_settings(&config)?;
+    let gathered = config.load(&config.weighted_projection(context)?, context)?;
+    let (damping, mut rows) = (
+        settings.damping,
+        gathered_page_rank(&gathered, settings, &sources, context)?,
+    );
+    let score = |row: &[Value]| row[1].as_number().unwrap_or_default();
+    let dangling = rows
+        .iter()
+        .enumerate()
+        .filter(|it| !gathered.0.has_outgoing_weight(it.0));
+    let dangling: f64 = dangling.map(|it| score(it.1)).sum();
+    let restarts = if sources.is_empty() {
+        rows.len()
+    } else {
+        FxHashSet::from_iter(&sources).len()
+    };
+    let scale = restarts as f64 * (1.0 - damping) / (1.0 - damping + damping * dangling);
+    rows.iter_mut()
+        .for_each(|row| row[1] = (score(row) * scale).into());
+    Ok(rows)
 }
 
 fn suggest_partitioned(error: Error) -> Error {

@@ -3,9 +3,10 @@
 use crate::algorithms::sharded::{NodeRows, Sharded, Top};
 use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
+use crate::execute::Caller;
 use crate::schema::EntityKind;
 use crate::store::{Ends, NameKind, Projection, Store, Token, Topology};
-use crate::transaction::{Entity, Graph};
+use crate::transaction::{Commit, Entity, Graph};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// A node or a relationship that the transaction has created, changed or deleted.
@@ -18,7 +19,10 @@ pub struct Written {
 }
 
 pub struct Context<'c, 'a> {
-    graph: &'c mut Graph<'a>,
+    pub(super) graph: &'c mut Graph<'a>,
+    pub(super) caller: Caller<'a>,
+    /// Set if the procedure may commit as it goes.
+    pub(crate) commit: Option<Commit<'a>>,
     held: Reservation<'a>,
     writes: bool,
     /// The rows that the statement can use, if it sorts them by their second column and takes the first.
@@ -28,10 +32,12 @@ pub struct Context<'c, 'a> {
 }
 
 impl<'c, 'a> Context<'c, 'a> {
-    pub(crate) fn new(graph: &'c mut Graph<'a>, writes: bool) -> Self {
+    pub(crate) fn new(graph: &'c mut Graph<'a>, caller: Caller<'a>, writes: bool) -> Self {
         let held = graph.budget.reserve();
         Self {
             graph,
+            caller,
+            commit: None,
             held,
             writes,
             top: None,
@@ -141,7 +147,7 @@ impl<'c, 'a> Context<'c, 'a> {
     }
 }
 
-fn entity_of(value: &Value) -> Result<Entity> {
+pub(super) fn entity_of(value: &Value) -> Result<Entity> {
     Entity::of(value).ok_or_else(|| {
         let message = format!(
             "expected a node or a relationship, not {}",

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{Field, Signature, built_ins};
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::{self, Function};
-use crate::options::Databases;
-use crate::schema::{Definition, DefinitionKind, EntityKind};
+use crate::options::{Databases, Options};
+use crate::schema::{ConstraintKind, Definition, DefinitionKind, EntityKind};
 use crate::store::Store;
 use crate::syntax::ast::Listing;
 use crate::value::{Map, Value};
@@ -17,17 +17,36 @@ pub(crate) fn listing_columns(listing: Listing, all_columns: bool) -> &'static [
     let (columns, optional): (&[&str], usize) = match listing {
         Listing::Indexes(_) => (
             &["id", "name", "state", "populationPercent", "type", "entityType", "labelsOrTypes", "properties",
-              "indexProvider", "owningConstraint", "options"],
-            1,
+              "indexProvider", "owningConstraint", "lastRead", "readCount", "trackedSince", "options",
+              "failureMessage", "createStatement"],
+            4,
         ),
         Listing::Constraints => (
             &["id", "name", "type", "entityType", "labelsOrTypes", "properties", "ownedIndex", "propertyType",
-              "options"],
-            1,
+              "options", "createStatement"],
+            2,
         ),
-        Listing::Procedures => (&["name", "description", "mode", "signature"], 1),
-        Listing::Functions => (&["name", "category", "description", "signature", "aggregating"], 2),
-        Listing::Databases => (&["name", "type", "access", "currentStatus", "default", "home"], 0),
+        Listing::Procedures => (
+            &["name", "description", "mode", "worksOnSystem", "signature", "argumentDescription", "returnDescription",
+              "admin", "rolesExecution", "rolesBoostedExecution", "isDeprecated", "deprecatedBy", "option"],
+            9,
+        ),
+        Listing::Functions => (
+            &["name", "category", "description", "isBuiltIn", "signature", "aggregating", "argumentDescription",
+              "returnDescription", "rolesExecution", "rolesBoostedExecution", "isDeprecated", "deprecatedBy"],
+            8,
+        ),
+        Listing::Databases => (
+            &["name", "type", "access", "currentStatus", "default", "home", "aliases", "address", "role", "writer",
+              "requestedStatus", "statusMessage", "constituents", "databaseID", "serverID", "store", "options"],
+            4,
+        ),
+        Listing::Settings => (
+            &["name", "value", "isDynamic", "defaultValue", "description", "startupValue", "isExplicitlySet",
+              "validValues", "isDeprecated"],
+            4,
+        ),
+        Listing::CurrentUser => (&["user", "roles", "passwordChangeRequired", "suspended", "home"], 0),
     };
     &columns[..columns.len() - if all_columns { 0 } else { optional }]
 }
@@ -37,12 +56,13 @@ pub(crate) fn listing_rows(
     listing: Listing,
     graph: &dyn Store,
     supplied: &[Signature],
-    databases: Option<&dyn Databases>,
+    options: &Options<'_>,
 ) -> Result<Vec<Map>> {
     let mut rows: Vec<Map> = match listing {
         Listing::Indexes(kind) => {
-            let is_listed =
-                |it: &Definition| kind.is_none_or(|kind| index_type(it.kind) == index_type(kind));
+            let is_listed = |it: &Definition| {
+                it.is_index() && kind.is_none_or(|kind| index_type(it.kind) == index_type(kind))
+            };
             definitions(graph, is_listed, index_columns)?
         }
         Listing::Constraints => definitions(graph, Definition::is_constraint, constraint_columns)?,
@@ -52,13 +72,13 @@ pub(crate) fn listing_rows(
             own.chain(supplied).map(procedure_row).collect()
         }
         Listing::Functions => {
-            let groups = functions::GROUPS.into_iter();
+            let groups = functions::groups();
             groups
                 .flat_map(|(category, all)| all.iter().map(move |it| function_row(category, it)))
                 .collect()
         }
         Listing::Databases => {
-            let databases = required_databases(databases)?;
+            let databases = required_databases(options.databases)?;
             let current = databases.current();
             databases
                 .names()?
@@ -66,6 +86,13 @@ pub(crate) fn listing_rows(
                 .map(|it| database_row(it, *it == current))
                 .collect()
         }
+        Listing::Settings => options
+            .environment
+            .iter()
+            .flat_map(|it| it.settings())
+            .map(setting_row)
+            .collect(),
+        Listing::CurrentUser => Vec::from_iter(options.environment.map(|it| user_row(it.user()))),
     };
     rows.sort_by(|a, b| {
         a.get("name")
@@ -83,7 +110,7 @@ pub(crate) fn required_databases(databases: Option<&dyn Databases>) -> Result<&d
 }
 
 /// A constraint is also listed as the range index that serves it.
-pub(super) fn index_type(kind: DefinitionKind) -> &'static str {
+pub(crate) fn index_type(kind: DefinitionKind) -> &'static str {
     match kind {
         DefinitionKind::RangeIndex | DefinitionKind::UniqueConstraint => "RANGE",
         DefinitionKind::TextIndex => "TEXT",
@@ -91,7 +118,27 @@ pub(super) fn index_type(kind: DefinitionKind) -> &'static str {
         DefinitionKind::LookupIndex => "LOOKUP",
         DefinitionKind::FullTextIndex => "FULLTEXT",
         DefinitionKind::VectorIndex => "VECTOR",
+        DefinitionKind::ExistenceConstraint
+        | DefinitionKind::TypeConstraint
+        | DefinitionKind::GraphProjection => "NONE",
     }
+}
+
+pub(crate) fn constraint_type(kind: ConstraintKind, entity: EntityKind) -> &'static str {
+    let (on_nodes, on_relationships) = match kind {
+        ConstraintKind::Unique => ("UNIQUENESS", "RELATIONSHIP_UNIQUENESS"),
+        ConstraintKind::Key => ("NODE_KEY", "RELATIONSHIP_KEY"),
+        ConstraintKind::Existence => ("NODE_PROPERTY_EXISTENCE", "RELATIONSHIP_PROPERTY_EXISTENCE"),
+        ConstraintKind::Type => ("NODE_PROPERTY_TYPE", "RELATIONSHIP_PROPERTY_TYPE"),
+    };
+    match entity {
+        EntityKind::Node => on_nodes,
+        EntityKind::Relationship => on_relationships,
+    }
+}
+
+fn no_items() -> Value {
+    Value::List(Default::default())
 }
 
 type Columns = Vec<(&'static str, Value)>;
@@ -120,6 +167,7 @@ fn definitions(
             ("labelsOrTypes", names(&definition.labels)),
             ("properties", names(&definition.properties)),
             ("options", definition.shown_options().into()),
+            ("createStatement", definition.create_statement().into()),
         ];
         shared.into_iter().chain(own_columns(definition)).collect()
     });
@@ -134,17 +182,24 @@ fn index_columns(definition: &Definition) -> Columns {
         ("type", index_type(definition.kind).into()),
         ("indexProvider", "engram".into()),
         ("owningConstraint", owner.into()),
+        ("failureMessage", "".into()),
     ]
 }
 
 fn constraint_columns(definition: &Definition) -> Columns {
-    let kind = match definition.entity {
-        EntityKind::Node => "UNIQUENESS",
-        EntityKind::Relationship => "RELATIONSHIP_UNIQUENESS",
-    };
+    let kind = definition
+        .constraint_kind()
+        .map(|it| constraint_type(it, definition.entity));
     vec![
         ("type", kind.into()),
-        ("ownedIndex", definition.name.clone().into()),
+        (
+            "ownedIndex",
+            definition
+                .is_unique()
+                .then(|| definition.name.clone())
+                .into(),
+        ),
+        ("propertyType", definition.declared_type().into()),
     ]
 }
 
@@ -155,6 +210,15 @@ fn procedure_row(signature: &Signature) -> Map {
             None => format!("{} :: {}", it.name, it.kind.name()),
         });
         Vec::from_iter(fields).join(", ")
+    };
+    let described = |fields: &[Field]| {
+        let field = |it: &Field| {
+            Map::from_iter([
+                ("name", it.name.as_str().into()),
+                ("type", Value::from(it.kind.name())),
+            ])
+        };
+        Value::List(fields.iter().map(field).collect())
     };
     let text = format!(
         "{}({}) :: ({})",
@@ -170,6 +234,11 @@ fn procedure_row(signature: &Signature) -> Map {
             if signature.writes { "WRITE" } else { "READ" }.into(),
         ),
         ("signature", text.into()),
+        ("argumentDescription", described(&signature.inputs)),
+        ("returnDescription", described(&signature.outputs)),
+        ("worksOnSystem", false.into()),
+        ("admin", false.into()),
+        ("isDeprecated", false.into()),
     ])
 }
 
@@ -180,6 +249,8 @@ fn function_row(category: &str, function: &Function) -> Map {
         ("description", function.description.into()),
         ("signature", function.signature().into()),
         ("aggregating", function.is_aggregate().into()),
+        ("isBuiltIn", (!function.is_of_library()).into()),
+        ("isDeprecated", false.into()),
     ])
 }
 
@@ -191,5 +262,37 @@ fn database_row(name: &str, is_current: bool) -> Map {
         ("currentStatus", "online".into()),
         ("default", is_current.into()),
         ("home", is_current.into()),
+        ("aliases", no_items()),
+        ("role", "primary".into()),
+        ("writer", true.into()),
+        ("requestedStatus", "online".into()),
+        ("statusMessage", "".into()),
+        ("constituents", no_items()),
+    ])
+}
+
+fn setting_row((name, value, description): (&str, Value, &str)) -> Map {
+    let value = Value::from(
+        value
+            .as_str()
+            .map_or_else(|| value.to_string(), str::to_owned),
+    );
+    Map::from_iter([
+        ("name", name.into()),
+        ("value", value.clone()),
+        ("startupValue", value),
+        ("isDynamic", false.into()),
+        ("isDeprecated", false.into()),
+        ("description", description.into()),
+    ])
+}
+
+fn user_row((name, role): (String, String)) -> Map {
+    Map::from_iter([
+        ("user", name.into()),
+        ("roles", vec![Value::from(role)].into()),
+        ("flags", no_items()),
+        ("passwordChangeRequired", false.into()),
+        ("suspended", false.into()),
     ])
 }

@@ -4,15 +4,22 @@ mod algorithms;
 mod apoc;
 mod catalog;
 mod context;
+mod gds;
 mod listing;
 mod signature;
+mod structure;
 #[doc(hidden)]
 pub mod transactions;
 
 use std::sync::LazyLock;
 
+pub(crate) use apoc::{PERIODIC_PREFIX, RelationshipFilter, failed_validation};
+pub(crate) use catalog::DIALECT_VERSION;
 pub use context::{Context, Written};
-pub(crate) use listing::{listing_columns, listing_rows, required_databases};
+pub(crate) use gds::GDS_VERSION;
+pub(crate) use listing::{
+    constraint_type, index_type, listing_columns, listing_rows, required_databases,
+};
 pub use signature::{Field, FieldType, Signature};
 
 use crate::error::Result;
@@ -43,7 +50,9 @@ pub(crate) fn built_ins() -> &'static [BuiltIn] {
         let groups = [
             catalog::procedures(),
             algorithms::procedures(),
+            structure::procedures(),
             apoc::procedures(),
+            gds::procedures(),
         ];
         groups.into_iter().flatten().collect()
     });

@@ -1,11 +1,15 @@
 //! Declared indexes and constraints.
 
 mod settings;
+mod statements;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engram_types::transaction::requirements::{KEY_OPTION, TYPE_OPTION};
+
 pub use settings::{Similarity, VECTOR_DIMENSION_MAX, VectorSettings};
+pub(crate) use statements::quoted;
 
 use crate::value::Value;
 
@@ -33,6 +37,22 @@ pub enum DefinitionKind {
     VectorIndex,
     /// No two entities with the label or type have the same values for all of the properties.
     UniqueConstraint,
+    /// Every entity with the label or type has the property.
+    ExistenceConstraint,
+    /// The property has one of some types, wherever it exists.
+    TypeConstraint,
+    /// A named selection of labels and types for `gds.*`.
+    #[doc(hidden)]
+    GraphProjection,
+}
+
+/// A key is a [`DefinitionKind::UniqueConstraint`] whose properties must also exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ConstraintKind {
+    Unique,
+    Key,
+    Existence,
+    Type,
 }
 
 /// An index or a constraint.
@@ -68,7 +88,49 @@ impl Definition {
     }
 
     pub fn is_constraint(&self) -> bool {
+        self.constraint_kind().is_some()
+    }
+
+    /// Whether it is a unique constraint or a key.
+    #[doc(hidden)]
+    pub fn is_unique(&self) -> bool {
         self.kind == DefinitionKind::UniqueConstraint
+    }
+
+    /// Whether nodes of release 0.3 know what it means.
+    #[doc(hidden)]
+    pub fn predates_fourth_release(&self) -> bool {
+        self.kind != DefinitionKind::GraphProjection
+            && self
+                .constraint_kind()
+                .is_none_or(|it| it == ConstraintKind::Unique)
+    }
+
+    pub(crate) fn constraint_kind(&self) -> Option<ConstraintKind> {
+        match self.kind {
+            DefinitionKind::UniqueConstraint if self.options.contains_key(KEY_OPTION) => {
+                Some(ConstraintKind::Key)
+            }
+            DefinitionKind::UniqueConstraint => Some(ConstraintKind::Unique),
+            DefinitionKind::ExistenceConstraint => Some(ConstraintKind::Existence),
+            DefinitionKind::TypeConstraint => Some(ConstraintKind::Type),
+            _ => None,
+        }
+    }
+
+    /// Whether `SHOW INDEXES` lists it. A unique constraint is also the index that serves it.
+    pub(crate) fn is_index(&self) -> bool {
+        self.is_unique() || !self.is_constraint() && self.kind != DefinitionKind::GraphProjection
+    }
+
+    pub(crate) fn declared_type(&self) -> Option<&str> {
+        self.options.get(TYPE_OPTION)?.as_str()
+    }
+
+    /// The options without those that hold what the statement said outside `OPTIONS`.
+    fn given_options(&self) -> impl Iterator<Item = (Arc<str>, Value)> {
+        let options = self.options.clone().into_iter();
+        options.filter(|it| ![KEY_OPTION, TYPE_OPTION].contains(&&*it.0))
     }
 
     pub(crate) fn noun(&self) -> &'static str {

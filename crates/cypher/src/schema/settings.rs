@@ -1,7 +1,8 @@
 //! The `indexConfig` of vector and full-text indexes. Keys that mean nothing here are kept, so that an export of Neo4j runs.
 
-use super::{Definition, DefinitionKind};
+use super::{ConstraintKind, Definition, DefinitionKind};
 use crate::fulltext::Analyser;
+use crate::store::{NODE_FIELDS, RELATIONSHIP_FIELDS};
 use crate::value::{Map, Value};
 use crate::{Error, ErrorKind, Result};
 
@@ -52,7 +53,7 @@ impl Similarity {
 impl Definition {
     pub fn vector_settings(&self) -> Result<VectorSettings> {
         let integer = |key, max: usize| {
-            let read = |it: &Value| usize::try_from(it.as_int()?).ok();
+            let read = |it: &Value| usize::try_from(it.as_whole()?).ok();
             let expected = format!("an integer from 1 to {max}");
             self.setting(key, &expected, |it| {
                 read(it).filter(|it| (1..=max).contains(it))
@@ -84,6 +85,16 @@ impl Definition {
         match self.kind {
             DefinitionKind::VectorIndex => self.vector_settings().map(drop),
             DefinitionKind::FullTextIndex => self.analyser().map(drop),
+            _ if let Some(field) = self.required_field() => {
+                let message = format!(
+                    "`{field}` is a field of Engram, so no constraint can demand it or its type"
+                );
+                Err(Error::new(
+                    ErrorKind::Argument,
+                    "InvalidArgumentValue",
+                    message,
+                ))
+            }
             DefinitionKind::UniqueConstraint
                 if self.options.contains_key(SCOPES) && !self.holds_in_each_scope() =>
             {
@@ -98,10 +109,20 @@ impl Definition {
         }
     }
 
+    fn required_field(&self) -> Option<&str> {
+        let keys = self.properties.iter().map(|it| &**it);
+        let mut fields =
+            keys.filter(|it| NODE_FIELDS.contains(it) || RELATIONSHIP_FIELDS.contains(it));
+        fields.next().filter(|_| {
+            self.constraint_kind()
+                .is_some_and(|it| it != ConstraintKind::Unique)
+        })
+    }
+
     /// Whether it is a constraint with `OPTIONS {scopes: 'each'}`.
     #[doc(hidden)]
     pub fn holds_in_each_scope(&self) -> bool {
-        self.is_constraint() && self.options.get(SCOPES).and_then(Value::as_str) == Some("each")
+        self.is_unique() && self.options.get(SCOPES).and_then(Value::as_str) == Some("each")
     }
 
     /// The options with the defaults that clients read.
@@ -117,8 +138,9 @@ impl Definition {
                 .into_iter()
                 .chain(given.into_iter().flatten().cloned()),
         );
-        let options = self.options.clone().into_iter();
-        options.chain([(CONFIG.into(), config.into())]).collect()
+        self.given_options()
+            .chain([(CONFIG.into(), config.into())])
+            .collect()
     }
 
     fn setting<'a, T>(

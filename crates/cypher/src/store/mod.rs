@@ -24,7 +24,8 @@ use crate::error::Result;
 use crate::schema::Schema;
 use crate::value::{NodeId, RelationshipId, Value};
 
-/// The node field that holds the element id. It can be given at creation only.
+/// The node field that holds the element id. It can be given at creation only. A later value, or one that is no string,
+/// is an ordinary property, which hides the field.
 pub const ID_FIELD: &str = "_id";
 
 pub const CONTENT_FIELD: &str = "_content";

@@ -43,7 +43,7 @@ impl Zone {
     }
 
     pub fn from_name(name: &str) -> Result<Self> {
-        match TimeZoneDatabase::bundled().get(name) {
+        match TimeZoneDatabase::bundled().get(&name.replace(' ', "_")) {
             Ok(zone) if zone.iana_name().is_some() => Ok(Self(Rules::Named(zone))),
             _ => Err(invalid(format!(
                 "unknown time zone {}; give a name such as 'Europe/Paris' or an offset such as '+01:00'",

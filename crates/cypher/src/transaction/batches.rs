@@ -1,14 +1,17 @@
-//! What the committed batches of `CALL { .. } IN TRANSACTIONS` have deleted. Later rows may still hold its handles, and
-//! must see it as they would within one transaction.
+//! Ends the batches of a statement that commits as it goes, and remembers what they have deleted. Later rows may still
+//! hold its handles, and must see it as they would within one transaction.
 
 use std::sync::Arc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
+use super::Changes;
 use super::graph::{Entity, Graph};
-use crate::error::{ErrorKind, Result};
+use crate::error::{Error, ErrorKind, Result};
+use crate::options::COMMIT_TOO_LARGE;
+use crate::outcome::Counters;
 use crate::store::Store;
-use crate::value::{NodeId, RelationshipId};
+use crate::value::{NodeId, RelationshipId, Value};
 
 /// A handle in a set, with the set's spare room.
 const HANDLE_BYTES: usize = 16;
@@ -17,6 +20,19 @@ const ELEMENT_ID_BYTES: usize = 56;
 /// The element ids of deleted nodes may take this share of the statement's memory. Few statements read them, so they
 /// must not limit how much one can delete. Reading one that was not kept is an error.
 const ELEMENT_IDS_SHARE: usize = 8;
+
+/// [`Options::commit_batch`](crate::Options::commit_batch)
+pub(crate) type Commit<'c> = &'c dyn Fn(Changes) -> Result<()>;
+
+/// What became of a batch. Unless it was committed, its writes are gone.
+pub(crate) enum BatchEnd {
+    Committed,
+    /// It must run again.
+    Conflict,
+    /// It wrote more than one commit holds.
+    TooLarge(Error),
+    Failed(Error),
+}
 
 #[derive(Default)]
 pub(super) struct Committed {
@@ -45,6 +61,37 @@ impl Committed {
 }
 
 impl Graph<'_> {
+    /// Commits a batch, or rolls it back. `ran` has the values that outlive it, and `counters` are those from before it.
+    /// Without `may_fail`, an error of the batch is one of the statement.
+    pub fn end_batch(
+        &mut self,
+        commit: Commit<'_>,
+        ran: Result<&mut [Value]>,
+        counters: Counters,
+        may_fail: bool,
+    ) -> Result<BatchEnd> {
+        let Err(error) = ran.and_then(|values| self.commit_batch(commit, values)) else {
+            return Ok(BatchEnd::Committed);
+        };
+        let end = match error {
+            _ if error.kind() == ErrorKind::Conflict => BatchEnd::Conflict,
+            _ if error.code() == COMMIT_TOO_LARGE => BatchEnd::TooLarge(error),
+            _ if may_fail && error.is_due_to_values() => BatchEnd::Failed(error),
+            _ => return Err(error),
+        };
+        self.budget.check_interrupt()?;
+        self.discard_writes();
+        self.counters = counters;
+        if !matches!(end, BatchEnd::Failed(_)) {
+            return Ok(end);
+        }
+        // The error may come from reads of a state that never existed, which only a commit finds out.
+        match commit(Changes::default()) {
+            Err(error) if error.kind() == ErrorKind::Conflict => Ok(BatchEnd::Conflict),
+            checked => checked.map(|()| end),
+        }
+    }
+
     /// The stored nodes that the buffer deletes, with their element ids.
     pub(super) fn deleted_nodes(&self) -> Result<Vec<(NodeId, Arc<str>)>> {
         let nodes = self.buffer.nodes.deleted_stored().map(NodeId);

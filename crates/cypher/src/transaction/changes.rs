@@ -69,7 +69,8 @@ pub struct NodeChange {
     pub identity: Identity,
     /// All labels.
     pub labels: Vec<Arc<str>>,
-    /// All properties, and the fields that were written, except `_id`. Only a field that was removed is null.
+    /// All properties, and the fields that were written. `_id` is among them only if it is, or was, an ordinary
+    /// property. Only a field that was removed is null.
     pub properties: BTreeMap<Arc<str>, Value>,
 }
 

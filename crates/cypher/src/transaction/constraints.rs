@@ -1,4 +1,4 @@
-//! What must hold at the end of a statement: no deleted node has relationships, and unique values are unique.
+//! What must hold at the end of a statement: no deleted node has relationships, and the constraints are satisfied.
 
 use std::hash::BuildHasher as _;
 use std::sync::Arc;
@@ -9,15 +9,15 @@ use super::graph::{Buffer, Entity, Graph};
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::options::Options;
-use crate::schema::{Definition, EntityKind, Schema};
+use crate::schema::{ConstraintKind, Definition, EntityKind, Schema, quoted};
 use crate::store::{Direction, Predicate, RELATIONSHIP_FIELDS, Selection, Store, Test, Token};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// The written entities whose values a remote store looks up together.
 const CHECKS_AHEAD: usize = 1024;
 
-/// A unique constraint in tokens.
-struct Unique {
+/// A constraint in tokens.
+struct Constraint {
     schema: Arc<Schema>,
     /// The place of its definition in `schema`.
     index: usize,
@@ -26,7 +26,7 @@ struct Unique {
     is_per_scope: bool,
 }
 
-impl Unique {
+impl Constraint {
     fn definition(&self) -> &Definition {
         &self.schema.definitions[self.index]
     }
@@ -36,7 +36,7 @@ impl Unique {
 #[derive(Default)]
 struct Covering {
     schemas: [Option<Arc<Schema>>; 2],
-    constraints: Vec<Unique>,
+    constraints: Vec<Constraint>,
 }
 
 type Groups = FxHashSet<Option<Arc<str>>>;
@@ -63,7 +63,13 @@ impl NewConstraint {
         let graph = Graph::new(store, &mut buffer, &budget, options.limits)?;
         let has_field =
             (self.definition.properties.iter()).any(|it| RELATIONSHIP_FIELDS.contains(&&**it));
-        match changed.filter(|_| !has_field) {
+        // `changed` lacks a relationship without properties.
+        let needs_all = self.is_on_relationships()
+            && matches!(
+                self.definition.constraint_kind(),
+                Some(ConstraintKind::Key | ConstraintKind::Existence)
+            );
+        match changed.filter(|_| !has_field && !needs_all) {
             Some(changed) => graph.check_changed(self, changed)?,
             None => *self = graph.check_new_constraint(&self.definition)?,
         }
@@ -104,14 +110,29 @@ impl Graph<'_> {
             self.budget.work(1 + covering.constraints.len())?;
             if !self.is_deleted(entity) {
                 self.find_constraints(entity, &mut covering)?;
-                for unique in &covering.constraints {
-                    self.check_unique(unique, entity, &mut holders)?;
+                for constraint in &covering.constraints {
+                    let checked = self.check_entity(constraint, entity);
+                    let checked =
+                        checked.and_then(|()| self.check_unique(constraint, entity, &mut holders));
+                    checked.map_err(|error| self.in_line_of(entity, error))?;
                 }
             } else if let Entity::Node(node) = entity {
                 self.check_detached(node)?;
             }
         }
         Ok(())
+    }
+
+    fn line_of(&self, entity: Entity) -> Option<&(Arc<str>, i64)> {
+        self.records(entity).get(entity.handle())?.line.as_ref()
+    }
+
+    /// Names the row of `LOAD CSV` that wrote an entity.
+    fn in_line_of(&self, entity: Entity, error: Error) -> Error {
+        match self.line_of(entity) {
+            Some((file, line)) => error.in_line(file, *line),
+            None => error,
+        }
     }
 
     /// Tells the store the values that the checks of these nodes will look up.
@@ -124,17 +145,17 @@ impl Graph<'_> {
             }
             self.find_constraints(entity, &mut covering)?;
             self.budget.work(1 + covering.constraints.len())?;
-            for unique in &covering.constraints {
-                let Some(values) = self.constrained_values(unique, entity)? else {
+            for constraint in &covering.constraints {
+                let Some(values) = self.constrained_values(constraint, entity)? else {
                     continue;
                 };
                 held.grow(size_of_val(&*values))?;
                 let known = lookups.iter().position(|(label, keys)| {
-                    *label == unique.label && keys.iter().map(|it| &it.0).eq(&unique.keys)
+                    *label == constraint.label && keys.iter().map(|it| &it.0).eq(&constraint.keys)
                 });
                 let at = known.unwrap_or_else(|| {
-                    let keys = unique.keys.iter().map(|it| (*it, Vec::new()));
-                    lookups.push((unique.label, keys.collect()));
+                    let keys = constraint.keys.iter().map(|it| (*it, Vec::new()));
+                    lookups.push((constraint.label, keys.collect()));
                     lookups.len() - 1
                 });
                 for ((_, all), value) in lookups[at].1.iter_mut().zip(values) {
@@ -154,8 +175,8 @@ impl Graph<'_> {
     }
 
     /// Two entities may have the same values only if this differs.
-    fn group_of(&self, unique: &Unique, entity: Entity) -> Result<Option<Arc<str>>> {
-        if !unique.is_per_scope {
+    fn group_of(&self, constraint: &Constraint, entity: Entity) -> Result<Option<Arc<str>>> {
+        if !constraint.is_per_scope {
             return Ok(None);
         }
         Ok(self.store.scope_of(&self.element_id(self.owner(entity)?)?))
@@ -184,9 +205,9 @@ impl Graph<'_> {
         Ok(())
     }
 
-    /// Checks that the whole graph satisfies a new unique constraint.
+    /// Checks that the whole graph satisfies a new constraint.
     pub fn check_new_constraint(&self, definition: &Definition) -> Result<NewConstraint> {
-        let unique = self.resolve_new(definition)?;
+        let constraint = self.resolve_new(definition)?;
         let mut checked = NewConstraint {
             definition: definition.clone(),
             holders: FxHashMap::default(),
@@ -195,52 +216,54 @@ impl Graph<'_> {
         let mut seen = FxHashSet::default();
         let mut visit = |entity| {
             self.budget.work(1)?;
-            let Some(values) = self.constrained_values(&unique, entity)? else {
+            self.check_entity(&constraint, entity)?;
+            let Some(values) = self.constrained_values(&constraint, entity)? else {
                 return Ok(());
             };
             held.grow(values.iter().map(|it| 2 * it.size_bytes()).sum())?;
-            let key = (self.group_of(&unique, entity)?, values);
+            let key = (self.group_of(&constraint, entity)?, values);
             checked.note(&key, self.number_of(entity)?);
             match seen.replace(key) {
-                Some((_, values)) => Err(violation(definition, &values)),
+                Some((_, values)) => Err(self.violation(definition, entity, &values)),
                 None => Ok(()),
             }
         };
         if definition.entity == EntityKind::Node {
-            let mut nodes = self.nodes(&Selection::new(vec![unique.label], Vec::new()))?;
+            let mut nodes = self.nodes(&Selection::new(vec![constraint.label], Vec::new()))?;
             nodes.try_for_each(|node| visit(Entity::Node(node?)))?;
             return Ok(checked);
         }
         let mut found = Vec::new();
         for node in self.nodes(&Selection::default())? {
-            self.relationships(node?, Direction::Outgoing, &[unique.label], &mut found)?;
+            self.relationships(node?, Direction::Outgoing, &[constraint.label], &mut found)?;
             (found.drain(..)).try_for_each(|it| visit(Entity::Relationship(it.relationship)))?;
         }
         Ok(checked)
     }
 
     fn check_changed(&self, checked: &mut NewConstraint, changed: &[Value]) -> Result<()> {
-        let (unique, mut found) = (self.resolve_new(&checked.definition)?, Vec::new());
+        let (constraint, mut found) = (self.resolve_new(&checked.definition)?, Vec::new());
         let is_on_relationships = checked.is_on_relationships();
-        if is_on_relationships && let Some(key) = unique.keys.first() {
+        if is_on_relationships && let Some(key) = constraint.keys.first() {
             // The constraint has no index yet.
-            self.store.accept_unindexed_lookup(unique.label, *key);
+            self.store.accept_unindexed_lookup(constraint.label, *key);
         }
         for written in changed.iter().filter_map(Entity::of) {
             // A new node may complete a relationship that lacked an end.
             if is_on_relationships && let Entity::Node(node) = written {
-                self.relationships(node, Direction::Both, &[unique.label], &mut found)?;
+                self.relationships(node, Direction::Both, &[constraint.label], &mut found)?;
             }
             let attached = (found.drain(..)).map(|it| Entity::Relationship(it.relationship));
             for entity in attached.chain([written]) {
                 self.budget.work(1)?;
-                if let Some(values) = self.constrained_values(&unique, entity)?
+                self.check_entity(&constraint, entity)?;
+                if let Some(values) = self.constrained_values(&constraint, entity)?
                     && checked.note(
-                        &(self.group_of(&unique, entity)?, values),
+                        &(self.group_of(&constraint, entity)?, values),
                         self.number_of(entity)?,
                     )
                 {
-                    self.check_unique(&unique, entity, &mut Holders::default())?;
+                    self.check_unique(&constraint, entity, &mut Holders::default())?;
                 }
             }
         }
@@ -254,14 +277,14 @@ impl Graph<'_> {
         }
     }
 
-    fn resolve_new(&self, definition: &Definition) -> Result<Unique> {
+    fn resolve_new(&self, definition: &Definition) -> Result<Constraint> {
         self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0, false)
     }
 
-    fn resolve(&self, schema: &Arc<Schema>, index: usize, is_of_scope: bool) -> Result<Unique> {
+    fn resolve(&self, schema: &Arc<Schema>, index: usize, is_of_scope: bool) -> Result<Constraint> {
         let definition = &schema.definitions[index];
         let keys = definition.properties.iter().map(|it| self.token(it));
-        Ok(Unique {
+        Ok(Constraint {
             schema: Arc::clone(schema),
             index,
             is_per_scope: is_of_scope || definition.holds_in_each_scope(),
@@ -270,41 +293,74 @@ impl Graph<'_> {
         })
     }
 
-    /// The entity's values for the constraint's keys, if the constraint applies to it.
-    fn constrained_values(&self, unique: &Unique, entity: Entity) -> Result<Option<Vec<Value>>> {
-        let applies = match (entity, unique.definition().entity) {
-            (Entity::Node(node), EntityKind::Node) => self.has_label(node, unique.label)?,
+    fn applies(&self, constraint: &Constraint, entity: Entity) -> Result<bool> {
+        Ok(match (entity, constraint.definition().entity) {
+            (Entity::Node(node), EntityKind::Node) => self.has_label(node, constraint.label)?,
             (Entity::Relationship(it), EntityKind::Relationship) => {
-                self.ends(it)?.kind == unique.label
+                self.ends(it)?.kind == constraint.label
             }
             _ => false,
-        };
-        if !applies {
+        })
+    }
+
+    /// Checks what the constraint demands of an entity apart from uniqueness.
+    fn check_entity(&self, constraint: &Constraint, entity: Entity) -> Result<()> {
+        let definition = constraint.definition();
+        if definition.constraint_kind() == Some(ConstraintKind::Unique)
+            || !self.applies(constraint, entity)?
+        {
+            return Ok(());
+        }
+        self.check_requirement(definition, &constraint.keys, entity)
+    }
+
+    /// The entity's values for the constraint's keys, if they must be unique.
+    fn constrained_values(
+        &self,
+        constraint: &Constraint,
+        entity: Entity,
+    ) -> Result<Option<Vec<Value>>> {
+        if !constraint.definition().is_unique() || !self.applies(constraint, entity)? {
             return Ok(None);
         }
-        let values = unique.keys.iter().map(|&key| self.get(entity, key));
+        let values = constraint.keys.iter().map(|&key| self.get(entity, key));
         let values: Vec<Value> = values.collect::<Result<_>>()?;
         Ok(Some(values).filter(|it| !it.is_empty() && !it.iter().any(Value::is_null)))
     }
 
-    fn check_unique(&self, unique: &Unique, entity: Entity, holders: &mut Holders) -> Result<()> {
-        let Some(values) = self.constrained_values(unique, entity)? else {
+    fn check_unique(
+        &self,
+        constraint: &Constraint,
+        entity: Entity,
+        holders: &mut Holders,
+    ) -> Result<()> {
+        let Some(values) = self.constrained_values(constraint, entity)? else {
             return Ok(());
         };
-        if !unique.is_per_scope {
-            return self.visit_others(unique, (entity, &values), &mut |_| {
-                Err(violation(unique.definition(), &values))
+        if !constraint.is_per_scope {
+            return self.visit_others(constraint, (entity, &values), &mut |other| {
+                // Of two rows of a file, the later one repeats the values.
+                let line = |it| self.line_of(it).map(|line| line.1);
+                let (first, second) = if line(other) > line(entity) {
+                    (entity, other)
+                } else {
+                    (other, entity)
+                };
+                Err(self.in_line_of(
+                    second,
+                    self.violation(constraint.definition(), first, &values),
+                ))
             });
         }
         let key = (
-            unique.definition().entity,
-            unique.label,
-            unique.keys.clone(),
+            constraint.definition().entity,
+            constraint.label,
+            constraint.keys.clone(),
             values,
         );
-        let group = self.group_of(unique, entity)?;
+        let group = self.group_of(constraint, entity)?;
         let check = |repeated: &Groups| match repeated.contains(&group) {
-            true => Err(violation(unique.definition(), &key.3)),
+            true => Err(self.violation(constraint.definition(), entity, &key.3)),
             false => Ok(()),
         };
         if let Some(repeated) = holders.get(&key) {
@@ -312,8 +368,8 @@ impl Graph<'_> {
         }
         let (mut firsts, mut repeated) = (FxHashMap::default(), Groups::default());
         firsts.insert(group.clone(), entity);
-        self.visit_others(unique, (entity, &key.3), &mut |other| {
-            let group = self.group_of(unique, other)?;
+        self.visit_others(constraint, (entity, &key.3), &mut |other| {
+            let group = self.group_of(constraint, other)?;
             if *firsts.entry(group.clone()).or_insert(other) != other {
                 repeated.insert(group);
             }
@@ -329,24 +385,25 @@ impl Graph<'_> {
     /// Visits the other entities of all scopes that have these values under a constraint.
     fn visit_others(
         &self,
-        unique: &Unique,
+        constraint: &Constraint,
         (entity, values): (Entity, &[Value]),
         visit: &mut dyn FnMut(Entity) -> Result<()>,
     ) -> Result<()> {
         let mut compare = |other: Entity| {
             self.budget.work(1)?;
             match other != entity
-                && self.constrained_values(unique, other)?.as_deref() == Some(values)
+                && self.constrained_values(constraint, other)?.as_deref() == Some(values)
             {
                 true => visit(other),
                 false => Ok(()),
             }
         };
-        if unique.definition().entity == EntityKind::Relationship {
-            let others = self.relationships_with(unique.label, unique.keys[0], &values[0])?;
+        if constraint.definition().entity == EntityKind::Relationship {
+            let others =
+                self.relationships_with(constraint.label, constraint.keys[0], &values[0])?;
             return (others.into_iter()).try_for_each(|it| compare(Entity::Relationship(it)));
         }
-        let predicates = unique
+        let predicates = constraint
             .keys
             .iter()
             .zip(values)
@@ -354,7 +411,7 @@ impl Graph<'_> {
                 key,
                 test: Test::Equals(value.clone()),
             });
-        let selection = Selection::new(vec![unique.label], predicates.collect());
+        let selection = Selection::new(vec![constraint.label], predicates.collect());
         (self.nodes(&selection)?).try_for_each(|node| compare(Entity::Node(node?)))
     }
 
@@ -371,21 +428,29 @@ impl Graph<'_> {
         let kind = ErrorKind::ConstraintVerificationFailed;
         Err(Error::new(kind, "DeleteConnectedNode", message))
     }
-}
 
-fn violation(definition: &Definition, values: &[Value]) -> Error {
-    let entries = definition.properties.iter().zip(values);
-    let entries: Vec<_> = entries.map(|(key, it)| format!("{key} = {it}")).collect();
-    let entities = match definition.entity {
-        EntityKind::Node => "nodes with the label",
-        EntityKind::Relationship => "relationships of the type",
-    };
-    let message = format!(
-        "two {entities} {} have {}, which the constraint {} forbids; use MERGE, or change one of them",
-        definition.labels.join(", "),
-        entries.join(" and "),
-        definition.name
-    );
-    let kind = ErrorKind::ConstraintVerificationFailed;
-    Error::new(kind, "UniqueConstraintViolation", message)
+    /// `holder` has the values.
+    fn violation(&self, definition: &Definition, holder: Entity, values: &[Value]) -> Error {
+        let (subject, label) = match self.subject(definition, holder) {
+            Ok(named) => named,
+            Err(error) => return error,
+        };
+        let entries = definition.properties.iter().zip(values);
+        let entries = Vec::from_iter(entries.map(|(key, it)| format!("{} = {it}", quoted(key))));
+        let noun = if entries.len() == 1 {
+            "property"
+        } else {
+            "properties"
+        };
+        let message = format!(
+            "{subject} already exists with {label} and {noun} {}, and the constraint {} forbids a second; use MERGE, or change one of them",
+            entries.join(", "),
+            definition.name
+        );
+        Error::new(
+            ErrorKind::ConstraintVerificationFailed,
+            "UniqueConstraintViolation",
+            message,
+        )
+    }
 }

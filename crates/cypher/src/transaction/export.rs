@@ -97,15 +97,19 @@ impl Graph<'_> {
         entity: Entity,
         record: &Record,
     ) -> Result<BTreeMap<Arc<str>, Value>> {
-        let id_field = self
-            .id_field()
-            .filter(|_| matches!(entity, Entity::Node(_)));
         let mut exported = match entity.is_created() {
             true => BTreeMap::new(),
             false => self.named_entries(entity)?,
         };
         for (&key, value) in &record.properties {
-            if Some(key) != id_field && (entity.is_created() || self.is_field(entity, key)) {
+            let is_element_id = matches!(entity, Entity::Node(_))
+                && Some(key) == self.id_field()
+                && !self.is_id_as_data(entity, key, value)?;
+            let is_exported = match entity.is_created() {
+                true => !is_element_id,
+                false => self.is_field(entity, key),
+            };
+            if is_exported {
                 exported.insert(self.name(key)?, value.clone());
             }
         }
@@ -114,7 +118,7 @@ impl Graph<'_> {
 
     /// Commits the buffer through `commit` and empties it. The handles of created entities in `values` become those
     /// that the store has for them now.
-    pub fn commit_batch(
+    pub(super) fn commit_batch(
         &mut self,
         commit: &dyn Fn(Changes) -> Result<()>,
         values: &mut [Value],

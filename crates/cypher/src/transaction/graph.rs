@@ -7,6 +7,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::batches::Committed;
 use super::records::{Record, Records, is_created, remainder_bit};
+use super::virtuals::Virtuals;
 use crate::budget::Budget;
 use crate::error::{Error, ErrorKind, Result};
 use crate::limits::Limits;
@@ -93,7 +94,13 @@ pub(crate) struct Graph<'a> {
     pub(crate) counters: Counters,
     pub(super) limits: Limits,
     pub(super) batches: Committed,
+    pub(crate) virtuals: Virtuals,
+    /// The row of `LOAD CSV` that is being written.
+    pub(crate) line: Option<(Arc<str>, i64)>,
 }
+
+/// What a [`Graph`] gathers during a statement.
+pub(crate) struct GraphState(Counters, Committed, Virtuals);
 
 #[cold]
 pub(super) fn deleted_error() -> Error {
@@ -119,7 +126,36 @@ impl<'a> Graph<'a> {
             counters: Counters::default(),
             limits,
             batches: Committed::default(),
+            virtuals: Virtuals::default(),
+            line: None,
         })
+    }
+
+    /// The graph for an inner statement. Its state must come back through [`Self::restore`].
+    pub fn lend(&mut self) -> Graph<'_> {
+        let GraphState(counters, batches, virtuals) = self.take_state();
+        Graph {
+            store: self.store,
+            buffer: self.buffer,
+            budget: self.budget,
+            counters,
+            limits: self.limits,
+            batches,
+            virtuals,
+            line: self.line.clone(),
+        }
+    }
+
+    pub fn take_state(&mut self) -> GraphState {
+        GraphState(
+            self.counters,
+            std::mem::take(&mut self.batches),
+            std::mem::take(&mut self.virtuals),
+        )
+    }
+
+    pub fn restore(&mut self, state: GraphState) {
+        GraphState(self.counters, self.batches, self.virtuals) = state;
     }
 
     #[inline]
@@ -217,11 +253,23 @@ impl<'a> Graph<'a> {
         };
         if let Some(Record { properties, .. }) = record {
             entries.retain(|it| !properties.contains_key(&it.0));
-            let shown = (properties.iter())
-                .filter(|(key, it)| !it.is_null() && !self.is_field(entity, **key));
-            entries.extend(shown.map(|(key, it)| (*key, it.clone())));
+            for (key, value) in properties.iter().filter(|it| !it.1.is_null()) {
+                if !self.is_field(entity, *key) || self.is_id_as_data(entity, *key, value)? {
+                    entries.push((*key, value.clone()));
+                }
+            }
         }
         Ok(entries)
+    }
+
+    /// Whether this is an `_id` that differs from the node's element id, and so is an ordinary property.
+    pub(super) fn is_id_as_data(&self, entity: Entity, key: Token, value: &Value) -> Result<bool> {
+        match entity {
+            Entity::Node(node) if Some(key) == self.id_field() => {
+                Ok(value.as_str() != Some(&self.element_id(node)?))
+            }
+            _ => Ok(false),
+        }
     }
 
     /// The properties by name.

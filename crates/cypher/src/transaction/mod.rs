@@ -7,9 +7,12 @@ mod constraints;
 mod export;
 mod graph;
 mod records;
+mod requirements;
 mod view;
+mod virtuals;
 mod writes;
 
+pub(crate) use batches::{BatchEnd, Commit};
 pub use changes::{Changes, NodeChange, RelationshipChange, RelationshipKey};
 #[doc(hidden)]
 pub use changes::{StoredNode, StoredRelationship};

@@ -37,6 +37,8 @@ pub(super) struct Record {
     pub end_ids: Option<Box<[Arc<str>; 2]>>,
     /// The properties and fields that were written. Null hides a stored value, or the initial value of a field.
     pub properties: FxHashMap<Token, Value>,
+    /// The row of `LOAD CSV` that wrote it last.
+    pub line: Option<(Arc<str>, i64)>,
     pub is_relabelled: bool,
     pub deleted: bool,
     /// Whether the record is in [`Records::unchecked`].
@@ -186,6 +188,10 @@ impl Records {
             Some(value) => properties.insert(key, value),
             None => properties.remove(&key),
         }
+    }
+
+    pub fn set_line(&mut self, at: usize, line: (Arc<str>, i64)) {
+        self.list[at].line = Some(line);
     }
 
     /// Adds or removes a label that the record lacks or has.

@@ -76,7 +76,12 @@ impl Graph<'_> {
         }
         self.account(RECORD_BYTES + ENTRY_BYTES * record.labels.len(), 0)?;
         let handle = entity.handle();
-        Ok(self.records_mut(entity).push(Record { handle, ..record }))
+        let line = self.line.clone();
+        Ok(self.records_mut(entity).push(Record {
+            handle,
+            line,
+            ..record
+        }))
     }
 
     fn put(&mut self, entity: Entity, at: usize, key: Token, value: Option<Value>) -> Result<()> {
@@ -91,6 +96,9 @@ impl Graph<'_> {
             return Err(deleted_error());
         }
         if let Some(at) = self.records(entity).position(entity.handle()) {
+            if let Some(line) = self.line.clone() {
+                self.records_mut(entity).set_line(at, line);
+            }
             return Ok(at);
         }
         let mut record = Record::default();
@@ -134,7 +142,7 @@ impl Graph<'_> {
             self.set_label(node, label, true)?;
         }
         for (key, value) in properties {
-            if key != id_field && !value.is_null() {
+            if !value.is_null() && (key != id_field || value.as_str().is_none()) {
                 self.set_property(entity, key, value)?;
             }
         }
@@ -154,7 +162,6 @@ impl Graph<'_> {
 
     fn free_id<'v>(&self, given: Option<&'v Value>) -> Result<Option<&'v str>> {
         match given {
-            None | Some(Value::Null) => Ok(None),
             Some(Value::String(id)) => match self.buffer.created_nodes.get(id) {
                 Some(&node) if !self.is_deleted(Entity::Node(node)) => Err(Error::new(
                     ErrorKind::ConstraintVerificationFailed,
@@ -163,11 +170,7 @@ impl Graph<'_> {
                 )),
                 _ => Ok(Some(id)),
             },
-            Some(other) => Err(Error::new(
-                ErrorKind::Type,
-                "InvalidPropertyType",
-                format!("{ID_FIELD} must be a STRING, not {}", other.type_name()),
-            )),
+            _ => Ok(None),
         }
     }
 
@@ -224,8 +227,10 @@ impl Graph<'_> {
     pub fn set_property(&mut self, entity: Entity, key: Token, value: Value) -> Result<()> {
         check_storable(&value)?;
         self.intern_fields()?;
-        if matches!(entity, Entity::Node(_)) && Some(key) == self.id_field() {
-            return self.keep_id(entity, key, &value);
+        if let Entity::Node(node) = entity
+            && Some(key) == self.id_field()
+        {
+            return self.set_id_property(node, key, value);
         }
         if value.is_null() && self.get(entity, key)?.is_null() {
             return Ok(());
@@ -236,12 +241,26 @@ impl Graph<'_> {
         self.put(entity, at, key, is_kept.then_some(value))
     }
 
-    fn keep_id(&self, entity: Entity, key: Token, value: &Value) -> Result<()> {
-        if self.get(entity, key)? == *value {
+    /// A node keeps its element id. Any other `_id`, as in data from MongoDB, is an ordinary property, which hides it.
+    fn set_id_property(&mut self, node: NodeId, key: Token, value: Value) -> Result<()> {
+        let (entity, element_id) = (Entity::Node(node), Value::String(self.element_id(node)?));
+        let old = self.get(entity, key)?;
+        if old == value {
             return Ok(());
         }
-        let message = format!("{ID_FIELD} cannot change; give it when the node is created");
-        Err(Error::new(ErrorKind::Semantic, "ImmutableField", message))
+        if value.is_null() && old == element_id {
+            let message =
+                format!("{ID_FIELD} is the element id of this node, and cannot be removed");
+            return Err(Error::new(ErrorKind::Semantic, "ImmutableField", message));
+        }
+        let at = self.load(entity)?;
+        self.counters.properties_set += 1;
+        self.put(
+            entity,
+            at,
+            key,
+            Some(if value.is_null() { element_id } else { value }),
+        )
     }
 
     pub fn set_label(&mut self, node: NodeId, label: Token, present: bool) -> Result<()> {
@@ -295,6 +314,62 @@ impl Graph<'_> {
             .try_for_each(|it| self.delete(Entity::Relationship(it.relationship)))
     }
 
+    /// Defines it unless its name is taken, or an equivalent definition exists. The messages have the words by which
+    /// Neo4j's clients tell these cases apart.
+    pub fn define_if_free(
+        &mut self,
+        new: Definition,
+        (is_named, if_not_exists): (bool, bool),
+    ) -> Result<()> {
+        let schema = self.schema()?;
+        let mut definitions = schema.definitions.iter();
+        let Some(old) = definitions.find(|it| it.name == new.name || it.is_equivalent(&new)) else {
+            return self.define(new);
+        };
+        let (noun, name) = (old.noun(), &old.name);
+        let is_alike = old.constraint_kind() == new.constraint_kind()
+            && old.declared_type() == new.declared_type();
+        let (code, found) = match (old.is_equivalent(&new), old.is_constraint()) {
+            // It would otherwise seem that the stricter or different constraint holds.
+            (true, _) if !is_alike => {
+                let message = format!(
+                    "Conflicting constraint already exists: `{name}` demands something else of these properties; drop it first"
+                );
+                return Err(Error::new(
+                    ErrorKind::Schema,
+                    "ConstraintAlreadyExists",
+                    message,
+                ));
+            }
+            _ if if_not_exists => return Ok(()),
+            (true, _) if !is_named || *name == new.name => (
+                "EquivalentSchemaRuleAlreadyExists",
+                format!("An equivalent {noun} already exists, `{name}`"),
+            ),
+            (true, true) => (
+                "EquivalentSchemaRuleAlreadyExists",
+                format!("Constraint already exists: `{name}` is equivalent"),
+            ),
+            (true, false) => (
+                "EquivalentSchemaRuleAlreadyExists",
+                format!("There already exists an index, `{name}`, that is equivalent"),
+            ),
+            (false, true) => (
+                "SchemaNameTaken",
+                format!("There already exists a constraint called `{name}`"),
+            ),
+            (false, false) => (
+                "SchemaNameTaken",
+                format!("There already exists an index called `{name}`"),
+            ),
+        };
+        Err(Error::new(
+            ErrorKind::Schema,
+            code,
+            format!("{found}; drop it, or add IF NOT EXISTS"),
+        ))
+    }
+
     /// Its name must be free.
     pub fn define(&mut self, new: Definition) -> Result<()> {
         if self.schema()?.definitions.len() >= DEFINITIONS_MAX {
@@ -308,7 +383,7 @@ impl Graph<'_> {
             self.buffer.new_constraints.push(checked);
             self.counters.constraints_added += 1;
         } else {
-            self.counters.indexes_added += 1;
+            self.counters.indexes_added += u64::from(new.is_index());
         }
         self.change_schema(SchemaChange::Create(new))
     }
@@ -316,7 +391,7 @@ impl Graph<'_> {
     pub fn undefine(&mut self, old: &Definition) -> Result<()> {
         match old.is_constraint() {
             true => self.counters.constraints_removed += 1,
-            false => self.counters.indexes_removed += 1,
+            false => self.counters.indexes_removed += u64::from(old.is_index()),
         }
         self.change_schema(SchemaChange::Drop(Arc::clone(&old.name)))
     }

@@ -87,6 +87,9 @@ pub enum Value {
 
 const _: () = assert!(size_of::<Value>() <= 24);
 
+/// Up to here, floats hold every integer.
+const WHOLE_FLOAT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
+
 /// The two counters in front of the contents of an `Arc`.
 const ARC_BYTES: usize = 2 * size_of::<usize>();
 
@@ -162,6 +165,17 @@ impl Value {
             Some(*value)
         } else {
             None
+        }
+    }
+
+    /// An integer, or a float that is exactly one. JavaScript's drivers send every number as a float.
+    #[doc(hidden)]
+    pub fn as_whole(&self) -> Option<i64> {
+        match self {
+            Self::Float(value) if value.fract() == 0.0 && value.abs() <= WHOLE_FLOAT_MAX => {
+                Some(*value as i64)
+            }
+            other => other.as_int(),
         }
     }
 

@@ -7,6 +7,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use regex::{Regex, RegexBuilder};
 use regex_automata::hybrid::dfa::{Cache, DFA};
 use regex_automata::nfa::thompson;
 use regex_automata::{Anchored, Input, MatchKind};
@@ -26,9 +27,38 @@ type Work<'a> = &'a dyn Fn(usize) -> Result<()>;
 
 /// The regular expressions of one statement.
 #[derive(Default)]
-pub struct Regexes(RefCell<HashMap<Arc<str>, Matcher>>);
+pub struct Regexes(
+    RefCell<HashMap<Arc<str>, Matcher>>,
+    RefCell<HashMap<String, Arc<Regex>>>,
+);
 
 impl Regexes {
+    /// The pattern for searches with groups, as APOC's functions make them.
+    pub(crate) fn searcher(&self, pattern: &str) -> Result<Arc<Regex>> {
+        let mut cache = self.1.borrow_mut();
+        if let Some(known) = cache.get(pattern) {
+            return Ok(Arc::clone(known));
+        }
+        if cache.len() == CACHED_PATTERNS_MAX {
+            cache.clear();
+        }
+        check_length(pattern)?;
+        let compiled = RegexBuilder::new(&from_java_dialect(pattern))
+            .size_limit(COMPILED_BYTES_MAX)
+            .build();
+        let compiled = compiled.map_err(|it| {
+            failure(
+                &format!("invalid regular expression {}", excerpt(pattern)),
+                &it,
+            )
+        })?;
+        Ok(Arc::clone(
+            cache
+                .entry(pattern.to_owned())
+                .or_insert(Arc::new(compiled)),
+        ))
+    }
+
     /// `text =~ pattern`: whether the pattern matches the whole text. `None` unless both are strings. `work` takes
     /// units of about one row's cost, and its error ends the match.
     pub fn matches(&self, text: &Value, pattern: &Value, work: Work<'_>) -> Result<Option<bool>> {
@@ -59,12 +89,7 @@ struct Matcher {
 
 impl Matcher {
     fn compile(pattern: &str) -> Result<Self> {
-        if pattern.len() > PATTERN_BYTES_MAX {
-            let message = format!(
-                "a regular expression may have at most {PATTERN_BYTES_MAX} bytes; shorten it"
-            );
-            return Err(Error::new(ErrorKind::Limit, "PatternTooLong", message));
-        }
+        check_length(pattern)?;
         // The first alternative that matches may be too short, so all are followed.
         let config = DFA::config()
             .match_kind(MatchKind::All)
@@ -116,6 +141,15 @@ impl Matcher {
             .map_err(|error| gave_up(&error))?
             .is_match())
     }
+}
+
+fn check_length(pattern: &str) -> Result<()> {
+    if pattern.len() <= PATTERN_BYTES_MAX {
+        return Ok(());
+    }
+    let message =
+        format!("a regular expression may have at most {PATTERN_BYTES_MAX} bytes; shorten it");
+    Err(Error::new(ErrorKind::Limit, "PatternTooLong", message))
 }
 
 fn failure(action: &str, mut error: &dyn std::error::Error) -> Error {

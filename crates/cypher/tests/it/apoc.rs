@@ -66,10 +66,15 @@ fn a_subgraph_follows_its_filters() {
         ("labelFilter: '-A', filterStartNode: true", "[], 0"),
         ("labelFilter: '/B'", "[3], 0"),
         ("labelFilter: '>A'", "[2, 4], 0"),
+        (
+            "relationshipFilter: 'R>,R>,<S', maxLevel: 3.0",
+            "[1, 2, 3, 4], 3",
+        ),
+        ("sequence: 'A,R>,A,S'", "[1, 2], 1"),
     ] {
         assert_eq!(rows(&store, &search(config)), expected, "{config}");
     }
-    let error = failure(&store, &search("endNodes: []"));
+    let error = failure(&store, &search("endNode: []"));
     assert!(error.to_string().contains("no option"), "{error}");
 }
 
@@ -86,6 +91,14 @@ fn an_assertion_replaces_indexes_and_constraints() {
     assert_eq!(
         rows(&store, listed),
         "'VECTOR', null; 'RANGE', 0.0; 'RANGE', 3.0"
+    );
+    write(&store, "CREATE INDEX FOR (n:`1st`) ON n.k");
+    assert_eq!(
+        rows(
+            &store,
+            "CALL apoc.schema.nodes() YIELD label RETURN label LIMIT 1"
+        ),
+        "'1st'"
     );
     let error = failure(&store, "CREATE (:A {k: 1})");
     assert_eq!(error.code(), "UniqueConstraintViolation");

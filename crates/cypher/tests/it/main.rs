@@ -3,11 +3,15 @@
 #![allow(clippy::unwrap_used)]
 
 mod apoc;
+mod batches;
 mod clauses;
+mod libraries;
 mod limits;
 mod patterns;
 mod plans;
+mod requirements;
 mod schema;
+mod selectors;
 mod sinks;
 mod support;
 mod transactions;

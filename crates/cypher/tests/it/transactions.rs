@@ -164,7 +164,7 @@ fn an_element_id_is_given_once() {
         "ElementIdTaken"
     );
     assert_eq!(
-        failure(&store, "MATCH (n) SET n._id = 'b'").code(),
+        failure(&store, "MATCH (n) REMOVE n._id").code(),
         "ImmutableField"
     );
     let merged = changes(

@@ -46,6 +46,7 @@ pub struct Pack {
     /// The bytes of the first read.
     start: Vec<u8>,
     origin: Origin,
+    has_short_ids: bool,
     totals: Totals,
     first_rows: Vec<Row>,
     records: Pages,
@@ -78,7 +79,7 @@ impl Pack {
         if source.size().is_some_and(|size| size < end) {
             return Err(Error::Cut(end));
         }
-        let directory = read_directory(&*source, &header, &start).await?;
+        let (directory, has_short_ids) = read_directory(&*source, &header, &start).await?;
         let config = &directory.origin.config;
         let shape = IndexShape::new(config.index, config.dimension.max(1), config.metric);
         Ok(Self {
@@ -87,6 +88,7 @@ impl Pack {
             header,
             start,
             origin: directory.origin,
+            has_short_ids,
             totals: directory.totals,
             first_rows: directory.first_rows,
             records: directory.records.into(),
@@ -108,6 +110,11 @@ impl Pack {
         &self.origin
     }
 
+    #[doc(hidden)]
+    pub fn has_short_ids(&self) -> bool {
+        self.has_short_ids
+    }
+
     /// Counts the schemas too. [`Self::count`] does not.
     pub fn memory_count(&self) -> u64 {
         self.totals.memories.into()
@@ -118,7 +125,11 @@ impl Pack {
     }
 }
 
-async fn read_directory(source: &dyn Source, header: &Header, start: &[u8]) -> Result<Directory> {
+async fn read_directory(
+    source: &dyn Source,
+    header: &Header,
+    start: &[u8],
+) -> Result<(Directory, bool)> {
     let (mut bytes, rest) = (start.to_vec(), start.len() as u64..header.body_start());
     if !rest.is_empty() {
         bytes.extend(source.read(std::slice::from_ref(&rest)).await?.concat());
@@ -128,11 +139,11 @@ async fn read_directory(source: &dyn Source, header: &Header, start: &[u8]) -> R
         .ok_or(Error::Cut(rest.end))?;
     let page = format::verified(header.salt, DIRECTORY_OFFSET, block);
     let page = format::unpack(page.ok_or(Error::Damaged(HEADER_BYTES as u64))?)?;
-    let directory: Directory = postcard::from_bytes(&page)?;
+    let (directory, rest): (Directory, _) = postcard::take_from_bytes(&page)?;
     let (rows, head) = (&directory.first_rows, directory.vectors.head);
     ensure(directory.origin.config.check().is_ok())?;
     ensure(rows.is_sorted() && rows.len() == directory.vertices.keys.len())?;
     ensure(rows.first().copied() == (directory.totals.rows > 0).then_some(0))?;
     ensure(head.slots <= directory.totals.rows && head.entry.is_none_or(|it| it.0 < head.slots))?;
-    Ok(directory)
+    Ok((directory, rest.first() == Some(&1)))
 }

@@ -161,7 +161,11 @@ impl Body {
     }
 
     /// Writes the whole file, and returns its size.
-    pub fn finish(mut self, directory: &Directory, output: &mut dyn Write) -> io::Result<u64> {
+    pub fn finish(
+        mut self,
+        directory: &(Directory, bool),
+        output: &mut dyn Write,
+    ) -> io::Result<u64> {
         let mut page = self.packed(&encode(directory)?)?;
         page.extend(format::checksum(self.salt, DIRECTORY_OFFSET, &page));
         let header = Header {

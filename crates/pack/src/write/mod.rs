@@ -33,6 +33,7 @@ const PAGES: u64 = 32_768;
 /// All of its methods block.
 pub struct Writer {
     origin: Origin,
+    has_short_ids: bool,
     directory: PathBuf,
     ids: Sorter,
     vectors: Sorter,
@@ -57,6 +58,7 @@ impl Writer {
     pub fn new(origin: Origin, directory: &Path) -> Self {
         Self {
             origin,
+            has_short_ids: false,
             directory: directory.to_owned(),
             ids: Sorter::new(directory),
             vectors: Sorter::new(directory),
@@ -65,6 +67,12 @@ impl Writer {
             record_bytes: 0,
             schemas: 0,
         }
+    }
+
+    /// Says whether Cypher's `id()` has 53 bits in the space.
+    #[doc(hidden)]
+    pub fn set_short_ids(&mut self, has_short_ids: bool) {
+        self.has_short_ids = has_short_ids;
     }
 
     pub fn add(&mut self, record: WholeRecord) -> io::Result<()> {
@@ -140,7 +148,7 @@ impl Writer {
         };
         Ok(Finished {
             body,
-            directory,
+            directory: (directory, self.has_short_ids),
             parts,
             schemas: self.schemas,
         })
@@ -150,7 +158,8 @@ impl Writer {
 /// A whole pack in a temporary file.
 pub struct Finished {
     body: Body,
-    directory: Directory,
+    /// With whether the ids are short.
+    directory: (Directory, bool),
     parts: Vec<(&'static str, u64)>,
     schemas: u64,
 }
@@ -158,8 +167,8 @@ pub struct Finished {
 impl Finished {
     pub fn write_to(self, output: &mut dyn Write) -> io::Result<Written> {
         Ok(Written {
-            memories: u64::from(self.directory.totals.memories) - self.schemas,
-            edges: self.directory.totals.edges,
+            memories: u64::from(self.directory.0.totals.memories) - self.schemas,
+            edges: self.directory.0.totals.edges,
             bytes: self.body.finish(&self.directory, output)?,
             parts: self.parts,
         })

@@ -58,8 +58,10 @@ async fn write_file(
             io::Error::other("the node stopped before it had sent the whole space")
         })?)
     };
-    let origin = decode_record(&next().await?.origin).map_err(io::Error::other)?;
+    let first = next().await?;
+    let origin = decode_record(&first.origin).map_err(io::Error::other)?;
     let (mut writer, mut is_whole) = (Box::new(Writer::new(origin, directory)), false);
+    writer.set_short_ids(first.records[..] == [1]);
     while !is_whole {
         let input = next().await?;
         let records: Vec<WholeRecord> = decode_record(&input.records).map_err(io::Error::other)?;

@@ -81,6 +81,10 @@ async fn start_parts(
         seams.net = Arc::new(Routed::new(seams.net, config.peer_routes.clone()));
     }
     let bolt = attached.as_mut().and_then(|it| it.bolt.take());
+    let csv_sources = attached
+        .as_ref()
+        .map(|it| it.csv_sources.clone())
+        .unwrap_or_default();
     let mut security = load_security(&config, bolt.as_ref(), &seams)?;
     let tls = security.take_tls(&seams)?;
     let local_store = attached.as_mut().and_then(|it| it.local_store.take());
@@ -150,6 +154,7 @@ async fn start_parts(
         gossip_address,
         incarnation,
         is_local,
+        csv_sources,
         entry,
         end: end.drop_guard(),
     };
@@ -243,6 +248,7 @@ pub(super) struct Parts {
     gossip_address: SocketAddr,
     incarnation: u64,
     is_local: bool,
+    csv_sources: super::CsvSources,
     entry: Entry,
     /// Dropped: every task of the node is.
     end: DropGuard,
@@ -333,6 +339,7 @@ impl Parts {
             ),
             stops: stops.accepting.clone(),
         });
+        services.allow_csv_from(self.csv_sources.clone());
         let (peer, peer_done) = self.serve_peers(ports.peer, &core, &beats, &services);
         self.start_control_group(&core).await?;
         self.wait_for_the_map(&core).await;

@@ -6,6 +6,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
+use crate::api::query::CsvSources;
 use async_trait::async_trait;
 use engram_cluster::config::BoltConfig;
 use engram_cluster::seams::{Listener, Stream};
@@ -34,6 +35,7 @@ pub struct Attached {
     /// The open store of a node in local mode.
     pub(super) local_store: Option<Arc<dyn Storage>>,
     pub(super) bolt: Option<BoltConfig>,
+    pub(super) csv_sources: CsvSources,
 }
 
 impl Attached {
@@ -55,12 +57,23 @@ impl Attached {
         Self { bolt, ..self }
     }
 
+    /// `LOAD CSV` may read from there.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_csv_sources(self, csv_sources: CsvSources) -> Self {
+        Self {
+            csv_sources,
+            ..self
+        }
+    }
+
     fn with(local_store: Option<Arc<dyn Storage>>) -> (Connections, Self) {
         let (sender, streams) = mpsc::channel(QUEUED_MAX);
         let attached = Self {
             streams,
             local_store,
             bolt: None,
+            csv_sources: CsvSources::default(),
         };
         (Connections(sender), attached)
     }

@@ -59,6 +59,9 @@ use ports::Advertised;
 #[doc(hidden)]
 pub use scope::declare_only_node;
 
+#[doc(hidden)]
+pub use crate::api::query::CsvSources;
+
 /// How long a stopping node waits for its tasks to let go of the store.
 const CLOSE_WAIT: Duration = Duration::from_secs(5);
 const CLOSE_PAUSE: Duration = Duration::from_millis(5);

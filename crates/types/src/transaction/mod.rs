@@ -5,6 +5,8 @@ mod commit;
 mod directory;
 mod keys;
 mod lookup;
+#[doc(hidden)]
+pub mod requirements;
 mod schema;
 
 pub use across::{ClaimVerdict, Claimed, Prepare, TransactionId};

@@ -85,7 +85,7 @@ pub fn is_in_every_partition(op: &Op) -> bool {
     id.is_some_and(|id| id.as_str() == SCHEMA_ID)
 }
 
-fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
+pub(super) fn field<'a>(object: &'a Value, name: &str) -> Option<&'a Value> {
     match object {
         Value::Object(fields) => fields.get(name),
         _ => None,
@@ -99,7 +99,7 @@ fn name_if_for_each_scope(definition: &Value) -> Option<&str> {
     name.filter(|_| scopes == "each")
 }
 
-fn entries<'a>(schema: &'a Values, list: &str) -> &'a [Value] {
+pub(super) fn entries<'a>(schema: &'a Values, list: &str) -> &'a [Value] {
     (schema.get(list).and_then(Value::as_list)).unwrap_or_default()
 }
 

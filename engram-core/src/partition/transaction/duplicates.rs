@@ -1,4 +1,4 @@
-//! Finds where unique constraints are broken: in a state, or in the state that a merge would leave.
+//! Finds where constraints are broken: in a state, or in the state that a merge would leave.
 //!
 //! Merges, syncs, restores and bulk loads write in parts, so they are checked as a whole, before or afterwards. A
 //! partition checks its scopes alone. For the rest of a space of several partitions it answers [`DuplicateQuestion`]s.
@@ -15,6 +15,7 @@ use crate::partition::history::{EdgeDecision, Merger};
 use crate::partition::{Direction, Partition};
 use crate::scope::split_id;
 use crate::storage::StorageError;
+use crate::transaction::requirements::Requirement;
 use crate::transaction::{Lookup, SCHEMA_LABEL, UniqueKey, is_schema, is_schema_copy, schema_hash};
 use crate::types::{EdgeKey, Memory, MemoryHash, Value, Values};
 use crate::value::ValueRef;
@@ -31,7 +32,7 @@ pub struct Duplicate {
     pub constraint: String,
     /// Under the keys of the constraint.
     pub values: Values,
-    /// Plain ids. An edge is `FROM -> TO`.
+    /// Plain ids. An edge is `FROM -> TO`. The first is empty if one memory breaks an existence or type constraint.
     pub holders: [String; 2],
 }
 
@@ -210,13 +211,23 @@ impl<'a> State<'a> {
         is_whole_space: bool,
     ) -> Result<Vec<Duplicate>, StorageError> {
         let (of_each, mut found) = (UniqueKey::of_each_scope(of_space), Vec::new());
-        for (scope, changed) in self.scopes(!of_each.is_empty())? {
+        let inherited = Requirement::of_schema(of_space, true);
+        let mut scopes = self.scopes(!of_each.is_empty() || !inherited.is_empty())?;
+        if self.view.scope.is_none() {
+            scopes.entry(None).or_default();
+        }
+        for (scope, changed) in scopes {
+            let own = self.schema(scope.as_deref())?.unwrap_or_default();
+            let requirements = match &scope {
+                Some(_) => [&inherited[..], &Requirement::of_schema(&own, false)].concat(),
+                None => Requirement::of_schema(of_space, false),
+            };
+            self.find_unmet((&scope, &requirements), &changed, &mut found)?;
             let mut constraints = match &scope {
                 Some(_) => of_each.clone(),
                 None if is_whole_space => Vec::new(),
                 None => continue,
             };
-            let own = self.schema(scope.as_deref())?.unwrap_or_default();
             constraints.extend(UniqueKey::of_properties(&own));
             for constraint in &constraints {
                 self.find_pairs((&scope, constraint), &changed, &mut found)?;
@@ -226,6 +237,44 @@ impl<'a> State<'a> {
             }
         }
         Ok(found)
+    }
+
+    fn find_unmet(
+        &self,
+        (scope, requirements): (&ScopeName, &[Requirement]),
+        changed: &[MemoryHash],
+        found: &mut Vec<Duplicate>,
+    ) -> Result<(), StorageError> {
+        if requirements.is_empty() {
+            return Ok(());
+        }
+        let mut hashes = BTreeSet::from_iter(changed.iter().copied());
+        for label in BTreeSet::from_iter(requirements.iter().map(|it| &it.label)) {
+            let rows = self.view.rows(&Lookup {
+                scope: scope.clone(),
+                labels: vec![label.clone()],
+                property: None,
+            })?;
+            hashes.extend(rows.into_iter().map(|row| self.view.attributes.hash(row)));
+        }
+        for hash in hashes {
+            if found.len() < DUPLICATES_LISTED_MAX
+                && let Some(memory) = self
+                    .memory(hash)?
+                    .filter(|it| scope_of(it) == scope.as_deref())
+                && let Some(unmet) = requirements.iter().find(|it| !it.is_met_by(&memory))
+            {
+                let value = value_of(&memory, &unmet.key).map_or(Value::Null, ValueRef::to_value);
+                let holders = [String::new(), split_id(memory.id.as_str()).1.to_owned()];
+                found.push(Duplicate::new(
+                    scope.clone(),
+                    unmet.name.clone(),
+                    Values::from([(unmet.key.clone(), value)]),
+                    holders,
+                ));
+            }
+        }
+        Ok(())
     }
 
     fn find_pairs(

@@ -1,4 +1,4 @@
-//! Unique constraints for the writes outside transactions. A transaction checks them with reads that its commit validates.
+//! Constraints for the writes outside transactions. A transaction checks them with reads that its commit validates.
 //!
 //! A partition decides alone within a scope, and if it is the whole space. Otherwise it turns the write back with the
 //! values that it gains, and the node proposes it again with the other partitions' verdicts (ADR 0055).
@@ -16,12 +16,13 @@ use crate::partition::writes::apply_op::updated;
 use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
+use crate::transaction::requirements::Requirement;
 use crate::transaction::{
     ClaimVerdict, SCHEMA_ID, SCHEMA_LABEL, TransactionId, UniqueKey, is_schema_copy, schema_hash,
 };
 use crate::types::{Memory, MemoryHash, MemoryId, Release, SlotRange, Values};
 
-/// What the unique constraints say about one operation.
+/// What the constraints say about one operation.
 pub enum Uniquely {
     Fine,
     Rejected(Rejection),
@@ -38,6 +39,8 @@ pub struct Uniqueness<'a> {
     constraints: BTreeMap<MemoryHash, Arc<[UniqueKey]>>,
     /// The space's constraints that hold within each scope.
     of_each_scope: Option<Vec<UniqueKey>>,
+    /// By the hash of their scope's schema.
+    requirements: BTreeMap<MemoryHash, Arc<[Requirement]>>,
     has_written_schema: bool,
     /// Memories of the run, which the attribute index does not show yet.
     written: Vec<MemoryHash>,
@@ -73,6 +76,22 @@ fn taken(constraint: &UniqueKey, holder: &str) -> Uniquely {
     })
 }
 
+fn unsatisfied(requirement: &Requirement) -> Uniquely {
+    let Requirement {
+        name, label, key, ..
+    } = requirement;
+    let (wanted, found) = match &requirement.declared_type {
+        Some(declared) => (format!("of type {declared}"), "has one of another type"),
+        None => ("to exist".to_owned(), "lacks it"),
+    };
+    Uniquely::Rejected(Rejection::VersionMismatch {
+        expected: format!(
+            "the property {key} {wanted} for the label {label}, as the constraint {name} demands"
+        ),
+        found: found.to_owned(),
+    })
+}
+
 /// The labels and properties that an operation would leave.
 fn memory_after(op: &Op, before: Option<&Memory>) -> Option<Memory> {
     if let Op::Update(update) = op {
@@ -100,6 +119,7 @@ impl<'a> Uniqueness<'a> {
             before: None,
             constraints: BTreeMap::new(),
             of_each_scope: None,
+            requirements: BTreeMap::new(),
             has_written_schema: false,
             written: Vec::new(),
             kept: 0,
@@ -142,6 +162,7 @@ impl<'a> Uniqueness<'a> {
     fn forget_constraints(&mut self) {
         self.constraints.clear();
         self.of_each_scope = None;
+        self.requirements.clear();
     }
 
     /// To be called before each operation of the run that is not known yet.
@@ -195,7 +216,8 @@ impl<'a> Uniqueness<'a> {
             return Ok(Some(locked));
         }
         let constraints = self.constraints_of(step, scope)?;
-        if constraints.is_empty() {
+        let requirements = self.requirements_of(step, scope)?;
+        if constraints.is_empty() && requirements.is_empty() {
             return Ok(None);
         }
         let before = step.memory(id.hash())?.map(|it| it.memory.clone());
@@ -203,6 +225,9 @@ impl<'a> Uniqueness<'a> {
         let Some(after) = memory_after(op, before.as_ref()) else {
             return Ok(None);
         };
+        if let Some(unmet) = requirements.iter().find(|it| !it.is_met_by(&after)) {
+            return Ok(Some(unsatisfied(unmet)));
+        }
         let spans_partitions = scope.is_none() && step.state.slots != SlotRange::ALL;
         for constraint in constraints.iter() {
             let is_gained = |claim: &Claim| !before.as_ref().is_some_and(|it| claim.is_held_by(it));
@@ -281,6 +306,29 @@ impl<'a> Uniqueness<'a> {
         constraints.retain(|it| !it.is_on_edges);
         Ok(Arc::clone(
             self.constraints.entry(hash).or_insert(constraints.into()),
+        ))
+    }
+
+    fn requirements_of(
+        &mut self,
+        step: &Step<'_>,
+        scope: Option<&str>,
+    ) -> Result<Arc<[Requirement]>, StorageError> {
+        let hash = schema_hash(scope);
+        if let Some(known) = self.requirements.get(&hash) {
+            return Ok(Arc::clone(known));
+        }
+        let mut all = Vec::new();
+        // A node of 0.3 would apply the write.
+        if step.release >= Release::FOURTH {
+            all = Requirement::of_schema(&self.schema(step, hash)?, false);
+            if scope.is_some() {
+                let of_space = self.schema(step, schema_hash(None))?;
+                all.extend(Requirement::of_schema(&of_space, true));
+            }
+        }
+        Ok(Arc::clone(
+            self.requirements.entry(hash).or_insert(all.into()),
         ))
     }
 

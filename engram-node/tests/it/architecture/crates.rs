@@ -12,6 +12,7 @@ const CLIENT: &str = "types proto client seams platform";
 const CRATES: &[(&str, &[&str])] = &[
     ("crates/types", &[]),
     ("crates/platform", &[]),
+    ("crates/encoding", &[]),
     ("crates/http", &["platform"]),
     ("crates/embed", &["types http platform"]),
     ("crates/cypher", &["types"]),
@@ -23,15 +24,21 @@ const CRATES: &[(&str, &[&str])] = &[
     ("crates/cluster", &["types proto seams core platform http"]),
     (
         "crates/server",
-        &[CLIENT, "core cluster bolt cypher embed pack"],
+        &[CLIENT, "core cluster bolt cypher embed encoding http pack"],
     ),
     ("crates/pack", &["core proto http"]),
     ("wasm", &["core proto pack code"]),
     ("tools/backup", &[CLIENT]),
-    ("tools/code", &[CLIENT]),
+    ("tools/code", &[CLIENT, "encoding"]),
     ("tools/documents", &["platform"]),
     ("tools/mcp", &[CLIENT, "code"]),
-    ("tools/cli", &[CLIENT, "backup code documents http mcp"]),
+    (
+        "tools/cli",
+        &[
+            CLIENT,
+            "backup bolt code cypher documents encoding http mcp",
+        ],
+    ),
     ("tools/demo", &[CLIENT, "cli"]),
     (
         "engram-node",

@@ -4,6 +4,8 @@ mod cluster;
 mod drivers;
 mod keys;
 mod limits;
+mod load_csv;
+mod moving_in;
 mod protocol;
 mod replies;
 mod settings;

@@ -10,7 +10,7 @@ use super::wire::{BEGIN, CLOSED, COMMIT, ENDLESS, HELLO, Node, PULL_ALL, PULL_ON
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_breaks_the_protocol_is_closed() {
     let node = Node::start(&[]).await;
-    assert_eq!(node.socket().offer([0, 2, 4, 4]), Some([0; 4]));
+    assert_eq!(node.socket().offer([0, 0, 0, 3]), Some([0; 4]));
     let mut http = node.socket();
     http.0.write_all(b"POST / HTTP/1.1\r\n\r\n").unwrap();
     assert_eq!(http.answer(), CLOSED);

@@ -20,6 +20,7 @@ mod indexes;
 mod large_pages;
 mod layouts;
 mod limits;
+mod loading;
 mod older_names;
 mod pushdown;
 mod reading;

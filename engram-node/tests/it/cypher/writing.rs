@@ -96,7 +96,7 @@ async fn fields_are_the_parts_of_a_memory() {
         "CREATE ({_expires_at: -1})",
         "CREATE ()-[:R {_weight: 2}]->()",
         "CREATE ()-[:R {_weight: 0.0 / 0.0}]->()",
-        "MATCH (n) SET n._id = 'c'",
+        "MATCH (n) REMOVE n._id",
     ] {
         let error = space.error(wrong).await;
         assert_eq!(error.outcome, engram_client::Outcome::NotApplied, "{wrong}");

@@ -7,11 +7,12 @@ use engram_types::rows::PackedRow;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::graph_values::{from_json, from_text};
 use super::header::Role;
 use super::mapping::{Field, Mapping};
 use super::notation::{Amount, Notation, date};
 use super::packer::Packer;
-use super::records::{Conversion, Kind, Record, json_properties};
+use super::records::{Conversion, Kind, ReadRecords, Record, json_properties};
 use super::source::Source;
 use super::table::{Cell, Row, Rows, Table};
 use super::values::{self, is_missing, literal, members, shown, typed};
@@ -35,7 +36,7 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
 }
 
 /// One pass over the records of a table.
-pub(crate) struct Converted {
+struct Converted {
     mapping: Arc<Mapping>,
     rows: Rows,
     row: Row,
@@ -46,8 +47,8 @@ pub(crate) struct Converted {
     reverses_packed: bool,
 }
 
-impl Converted {
-    pub(super) fn next_record(&mut self, may_pack: bool) -> std::io::Result<Option<Record<'_>>> {
+impl ReadRecords for Converted {
+    fn next_record(&mut self, may_pack: bool) -> std::io::Result<Option<Record<'_>>> {
         if self.reversed.is_some() {
             return Ok(self.reversed.take());
         }
@@ -223,6 +224,11 @@ impl Draft {
                 let id = id(value)?;
                 self.keep(field, &id)?;
                 match (field.part, field.column.id_space.as_deref()) {
+                    (Some(_), space) if field.is_concatenated() => {
+                        let before = self.fields.remove(role.key()).map(text);
+                        let before = before.or(space.map(|it| format!("{it}:")));
+                        self.set(role, Some(before.unwrap_or_default() + &id));
+                    }
                     (Some(place), _) => self.parts.push((place, role, id)),
                     (None, Some(space)) => self.set(role, Some([space, ":", id.as_str()].concat())),
                     (None, None) => self.set(role, Some(id)),
@@ -233,7 +239,7 @@ impl Draft {
                 self.keep(field, &text)?;
                 self.set(role, Some(text));
             }
-            Role::Labels => self.labels.extend(labels(value)),
+            Role::Labels => self.labels.extend(labels(field, value)),
             Role::Embedding => self.embedding = embedding(value)?,
             Role::Weight | Role::Confidence | Role::Expires | Role::Created | Role::Updated => {
                 self.set(role, number(field, value)?);
@@ -245,8 +251,8 @@ impl Draft {
                 }
             }
             Role::Property => {
-                let value = match is_typed && !field.column.is_retyped {
-                    true => Some(value),
+                let value = match is_typed {
+                    true => typed_property(field, value)?,
                     false => property(field, &text(value))?,
                 };
                 self.properties.extend(field.property.clone().zip(value));
@@ -277,7 +283,13 @@ pub(super) fn id(value: Value) -> Result<String, String> {
     }
 }
 
-pub(super) fn labels(value: Value) -> Vec<String> {
+pub(super) fn labels(field: &Field, value: Value) -> Vec<String> {
+    let value = match (value, &field.graph) {
+        (Value::String(text), Some(rules)) if !text.starts_with('[') => {
+            text.replace(rules.separator, ";").into()
+        }
+        (value, _) => value,
+    };
     let list = value
         .as_str()
         .filter(|it| it.starts_with('['))
@@ -338,7 +350,19 @@ fn object(value: Value) -> Result<Map<String, Value>, String> {
     }
 }
 
+/// As [`property`], of a cell whose type the file states.
+pub(super) fn typed_property(field: &Field, value: Value) -> Result<Option<Value>, String> {
+    match (&field.graph, field.column.is_retyped) {
+        (None, false) => Ok(Some(value)),
+        (Some(_), false) if field.column.tagged.is_none() => Ok(Some(from_json(value))),
+        _ => property(field, &text(value)),
+    }
+}
+
 pub(super) fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
+    if let Some(rules) = &field.graph {
+        return from_text(field, rules, text);
+    }
     let read = |text: &str| match (field.order, field.column.notation) {
         (Some(_), _) if is_missing(text) => Ok(None),
         (Some(order), _) => date(text, order).map(|it| Some(it.into())),
@@ -377,6 +401,7 @@ mod tests {
             name: Some("Name"),
             is_json: false,
             is_export: false,
+            header: None,
             options: &flags.options,
         };
         let source = Source::embedded("rows.csv", text.as_bytes());
@@ -412,6 +437,12 @@ mod tests {
             assert_same_either_way("--keep-as-property=id --relabel=B=C,D", nodes),
             3
         );
+        let typed = ":ID,text,d:date,p:point,f:double[],n:long,u:long\n\
+            1, a ,2024-02-29,\"{x:1,y:2}\",1;NaN,7,\n\
+            2,\"\",,,\"\",,\n\
+            3,,2023-02-29,,,,\n\
+            4,,,,,,18446744073709551615\n";
+        assert_eq!(assert_same_either_way("--property-graph", typed), 2);
         let edges =
             "from,to,relation,weight,n\na,b,r,0.5,1\nc,c,,,\na,,r,,2\nb,c,r,1.5,3\nb,d,,,4\n";
         assert_eq!(

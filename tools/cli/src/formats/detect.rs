@@ -6,7 +6,7 @@ use std::path::Path;
 use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
 
 use super::convert::converted;
-use super::decode::{PARQUET_MAGIC, gunzipped, peek, utf8};
+use super::decode::{PARQUET_MAGIC, gunzipped, invalid, peek, utf8};
 use super::diff_file::is_header;
 use super::mapping::Mapping;
 use super::options::ReadOptions;
@@ -16,7 +16,7 @@ use super::records::Kind;
 use super::source::{Source, temporary_copy};
 use super::stored::{SAMPLE_BYTES_MAX, Stored};
 use super::table::Table;
-use super::{delimited, graphml, parquet};
+use super::{apoc_json, delimited, graphml, parquet};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Format {
@@ -41,6 +41,8 @@ pub(crate) struct Request<'a> {
     pub is_json: bool,
     /// `engram export` wrote it.
     pub is_export: bool,
+    /// The file has only rows, and this is their header.
+    pub header: Option<&'a str>,
     pub options: &'a ReadOptions,
 }
 
@@ -57,19 +59,33 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opene
     let mut text = |source: Source, declared| -> io::Result<Stored> {
         let stored = Stored::new(source.into_file()?, options.encoding.or(declared));
         warning = stored.check_encoding()?;
-        Ok(stored)
+        Ok(stored.with_header(request.header))
     };
     let tables: Vec<Table> = match format_of(&mut source, request)? {
         Format::Json if request.kind.is_none() && is_diff(&mut source)? => {
             return Ok(Opened::Diff(Box::new(source)));
         }
-        Format::Json => return Ok(Opened::Records(vec![json(source, request)?])),
+        Format::Json if options.property_graph => {
+            // Relationships are read twice, so a pipe is copied.
+            let mut source = Source::of_file(&name, source.into_file()?)?;
+            return Ok(Opened::Records(match apoc_json::is_export(&mut source)? {
+                true => without_empty(apoc_json::parts(source, request)?),
+                false => vec![json(source, request)?],
+            }));
+        }
+        Format::Json => {
+            let is_apoc = !source.is_pipe() && apoc_json::is_export(&mut source)?;
+            let (source, mut reading) = json(source, request)?;
+            let warning = "it is an export of APOC, which only --property-graph reads";
+            reading.warnings.extend(is_apoc.then(|| warning.to_owned()));
+            return Ok(Opened::Records(vec![(source, reading)]));
+        }
         Format::Empty => {
             let nothing = Source::embedded(&name, b"");
             return Ok(Opened::Records(vec![json(nothing, request)?]));
         }
         Format::Delimited => delimited::tables(text(source, None)?, request)?,
-        Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request.kind)?,
+        Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request)?,
         Format::Parquet => vec![parquet::table(uncompressed(source)?, options)?],
     };
     let (mut parts, mut chosen) = (Vec::new(), Vec::new());
@@ -79,17 +95,33 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opene
         chosen.append(&mut reading.chosen);
         parts.push((converted(&name, table, mapping), reading));
     }
-    // A graph without edges is not an empty file.
-    if parts.iter().any(|(source, _)| !source.is_known_empty()) {
-        parts.retain(|(source, _)| !source.is_known_empty());
-    } else {
-        parts.truncate(1);
-    }
+    let mut parts = without_empty(parts);
     // An option that names a column of one part has found its column.
     for (_, reading) in &mut parts {
         reading.chosen.clone_from(&chosen);
     }
     Ok(Opened::Records(parts))
+}
+
+/// A graph without edges is not an empty file.
+fn without_empty(mut parts: Vec<(Source, Reading)>) -> Vec<(Source, Reading)> {
+    if parts.iter().any(|(source, _)| !source.is_known_empty()) {
+        parts.retain(|(source, _)| !source.is_known_empty());
+    } else {
+        parts.truncate(1);
+    }
+    parts
+}
+
+/// The first line of a file that has the header of others.
+pub(crate) fn header_of(path: &Path, options: &ReadOptions) -> io::Result<String> {
+    if !path.metadata()?.is_file() {
+        return Err(invalid("it is no regular file; save the header in one"));
+    }
+    let sample = Stored::new(std::fs::File::open(path)?, options.encoding).sample()?;
+    let first = sample.split(['\n', '\r']).find(|it| !it.trim().is_empty());
+    let empty = || invalid("it is empty, but the first of several files must have their header");
+    first.map(str::to_owned).ok_or_else(empty)
 }
 
 fn is_diff(source: &mut Source) -> io::Result<bool> {
@@ -99,6 +131,9 @@ fn is_diff(source: &mut Source) -> io::Result<bool> {
 }
 
 fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
+    if request.header.is_some() {
+        return Ok(Format::Delimited);
+    }
     let name = request.path.to_string_lossy().to_lowercase();
     let has_extension = |extension: &&str| name.trim_end_matches(".gz").ends_with(extension);
     if request.is_json || [".json", ".jsonl", ".ndjson"].iter().any(has_extension) {

@@ -1,8 +1,14 @@
 //! What the heading of a column says: plain names, and the notations of Neo4j and Gremlin.
 
+use std::collections::BTreeMap;
+
+use super::graph_values::Tagged;
 use super::notation::Notation;
 use super::options::{Choice, Chosen};
 use super::records::Kind;
+
+/// The heading of the column that is added for nodes without ids.
+pub(super) const GENERATED_ID: &str = "<generated id>";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Role {
@@ -171,6 +177,21 @@ pub(super) struct Column {
     pub choices: Vec<(usize, Chosen)>,
     /// Its file could state its type, and does not.
     pub is_untyped: bool,
+    /// Its file states all types but those of texts and of their lists.
+    pub is_text_or_json: bool,
+    pub tagged: Option<Tagged>,
+    /// As in `at:datetime{timezone:Europe/Oslo}`.
+    pub options: BTreeMap<String, String>,
+}
+
+/// The entries of a flat map without its braces. Keys and values may be quoted. `None` if one has no key.
+pub(super) fn entries(text: &str) -> Option<BTreeMap<String, String>> {
+    let bare = |it: &str| it.trim().trim_matches(['"', '\'']).to_owned();
+    let entry = |it: &str| {
+        let (key, value) = it.split_once(':')?;
+        Some((bare(key).to_lowercase(), bare(value)))
+    };
+    text.split(',').map(entry).collect()
 }
 
 /// A heading without case and word separators.
@@ -203,7 +224,7 @@ impl Column {
     pub fn chosen_role(&self) -> Option<(usize, Role)> {
         self.choices.iter().find_map(|(place, it)| match it {
             Chosen::Role(role) => Some((*place, *role)),
-            Chosen::Type(_) | Chosen::Notation(_) => None,
+            Chosen::Type(_) | Chosen::Notation(_) | Chosen::Tagged(_) => None,
         })
     }
 
@@ -221,7 +242,7 @@ impl Column {
     /// Reads `name:WORD(argument)[]{options}`, in which all but `:WORD` is optional.
     fn annotated(heading: &str) -> Option<Self> {
         let rest = heading.replace('（', "(").replace('）', ")");
-        let (rest, _) = without_suffix(&rest, '{', '}');
+        let (rest, options) = without_suffix(&rest, '{', '}');
         let (rest, list) = without_suffix(rest, '[', ']');
         let (rest, argument) = without_suffix(rest, '(', ')');
         let (name, word) = rest.rsplit_once(':')?;
@@ -238,6 +259,16 @@ impl Column {
             _ => None,
         };
         let declared = Type::named(word);
+        // Neo4j ignores the type in `:START_ID:int`.
+        let end = name
+            .rsplit_once(':')
+            .filter(|it| declared.is_some() && it.0.is_empty());
+        let end = end.and_then(|_| Self::annotated(name));
+        if let Some(end) = end.filter(|it| matches!(it.role, Some(Role::From | Role::To))) {
+            let heading = heading.to_owned();
+            return Some(Self { heading, ..end });
+        }
+        let is_bytes = list.is_some() && word.eq_ignore_ascii_case("byte");
         let id_space = argument.filter(|it| !it.is_empty() && role.is_some_and(Role::is_id));
         (role.is_some() || declared.is_some()).then(|| Self {
             heading: heading.to_owned(),
@@ -247,6 +278,8 @@ impl Column {
             id_space: id_space.map(str::to_owned),
             declared,
             is_list: list.is_some(),
+            tagged: Tagged::named(word).or(is_bytes.then_some(Tagged::Bytes)),
+            options: options.and_then(entries).unwrap_or_default(),
             ..Self::default()
         })
     }
@@ -279,6 +312,12 @@ pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> 
             }
             Chosen::Type(declared) => {
                 columns[at].declared = Some(declared);
+                columns[at].tagged = None;
+                columns[at].is_retyped = true;
+            }
+            Chosen::Tagged(of) => {
+                columns[at].declared = Some(Type::Text);
+                columns[at].tagged = Some(of);
                 columns[at].is_retyped = true;
             }
             Chosen::Notation(notation) => {
@@ -287,6 +326,7 @@ pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> 
                     Notation::Amount => Type::Float,
                 });
                 columns[at].notation = Some(notation);
+                columns[at].tagged = None;
                 columns[at].is_retyped = true;
             }
         }

@@ -4,17 +4,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
+use engram_cypher::temporal::Zone;
+
 use super::decode::invalid;
 use super::detect::Request;
-use super::header::{Column, Role, Type, choose, find, kind_of};
+use super::graph_values::{GraphRules, Tagged};
+use super::header::{Column, GENERATED_ID, Role, Type, choose, find, kind_of};
 use super::notation::{Notation, Order};
-use super::options::Chosen;
+use super::options::{Chosen, ReadOptions, id_type};
 use super::reading::{ColumnUse, Ends, Reading};
 use super::records::Kind;
 use super::survey::{Contents, Survey};
 use super::table::{Layout, Table};
 use super::values::{Decimal, shown};
-use super::warnings::{flag, kept_as_text, order_flags, unused_choice};
+use super::warnings::{flag, kept_as_text, lost_without_flag, order_flags, unused_choice};
 
 /// The relation of associations for which neither the file nor the command line names one.
 const DEFAULT_RELATION: &str = "related";
@@ -47,6 +50,8 @@ pub(super) struct Field {
     pub order: Option<Order>,
     /// Its place in an id of several columns.
     pub part: Option<usize>,
+    /// Present with `--property-graph`.
+    pub graph: Option<GraphRules>,
 }
 
 struct Planner<'a> {
@@ -74,11 +79,15 @@ impl Mapping {
             columns.iter_mut().for_each(|column| column.name.clear());
         }
         let survey = Survey::of(table, &columns)?;
+        let options = request.options;
+        if options.property_graph {
+            (columns.iter_mut()).try_for_each(|column| declare_id(column, options))?;
+        }
         let mut planner = Planner {
             layout: table.layout,
             request,
             kind,
-            decimal: proven_decimal(&columns, &survey),
+            decimal: proven_decimal(&columns, &survey, options),
             columns,
             survey,
             warnings: Vec::new(),
@@ -86,6 +95,7 @@ impl Mapping {
         planner.assign_roles()?;
         let fields = planner.fields()?;
         planner.warn_of_rows();
+        planner.warn_of_graph(&fields);
         let mut reading = Reading::new(file, &table.description, kind);
         (reading.chosen, reading.layout) = (chosen, Some(table.layout));
         Ok(planner.finish(fields, reading))
@@ -109,11 +119,53 @@ fn check_choices(column: &Column) -> io::Result<()> {
     Ok(())
 }
 
-fn proven_decimal(columns: &[Column], survey: &Survey) -> Option<Decimal> {
+/// As in Neo4j, the property of `NAME:ID` is text, unless its heading or an option says otherwise.
+fn declare_id(column: &mut Column, options: &ReadOptions) -> io::Result<()> {
+    if !column.is_marked || column.role != Some(Role::Id) || column.is_retyped {
+        return Ok(());
+    }
+    let stated = column
+        .options
+        .get("id-type")
+        .map(|it| id_type(it))
+        .transpose();
+    let stated = stated
+        .map_err(|why| invalid(format!("the id-type of {}: {why}", shown(&column.heading))))?;
+    let is_inferred = options.keep_as_property.contains(&Role::Id);
+    column.declared = stated
+        .or(options.id_type)
+        .or((!is_inferred).then_some(Type::Text));
+    Ok(())
+}
+
+fn graph_rules(column: &Column, options: &ReadOptions) -> io::Result<GraphRules> {
+    let unusable =
+        |why: &str| invalid(format!("the timezone of {}: {why}", shown(&column.heading)));
+    let zone = column
+        .options
+        .get("timezone")
+        .map(|it| it.parse::<Zone>())
+        .transpose();
+    let zone = zone.map_err(|error| unusable(error.message()))?;
+    let has_seasons = zone
+        .as_ref()
+        .and_then(Zone::name)
+        .is_some_and(|it| it != "UTC");
+    if has_seasons && column.tagged == Some(Tagged::Time) {
+        return Err(unusable(
+            "a time has no date, so it needs an offset such as +01:00",
+        ));
+    }
+    let separator = options.array_separator.unwrap_or(';');
+    Ok(GraphRules { separator, zone })
+}
+
+fn proven_decimal(columns: &[Column], survey: &Survey, options: &ReadOptions) -> Option<Decimal> {
     let is_proven = |decimal| {
         let mut columns = columns.iter().zip(&survey.columns);
         columns.any(|(column, contents)| {
             column.declared != Some(Type::Text)
+                && !(column.is_list && options.property_graph)
                 && contents.is_numeric(decimal)
                 && contents.numbers(decimal).is_proven
         })
@@ -127,13 +179,16 @@ fn proven_decimal(columns: &[Column], survey: &Survey) -> Option<Decimal> {
 
 impl Planner<'_> {
     fn assign_roles(&mut self) -> io::Result<()> {
-        let roles = Role::of(self.kind);
+        let (roles, is_graph) = (Role::of(self.kind), self.is_graph());
         for column in &mut self.columns {
             column.role = match (column.role, self.kind) {
                 (Some(Role::Labels), Kind::Edges) if column.is_marked => Some(Role::Relation),
                 // An association is identified by its ends and its relation.
                 (Some(Role::Id), Kind::Edges) if column.is_marked && !column.is_retyped => {
-                    Some(Role::Skip)
+                    match is_graph && !column.name.is_empty() {
+                        true => Some(Role::Property),
+                        false => Some(Role::Skip),
+                    }
                 }
                 (role @ Some(Role::Property | Role::Skip), _) => role,
                 (role, _) => role.filter(|role| roles.contains(role)),
@@ -142,7 +197,9 @@ impl Planner<'_> {
         self.keep_caption();
         for &role in roles {
             let mut holders = self.columns.iter().filter(|it| it.role == Some(role));
-            let is_joined = |it: &Column| role.is_id() && it.chosen_role().is_some();
+            let is_joined = |it: &Column| {
+                role.is_id() && (it.chosen_role().is_some() || is_graph && it.is_marked)
+            };
             let second = holders.nth(1);
             if let Some(second) = second.filter(|it| role != Role::Labels && !is_joined(it)) {
                 let (heading, key) = (shown(&second.heading), role.key());
@@ -160,6 +217,22 @@ impl Planner<'_> {
             }
         }
         self.find_unnamed_embedding()
+    }
+
+    fn is_graph(&self) -> bool {
+        self.request.options.property_graph
+    }
+
+    /// Whether its headings are those of Neo4j, APOC or Gremlin.
+    fn has_graph_headings(&self) -> bool {
+        let mut marked = self
+            .columns
+            .iter()
+            .filter(|it| it.is_marked && it.heading != GENERATED_ID);
+        match self.layout {
+            Layout::GraphMl(_) => marked.any(|it| !it.role.is_some_and(Role::is_id)),
+            _ => marked.next().is_some(),
+        }
     }
 
     /// Gephi's `Label` of a node is its caption.
@@ -193,6 +266,15 @@ impl Planner<'_> {
         let has_notation = matches!(self.layout, Layout::Delimited { .. })
             && self.columns.iter().any(|it| it.is_marked);
         let is_named = self.request.name.is_some();
+        if self.is_graph() && !role.is_id() {
+            let is_structure = matches!(
+                role,
+                Role::Labels | Role::Relation | Role::Direction | Role::Properties
+            );
+            if !is_structure || self.has_graph_headings() {
+                return false;
+            }
+        }
         match role {
             Role::Labels => !has_notation,
             Role::Relation => !(is_synonym && (has_notation || is_named || contents.filled == 0)),
@@ -229,7 +311,7 @@ impl Planner<'_> {
             .columns
             .iter()
             .any(|it| it.role == Some(Role::Embedding));
-        if self.kind == Kind::Edges || has_embedding {
+        if self.kind == Kind::Edges || has_embedding || self.is_graph() {
             return Ok(());
         }
         let columns = self.columns.iter_mut().zip(&self.survey.columns);
@@ -256,6 +338,9 @@ impl Planner<'_> {
         let (column, contents) = (&self.columns[at], &self.survey.columns[at]);
         if let Some(decimal) = self.request.options.decimal {
             return Ok(decimal);
+        }
+        if column.is_list && self.is_graph() {
+            return Ok(self.decimal.unwrap_or(Decimal::Point));
         }
         let [point, comma] = [Decimal::Point, Decimal::Comma].map(|it| contents.numbers(it));
         // Points between thousands alone prove nothing: 192.168.100.200 is not a number.
@@ -318,8 +403,16 @@ impl Planner<'_> {
         };
         let holders = self.columns.iter().filter(|it| it.role == Some(role));
         let is_part = role.is_id() && holders.count() > 1;
-        let part = column.chosen_role().filter(|_| is_part).map(|it| it.0);
-        let is_kept = self.request.options.keep_as_property.contains(&role);
+        let part = is_part
+            .then(|| {
+                column
+                    .chosen_role()
+                    .map(|it| it.0)
+                    .or(self.is_graph().then_some(at))
+            })
+            .flatten();
+        let is_kept = self.request.options.keep_as_property.contains(&role)
+            || self.is_graph() && role == Role::Id && !column.name.is_empty();
         let property = match role {
             _ if is_kept && !column.name.is_empty() => Some(column.name.clone()),
             _ if is_kept && !is_part => Some(role.key().to_owned()),
@@ -348,13 +441,18 @@ impl Planner<'_> {
                 // The ids 1.1 and 1.10 differ, and a content is a text whatever it says.
                 Type::Integer if role == Role::Id => Type::Integer,
                 _ if is_kept => Type::Text,
+                inferred if column.is_text_or_json && inferred != Type::Json => Type::Text,
                 inferred => inferred,
             });
         let order = match column.notation.filter(|_| role == Role::Property) {
             Some(notation) => self.order_of(at, notation)?,
             None => None,
         };
+        let graph = self
+            .is_graph()
+            .then(|| graph_rules(&column, self.request.options));
         let field = Field {
+            graph: graph.transpose()?,
             column,
             role,
             property,
@@ -437,10 +535,26 @@ impl Planner<'_> {
         }
     }
 
+    fn warn_of_graph(&mut self, fields: &[Field]) {
+        if !self.is_graph() && !self.request.is_export {
+            let is_graph = self.has_graph_headings();
+            (self.warnings).extend(lost_without_flag(fields, &self.survey.columns, is_graph));
+        }
+        if self.survey.rows > 0 && self.columns.iter().any(|it| it.heading == GENERATED_ID) {
+            self.warnings.push(
+                "no column is an id, so no relationship can refer to its nodes; name one with --column NAME=id".to_owned(),
+            );
+        }
+    }
+
     fn finish(self, fields: Vec<Field>, mut reading: Reading) -> (Mapping, Reading) {
         let with_role = |role| fields.iter().position(|it| it.role == role);
         let id_space = |role| fields[with_role(role)?].column.id_space.as_deref();
         let implied = match self.kind {
+            // In Neo4j, an id space is no label.
+            Kind::Memories if self.is_graph() => with_role(Role::Id)
+                .filter(|_| with_role(Role::Labels).is_none())
+                .and_then(|at| fields[at].column.options.get("label").cloned()),
             Kind::Memories => id_space(Role::Id).map(str::to_owned),
             Kind::Edges => self.implied_relation(),
         };
@@ -477,6 +591,7 @@ impl Planner<'_> {
             .map(|(field, contents)| field.described(contents))
             .collect();
         reading.name.clone_from(&name);
+        let has_label_list = self.is_graph() && self.kind == Kind::Memories;
         reading.warnings.extend(self.warnings);
         let dimension = match with_role(Role::Embedding) {
             Some(_) if self.survey.rows == 0 => None,
@@ -486,6 +601,20 @@ impl Planner<'_> {
         let mut relabelled = BTreeMap::<_, Vec<_>>::new();
         for (old, new) in self.request.options.relabel.iter().cloned() {
             relabelled.entry(old).or_default().extend(new);
+        }
+        if let Some(name) = name
+            .as_ref()
+            .filter(|it| has_label_list && it.contains(':'))
+        {
+            let labels = name.split(':').filter(|it| !it.is_empty());
+            let labels = labels.flat_map(|it| {
+                relabelled
+                    .get(it)
+                    .cloned()
+                    .unwrap_or_else(|| vec![it.to_owned()])
+            });
+            let labels = Vec::from_iter(labels);
+            relabelled.insert(name.clone(), labels);
         }
         let mapping = Mapping {
             relabelled,
@@ -501,6 +630,11 @@ impl Planner<'_> {
 }
 
 impl Field {
+    /// It is one of several `:ID` columns, which Neo4j joins without a separator.
+    pub fn is_concatenated(&self) -> bool {
+        self.part.is_some() && self.column.chosen_role().is_none()
+    }
+
     fn described(&self, contents: &Contents) -> ColumnUse {
         let mut used_as = self.role.key().to_owned();
         if let Some(space) = &self.column.id_space {
@@ -523,8 +657,14 @@ impl Field {
                 used_as += &format!(" {name}")
             }
             Some(name) => {
-                let list = if self.column.is_list { "list of " } else { "" };
-                let notation = self.column.notation.map(Notation::name);
+                let tagged = self.column.tagged.filter(|_| self.graph.is_some());
+                let is_list = self.column.is_list && tagged != Some(Tagged::Bytes);
+                let list = if is_list { "list of " } else { "" };
+                let notation = self
+                    .column
+                    .notation
+                    .map(Notation::name)
+                    .or(tagged.map(Tagged::name));
                 used_as += &format!(" {name} ({list}{})", notation.unwrap_or(self.of.name()));
             }
             None => {}

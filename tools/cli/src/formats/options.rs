@@ -3,20 +3,36 @@
 use clap::Args;
 use encoding_rs::Encoding;
 
+use super::graph_values::Tagged;
 use super::header::{Role, Type};
 use super::notation::Notation;
 use super::records::Kind;
+use super::server_options::ServerOptions;
 use super::table::Layout;
 use super::values::Decimal;
 
 #[derive(Clone, Debug, Default, Args)]
 #[non_exhaustive]
 pub struct ReadOptions {
+    /// Import a property graph, such as files from Neo4j, without loss. Each row of relationships is
+    /// one of its own, dates, times and points keep their types, and columns such as text and weight
+    /// are properties. Relationships that the space has already are left out. A FILE may be
+    /// HEADER,ROWS,.., and a NAME may be LABEL:LABEL
+    #[arg(long)]
+    pub(super) property_graph: bool,
+    /// Character between the members of a list or between labels, with --property-graph [default: ;]
+    #[arg(long, value_name = "CHARACTER", requires = "property_graph", alias = "array-delimiter", value_parser = array_separator)]
+    pub(super) array_separator: Option<char>,
+    /// Type of the property of a column NAME:ID, with --property-graph: string or integer [default:
+    /// string]
+    #[arg(long, value_name = "TYPE", requires = "property_graph", value_parser = id_type)]
+    pub(super) id_type: Option<Type>,
     /// How to use a column, given by name or by number from 1. USE is id, content, labels,
     /// embedding, from, to, relation, weight, confidence, properties or skip; or string, int,
     /// float, boolean or json for a property of that type; number for amounts such as $12.50; or
     /// date, date-dmy or date-mdy for dates, which become ISO 8601. Several columns for id, from or
-    /// to are joined with ":"
+    /// to are joined with ":". With --property-graph, dates keep their type, and USE may also be
+    /// datetime, localdatetime, time, localtime, duration or point
     #[arg(long = "column", value_name = "COLUMN=USE", value_parser = choice)]
     pub(super) columns: Vec<Choice>,
     /// Store the id or the content of a table's memories as a property too, under the name of its
@@ -56,6 +72,8 @@ pub struct ReadOptions {
     /// Store each association of a table, edge list or GraphML file in both directions
     #[arg(long, conflicts_with = "keep_times")]
     pub(super) undirected: bool,
+    #[command(flatten)]
+    pub(crate) server: ServerOptions,
 }
 
 /// One `--column`.
@@ -70,6 +88,7 @@ pub(super) enum Chosen {
     Role(Role),
     Type(Type),
     Notation(Notation),
+    Tagged(Tagged),
 }
 
 impl Chosen {
@@ -78,6 +97,7 @@ impl Chosen {
             Self::Role(role) => role.key(),
             Self::Type(of) => of.name(),
             Self::Notation(notation) => notation.name(),
+            Self::Tagged(of) => of.name(),
         }
     }
 }
@@ -107,6 +127,12 @@ impl ReadOptions {
                 has_memory_table,
             ),
             ("--relabel", !self.relabel.is_empty(), has_memory_table),
+            (
+                "--array-separator",
+                self.array_separator.is_some(),
+                has_table,
+            ),
+            ("--id-type", self.id_type.is_some(), has_memory_table),
             ("--keep-spaces", self.keep_spaces, has_cells),
             ("--separator", self.separator.is_some(), has_cells),
             ("--decimal", self.decimal.is_some(), has_table),
@@ -126,6 +152,10 @@ impl ReadOptions {
     pub(crate) fn is_undirected(&self) -> bool {
         self.undirected
     }
+
+    pub(crate) fn is_property_graph(&self) -> bool {
+        self.property_graph
+    }
 }
 
 pub(super) fn choice(text: &str) -> Result<Choice, String> {
@@ -134,6 +164,7 @@ pub(super) fn choice(text: &str) -> Result<Choice, String> {
         .ok_or("expected COLUMN=USE, for example name=id")?;
     let chosen = (Role::named(word).map(Chosen::Role))
         .or(Notation::named(word).map(Chosen::Notation))
+        .or(Tagged::named(word).map(Chosen::Tagged))
         .or(Type::named(word).map(Chosen::Type));
     let chosen = chosen.ok_or_else(|| {
         format!("{word:?} is not a use of a column; the column comes first, as in name=id")
@@ -163,6 +194,18 @@ fn separator(text: &str) -> Result<u8, String> {
         [byte] if !b"\"\r\n".contains(byte) => Ok(*byte),
         _ => Err("expected one ASCII character, \"tab\" or \"space\"".to_owned()),
     }
+}
+
+fn array_separator(text: &str) -> Result<char, String> {
+    let expected = |_| "expected one character, \"tab\" or \"space\"".to_owned();
+    separator(text)
+        .map(char::from)
+        .or_else(|_| text.parse().map_err(expected))
+}
+
+pub(super) fn id_type(text: &str) -> Result<Type, String> {
+    let of = Type::named(text).filter(|it| matches!(it, Type::Text | Type::Integer));
+    of.ok_or_else(|| "expected string or integer".to_owned())
 }
 
 fn encoding(label: &str) -> Result<&'static Encoding, String> {

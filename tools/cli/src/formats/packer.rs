@@ -51,6 +51,12 @@ fn text(cell: &Cell) -> Option<&str> {
     }
 }
 
+/// Whether `--property-graph` reads it as any other import does.
+fn is_plain(field: &Field, text: &str) -> bool {
+    let is_integer = field.of == Type::Integer && text.parse::<i64>().is_ok();
+    field.column.tagged.is_none() && (field.of == Type::Text || is_integer)
+}
+
 fn unit(field: &Field, cell: &Cell) -> Option<f64> {
     let number = match text(cell) {
         Some(text) => values::number(text, field.decimal)?.as_f64(),
@@ -132,7 +138,7 @@ impl Packer {
                 {
                     self.labels.push(word.to_owned());
                 }
-                _ => self.labels.extend(convert::labels(json(cell)?)),
+                _ => self.labels.extend(convert::labels(field, json(cell)?)),
             },
             Role::Embedding => self.embedding = convert::embedding(json(cell)?).ok()?,
             Role::Weight => self.weight = Some(unit(field, cell)?),
@@ -173,7 +179,12 @@ impl Packer {
     fn add_property(&mut self, field: &Field, cell: &Cell) -> Option<()> {
         let column = &field.column;
         match cell {
-            Cell::Value(_) if !column.is_retyped => self.push_json(field, json(cell)),
+            Cell::Value(value) => {
+                self.push_json(field, convert::typed_property(field, value.clone()).ok()?)
+            }
+            _ if field.graph.is_some() && !is_plain(field, text(cell)?) => {
+                self.push_json(field, convert::property(field, text(cell)?).ok()?)
+            }
             _ if column.is_list || column.notation.is_some() => {
                 self.push_json(field, convert::property(field, text(cell)?).ok()?)
             }

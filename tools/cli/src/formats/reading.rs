@@ -60,6 +60,11 @@ impl Reading {
         }
     }
 
+    /// Whether its records are rows, and not JSON.
+    pub(crate) fn is_table(&self) -> bool {
+        self.layout.is_some()
+    }
+
     /// Whether it is an edge list, in an import with or without files of memories.
     pub(crate) fn is_edge_list(&self, has_memories: bool) -> bool {
         match self.ends {

@@ -10,7 +10,6 @@ use engram_types::rows::{BadRow, PackedProperties, PackedRow, PackedValue};
 use serde::Serialize;
 use serde_json::value::{RawValue, to_raw_value};
 
-use super::convert::Converted;
 use super::decode::Reader;
 use super::lines::Lines;
 use super::record::read;
@@ -63,12 +62,17 @@ impl Record<'_> {
     }
 }
 
-/// The records of a file that is not JSON.
+/// One pass over records that are made from something else.
+pub(crate) trait ReadRecords {
+    fn next_record(&mut self, may_pack: bool) -> io::Result<Option<Record<'_>>>;
+}
+
+/// The records of a file that does not hold them as they are.
 #[derive(Clone)]
 pub(crate) struct Conversion {
     /// Of its first embedding; 0 if it has none, and `None` if it has a column for them but no rows.
     pub dimension: Option<u32>,
-    pub open: std::sync::Arc<dyn Fn() -> io::Result<Box<Converted>> + Send + Sync>,
+    pub open: std::sync::Arc<dyn Fn() -> io::Result<Box<dyn ReadRecords>> + Send + Sync>,
 }
 
 /// A label for all memories, or a relation for the associations that name none.
@@ -76,7 +80,7 @@ pub(crate) type Tag = (Kind, String);
 
 pub(crate) enum Records<'a> {
     Json(Lines<Reader<'a>>, Option<Tag>),
-    Converted(Box<Converted>),
+    Converted(Box<dyn ReadRecords>),
 }
 
 impl Records<'_> {

@@ -167,6 +167,16 @@ impl Source {
         Self::new(name.to_owned(), bytes.len() as u64, Data::Static(bytes))
     }
 
+    /// All of an open file.
+    pub(crate) fn of_file(name: &str, file: File) -> io::Result<Self> {
+        let bytes = file.metadata()?.len();
+        Ok(Self::new(
+            name.to_owned(),
+            bytes,
+            Data::File { file, start: 0 },
+        ))
+    }
+
     /// The records of a file with this many rows.
     pub(crate) fn converted(name: &str, rows: u64, conversion: Conversion) -> Self {
         Self {
@@ -200,6 +210,14 @@ impl Source {
             tag: self.tag.clone(),
             ..*self
         })
+    }
+
+    /// The records from the start, of a [`Self::duplicate`].
+    pub(crate) fn reopened(&self) -> io::Result<Records<'static>> {
+        let again = self.duplicate();
+        again
+            .ok_or_else(|| io::Error::other("it cannot be opened again"))?
+            .into_records()
     }
 
     pub(crate) fn is_known_empty(&self) -> bool {

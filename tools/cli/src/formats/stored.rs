@@ -18,12 +18,24 @@ pub(super) struct Stored {
     file: Arc<File>,
     /// `None`: UTF-8, UTF-16 or Windows-1252.
     encoding: Option<&'static Encoding>,
+    /// A line from another file, which precedes the text.
+    header: String,
 }
 
 impl Stored {
     pub fn new(file: File, encoding: Option<&'static Encoding>) -> Self {
         let file = Arc::new(file);
-        Self { file, encoding }
+        let header = String::new();
+        Self {
+            file,
+            encoding,
+            header,
+        }
+    }
+
+    pub fn with_header(mut self, header: Option<&str>) -> Self {
+        self.header = header.map(|it| format!("{it}\n")).unwrap_or_default();
+        self
     }
 
     pub fn rewound(&self) -> io::Result<File> {
@@ -38,6 +50,15 @@ impl Stored {
 
     /// The text as valid UTF-8, without a byte order mark.
     pub fn text(&self) -> io::Result<Reader<'static>> {
+        match self.header.is_empty() {
+            true => self.own_text(),
+            false => Ok(Box::new(
+                io::Cursor::new(self.header.clone()).chain(self.own_text()?),
+            )),
+        }
+    }
+
+    fn own_text(&self) -> io::Result<Reader<'static>> {
         let Some(encoding) = self.encoding else {
             return Ok(Box::new(Mixed::new(utf8(self.bytes()?)?)));
         };

@@ -20,6 +20,9 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange
             }
         }),
         ExtensionChange::SetProtected(is_protected) => extensions.is_protected = *is_protected,
+        ExtensionChange::KeepLongIds => super::change_family(map, id, |member| {
+            Arc::make_mut(&mut member.extensions).has_short_ids = false;
+        }),
         ExtensionChange::NoteConsolidated => extensions.was_consolidated = true,
         ExtensionChange::SetSchedule(schedule) if extensions.schedule == *schedule => {}
         ExtensionChange::SetSchedule(schedule) => {

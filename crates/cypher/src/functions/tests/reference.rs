@@ -3,13 +3,13 @@
 use std::path::Path;
 use std::{env, fs};
 
-use crate::functions::GROUPS;
+use crate::functions::groups;
 
 const MARKER: &str = "<!-- The rest of this page is generated: run `make references`. -->\n";
 
 fn tables() -> String {
     let mut text = String::new();
-    for (heading, functions) in GROUPS {
+    for (heading, functions) in groups() {
         text += &format!("\n## {heading}\n\n| Function | Result |\n| --- | --- |\n");
         for function in functions {
             let signature = function.signature().replace('|', "\\|");

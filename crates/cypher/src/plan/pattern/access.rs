@@ -265,34 +265,8 @@ impl Emitter<'_, '_> {
     }
 
     fn repeat(&mut self, hop: Hop, group: Group) -> Result<Op> {
-        let Group {
-            bounds,
-            mut body,
-            parts,
-            variables,
-        } = group;
-        let last = parts.steps.last().map_or(parts.start, |it| it.1);
-        let (entry, exit) = if hop.reversed {
-            (last, parts.start)
-        } else {
-            (parts.start, last)
-        };
-        body.nodes[body.node_numbers[&entry]].is_bound = true;
-        let first_slot = body.first_slot;
-        let (body, ..) = self.planner.nested(|it| {
-            it.frame.clause_start = first_slot;
-            it.plan_pattern(body)
-        })?;
-        self.filled.extend(variables.iter().map(|it| it.1));
-        Ok(Op::Repeat(Box::new(Repeat {
-            hop,
-            bounds,
-            body,
-            entry,
-            exit,
-            relationships: parts.steps.iter().map(|it| it.0).collect(),
-            variables,
-        })))
+        self.filled.extend(group.variables.iter().map(|it| it.1));
+        Ok(Op::Repeat(Box::new(self.planner.repeat(hop, group)?)))
     }
 
     pub fn shortest(&mut self, number: usize) -> Result<()> {
@@ -320,6 +294,36 @@ impl Emitter<'_, '_> {
 }
 
 impl Planner<'_> {
+    pub(super) fn repeat(&mut self, hop: Hop, group: Group) -> Result<Repeat> {
+        let Group {
+            bounds,
+            mut body,
+            parts,
+            variables,
+        } = group;
+        let last = parts.steps.last().map_or(parts.start, |it| it.1);
+        let (entry, exit) = if hop.reversed {
+            (last, parts.start)
+        } else {
+            (parts.start, last)
+        };
+        body.nodes[body.node_numbers[&entry]].is_bound = true;
+        let first_slot = body.first_slot;
+        let (body, ..) = self.nested(|it| {
+            it.frame.clause_start = first_slot;
+            it.plan_pattern(body)
+        })?;
+        Ok(Repeat {
+            hop,
+            bounds,
+            body,
+            entry,
+            exit,
+            relationships: parts.steps.iter().map(|it| it.0).collect(),
+            variables,
+        })
+    }
+
     /// Whether the schema declares an index or a constraint that begins with this property of a relationship type.
     fn is_indexed(&self, kind: Token, key: Token) -> Result<bool> {
         let graph = self.sources.graph;

@@ -3,12 +3,15 @@
 //! 1. This file, `conditions` and `alternatives` turn clauses into a [`Pattern`]: nodes, edges and conditions.
 //! 2. `statistics` estimates each of them, and `order` searches for the cheapest order in which to bind the nodes.
 //! 3. `emit` and `access` write the operators, with each condition as early as its variables allow.
+//!
+//! `select` plans a path with a selector such as `SHORTEST 2`, whose parts one operator searches together.
 
 mod access;
 mod alternatives;
 mod conditions;
 mod emit;
 mod order;
+mod select;
 mod statistics;
 
 use rustc_hash::FxHashMap;
@@ -156,6 +159,11 @@ struct Declared {
 
 impl<'q> Planner<'q> {
     pub(super) fn matches(&mut self, run: &'q [Clause], ignores_duplicates: bool) -> Result<()> {
+        if let ClauseKind::Match(it) = &run[0].kind
+            && let Selector::Counted { count, groups } = it.patterns[0].selector
+        {
+            return self.select(it, count, groups);
+        }
         let is_random = run.iter().any(analysis::clause_is_random);
         let mut pattern = Pattern::new(self, ignores_duplicates && !is_random);
         for clause in run {
@@ -185,7 +193,11 @@ impl<'q> Planner<'q> {
                 self.name_path(pattern, &declared.parts);
             }
         }
-        if let Some(predicate) = predicate {
+        for predicate in paths
+            .iter()
+            .flat_map(|it| it.predicate.as_deref())
+            .chain(predicate)
+        {
             self.add_predicate(pattern, predicate)?;
         }
         Ok(declared.into_iter().map(|it| it.parts).collect())

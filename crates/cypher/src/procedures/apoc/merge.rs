@@ -1,54 +1,44 @@
 //! `MERGE` with labels, types and keys that are values.
 
-use super::{empty_map, first_nodes, invalid, map_of};
+use super::{
+    Properties, empty_map, first_nodes, invalid, properties_of, rows_of, token_of, tokens_of,
+};
 use crate::error::Result;
 use crate::procedures::{BuiltIn, Context, FieldType, Rows, Signature};
-use crate::store::{Direction, Ends, Predicate, Selection, Test, Token};
+use crate::store::{Direction, Ends, Predicate, Selection, Test};
 use crate::value::Value;
-
-type Properties = Vec<(Token, Value)>;
 
 pub(super) fn procedures() -> Vec<BuiltIn> {
     let node = "Finds or creates the nodes with these labels and properties.";
     let relationship = "Finds or creates the relationships with this type and these properties.";
-    vec![
-        BuiltIn {
-            signature: Signature::new("apoc.merge.node", node)
-                .input("labels", FieldType::List)
-                .input("identProps", FieldType::Map)
-                .optional_input("onCreateProps", FieldType::Map, empty_map())
-                .optional_input("onMatchProps", FieldType::Map, empty_map())
-                .output("node", FieldType::Node)
-                .writing(),
-            call: merge_node,
-        },
-        BuiltIn {
-            signature: Signature::new("apoc.merge.relationship", relationship)
-                .input("startNode", FieldType::Node)
-                .input("relType", FieldType::String)
-                .input("identProps", FieldType::Map)
-                .input("onCreateProps", FieldType::Map)
-                .input("endNode", FieldType::Node)
-                .optional_input("onMatchProps", FieldType::Map, empty_map())
-                .output("rel", FieldType::Relationship)
-                .writing(),
-            call: merge_relationship,
-        },
-    ]
-}
-
-fn token_of(name: &Value, context: &Context<'_, '_>) -> Result<Token> {
-    let name = name.as_str().filter(|it| !it.is_empty());
-    let wrong = || invalid("a label or a type must be a string that is not empty");
-    context.graph().token(name.ok_or_else(wrong)?)
-}
-
-fn properties_of(map: &Value, context: &Context<'_, '_>) -> Result<Properties> {
-    let property = |(key, value): &(_, Value)| {
-        let key: &std::sync::Arc<str> = key;
-        Ok((context.graph().token(key)?, value.clone()))
-    };
-    map_of(map).iter().map(property).collect()
+    // The planner separates every call that writes from the reads around it, so the eager forms are the same.
+    let forms = ["", ".eager"].map(|form| {
+        [
+            BuiltIn {
+                signature: Signature::new(&format!("apoc.merge.node{form}"), node)
+                    .input("labels", FieldType::List)
+                    .input("identProps", FieldType::Map)
+                    .optional_input("onCreateProps", FieldType::Map, empty_map())
+                    .optional_input("onMatchProps", FieldType::Map, empty_map())
+                    .output("node", FieldType::Node)
+                    .writing(),
+                call: merge_node,
+            },
+            BuiltIn {
+                signature: Signature::new(&format!("apoc.merge.relationship{form}"), relationship)
+                    .input("startNode", FieldType::Node)
+                    .input("relType", FieldType::String)
+                    .input("identProps", FieldType::Map)
+                    .input("onCreateProps", FieldType::Map)
+                    .input("endNode", FieldType::Node)
+                    .optional_input("onMatchProps", FieldType::Map, empty_map())
+                    .output("rel", FieldType::Relationship)
+                    .writing(),
+                call: merge_relationship,
+            },
+        ]
+    });
+    forms.into_iter().flatten().collect()
 }
 
 fn identifying(map: &Value, context: &Context<'_, '_>) -> Result<Properties> {
@@ -89,14 +79,11 @@ fn updated(entities: Vec<Value>, map: &Value, context: &mut Context<'_, '_>) -> 
             context.set_property(entity, *key, value.clone())?;
         }
     }
-    Ok(entities.into_iter().map(|it| vec![it]).collect())
+    Ok(rows_of(entities))
 }
 
 fn merge_node(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
-    let labels = arguments[0].as_list().into_iter().flatten();
-    let labels: Vec<_> = labels
-        .map(|it| token_of(it, context))
-        .collect::<Result<_>>()?;
+    let labels = tokens_of(&arguments[0], context)?;
     let properties = identifying(&arguments[1], context)?;
     if properties.is_empty() {
         return Err(invalid("apoc.merge.node needs an identifying property"));

@@ -4,16 +4,30 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::{empty_map, first_nodes, limit, map_of};
+use super::cypher::run;
+use super::{empty_map, first_nodes, limit, list_of, map_of};
 use crate::error::Result;
+use crate::functions::apoc_type;
 use crate::procedures::{BuiltIn, Context, FieldType, Rows, Signature};
-use crate::schema::{DefinitionKind, EntityKind, Schema};
+use crate::schema::{ConstraintKind, Definition, EntityKind, Schema};
 use crate::store::{Direction, NameKind, Selection, Token};
 use crate::value::{Map, NodeId, Value};
 
 /// The defaults of `sample`, the nodes of each label, and of `maxRels`, the relationships of each node and type.
 const SAMPLED_NODES: i64 = 1_000;
 const SAMPLED_RELATIONSHIPS: i64 = 100;
+
+const STATS_COLUMNS: [&str; 9] = [
+    "labelCount",
+    "relTypeCount",
+    "propertyKeyCount",
+    "nodeCount",
+    "relCount",
+    "labels",
+    "relTypes",
+    "relTypesCount",
+    "stats",
+];
 
 pub(super) fn procedures() -> Vec<BuiltIn> {
     let sampling = |name, description| {
@@ -40,6 +54,39 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
                 .output("nodes", FieldType::List)
                 .output("relationships", FieldType::List),
             call: meta_graph,
+        },
+        BuiltIn {
+            signature: sampling("apoc.meta.subGraph", graph)
+                .output("nodes", FieldType::List)
+                .output("relationships", FieldType::List),
+            call: |arguments, context| drawing(&arguments[0], false, context),
+        },
+        BuiltIn {
+            signature: Signature::new(
+                "db.schema.visualization",
+                "Draws the labels, and the types of relationships between them.",
+            )
+            .output("nodes", FieldType::List)
+            .output("relationships", FieldType::List),
+            call: |_, context| drawing(&Value::Null, true, context),
+        },
+        BuiltIn {
+            signature: sampling(
+                "apoc.meta.schema",
+                "Describes each label and each type in one map.",
+            )
+            .output("value", FieldType::Map),
+            call: meta_schema,
+        },
+        BuiltIn {
+            signature: STATS_COLUMNS.iter().fold(
+                Signature::new(
+                    "apoc.meta.stats",
+                    "Counts the nodes of each label and the relationships of each type.",
+                ),
+                |it, name| it.output(name, FieldType::Any),
+            ),
+            call: meta_stats,
         },
     ]
 }
@@ -70,6 +117,9 @@ impl Sample {
         let nodes_max = limit(&config, "sample", SAMPLED_NODES)?;
         let relationships_max = limit(&config, "maxRels", SAMPLED_RELATIONSHIPS)?;
         for token in context.names_in_use(NameKind::Label)? {
+            if !is_selected(&config, "Labels", &context.graph().name(token)?) {
+                continue;
+            }
             let selection = Selection::new(vec![token], Vec::new());
             let nodes = first_nodes(context, &selection, nodes_max)?;
             let count = match context.graph().count_nodes(Some(token))? {
@@ -87,6 +137,15 @@ impl Sample {
                 sample.note_outgoing(&mut label, (node, relationships_max), context)?;
             }
             sample.labels.push(label);
+        }
+        sample
+            .types
+            .retain(|kind, _| is_selected(&config, "Rels", kind));
+        for label in &mut sample.labels {
+            label.outgoing.retain(|kind, (_, ends)| {
+                ends.retain(|it| is_selected(&config, "Labels", it));
+                is_selected(&config, "Rels", kind)
+            });
         }
         (sample.labels).sort_by_key(|it| (Reverse(it.nodes), Arc::clone(&it.name)));
         Ok(sample)
@@ -119,6 +178,40 @@ impl Sample {
     }
 }
 
+/// Applies the options `includeLabels` and `excludeLabels`, or those for `Rels`.
+fn is_selected(config: &Map, kind: &str, name: &str) -> bool {
+    let listed = |verb| {
+        config
+            .get(&format!("{verb}{kind}"))
+            .and_then(Value::as_list)
+            .filter(|it| !it.is_empty())
+    };
+    let has = |names: &crate::value::List| names.iter().any(|it| it.as_str() == Some(name));
+    listed("include").is_none_or(has) && !listed("exclude").is_some_and(has)
+}
+
+/// Whether a property has an index, is unique, and must exist.
+fn declared(
+    schema: &Schema,
+    (entity, label): (EntityKind, &Arc<str>),
+    key: &Arc<str>,
+) -> [bool; 3] {
+    let covering = schema.definitions.iter().filter(|it| {
+        it.entity == entity && it.labels.contains(label) && it.properties.contains(key)
+    });
+    let tests: [fn(&Definition) -> bool; 3] = [
+        Definition::is_index,
+        |it| it.is_unique() && it.properties.len() == 1,
+        |it| {
+            matches!(
+                it.constraint_kind(),
+                Some(ConstraintKind::Key | ConstraintKind::Existence)
+            )
+        },
+    ];
+    tests.map(|test| covering.clone().any(test))
+}
+
 fn note_keys(
     keys: &mut Keys,
     properties: Vec<(Token, Value)>,
@@ -127,21 +220,9 @@ fn note_keys(
     context.work(1 + properties.len())?;
     for (key, value) in properties {
         let entry = keys.entry(context.graph().name(key)?);
-        entry.or_insert_with(|| (0, type_of(&value))).0 += 1;
+        entry.or_insert_with(|| (0, apoc_type(&value))).0 += 1;
     }
     Ok(())
-}
-
-/// As APOC names it.
-fn type_of(value: &Value) -> &'static str {
-    match value {
-        Value::DateTime(_) => "DATE_TIME",
-        Value::LocalDateTime(_) => "LOCAL_DATE_TIME",
-        Value::Time(_) => "TIME",
-        Value::LocalTime(_) => "LOCAL_TIME",
-        Value::Bytes(_) => "LIST",
-        other => other.type_name(),
-    }
 }
 
 fn key_rows(schema: &Schema, (entity, label): (EntityKind, &Arc<str>), keys: &Keys) -> Rows {
@@ -150,17 +231,13 @@ fn key_rows(schema: &Schema, (entity, label): (EntityKind, &Arc<str>), keys: &Ke
         EntityKind::Relationship => "relationship",
     };
     let rows = keys.iter().map(|(key, (count, kind))| {
-        let covering = Vec::from_iter(schema.definitions.iter().filter(|it| {
-            it.entity == entity && it.labels.contains(label) && it.properties.contains(key)
-        }));
-        let is_unique = (covering.iter())
-            .any(|it| it.kind == DefinitionKind::UniqueConstraint && it.properties.len() == 1);
+        let [is_indexed, is_unique, _] = declared(schema, (entity, label), key);
         vec![
             Arc::clone(label).into(),
             Arc::clone(key).into(),
             (*count).into(),
             is_unique.into(),
-            (!covering.is_empty()).into(),
+            is_indexed.into(),
             (*kind).into(),
             Value::List(Default::default()),
             element.into(),
@@ -204,12 +281,12 @@ fn meta_data(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows>
 fn meta_graph(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
     let (mut nodes, mut relationships) = (Vec::<Value>::new(), Vec::<Value>::new());
     for label in Sample::take(&arguments[0], context)?.labels {
-        let name = Value::from(label.name);
-        for (kind, (seen, ends)) in label.outgoing {
-            let count = seen.saturating_mul(label.nodes) / label.sampled.max(1);
-            relationships.extend(ends.into_iter().map(|end| {
+        let name = Value::from(Arc::clone(&label.name));
+        for (kind, (seen, ends)) in &label.outgoing {
+            let count = label.estimated(*seen);
+            relationships.extend(ends.iter().cloned().map(|end| {
                 Value::Map(Map::from_iter([
-                    ("type", Arc::clone(&kind).into()),
+                    ("type", Arc::clone(kind).into()),
                     ("count", count.into()),
                     ("start", name.clone()),
                     ("end", end.into()),
@@ -219,4 +296,197 @@ fn meta_graph(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows
         nodes.push(Map::from_iter([("name", name), ("count", label.nodes.into())]).into());
     }
     Ok(vec![vec![nodes.into(), relationships.into()]])
+}
+
+impl Label {
+    /// The relationships of all its nodes, from those of the sampled ones.
+    fn estimated(&self, seen: i64) -> i64 {
+        seen.saturating_mul(self.nodes) / self.sampled.max(1)
+    }
+}
+
+/// A made-up node for each label, and a made-up relationship for each type between two labels.
+fn drawing(config: &Value, with_definitions: bool, context: &mut Context<'_, '_>) -> Result<Rows> {
+    let (sample, schema) = (
+        Sample::take(config, context)?,
+        context.graph().usable_schema()?,
+    );
+    let (mut nodes, mut relationships, mut ids) = (Vec::new(), Vec::new(), BTreeMap::new());
+    for label in &sample.labels {
+        let own = schema
+            .definitions
+            .iter()
+            .filter(|it| it.entity == EntityKind::Node && it.labels.contains(&label.name));
+        let mut entries = vec![("name", Value::from(Arc::clone(&label.name)))];
+        if with_definitions {
+            let indexes = own
+                .clone()
+                .filter(|it| it.is_index() && !it.is_constraint())
+                .map(|it| it.properties.join(","));
+            let constraints = own
+                .filter(|it| it.is_constraint())
+                .map(Definition::create_statement);
+            entries.extend([
+                ("indexes", Value::List(indexes.collect())),
+                ("constraints", Value::List(constraints.collect())),
+            ]);
+        } else {
+            entries.push(("count", label.nodes.into()));
+        }
+        let (id, node) = context
+            .graph
+            .virtuals
+            .node(Arc::clone(&label.name), Map::from_iter(entries));
+        ids.insert(&label.name, id);
+        nodes.push(node);
+    }
+    for label in &sample.labels {
+        for (kind, (seen, ends)) in &label.outgoing {
+            for end in ends.iter().filter_map(|it| ids.get(it)) {
+                let properties = match with_definitions {
+                    true => Map::from_iter([("name", Value::from(Arc::clone(kind)))]),
+                    false => Map::from_iter([
+                        ("type", Arc::clone(kind).into()),
+                        ("count", Value::from(label.estimated(*seen))),
+                    ]),
+                };
+                relationships.push(context.graph.virtuals.relationship(
+                    [ids[&label.name].clone(), end.clone()],
+                    Arc::clone(kind),
+                    properties,
+                ));
+            }
+        }
+    }
+    Ok(vec![vec![nodes.into(), relationships.into()]])
+}
+
+fn meta_schema(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let (sample, schema) = (
+        Sample::take(&arguments[0], context)?,
+        context.graph().usable_schema()?,
+    );
+    let described = |owner: (EntityKind, &Arc<str>), keys: &Keys| {
+        let entries = keys.iter().map(|(key, (_, kind))| {
+            let [indexed, unique, existence] = declared(&schema, owner, key).map(Value::from);
+            (
+                Arc::clone(key),
+                Map::from_iter([
+                    ("type", (*kind).into()),
+                    ("indexed", indexed),
+                    ("unique", unique),
+                    ("existence", existence),
+                ])
+                .into(),
+            )
+        });
+        Value::map(entries)
+    };
+    let (mut types, mut counts, mut ways) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+    for (kind, keys) in &sample.types {
+        types.insert(kind, described((EntityKind::Relationship, kind), keys)?);
+    }
+    // A label has one entry for each type, and the outgoing direction takes it.
+    for (label, (kind, (seen, ends))) in sample
+        .labels
+        .iter()
+        .flat_map(|label| label.outgoing.iter().map(move |it| (label, it)))
+    {
+        let count = label.estimated(*seen);
+        *counts.entry(kind).or_insert(0) += count;
+        for end in ends {
+            let way = ways.entry((end, kind)).or_insert(("in", 0, Vec::new()));
+            if way.0 == "in" {
+                way.1 += count;
+                way.2.push(Arc::clone(&label.name));
+            }
+        }
+        ways.insert(
+            (&label.name, kind),
+            ("out", count, Vec::from_iter(ends.iter().cloned())),
+        );
+    }
+    let mut by_label: BTreeMap<_, Vec<(Arc<str>, Value)>> = BTreeMap::new();
+    for ((label, kind), (direction, count, others)) in ways {
+        let properties = types.get(kind).cloned().unwrap_or_else(empty_map);
+        let way = Map::from_iter([
+            ("direction", direction.into()),
+            ("count", count.into()),
+            ("labels", list_of(&others)),
+            ("properties", properties),
+        ]);
+        by_label
+            .entry(label)
+            .or_default()
+            .push((Arc::clone(kind), way.into()));
+    }
+    let mut entries: Vec<(Arc<str>, Value)> = Vec::new();
+    for (kind, properties) in types {
+        let is_also_label = sample.labels.iter().any(|it| it.name == *kind);
+        let name = if is_also_label {
+            format!("{kind} (RELATIONSHIP)").into()
+        } else {
+            Arc::clone(kind)
+        };
+        let count = counts.get(kind).copied().unwrap_or(0);
+        entries.push((
+            name,
+            Map::from_iter([
+                ("type", "relationship".into()),
+                ("count", count.into()),
+                ("properties", properties),
+            ])
+            .into(),
+        ));
+    }
+    for label in &sample.labels {
+        let entry = Map::from_iter([
+            ("type", "node".into()),
+            ("count", label.nodes.into()),
+            ("labels", list_of(&[])),
+            (
+                "properties",
+                described((EntityKind::Node, &label.name), &label.keys)?,
+            ),
+            (
+                "relationships",
+                Value::map(by_label.remove(&label.name).unwrap_or_default())?,
+            ),
+        ]);
+        entries.push((Arc::clone(&label.name), entry.into()));
+    }
+    Ok(vec![vec![Value::map(entries)?]])
+}
+
+fn meta_stats(_: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let keys = context.names_in_use(NameKind::PropertyKey)?.len() as i64;
+    let mut counted = |text: &str| -> Result<Map> {
+        let rows = run(text, Map::default(), false, context)?;
+        Ok(rows
+            .iter()
+            .filter_map(|it| Some((it.get("name")?.as_str()?, it.get("count")?.clone())))
+            .collect())
+    };
+    let nodes = counted("MATCH (n) RETURN '' AS name, count(n) AS count")?;
+    let labels = counted("MATCH (n) UNWIND labels(n) AS name RETURN name, count(*) AS count")?;
+    let types = counted("MATCH ()-[r]->() RETURN type(r) AS name, count(*) AS count")?;
+    let patterns = counted(
+        "MATCH (a)-[r]->(b) WITH labels(a) AS starts, '-[:' + type(r) + ']->' AS arrow, labels(b) AS ends, count(*) AS found
+         UNWIND ['()' + arrow + '()'] + [it IN starts | '(:' + it + ')' + arrow + '()']
+             + [it IN ends | '()' + arrow + '(:' + it + ')'] AS name
+         RETURN name, sum(found) AS count",
+    )?;
+    let total = |counts: &Map| Value::Int(counts.values().filter_map(Value::as_int).sum());
+    let mut row = vec![
+        (labels.len() as i64).into(),
+        (types.len() as i64).into(),
+        keys.into(),
+        total(&nodes),
+        total(&types),
+        labels.into(),
+        patterns.into(),
+        types.into(),
+    ];
+    row.push(Map::from_iter(STATS_COLUMNS.into_iter().zip(row.iter().cloned())).into());
+    Ok(vec![row])
 }

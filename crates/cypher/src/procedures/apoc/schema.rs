@@ -102,7 +102,7 @@ fn indexes_on_nodes(_: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> 
     for it in schema
         .definitions
         .iter()
-        .filter(|it| it.entity == EntityKind::Node)
+        .filter(|it| it.entity == EntityKind::Node && it.is_index())
     {
         let (label, size, selectivity) = match (&it.labels[..], it.kind) {
             (_, DefinitionKind::FullTextIndex) | ([] | [_, _, ..], _) => {
@@ -136,6 +136,7 @@ fn indexes_on_nodes(_: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> 
             selectivity.into(),
         ]);
     }
+    rows.sort_by_cached_key(|it| it[1].to_string());
     Ok(rows)
 }
 

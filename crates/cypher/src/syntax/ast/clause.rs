@@ -13,6 +13,7 @@ pub struct Clause {
 pub enum ClauseKind {
     Match(Box<Match>),
     Unwind(Box<Unwind>),
+    LoadCsv(Box<LoadCsv>),
     With(Box<Projection>),
     Return(Box<Projection>),
     /// Ends a query without a result.
@@ -43,6 +44,15 @@ pub struct Match {
 pub struct Unwind {
     pub list: Expr,
     pub variable: Name,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub struct LoadCsv {
+    pub with_headers: bool,
+    pub url: Expr,
+    pub variable: Name,
+    /// `FIELDTERMINATOR`
+    pub delimiter: Option<char>,
 }
 
 /// The body of `WITH` or `RETURN`.
@@ -167,6 +177,20 @@ pub enum Imports {
 pub struct InTransactions {
     /// `OF n ROWS`
     pub rows: Option<Expr>,
+    /// `n CONCURRENT`, an upper bound. Batches run one after another.
+    pub concurrency: Option<Expr>,
+    pub on_error: OnError,
+    /// `REPORT STATUS AS name`
+    pub status: Option<Name>,
+}
+
+/// What follows a batch that has failed and was rolled back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum OnError {
+    Fail,
+    Continue,
+    /// The later rows pass without running the subquery.
+    Break,
 }
 
 /// `SHOW ..`: a source of rows, with one variable for each column of the listing.
@@ -189,4 +213,6 @@ pub enum Listing {
     Procedures,
     Functions,
     Databases,
+    Settings,
+    CurrentUser,
 }

@@ -19,8 +19,7 @@ pub enum CommandKind {
         name: ObjectName,
         if_exists: bool,
     },
-    /// `.. IS UNIQUE`. The parser refuses the other kinds of constraint.
-    CreateConstraint(Definition),
+    CreateConstraint(Definition, Requirement),
     DropConstraint {
         name: ObjectName,
         if_exists: bool,
@@ -34,6 +33,16 @@ pub enum CommandKind {
         name: ObjectName,
         if_exists: bool,
     },
+}
+
+/// What a constraint demands of its properties.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub enum Requirement {
+    Unique,
+    Key,
+    NotNull,
+    /// The allowed types, in their stored form.
+    Typed(String),
 }
 
 /// What an index or a constraint covers.

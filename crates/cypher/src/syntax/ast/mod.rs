@@ -53,6 +53,8 @@ pub struct Name {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Statement {
     pub mode: Mode,
+    /// The name after `USE`.
+    pub database: Option<String>,
     pub body: Body,
 }
 

@@ -12,6 +12,8 @@ pub struct PathPattern {
     /// `shortestPath(..)`. With `ANY SHORTEST`, it filters the chosen paths.
     pub filters_before_selection: bool,
     pub chain: Chain,
+    /// The `WHERE` in `(p = (a)-->(b) WHERE ..)`, which restricts the paths that the selector chooses from.
+    pub predicate: Option<Box<Expr>>,
     pub span: Span,
 }
 
@@ -22,6 +24,11 @@ pub enum Selector {
     Shortest,
     /// `allShortestPaths(..)` or `ALL SHORTEST`, likewise.
     AllShortest,
+    /// `SHORTEST k` or `ANY k` over any pattern. With `groups`, all paths of the `count` least lengths.
+    Counted {
+        count: u64,
+        groups: bool,
+    },
 }
 
 /// Nodes and links in turns. The parser adds an anonymous node where a group has no neighbour.

@@ -97,10 +97,12 @@ impl Clause {
             ClauseKind::Match(clause) => {
                 for pattern in &clause.patterns {
                     pattern.chain.for_each_expr(visit);
+                    pattern.predicate.iter().for_each(|it| visit(it));
                 }
                 clause.predicate.iter().for_each(visit);
             }
             ClauseKind::Unwind(unwind) => visit(&unwind.list),
+            ClauseKind::LoadCsv(load) => visit(&load.url),
             ClauseKind::With(body) | ClauseKind::Return(body) => body.for_each_expr(visit),
             ClauseKind::Create(patterns) => {
                 for pattern in patterns {
@@ -129,8 +131,13 @@ impl Clause {
             }
             ClauseKind::Subquery(subquery) => {
                 subquery.query.for_each_expr(visit);
-                let batches = subquery.in_transactions.iter();
-                batches.flat_map(|batch| &batch.rows).for_each(visit);
+                if let Some(batches) = &subquery.in_transactions {
+                    batches
+                        .rows
+                        .iter()
+                        .chain(&batches.concurrency)
+                        .for_each(visit);
+                }
             }
         }
     }

@@ -165,6 +165,10 @@ impl Parser<'_> {
             self.reduce()
         } else if self.skip("EXISTS (") {
             self.exists()
+        } else if self.at_trim_from() {
+            self.trim_from()
+        } else if self.skip("NORMALIZE (") {
+            self.normalize()
         } else if self.at_shortest_path() {
             self.path_pattern()
                 .map(Box::new)
@@ -255,7 +259,10 @@ impl Parser<'_> {
 
     fn subquery_expression(&mut self, kind: SubqueryKind) -> Result<ExprKind> {
         let start = self.span();
-        let query = if self.at("(") || self.at_ahead(1, "=") || self.at_shortest_path() {
+        let query = if self.is_any(self.index, &["(", "ANY", "ALL", "SHORTEST"])
+            || self.at_ahead(1, "=")
+            || self.at_shortest_path()
+        {
             let patterns = self.separated(Self::path_pattern)?;
             let predicate = self.where_clause()?;
             match_query(patterns, predicate, self.span_from(start))

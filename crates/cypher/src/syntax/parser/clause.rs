@@ -3,7 +3,7 @@
 use super::Parser;
 use crate::Result;
 use crate::syntax::ast::{
-    Clause, ClauseKind, Imports, InTransactions, Match, ProcedureCall, Query, SingleQuery,
+    Clause, ClauseKind, Imports, InTransactions, Match, OnError, ProcedureCall, Query, SingleQuery,
     Subquery, Unwind, Yield, YieldItem,
 };
 use crate::syntax::error_at;
@@ -12,13 +12,10 @@ use crate::syntax::error_at;
 const UNSUPPORTED: [(&str, &str); 4] = [
     ("NOT IN", "Cypher has no NOT IN; write NOT value IN list"),
     (
-        "LOAD CSV",
-        "LOAD CSV is not supported; load the file with `engram import`, or pass its rows as a parameter",
+        "USING PERIODIC COMMIT",
+        "Cypher 5 has no USING PERIODIC COMMIT; put the writes in CALL { ... } IN TRANSACTIONS",
     ),
-    (
-        "USE",
-        "USE is not supported; choose the database when you connect",
-    ),
+    ("USE", "USE can only begin a query"),
     (
         "GROUP BY",
         "Cypher has no GROUP BY; RETURN and WITH group by their columns that do not aggregate",
@@ -49,6 +46,7 @@ impl Parser<'_> {
     }
 
     fn single_query(&mut self) -> Result<SingleQuery> {
+        self.repeated_use()?;
         let start = self.span();
         let clauses = self.clauses()?;
         let span = self.span_from(start);
@@ -81,6 +79,8 @@ impl Parser<'_> {
             Err(self.expected("MATCH"))
         } else if self.skip("UNWIND") {
             self.unwind()
+        } else if self.skip("LOAD CSV") {
+            self.load_csv()
         } else if self.skip("WITH") {
             self.with_body().map(ClauseKind::With)
         } else if self.skip("RETURN") {
@@ -209,14 +209,49 @@ impl Parser<'_> {
     }
 
     fn in_transactions(&mut self) -> Result<InTransactions> {
+        let has_concurrency = !self.is_any(self.index, &["CONCURRENT", "TRANSACTIONS"])
+            && self
+                .siblings(self.index)
+                .any(|it| self.is(it, "CONCURRENT"));
+        let mut batches = InTransactions {
+            rows: None,
+            concurrency: has_concurrency.then(|| self.expression()).transpose()?,
+            on_error: OnError::Fail,
+            status: None,
+        };
+        self.skip("CONCURRENT");
         self.expect("TRANSACTIONS")?;
-        let rows = self.eat("OF").then(|| self.expression()).transpose()?;
-        if rows.is_some() && !self.skip("ROW") {
-            self.expect("ROWS")?;
+        let mut on_error = None;
+        loop {
+            if batches.rows.is_none() && self.eat("OF") {
+                batches.rows = Some(self.expression()?);
+                if !self.skip("ROW") {
+                    self.expect("ROWS")?;
+                }
+            } else if on_error.is_none() && self.skip("ON ERROR") {
+                let choices = [
+                    ("CONTINUE", OnError::Continue),
+                    ("BREAK", OnError::Break),
+                    ("FAIL", OnError::Fail),
+                ];
+                on_error = Some(
+                    self.choose(&choices)
+                        .ok_or_else(|| self.expected("CONTINUE, BREAK or FAIL"))?,
+                );
+            } else if batches.status.is_none() && self.skip("REPORT STATUS") {
+                self.expect("AS")?;
+                batches.status = Some(self.name("a variable")?);
+            } else {
+                break;
+            }
         }
-        if self.skip("ON ERROR") && !self.skip("FAIL") {
-            return Err(self.error("only ON ERROR FAIL is supported: an error ends the statement"));
+        batches.on_error = on_error.unwrap_or(OnError::Fail);
+        match &batches.status {
+            Some(status) if batches.on_error == OnError::Fail => Err(self.error_at(
+                status.span,
+                "REPORT STATUS needs ON ERROR CONTINUE or ON ERROR BREAK",
+            )),
+            _ => Ok(batches),
         }
-        Ok(InTransactions { rows })
     }
 }

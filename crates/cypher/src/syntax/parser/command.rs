@@ -1,15 +1,15 @@
-//! Statements about indexes, constraints and databases, and `SHOW`.
+//! Statements about indexes, constraints and databases.
+
+use engram_types::transaction::requirements::TYPE_SEPARATOR;
 
 use super::Parser;
-use super::projection::renaming;
+use super::types::STORABLE;
 use crate::Result;
 use crate::schema::{DefinitionKind, EntityKind};
-use crate::syntax::ast::{
-    Clause, ClauseKind, Command, CommandKind, Definition, Listing, ObjectName, Projection, Query,
-    Show, SingleQuery,
-};
+use crate::syntax::ast::{Command, CommandKind, Definition, ObjectName, Requirement, Type};
 use crate::syntax::error_at;
 use crate::syntax::lexer::TokenKind;
+use crate::value::Types;
 
 const INDEX_KINDS: [(&str, DefinitionKind); 6] = [
     ("RANGE", DefinitionKind::RangeIndex),
@@ -20,16 +20,31 @@ const INDEX_KINDS: [(&str, DefinitionKind); 6] = [
     ("LOOKUP", DefinitionKind::LookupIndex),
 ];
 
-const LISTINGS: [(&str, Listing); 8] = [
-    ("CONSTRAINTS", Listing::Constraints),
-    ("CONSTRAINT", Listing::Constraints),
-    ("PROCEDURES", Listing::Procedures),
-    ("PROCEDURE", Listing::Procedures),
-    ("FUNCTIONS", Listing::Functions),
-    ("FUNCTION", Listing::Functions),
-    ("DATABASES", Listing::Databases),
-    ("DATABASE", Listing::Databases),
+const ENTITIES: [(&str, EntityKind); 3] = [
+    ("NODE", EntityKind::Node),
+    ("RELATIONSHIP", EntityKind::Relationship),
+    ("REL", EntityKind::Relationship),
 ];
+
+/// The stored form of the types of a constraint. `None` if a property cannot have one of them.
+fn declared_type(types: &[Type]) -> Option<String> {
+    let name = |types: Types| {
+        (STORABLE.contains(types) && types.names().count() == 1).then(|| types.to_string())
+    };
+    let mut names = Vec::new();
+    for it in types {
+        let own = it.types.without(Types::NULL);
+        names.push(match it.elements.as_deref() {
+            _ if own == it.types => return None,
+            None => (false, name(own)?),
+            Some([item]) => (true, format!("LIST<{} NOT NULL>", name(item.types)?)),
+            Some(_) => return None,
+        });
+    }
+    names.sort();
+    names.dedup();
+    Some(Vec::from_iter(names.into_iter().map(|it| it.1)).join(TYPE_SEPARATOR))
+}
 
 impl Parser<'_> {
     /// After the `CREATE` of a query comes a pattern: `(`, or `name =`.
@@ -82,14 +97,14 @@ impl Parser<'_> {
         }
         self.note("DATABASE");
         if self.eat("CONSTRAINT") {
-            return self.constraint().map(CommandKind::CreateConstraint);
-        }
-        if self.at("LOOKUP") {
-            return Err(self.error("labels and types need no lookup index; remove this statement"));
+            return self.constraint();
         }
         let kind = self.index_kind().unwrap_or(DefinitionKind::RangeIndex);
         self.expect("INDEX")?;
-        let definition = self.index_definition(kind)?;
+        let definition = match kind {
+            DefinitionKind::LookupIndex => self.lookup_definition()?,
+            _ => self.index_definition(kind)?,
+        };
         Ok(CommandKind::CreateIndex { kind, definition })
     }
 
@@ -107,7 +122,7 @@ impl Parser<'_> {
         self.choose(&INDEX_KINDS)
     }
 
-    fn object_name(&mut self) -> Result<ObjectName> {
+    pub(super) fn object_name(&mut self) -> Result<ObjectName> {
         if self.kind() == TokenKind::Parameter {
             return Ok(ObjectName::Parameter(self.parameter()));
         }
@@ -116,7 +131,8 @@ impl Parser<'_> {
 
     fn index_definition(&mut self, kind: DefinitionKind) -> Result<Definition> {
         let is_fulltext = kind == DefinitionKind::FullTextIndex;
-        let (mut definition, variable) = self.definition_head(is_fulltext)?;
+        let (mut definition, variable) =
+            self.definition_head(if is_fulltext { usize::MAX } else { 1 })?;
         self.expect("ON")?;
         let start = self.span();
         definition.properties = if is_fulltext {
@@ -131,22 +147,65 @@ impl Parser<'_> {
         self.options(definition)
     }
 
-    fn constraint(&mut self) -> Result<Definition> {
-        let (mut definition, variable) = self.definition_head(false)?;
-        self.expect("REQUIRE")?;
-        definition.properties = self.property_list(&variable)?;
-        let unique = [
-            "IS UNIQUE",
-            "IS NODE UNIQUE",
-            "IS RELATIONSHIP UNIQUE",
-            "IS REL UNIQUE",
-        ];
-        if !unique.iter().any(|phrase| self.skip(phrase)) {
-            return Err(
-                self.error("expected IS UNIQUE, the only kind of constraint that is supported")
-            );
-        }
+    /// `FOR (n) ON EACH labels(n)` or `FOR ()-[r]-() ON EACH type(r)`
+    fn lookup_definition(&mut self) -> Result<Definition> {
+        let (definition, _) = self.definition_head(0)?;
+        self.expect("ON")?;
+        self.skip("EACH");
+        self.expect(match definition.entity {
+            EntityKind::Node => "LABELS (",
+            EntityKind::Relationship => "TYPE (",
+        })?;
+        self.identifier("a variable")?;
+        self.expect(")")?;
         self.options(definition)
+    }
+
+    fn constraint(&mut self) -> Result<CommandKind> {
+        let (mut definition, variable) = self.definition_head(1)?;
+        self.expect("REQUIRE")?;
+        let start = self.span();
+        definition.properties = self.property_list(&variable)?;
+        let requirement = self.requirement(definition.entity)?;
+        if definition.properties.len() > 1
+            && !matches!(requirement, Requirement::Unique | Requirement::Key)
+        {
+            return Err(self.error_at(start, "this kind of constraint covers exactly one property"));
+        }
+        Ok(CommandKind::CreateConstraint(
+            self.options(definition)?,
+            requirement,
+        ))
+    }
+
+    fn requirement(&mut self, entity: EntityKind) -> Result<Requirement> {
+        if self.skip("::") || self.skip("IS ::") || self.skip("IS TYPED") {
+            let start = self.span();
+            let message = "a constraint takes types that a property can have, such as STRING | LIST<FLOAT NOT NULL>, and no NOT NULL but on the items of a list";
+            let declared = declared_type(&self.types()?);
+            return declared
+                .map(Requirement::Typed)
+                .ok_or_else(|| self.error_at(start, message));
+        }
+        self.expect("IS")?;
+        if self.eat("NOT NULL") {
+            return Ok(Requirement::NotNull);
+        }
+        let start = self.span();
+        if self.entity_kind().is_some_and(|it| it != entity) {
+            return Err(self.error_at(
+                start,
+                "this word does not fit the pattern after FOR; leave it out",
+            ));
+        }
+        if self.eat("KEY") {
+            return Ok(Requirement::Key);
+        }
+        self.expect("UNIQUE").map(|()| Requirement::Unique)
+    }
+
+    pub(super) fn entity_kind(&mut self) -> Option<EntityKind> {
+        self.choose(&ENTITIES)
     }
 
     fn options(&mut self, mut definition: Definition) -> Result<Definition> {
@@ -158,7 +217,7 @@ impl Parser<'_> {
     }
 
     /// `name IF NOT EXISTS FOR (n:Label)` or `.. FOR ()-[r:TYPE]-()`, and the pattern's variable.
-    fn definition_head(&mut self, many_labels: bool) -> Result<(Definition, String)> {
+    fn definition_head(&mut self, labels_max: usize) -> Result<(Definition, String)> {
         if self.at_phrase("ON :") || self.at_phrase("ON (") {
             let message = "this form is obsolete; write FOR (n:Label), then ON (n.key) for an index or REQUIRE n.key IS UNIQUE for a constraint";
             return Err(self.error(message));
@@ -174,9 +233,9 @@ impl Parser<'_> {
             self.expect("- [")?;
         }
         let variable = self.identifier("a variable")?;
-        self.expect(":")?;
         let mut labels = Vec::new();
-        while labels.is_empty() || many_labels && self.eat("|") {
+        while labels.len() < labels_max && (labels.is_empty() || self.at("|")) {
+            self.expect(if labels.is_empty() { ":" } else { "|" })?;
             labels.push(self.identifier("a label or a type")?);
         }
         if entity == EntityKind::Relationship {
@@ -224,80 +283,5 @@ impl Parser<'_> {
         }
         self.expect(".")?;
         self.identifier("a property name")
-    }
-
-    /// `SHOW ..`, as the clauses that [`Show`] describes.
-    pub(super) fn show(&mut self) -> Result<Query> {
-        let start = self.span();
-        self.advance();
-        let listing = self.listing()?;
-        let all_columns = self.eat("YIELD");
-        let mut kinds = vec![ClauseKind::Show(Box::new(Show {
-            listing,
-            all_columns,
-        }))];
-        if all_columns {
-            let yields = self.yield_body()?;
-            let result = self.show_result(&yields)?;
-            kinds.push(ClauseKind::With(yields));
-            kinds.extend(result.map(ClauseKind::Return));
-        } else if let Some(predicate) = self.where_clause()? {
-            kinds.push(ClauseKind::With(Box::new(Projection {
-                star: true,
-                predicate: Some(predicate),
-                ..Projection::default()
-            })));
-        }
-        let span = self.span_from(start);
-        let clauses = kinds
-            .into_iter()
-            .map(|kind| Clause { kind, span })
-            .collect();
-        Ok(Query {
-            parts: vec![SingleQuery { clauses, span }],
-            all: false,
-        })
-    }
-
-    fn show_result(&mut self, yields: &Projection) -> Result<Option<Box<Projection>>> {
-        if self.eat("RETURN") {
-            return self.return_body().map(Some);
-        }
-        let names = yields.items.iter().map(|item| &item.name);
-        let result = Projection {
-            items: names
-                .map(|name| renaming(name.clone(), name.clone()))
-                .collect(),
-            ..Projection::default()
-        };
-        Ok((!yields.star).then(|| Box::new(result)))
-    }
-
-    fn listing(&mut self) -> Result<Listing> {
-        let kind = if self.skip("ALL") {
-            None
-        } else {
-            self.index_kind()
-        };
-        if self.eat("INDEXES") || self.skip("INDEX") {
-            return Ok(Listing::Indexes(kind));
-        }
-        if kind.is_some() {
-            return Err(self.expected("INDEXES"));
-        }
-        // Every constraint is one of uniqueness.
-        if self.skip("UNIQUE") || self.skip("UNIQUENESS") {
-            if !self.skip("CONSTRAINT") {
-                self.expect("CONSTRAINTS")?;
-            }
-            return Ok(Listing::Constraints);
-        }
-        self.choose(&LISTINGS).ok_or_else(|| {
-            self.note("CONSTRAINTS");
-            self.note("PROCEDURES");
-            self.note("FUNCTIONS");
-            self.note("TRANSACTIONS");
-            self.expected("DATABASES")
-        })
     }
 }

@@ -29,6 +29,8 @@ pub(super) struct Parser<'a> {
     pub separator: Option<usize>,
     /// The index of the last word that was read as a variable in an expression.
     pub last_variable: Option<usize>,
+    /// The name after `USE`.
+    pub database: Option<String>,
 }
 
 impl<'a> Parser<'a> {
@@ -42,6 +44,7 @@ impl<'a> Parser<'a> {
             deepest: 0,
             separator: None,
             last_variable: None,
+            database: None,
         }
     }
 

@@ -6,9 +6,12 @@ mod clause;
 mod command;
 mod cursor;
 mod label;
+mod load_csv;
 mod operator;
 mod pattern;
 mod projection;
+mod show;
+mod strings;
 mod transactions;
 mod types;
 mod update;
@@ -31,9 +34,12 @@ pub fn parse(text: &str) -> Result<Statement> {
     Parser::new(text, tokenize(text)?).statement()
 }
 
+const ONE_DATABASE: &str = "a statement runs on one database, since there are no composite ones; name it with USE at the very start";
+
 impl Parser<'_> {
     fn statement(&mut self) -> Result<Statement> {
         let mode = self.prefixes()?;
+        self.database = self.use_clause()?;
         let body = if self.at_transactions() {
             Body::Query(self.transactions()?)
         } else if self.at("SHOW") {
@@ -48,9 +54,37 @@ impl Parser<'_> {
             ended = true;
         }
         match self.kind() {
-            TokenKind::End => Ok(Statement { mode, body }),
+            TokenKind::End => Ok(Statement {
+                mode,
+                database: self.database.take(),
+                body,
+            }),
             _ if ended => Err(self.error("a second statement starts here; send one at a time")),
             _ => Err(self.expected("the end of the statement")),
+        }
+    }
+
+    /// The name after `USE`, if that is next.
+    fn use_clause(&mut self) -> Result<Option<String>> {
+        let start = self.span();
+        if !self.skip("USE") {
+            return Ok(None);
+        }
+        let name = self.qualified_name("a database")?.text;
+        match self.at("(") {
+            true => Err(self.error_at(start, ONE_DATABASE)),
+            false => Ok(Some(name)),
+        }
+    }
+
+    /// A subquery or a part of a union may repeat the statement's `USE`.
+    fn repeated_use(&mut self) -> Result<()> {
+        let start = self.span();
+        match self.use_clause()? {
+            Some(name) if self.database.as_ref() != Some(&name) => {
+                Err(self.error_at(start, ONE_DATABASE))
+            }
+            _ => Ok(()),
         }
     }
 

@@ -227,7 +227,7 @@ impl Parser<'_> {
         Ok(ExprKind::Predicate(op, left, Box::new(right)))
     }
 
-    /// `IS NULL`, `IS :: TYPE` or `IS Label`; the first two also with `NOT`.
+    /// `IS NULL`, `IS :: TYPE`, `IS NORMALIZED` or `IS Label`; the first three also with `NOT`.
     fn test(&mut self, operand: Box<Expr>) -> Result<ExprKind> {
         let start = operand.span;
         let negated = self.skip("IS") && self.eat("NOT");
@@ -239,13 +239,15 @@ impl Parser<'_> {
             };
             return Ok(ExprKind::Unary(op, operand));
         }
-        if !self.eat("::") && !self.skip("TYPED") {
-            if negated || self.is_any(self.index, &["TRUE", "FALSE"]) {
-                return Err(self.expected("NULL"));
-            }
+        let test = if self.at_normalized() {
+            self.normalized(*operand)
+        } else if self.eat("::") || self.skip("TYPED") {
+            ExprKind::IsTyped(operand, self.types()?)
+        } else if negated || self.is_any(self.index, &["TRUE", "FALSE"]) {
+            return Err(self.expected("NULL"));
+        } else {
             return Ok(ExprKind::HasLabels(operand, Box::new(self.node_labels()?)));
-        }
-        let test = ExprKind::IsTyped(operand, self.types()?);
+        };
         if !negated {
             return Ok(test);
         }

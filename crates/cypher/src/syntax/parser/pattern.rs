@@ -3,8 +3,8 @@
 use super::Parser;
 use crate::store::Direction;
 use crate::syntax::ast::{
-    Bounds, Chain, Expr, Group, Link, Literal, Name, NodePattern, PathPattern, RelationshipPattern,
-    Selector, Step,
+    Bounds, Chain, Expr, ExprKind, Group, Link, Literal, LogicalOp, Name, NodePattern, PathPattern,
+    RelationshipPattern, Selector, Step,
 };
 use crate::syntax::error_at;
 use crate::syntax::lexer::TokenKind;
@@ -13,18 +13,6 @@ use crate::{Error, Result};
 const SHORTEST_FUNCTIONS: [(&str, Selector); 2] = [
     ("shortestPath (", Selector::Shortest),
     ("allShortestPaths (", Selector::AllShortest),
-];
-
-/// A phrase comes before those that it starts with.
-const SELECTORS: [(&str, Selector); 8] = [
-    ("SHORTEST GROUP", Selector::AllShortest),
-    ("SHORTEST GROUPS", Selector::AllShortest),
-    ("SHORTEST 1 GROUP", Selector::AllShortest),
-    ("SHORTEST 1 GROUPS", Selector::AllShortest),
-    ("SHORTEST 1", Selector::Shortest),
-    ("ANY SHORTEST", Selector::Shortest),
-    ("ALL SHORTEST", Selector::AllShortest),
-    ("ALL", Selector::All),
 ];
 
 impl Parser<'_> {
@@ -68,48 +56,109 @@ impl Parser<'_> {
             self.advance();
         }
         let function = self.choose(&SHORTEST_FUNCTIONS);
-        let selector = function.map_or_else(|| self.selector(), Ok)?;
-        let chain = self.nested(Self::chain)?;
+        let mut path = PathPattern {
+            variable,
+            selector: function.map_or_else(|| self.selector(), Ok)?,
+            filters_before_selection: function.is_some(),
+            chain: Chain {
+                start: NodePattern::default(),
+                steps: Vec::new(),
+            },
+            predicate: None,
+            span: start,
+        };
+        self.nested(|parser| parser.path_body(&mut path))?;
         if function.is_some() {
             self.expect(")")?;
         }
-        let is_single =
-            matches!(&chain.steps[..], [step] if matches!(step.link, Link::Relationship(_)));
-        if selector != Selector::All && !is_single {
-            let message = "a shortest path takes exactly one relationship, such as (a)-[*]->(b)";
-            return Err(self.error_at(start, message));
+        let is_single = path.predicate.is_none()
+            && matches!(&path.chain.steps[..], [step] if matches!(step.link, Link::Relationship(_)));
+        match path.selector {
+            Selector::Counted { count: 1, groups } if is_single => {
+                path.selector = if groups {
+                    Selector::AllShortest
+                } else {
+                    Selector::Shortest
+                };
+            }
+            Selector::Shortest | Selector::AllShortest if !is_single => {
+                let message = "shortestPath() takes exactly one relationship, such as (a)-[*]->(b); for other patterns write SHORTEST 1";
+                return Err(self.error_at(start, message));
+            }
+            _ => {}
         }
-        Ok(PathPattern {
-            variable,
-            selector,
-            filters_before_selection: function.is_some(),
-            chain,
-            span: self.span_from(start),
-        })
+        path.span = self.span_from(start);
+        Ok(path)
     }
 
     fn selector(&mut self) -> Result<Selector> {
-        let Some(selector) = self.choose(&SELECTORS) else {
-            if self.at("ANY") || self.at("SHORTEST") {
-                return Err(self.error("this selector is not supported; use ANY SHORTEST or ALL SHORTEST, or ORDER BY length(path) with LIMIT"));
-            }
+        let (start, mut groups) = (self.span(), false);
+        let count = if self.skip("ALL SHORTEST") {
+            groups = true;
+            Some(1)
+        } else if self.skip("ANY SHORTEST") {
+            Some(1)
+        } else if self.skip("ANY") {
+            Some(self.count()?.unwrap_or(1))
+        } else if self.skip("SHORTEST") {
+            let count = self.count()?;
+            self.choose(&[("PATHS", ()), ("PATH", ())]);
+            groups = self.skip("GROUPS") || self.skip("GROUP");
+            Some(
+                count
+                    .or(groups.then_some(1))
+                    .ok_or_else(|| self.expected("a number"))?,
+            )
+        } else if self.skip("ALL") {
+            None
+        } else {
             return Ok(Selector::All);
         };
-        if !self.skip("PATH") {
-            self.skip("PATHS");
+        self.choose(&[("PATHS", ()), ("PATH", ())]);
+        match count {
+            Some(0) => Err(self.error_at(start, "a selector must choose at least one path")),
+            Some(count) => Ok(Selector::Counted { count, groups }),
+            None => Ok(Selector::All),
         }
-        Ok(selector)
+    }
+
+    /// The chain, which may stand in parentheses with a variable and a `WHERE`.
+    fn path_body(&mut self, path: &mut PathPattern) -> Result<()> {
+        let is_named = self.at("(") && self.is_name(self.index + 1) && self.at_ahead(2, "=");
+        let is_bare = self.at_group() && !self.is_any(self.after(self.index), &["{", "+", "*"]);
+        if !is_named && !is_bare {
+            path.chain = self.chain()?;
+            return Ok(());
+        }
+        self.advance();
+        if is_named {
+            let name = self.name("a variable")?;
+            if let Some(outer) = path.variable.replace(name) {
+                return Err(self.error_at(
+                    outer.span,
+                    "the path has two variables; keep the one in its parentheses",
+                ));
+            }
+            self.advance();
+        }
+        self.nested(|parser| parser.path_body(path))?;
+        if let Some(outer) = self.where_clause()? {
+            path.predicate = Some(Box::new(match path.predicate.take() {
+                Some(inner) => Expr {
+                    span: outer.span,
+                    kind: ExprKind::Logical(LogicalOp::And, vec![*inner, outer]),
+                },
+                None => outer,
+            }));
+        }
+        self.expect(")")
     }
 
     fn chain(&mut self) -> Result<Chain> {
         if self.at_group() && !self.is_any(self.after(self.index), &["{", "+", "*"]) {
             self.advance();
             let chain = self.nested(Self::chain)?;
-            if self.at("WHERE") {
-                return Err(self.error("WHERE in the parentheses of a path needs a quantifier after them; move it behind the pattern"));
-            }
-            self.expect(")")?;
-            return Ok(chain);
+            return self.expect(")").map(|()| chain);
         }
         let start = self.node_beside_group()?;
         let mut steps = Vec::new();

@@ -46,34 +46,77 @@ const NAMES: [(&str, Types); 37] = [
     ("ANY", Types::ANY),
 ];
 
+/// The types that a property can have, apart from lists of them.
+pub(super) const STORABLE: Types = Types::BOOLEAN
+    .or(Types::STRING)
+    .or(Types::NUMBER)
+    .or(Types::TEMPORAL)
+    .or(Types::DURATION)
+    .or(Types::POINT);
+
+fn plain(types: Types) -> Type {
+    Type {
+        types,
+        elements: None,
+    }
+}
+
+fn list_of(elements: Vec<Type>) -> Type {
+    Type {
+        types: Types::LIST.or(Types::NULL),
+        elements: Some(elements),
+    }
+}
+
 impl Parser<'_> {
     /// `INTEGER | LIST<FLOAT NOT NULL>`
     pub(super) fn types(&mut self) -> Result<Vec<Type>> {
         let mut types = Vec::new();
         while types.is_empty() || self.separator != Some(self.index) && self.skip("|") {
-            types.push(self.nested(Self::single_type)?);
+            types.extend(self.nested(Self::suffixed_type)?);
         }
         Ok(types)
     }
 
-    fn single_type(&mut self) -> Result<Type> {
-        if self.skip("NOTHING") {
-            let (types, elements) = (Types::NONE, None);
-            return Ok(Type { types, elements });
+    /// `INTEGER NOT NULL LIST`
+    fn suffixed_type(&mut self) -> Result<Vec<Type>> {
+        let mut types = self.named_type()?;
+        loop {
+            if self.skip("NOT NULL") || self.skip("!") {
+                types
+                    .iter_mut()
+                    .for_each(|it| it.types = it.types.without(Types::NULL));
+            }
+            if !self.skip("LIST") && !self.skip("ARRAY") {
+                return Ok(types);
+            }
+            self.deepen()?;
+            types = vec![list_of(types)];
         }
-        let (types, elements) = if self.skip("LIST") || self.skip("ARRAY") {
+    }
+
+    /// The alternatives that one name stands for.
+    fn named_type(&mut self) -> Result<Vec<Type>> {
+        Ok(if self.skip("NOTHING") {
+            vec![plain(Types::NONE)]
+        } else if self.skip("LIST") || self.skip("ARRAY") {
             self.expect("<")?;
-            let elements = self.types()?;
-            self.expect(">")?;
-            (Types::LIST, Some(elements))
+            vec![list_of(self.types_until_bracket()?)]
+        } else if self.skip("ANY <") || self.skip("ANY VALUE <") {
+            self.types_until_bracket()?
+        } else if self.skip("PROPERTY VALUE") || self.skip("ANY PROPERTY VALUE") {
+            vec![
+                plain(STORABLE.or(Types::BYTES).or(Types::NULL)),
+                list_of(vec![plain(STORABLE)]),
+            ]
         } else {
             let types = self.choose(&NAMES).ok_or_else(|| self.expected("a type"))?;
-            (types, None)
-        };
-        let types = match self.skip("NOT NULL") || self.skip("!") {
-            true => types.without(Types::NULL),
-            false => types.or(Types::NULL),
-        };
-        Ok(Type { types, elements })
+            vec![plain(types.or(Types::NULL))]
+        })
+    }
+
+    fn types_until_bracket(&mut self) -> Result<Vec<Type>> {
+        let types = self.types()?;
+        self.expect(">").map(|()| types)
     }
 }

@@ -8,7 +8,7 @@ use crate::syntax::ast::{
 
 impl Parser<'_> {
     pub(super) fn update_clause(&mut self) -> Result<Option<ClauseKind>> {
-        let kind = if self.skip("CREATE") {
+        let kind = if self.skip("CREATE") || self.skip("INSERT") {
             self.separated(Self::path_pattern).map(ClauseKind::Create)
         } else if self.skip("MERGE") {
             self.merge()

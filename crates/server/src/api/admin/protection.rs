@@ -1,5 +1,6 @@
 //! SetProtection and GetProtection. The control group refuses the drop, so no door can get around it.
 
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::extensions::ExtensionChange;
 use engram_cluster::routing::Deadline;
 use engram_core::types::Release;
@@ -7,6 +8,13 @@ use engram_proto::v1;
 
 use super::AdminRoom;
 use crate::api::base::failure::Failure;
+
+fn protection_of(space: &SpaceRecord) -> v1::SpaceProtection {
+    v1::SpaceProtection {
+        is_protected: space.extensions.is_protected,
+        has_short_ids: space.extensions.has_short_ids,
+    }
+}
 
 impl AdminRoom {
     pub(crate) async fn set_protection(
@@ -16,10 +24,13 @@ impl AdminRoom {
     ) -> Result<v1::SpaceProtection, Failure> {
         self.require_release(Release::FOURTH, "a protected space")?;
         let space = self.space(&request.space, deadline).await?.config.space;
+        if request.keeps_long_ids {
+            self.change_extensions(space, ExtensionChange::KeepLongIds, deadline)
+                .await?;
+        }
         let change = ExtensionChange::SetProtected(request.is_protected);
         let space = self.change_extensions(space, change, deadline).await?;
-        let is_protected = space.extensions.is_protected;
-        Ok(v1::SpaceProtection { is_protected })
+        Ok(protection_of(&space))
     }
 
     pub(crate) async fn get_protection(
@@ -28,7 +39,6 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::SpaceProtection, Failure> {
         let space = self.space(&request.space, deadline).await?;
-        let is_protected = space.extensions.is_protected;
-        Ok(v1::SpaceProtection { is_protected })
+        Ok(protection_of(&space))
     }
 }

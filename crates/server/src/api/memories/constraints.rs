@@ -36,9 +36,11 @@ pub(in crate::api) fn describe(duplicate: &Duplicate) -> String {
     let ([first, second], constraint) = (&duplicate.holders, &duplicate.constraint);
     let scope = (duplicate.scope.as_ref()).map(|name| format!(" in the scope {name:?}"));
     let scope = scope.unwrap_or_default();
-    format!(
-        "{first:?} and {second:?}{scope} have {values}, which the constraint {constraint} forbids"
-    )
+    let holders = match first.is_empty() {
+        true => format!("{second:?}{scope} has"),
+        false => format!("{first:?} and {second:?}{scope} have"),
+    };
+    format!("{holders} {values}, which the constraint {constraint} forbids")
 }
 
 /// `None` if there are none.

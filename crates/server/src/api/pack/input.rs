@@ -54,6 +54,8 @@ impl PackRoom {
         }
         let first = v1::PackInput {
             origin: encode_record(&self.origin_of(&space, request.space)),
+            // The released message has no field for this, and older clients ignore the first one's records.
+            records: vec![u8::from(space.extensions.has_short_ids)].into(),
             ..Default::default()
         };
         let input = Input {

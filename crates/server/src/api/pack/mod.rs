@@ -9,6 +9,7 @@ mod text_source;
 
 use std::sync::Arc;
 
+use engram_cluster::control::extensions::ExtensionChange;
 use engram_cluster::control::{LocalFallback, NewSpace, TextSettings};
 use engram_pack::Pack;
 
@@ -52,6 +53,10 @@ impl PackRoom {
             .await?;
         self.wait_for_map(deadline, |map| map.spaces.contains_key(&id))
             .await;
+        if !pack.has_short_ids() {
+            self.change_extensions(id, ExtensionChange::KeepLongIds, deadline)
+                .await?;
+        }
         self.read_from(pack, |pack, query| Box::pin(answers::answer(pack, query)));
         Ok(())
     }

@@ -18,7 +18,7 @@ use engram_core::types::{
 };
 use engram_core::value::split_properties;
 use engram_cypher::schema::SchemaChange;
-use engram_cypher::store::{NODE_FIELDS, RELATIONSHIP_FIELDS, Token};
+use engram_cypher::store::{ID_FIELD, NODE_FIELDS, RELATIONSHIP_FIELDS, Token};
 use engram_cypher::transaction::{NodeChange, StoredNode};
 use engram_cypher::{Changes, Error, ErrorKind, RelationshipId, Store as _, Value};
 
@@ -36,6 +36,9 @@ use crate::api::memories::cypher_values::{from_stored, packed, to_stored};
 const EDIT_BYTES: usize = 36;
 /// The changed edges whose stored properties are read together.
 const EDGES_PER_READ: usize = 256;
+
+/// A written `_id` differs from the element id, and so is an ordinary property.
+const FIELDS_BESIDE_ID: &[&str] = NODE_FIELDS.split_at(1).1;
 
 /// A commit before its texts have their terms and vectors.
 pub struct Draft {
@@ -318,7 +321,7 @@ impl Builder<'_> {
         let id = self.store.stored_id(&node.identity.element_id)?;
         let mut fields = Update::new(id.clone());
         self.set_fields(&mut fields, &node.properties, &Values::new())?;
-        let properties = merged(&node.properties, &Values::new(), &NODE_FIELDS)?;
+        let properties = merged(&node.properties, &Values::new(), FIELDS_BESIDE_ID)?;
         let content = fields.content.unwrap_or_default();
         Ok(Remember {
             embedding: fields.embedding.flatten(),
@@ -417,7 +420,15 @@ impl Builder<'_> {
 
     /// Fields and the chunks of documents need the stored record. `update` has the labels already.
     fn update_record(&mut self, mut update: Update, written: &Entries) -> Result<(), Error> {
-        let (id, written) = (update.id.clone(), self.named(written)?);
+        let (id, mut written) = (update.id.clone(), self.named(written)?);
+        // The element id shows again once no property hides it.
+        if let Some(given) = written.get_mut(ID_FIELD)
+            && given
+                .as_str()
+                .is_some_and(|it| self.store.plain_to_stored(it).is_ok_and(|it| it == id))
+        {
+            *given = Value::Null;
+        }
         let mut before = self.store.stored_node(&id)?;
         let is_chunk =
             self.draft.space.text.is_some() && self.changed.note(&id, &before.properties);
@@ -425,7 +436,7 @@ impl Builder<'_> {
         translate_marks_in(&mut before.properties, scope.map(Way::Out));
         self.set_fields(&mut update, &written, &before.properties)?;
         update.content.take_if(|it| *it == before.content);
-        let mut after = merged(&written, &before.properties, &NODE_FIELDS)?;
+        let mut after = merged(&written, &before.properties, FIELDS_BESIDE_ID)?;
         self.check_update(&update, &after)?;
         let unset = before
             .properties

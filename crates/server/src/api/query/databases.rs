@@ -9,6 +9,7 @@ use engram_cypher::{Databases, Error, ErrorKind, MemoryStore, Options};
 use engram_proto::v1;
 
 use super::activity::TransactionProcedures;
+use super::environment::Surroundings;
 use super::link::Link;
 use super::running::limits;
 use super::{Memory, QueryRoom, Reply, Statement};
@@ -93,8 +94,10 @@ impl QueryRoom {
             let random = || u128::from_le_bytes(seams.random_id()) as u64;
             let (memory, procedures) = (Memory::for_result(link), TransactionProcedures(link));
             let (interrupt, cover) = (|| link.pace(), |bytes| memory.cover(bytes));
+            let surroundings = Surroundings(link, &statement);
             let mut options = Options::new(now_nanos, &random);
-            (options.parameters, options.limits) = (statement.parameters, limits(link));
+            options.environment = Some(&surroundings);
+            (options.parameters, options.limits) = (statement.parameters.clone(), limits(link));
             (options.interrupt, options.memory) = (&interrupt, &cover);
             options.databases = Some(&catalog);
             options.procedures = Some(&procedures);

@@ -65,12 +65,17 @@ fn ask_all(
 }
 
 fn row(pair: &Duplicate) -> Vec<Value> {
+    let mut holders = pair
+        .holders
+        .iter()
+        .map(String::as_str)
+        .filter(|it| !it.is_empty());
     vec![
         Value::from(pair.constraint.as_str()),
         pair.scope.as_deref().into(),
         from_stored(Stored::Object(pair.values.clone())),
-        pair.holders[0].as_str().into(),
-        pair.holders[1].as_str().into(),
+        holders.next().into(),
+        holders.next().into(),
         describe(pair).as_str().into(),
     ]
 }
@@ -83,7 +88,7 @@ fn unenforced(store: &EngineStore) -> Result<Rows, Error> {
         return Ok(Rows::new());
     }
     let schema = store.schema()?;
-    let constraints = schema.definitions.iter().filter(|it| it.is_constraint());
+    let constraints = schema.definitions.iter().filter(|it| it.is_unique());
     Ok(Rows::from_iter(constraints.map(|it| {
         let description = format!(
             "the constraint {} is neither enforced nor checked, because the space has {partitions} partitions; run engram cluster upgrade",

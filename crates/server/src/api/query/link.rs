@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::seams::Seams;
-use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind};
+use engram_cypher::{COMMIT_TOO_LARGE, Error, ErrorKind, WRITE_REFUSED};
 use futures::FutureExt as _;
 use futures::channel::oneshot;
 use parking_lot::Mutex;
@@ -323,6 +323,7 @@ impl Link {
         let (kind, code) = match failure {
             Failure::Query(QueryFailure::Timeout) => (ErrorKind::Interrupted, "Failure"),
             Failure::Query(QueryFailure::TooLarge { .. }) => (ErrorKind::Store, COMMIT_TOO_LARGE),
+            Failure::Input(_) | Failure::Rejected(_) => (ErrorKind::Store, WRITE_REFUSED),
             _ => (ErrorKind::Store, "Failure"),
         };
         let error = Error::new(kind, code, failure.to_string());

@@ -19,10 +19,12 @@ mod catch_up;
 mod changes;
 mod commit;
 mod coordinator;
+mod csv_sources;
 mod databases;
 mod delivery;
 mod documents;
 mod duplicates;
+mod environment;
 mod indexes;
 mod installed;
 mod link;
@@ -59,6 +61,7 @@ use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
 
 pub(in crate::api) use self::activity::NodeActivityService;
+pub use self::csv_sources::CsvSources;
 pub(crate) use self::databases::{SYSTEM_DATABASE, new_database};
 pub use self::installed::install_procedures;
 use self::link::{Link, Owner};
@@ -101,6 +104,7 @@ struct Queries {
     tag_seed: OnceLock<u64>,
     /// Set once the node serves Bolt.
     bolt_address: OnceLock<String>,
+    csv_sources: OnceLock<CsvSources>,
 }
 
 impl Queries {
@@ -125,6 +129,7 @@ impl Queries {
             transactions: transactions::Registry::default(),
             tag_seed: OnceLock::new(),
             bolt_address: OnceLock::new(),
+            csv_sources: OnceLock::new(),
         }
     }
 }
@@ -134,11 +139,23 @@ impl Queries {
 struct Statement {
     prepared: Arc<Prepared>,
     parameters: Map,
+    /// For `LOAD CSV`, by name.
+    files: Map,
     /// `None` if the door wants the result whole.
     outlet: Option<Outlet>,
 }
 
 impl Statement {
+    fn new(prepared: Arc<Prepared>, parameters: Map, outlet: Option<Outlet>) -> Self {
+        let (parameters, files) = environment::without_files(parameters);
+        Self {
+            prepared,
+            parameters,
+            files,
+            outlet,
+        }
+    }
+
     fn creates_constraint(&self) -> bool {
         self.prepared.changes_schema() && !self.prepared.changes_index()
     }
@@ -241,6 +258,13 @@ impl QueryRoom {
         caller: &Principal,
     ) -> Result<Statement, Failure> {
         let prepared = self.prepared(std::mem::take(&mut request.text)).await?;
+        if let Some(other) = prepared.database().filter(|it| **it != request.space) {
+            let why = format!(
+                "USE names {other:?}, but the request is for {:?}; send it to that space",
+                request.space
+            );
+            return Err(InputError::Invalid(why).into());
+        }
         if prepared.writes() {
             if request.read_only {
                 return Err(QueryFailure::ReadOnly.into());
@@ -248,11 +272,7 @@ impl QueryRoom {
             self.permit_writing(&request.space, caller).await?;
         }
         let parameters = cypher_values::parameters(std::mem::take(&mut request.parameters))?;
-        Ok(Statement {
-            prepared,
-            parameters,
-            outlet,
-        })
+        Ok(Statement::new(prepared, parameters, outlet))
     }
 
     async fn permit_writing(&self, space: &str, caller: &Principal) -> Result<(), Failure> {

@@ -144,7 +144,7 @@ impl<'a> Settings<'a> {
 
     /// 0, which stands for the default in a request, if it is not given.
     fn count(&self, key: &str) -> Result<u32, Error> {
-        let read = |it: &Value| u32::try_from(it.as_int()?).ok().filter(|it| *it > 0);
+        let read = |it: &Value| u32::try_from(it.as_whole()?).ok().filter(|it| *it > 0);
         Ok(self.get(key, "a positive integer", read)?.unwrap_or(0))
     }
 

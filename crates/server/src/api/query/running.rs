@@ -12,6 +12,7 @@ use engram_proto::v1;
 use super::catch_up::{CatchUp, follow_changes};
 use super::changes::{Draft, draft};
 use super::delivery::Delivery;
+use super::environment::Surroundings;
 use super::installed::installed;
 use super::link::Link;
 use super::memory::{Grant, Memory};
@@ -219,7 +220,9 @@ impl Running {
         let (own, installed) = (Retrieval(store), installed());
         let may_take_cut = self.could_be_cut && !self.has_answered;
         let delivery = Delivery::new(store, statement, may_take_cut);
+        let surroundings = Surroundings(link, statement);
         let mut options = Options::new(now_nanos, &random);
+        options.environment = Some(&surroundings);
         options.sink = delivery.as_ref().map(|it| it as &dyn RowSink);
         options.parameters = statement.parameters.clone();
         (options.interrupt, options.memory) = (&interrupt, &memory);

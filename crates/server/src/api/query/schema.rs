@@ -12,7 +12,7 @@ use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::memories::cypher_values::{from_stored, to_stored};
 
 /// The names are stored.
-const KINDS: [(DefinitionKind, &str); 7] = [
+const KINDS: [(DefinitionKind, &str); 10] = [
     (DefinitionKind::RangeIndex, "range"),
     (DefinitionKind::TextIndex, "text"),
     (DefinitionKind::PointIndex, "point"),
@@ -20,6 +20,9 @@ const KINDS: [(DefinitionKind, &str); 7] = [
     (DefinitionKind::FullTextIndex, "fulltext"),
     (DefinitionKind::VectorIndex, "vector"),
     (DefinitionKind::UniqueConstraint, "unique"),
+    (DefinitionKind::ExistenceConstraint, "exists"),
+    (DefinitionKind::TypeConstraint, "type"),
+    (DefinitionKind::GraphProjection, "projection"),
 ];
 const ENTITIES: [(EntityKind, &str); 2] = [
     (EntityKind::Node, "node"),
@@ -48,7 +51,7 @@ pub fn decode(mut properties: Values) -> Schema {
         (&a.name, a.kind, a.entity, &a.labels, &a.properties)
             == (&b.name, b.kind, b.entity, &b.labels, &b.properties)
     };
-    definitions.retain(|a| !a.is_constraint() || enforced.iter().any(|b| is_same(a, b)));
+    definitions.retain(|a| !a.is_unique() || enforced.iter().any(|b| is_same(a, b)));
     enforced.retain(|a| !definitions.iter().any(|b| is_same(a, b)));
     definitions.extend(enforced);
     Schema::new(definitions)
@@ -91,6 +94,11 @@ pub fn check_released(store: &EngineStore, changes: &[SchemaChange]) -> Result<(
             SchemaChange::Create(it) if it.holds_in_each_scope() => {
                 return Err(link.fail(InputError::UpgradePending("a constraint for each scope")));
             }
+            SchemaChange::Create(it) if !it.predates_fourth_release() => {
+                return Err(link.fail(InputError::UpgradePending(
+                    "a key, existence or type constraint, or a projected graph",
+                )));
+            }
             // A space that is being split still shows one partition.
             SchemaChange::Create(it)
                 if it.is_constraint() && partitions > 1 && store.scope().is_none() =>
@@ -128,7 +136,7 @@ pub fn encode(schema: &Schema) -> Result<Values, Error> {
             label: it.labels.first()?.to_string(),
             keys: it.properties.iter().map(|key| key.to_string()).collect(),
         };
-        it.is_constraint().then(|| key.to_entry())
+        it.is_unique().then(|| key.to_entry())
     });
     Ok(Values::from([
         (DEFINITIONS_PROPERTY.to_owned(), to_stored(&definitions)?),

@@ -12,7 +12,7 @@ use super::link::{Link, Owner};
 use super::transactions::Purpose;
 use super::turns::Opening;
 use super::{Outlet, QueryRoom, Reply, Statement};
-use crate::api::base::access::Principal;
+use crate::api::base::access::{Principal, rules};
 use crate::api::base::failure::{Failure, InputError, QueryFailure};
 use crate::api::base::token::Freshness;
 
@@ -42,6 +42,8 @@ pub(crate) struct Ran<R> {
 pub(crate) struct SessionTransaction {
     services: QueryRoom,
     target: Target,
+    /// Where its client began it. `USE` in its first statement changes only the target.
+    home: Target,
     /// Once a statement has used the graph.
     open: Option<Open>,
     database_changes: Vec<Change>,
@@ -71,10 +73,21 @@ impl SessionTransaction {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<Ran<R>, Failure> {
-        let (services, target) = (&self.services, &self.target);
-        let (name, default) = (&*target.database, asked.default_database);
-        let opening = Opening::of(name, &asked.text);
-        let statement = services.session_statement(target, asked, caller).await?;
+        let (services, default) = (&self.services, asked.default_database);
+        let (statement, used) = services
+            .session_statement(&self.home, asked, caller)
+            .await?;
+        let wanted = used.as_ref().unwrap_or(&self.home);
+        if wanted.database != self.target.database {
+            if self.open.is_some() {
+                let why =
+                    "a transaction stays in the database of its first statement; begin another one";
+                return Err(InputError::Invalid(why.into()).into());
+            }
+            self.target = wanted.clone();
+        }
+        let (target, name) = (&self.target, &*self.target.database);
+        let opening = Opening::of(name, statement.prepared.text());
         if !self.database_changes.is_empty()
             || self.open.is_some() && statement.prepared.changes_databases()
         {
@@ -207,6 +220,7 @@ impl QueryRoom {
         }
         Ok(SessionTransaction {
             services: self.clone(),
+            home: target.clone(),
             target,
             open: None,
             database_changes: Vec::new(),
@@ -222,7 +236,8 @@ impl QueryRoom {
         caller: &Principal,
     ) -> Result<Ran<R>, Failure> {
         let default = asked.default_database;
-        let statement = self.session_statement(target, asked, caller).await?;
+        let (statement, used) = self.session_statement(target, asked, caller).await?;
+        let target = used.as_ref().unwrap_or(target);
         let named = (&*target.database, &Freshness::Linearizable);
         let listed = self.list_work(&target.database, caller);
         let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
@@ -238,24 +253,38 @@ impl QueryRoom {
         })
     }
 
+    /// With its own target, if it names another database with `USE`.
     async fn session_statement(
         &self,
         target: &Target,
         asked: SessionStatement<'_>,
         caller: &Principal,
-    ) -> Result<Statement, Failure> {
+    ) -> Result<(Statement, Option<Target>), Failure> {
         self.require_nodes_of(Release::THIRD, "Cypher")?;
-        let statement = Statement {
-            prepared: self.prepared(asked.text).await?,
-            parameters: asked.parameters,
-            outlet: Some(asked.outlet),
-        };
+        let statement = Statement::new(
+            self.prepared(asked.text).await?,
+            asked.parameters,
+            Some(asked.outlet),
+        );
+        let used = statement
+            .prepared
+            .database()
+            .filter(|it| **it != target.database);
+        if let Some(name) = used {
+            let need = rules::in_session("query", Some(name).filter(|it| *it != SYSTEM_DATABASE));
+            Box::pin(self.permit(caller, &need)).await?;
+        }
+        let used = used.map(|name| Target {
+            database: name.to_owned(),
+            is_read_only: target.is_read_only,
+        });
+        let target = used.as_ref().unwrap_or(target);
         if statement.prepared.writes() && target.is_read_only {
             return Err(QueryFailure::ReadOnly.into());
         }
         if statement.prepared.writes() && !is_for_catalog(target, &statement) {
             self.permit_writing(&target.database, caller).await?;
         }
-        Ok(statement)
+        Ok((statement, used))
     }
 }

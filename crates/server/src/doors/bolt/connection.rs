@@ -12,12 +12,13 @@ use engram_bolt::{
     Answer, Call, Cursor, Failure, Inbox, KEEP_ALIVE, Need, Outbox, Request, Session, Step,
 };
 use engram_cluster::seams::Seams;
-use engram_cluster::transport::connections::{InUse, Socket};
+use engram_cluster::transport::connections::{self, InUse, Socket};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 use super::BoltDoor;
 use super::client::Client;
 use super::errors::short_of_memory;
+use super::websocket::{self, HTTP_GET, Wire};
 use crate::api::base::access::Tenant;
 use crate::api::query::Memory;
 
@@ -31,7 +32,8 @@ const LINGER: Duration = Duration::from_secs(1);
 
 struct Connection {
     door: Arc<BoltDoor>,
-    socket: Socket,
+    socket: Wire,
+    admitted: connections::Connection,
     inbox: Inbox,
     outbox: Outbox,
     session: Session,
@@ -44,16 +46,19 @@ struct Connection {
 
 pub async fn serve(
     door: Arc<BoltDoor>,
-    mut socket: Socket,
+    socket: Socket,
     remote: SocketAddr,
     number: u64,
 ) -> io::Result<()> {
-    let agreed = (door.services.stops()).run_until_cancelled(handshake(&mut socket));
-    let Some(version) = agreed.await.transpose()? else {
+    let admitted = socket.connection().clone();
+    let agreed = (door.services.stops())
+        .run_until_cancelled(Box::pin(handshake(socket, &door.config.origins)));
+    let Some((socket, version)) = agreed.await.transpose()? else {
         return Ok(());
     };
     let mut connection = Connection {
         socket,
+        admitted,
         inbox: Inbox::default(),
         outbox: Outbox::default(),
         session: Session::new(version, door.config.agent.clone(), format!("bolt-{number}")),
@@ -66,10 +71,18 @@ pub async fn serve(
     connection.close().await
 }
 
-async fn handshake(socket: &mut Socket) -> io::Result<Version> {
+async fn handshake(mut socket: Socket, origins: &[String]) -> io::Result<(Wire, Version)> {
     let refused = |why| io::Error::new(io::ErrorKind::InvalidData, why);
     let (mut magic, mut offers) = ([0; 4], [0; 16]);
     socket.read_exact(&mut magic).await?;
+    let mut socket: Wire = match magic {
+        HTTP_GET => {
+            let mut wire = websocket::accept(socket, origins).await?;
+            wire.read_exact(&mut magic).await?;
+            wire
+        }
+        _ => Box::new(socket),
+    };
     if magic != MAGIC {
         return Err(refused("the client does not speak Bolt in the clear"));
     }
@@ -78,10 +91,11 @@ async fn handshake(socket: &mut Socket) -> io::Result<Version> {
     let answer = version.map_or(NO_VERSION, Version::to_bytes);
     socket.write_all(&answer).await?;
     socket.flush().await?;
-    version.ok_or_else(|| refused("the client speaks no version from 5.0 to 5.4"))
+    let version = version.ok_or_else(|| refused("the client speaks no version from 4.1 to 5.4"))?;
+    Ok((socket, version))
 }
 
-async fn read(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
+async fn read(socket: &mut Wire, inbox: &mut Inbox) -> io::Result<()> {
     let buffer = inbox.buffer();
     buffer.reserve(READ_BYTES);
     match socket.read_buf(buffer).await? {
@@ -91,7 +105,7 @@ async fn read(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
 }
 
 /// Returns when a `RESET` has arrived, and fails when the client has gone.
-async fn until_reset(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
+async fn until_reset(socket: &mut Wire, inbox: &mut Inbox) -> io::Result<()> {
     while !inbox.has_reset() {
         if inbox.bytes() >= BOLT_READ_AHEAD_BYTES_MAX {
             return std::future::pending().await;
@@ -105,7 +119,7 @@ async fn until_reset(socket: &mut Socket, inbox: &mut Inbox) -> io::Result<()> {
 /// `unsent` is the rest of the chunk that it was writing.
 async fn keep_alive(
     seams: &Seams,
-    socket: &mut Socket,
+    socket: &mut Wire,
     mut inbox: Option<&mut Inbox>,
     unsent: &mut &'static [u8],
 ) -> io::Result<()> {
@@ -138,7 +152,7 @@ impl Connection {
     /// Waits for more bytes. False if the connection is to end instead.
     async fn wait(&mut self) -> io::Result<bool> {
         let (seams, stops) = (self.door.seams(), self.door.services.stops());
-        let closing = self.socket.connection().closing().clone();
+        let closing = self.admitted.closing().clone();
         let has_work = self.session.has_open_work();
         if !has_work {
             self.in_use = None;
@@ -206,7 +220,7 @@ impl Connection {
     /// Until the client has authenticated, the handshake timeout runs.
     fn note_use(&mut self) {
         if self.in_use.is_none() && self.session.is_authenticated() {
-            self.in_use = Some(self.socket.connection().call());
+            self.in_use = Some(self.admitted.call());
         }
     }
 

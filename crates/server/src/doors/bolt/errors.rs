@@ -62,7 +62,8 @@ pub fn failure(status: &Status, circumstances: Circumstances) -> Failure {
     if circumstances.is_overdue && (detail.retryable || code == "QUERY_TIMEOUT") {
         return timed_out();
     }
-    let known = by_cause(circumstances.cause).or_else(|| by_code(code));
+    let known = by_rival(circumstances.cause, &message).or_else(|| by_cause(circumstances.cause));
+    let known = known.or_else(|| by_code(code));
     match (known, detail.retryable) {
         (Some(known), _) => Failure::new(known, message),
         (None, true) if status.code() == tonic::Code::Unavailable => unavailable(&message),
@@ -89,6 +90,22 @@ pub fn unroutable(failure: Failure) -> Failure {
     }
 }
 
+/// Neo4j has a code for each kind of definition that stands in the way. Engram tells them apart only in the message.
+fn by_rival(cause: &str, message: &str) -> Option<&'static str> {
+    Some(match cause {
+        "EquivalentSchemaRuleAlreadyExists" if message.starts_with("Constraint already") => {
+            "Neo.ClientError.Schema.ConstraintAlreadyExists"
+        }
+        "EquivalentSchemaRuleAlreadyExists" if message.starts_with("There already") => {
+            "Neo.ClientError.Schema.IndexAlreadyExists"
+        }
+        "SchemaNameTaken" if message.starts_with("There already exists a constraint") => {
+            "Neo.ClientError.Schema.ConstraintWithNameAlreadyExists"
+        }
+        _ => return None,
+    })
+}
+
 fn by_cause(cause: &str) -> Option<&'static str> {
     Some(match cause {
         "ProcedureNotFound" => "Neo.ClientError.Procedure.ProcedureNotFound",
@@ -97,6 +114,8 @@ fn by_cause(cause: &str) -> Option<&'static str> {
         "EquivalentSchemaRuleAlreadyExists" => {
             "Neo.ClientError.Schema.EquivalentSchemaRuleAlreadyExists"
         }
+        "ConstraintAlreadyExists" => "Neo.ClientError.Schema.ConstraintAlreadyExists",
+        "ExternalResourceFailed" => "Neo.ClientError.Statement.ExternalResourceFailed",
         "SchemaNameTaken" => "Neo.ClientError.Schema.IndexWithNameAlreadyExists",
         // LangChain drops its index without IF EXISTS, and ignores only this class.
         "SchemaRuleNotFound" => "Neo.DatabaseError.Schema.IndexDropFailed",

@@ -4,6 +4,7 @@
 //! connection   reads requests, steps the session, writes answers
 //! client       each call of the session, authenticated, authorized and admitted like one over gRPC
 //! errors       Engram's error codes as those of Neo4j
+//! websocket    the same bytes inside WebSocket messages, for web pages
 //! ```
 //!
 //! What must hold: an unknown outcome never gets a code on which drivers retry; a transaction ends with its connection.
@@ -11,6 +12,7 @@
 mod client;
 mod connection;
 mod errors;
+mod websocket;
 
 use std::sync::Arc;
 use std::time::Duration;

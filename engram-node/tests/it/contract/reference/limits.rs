@@ -62,6 +62,12 @@ const SELECTED: &[(&str, &[&str])] = &[
         "crates/cypher/src/execute/mod.rs",
         &["RUNNING_OPERATORS_MAX"],
     ),
+    ("crates/cypher/src/csv/scanner.rs", &["CSV_ROW_BYTES_MAX"]),
+    (
+        "crates/cypher/src/functions/apoc/similarity.rs",
+        &["COMPARED_PAIRS_MAX"],
+    ),
+    ("crates/encoding/src/streams.rs", &["GZIP_LAYERS_MAX"]),
     ("crates/cypher/src/fulltext/search.rs", &["FUZZY_TERMS_MAX"]),
     ("crates/cypher/src/functions/string.rs", &["DELIMITERS_MAX"]),
     ("crates/cypher/src/limits.rs", &["DEFINITIONS_MAX"]),

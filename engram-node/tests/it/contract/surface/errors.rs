@@ -12,17 +12,21 @@ const SERVER: [&str; 3] = ["crates/cluster/", "crates/server/", "engram-node/"];
 const COMMANDS: [&str; 2] = ["crates/server/src/commands/", "engram-node/src/cli/"];
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
-const VARIABLE_PREFIXES: [&str; 10] = [
+const VARIABLE_PREFIXES: [&str; 13] = [
     "ENGRAM_",
     "AWS_",
     "CARGO_",
     "HF_",
+    "NEO4J_",
     "OTEL_",
     "XDG_",
     "OUT_DIR",
     "GIT_DIR",
     "GIT_COMMON_DIR",
     "GIT_WORK_TREE",
+    // Kinds of constraints, as `SHOW CONSTRAINTS` names them.
+    "NODE_KEY",
+    "RELATIONSHIP_KEY",
 ];
 
 /// How the server reports a code. Empty for codes of the client and the command line.

@@ -694,7 +694,7 @@ impl Sequence {
         let place = nodes.scratch(&name).display().to_string();
         // The default id is the time in seconds, which two steps can share.
         let id = format!("step{:04}", self.log.len());
-        let hub = self.space(nodes, Place::Hub);
+        let hub = nodes.client(Place::Hub).space(&name);
         hub.set_protected(true).await?;
         (nodes.command(&["backup", "create", &place, "--space", &name, "--id", &id])).await?;
         self.backup = Some(self.oracle.copy_hub());
@@ -707,7 +707,11 @@ impl Sequence {
             self.drop_branch(nodes).await?;
         }
         let name = self.name(Place::Hub);
-        self.space(nodes, Place::Hub).set_protected(false).await?;
+        nodes
+            .client(Place::Hub)
+            .space(&name)
+            .set_protected(false)
+            .await?;
         nodes.client(Place::Hub).drop_space(&name).await?;
         self.dropped.clone_from(&self.written);
         let place = nodes.scratch(&name).display().to_string();

@@ -208,6 +208,7 @@ async fn restore_from(
             let created = client.create_space(creation).await;
             created.map_err(|error| not_created(error.into()))?;
         }
+        system::keep_ids(&client, &name, (&backup, &space.name)).await?;
         let filled = match plan {
             None => {
                 if args.resume {

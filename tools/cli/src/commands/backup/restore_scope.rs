@@ -72,7 +72,8 @@ pub async fn restore(
         }
         Ok(_) => {}
         Err(error) if error.kind == ErrorKind::NotFound => {
-            drop(client.create_space(creation).await?)
+            let name = client.create_space(creation).await?.name;
+            super::system::keep_ids(client, &name, (backup, &space.name)).await?;
         }
         Err(error) => return Err(error.into()),
     }

@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::ImportArgs;
 use super::inputs::Inputs;
-use super::summary::{Warnings, add_repeats};
+use super::summary::{Warnings, add_repeats, merged_relationships};
 use crate::bulk::gaps::Gaps;
 use crate::bulk::rehearse::{Rehearsal, Rehearsed};
 use crate::bulk::repeats::Repeats;
@@ -69,6 +69,7 @@ pub(super) async fn run(
     }
     if args.from.is_none() {
         warnings.add(rehearsal.gaps.warnings());
+        warnings.add(merged_relationships(args, &rehearsal.repeats));
     }
     let mut value = json!({
         "dry_run": true,

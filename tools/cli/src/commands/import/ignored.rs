@@ -24,7 +24,43 @@ pub(super) fn for_records(args: &ImportArgs, inputs: &mut Inputs) -> Result<Vec<
     if !args.create && !args.dry_run {
         warnings.extend(warning(shape(args), "without --create"));
     }
+    warnings.extend(warning(server(args), "without --from URL"));
     Ok(warnings)
+}
+
+pub(super) fn for_database(args: &ImportArgs) -> Vec<String> {
+    let mut unused = given(&[
+        ("--keep-times", args.keep_times),
+        ("--require-ends", args.require_ends),
+        ("--create-ends", args.create_ends),
+        ("--column", args.reading.unused_column(&[]).is_some()),
+    ]);
+    unused.extend(args.reading.without_effect(&[]));
+    let mut warnings = Vec::from_iter(warning(unused, "on a copy of a database"));
+    if !args.create && !args.dry_run {
+        warnings.extend(warning(shape(args), "without --create"));
+    }
+    warnings
+}
+
+/// The options that contradict what an export says of its space and its records.
+pub(super) fn against_export(args: &ImportArgs) -> Vec<&'static str> {
+    let mut options = shape(args);
+    options.retain(|it| *it != "--replicas");
+    options.extend(given(&[
+        ("--dimension", args.dimension.is_some()),
+        ("--property-graph", args.reading.is_property_graph()),
+    ]));
+    options
+}
+
+fn server(args: &ImportArgs) -> Vec<&'static str> {
+    let server = &args.reading.server;
+    given(&[
+        ("--from-user", server.from_user.is_some()),
+        ("--from-database", server.from_database.is_some()),
+        ("--from-ca", server.from_ca.is_some()),
+    ])
 }
 
 pub(super) fn for_diff(args: &ImportArgs) -> Option<String> {
@@ -32,6 +68,7 @@ pub(super) fn for_diff(args: &ImportArgs) -> Option<String> {
         ("--replace", args.replace),
         ("--on-error", args.on_error != OnError::default()),
         ("--report", args.report.is_some()),
+        ("--property-graph", args.reading.is_property_graph()),
         ("--in-flight", args.in_flight != IN_FLIGHT_DEFAULT),
     ]);
     unused.extend(shape(args));

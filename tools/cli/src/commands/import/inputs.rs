@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use engram_client::types as v1;
 
-use super::ImportArgs;
+use super::{ImportArgs, ignored};
 use crate::bulk::load::{Input, Rows};
 use crate::formats::error::io_error;
 use crate::formats::layout::{self, Manifest};
@@ -30,12 +30,15 @@ pub(super) struct Inputs {
 }
 
 /// A file on the command line.
+#[derive(Clone)]
 pub(super) struct Named {
     pub path: PathBuf,
     kind: Option<Kind>,
     /// Its label or relation.
     name: Option<String>,
     embeddings: Option<PathBuf>,
+    /// The file that has its header, which may be this one.
+    header: Option<PathBuf>,
 }
 
 impl Named {
@@ -51,7 +54,26 @@ impl Named {
             kind,
             name: parts.map(|(name, _)| name.to_owned()),
             embeddings: None,
+            header: None,
         }
+    }
+
+    /// Splits neo4j-admin's `HEADER,ROWS,..`, unless a file has all that as its name.
+    fn into_group(self) -> Vec<Self> {
+        let list = self.path.to_str().filter(|_| !self.path.exists());
+        let Some((list, (first, _))) = list.and_then(|it| Some((it, it.split_once(',')?))) else {
+            return vec![self];
+        };
+        let member = |path: &str| Self {
+            path: path.into(),
+            header: Some(first.into()),
+            ..self.clone()
+        };
+        list.split(',').map(member).collect()
+    }
+
+    fn is_header(&self) -> bool {
+        self.header.as_ref() == Some(&self.path)
     }
 
     pub fn all(args: &ImportArgs) -> Vec<Self> {
@@ -64,7 +86,11 @@ impl Named {
             .iter()
             .map(|it| Self::parse(it, Some(Kind::Edges)));
         let others = args.files.iter().map(|it| Self::parse(it, None));
-        memories.chain(edges).chain(others).collect()
+        let all = memories.chain(edges).chain(others);
+        match args.reading.is_property_graph() {
+            true => all.flat_map(Self::into_group).collect(),
+            false => all.collect(),
+        }
     }
 }
 
@@ -93,13 +119,8 @@ impl Inputs {
                 "--dry-run without it, which lists the columns",
             ));
         }
-        let is_json = |input: &Input| {
-            input
-                .edges
-                .as_ref()
-                .is_some_and(|it| it.conversion().is_none())
-        };
-        if args.reading.is_undirected() && inputs.all.iter().any(is_json) {
+        let is_json = |it: &Reading| it.kind == Kind::Edges && !it.is_table();
+        if args.reading.is_undirected() && inputs.readings.iter().any(is_json) {
             let message = "--undirected does not apply to JSON";
             return Err(Failure::usage(message, "a record for each direction"));
         }
@@ -133,7 +154,12 @@ impl Inputs {
                 pipe.count()?;
             }
         }
+        let header = file.header.as_ref().filter(|_| !file.is_header());
+        let header = header
+            .map(|path| formats::header_of(path, &args.reading).map_err(io_error(&name_of(path))));
+        let header = header.transpose()?;
         let request = Request {
+            header: header.as_deref(),
             path: &file.path,
             kind: file.kind,
             name: file.name.as_deref(),
@@ -153,6 +179,9 @@ impl Inputs {
             }
         };
         for (mut source, reading) in parts {
+            if file.is_header() && source.is_known_empty() {
+                continue;
+            }
             let mut input = Input::default();
             if let Some(path) = &file.embeddings {
                 // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
@@ -249,7 +278,9 @@ fn check_combination(args: &ImportArgs, files: &[Named]) -> Result<(), Failure> 
         let message = "--colocate takes one --memories, one --edges and no other file";
         return Err(Failure::usage(message, "engram help import"));
     }
-    let records = files.iter().map(|file| (&file.path, file.kind));
+    // Several groups of files may share a header.
+    let records = files.iter().filter(|file| !file.is_header());
+    let records = records.map(|file| (&file.path, file.kind));
     let mut seen = BTreeMap::new();
     for (path, kind) in records.chain(args.embeddings.iter().map(|path| (path, None))) {
         let Some(earlier) = identity(path).and_then(|it| seen.insert(it, kind)) else {
@@ -271,6 +302,15 @@ fn files_of_export(
     args: &ImportArgs,
     directory: &Path,
 ) -> Result<(Vec<Named>, v1::CreateSpaceRequest), Failure> {
+    if let Some(option) = ignored::against_export(args).first() {
+        let message = format!(
+            "{option} cannot be used with --from DIR, which copies the exported space as it is"
+        );
+        return Err(Failure::usage(
+            message,
+            format!("the same command without {option}"),
+        ));
+    }
     let path = |name: &str| directory.join(name);
     let Some(manifest) = Manifest::read(directory)? else {
         let word = |name: &str| shell_word(&path(name).to_string_lossy()).into_owned();
@@ -318,6 +358,7 @@ fn files_of_export(
                 .map(|it| it.1),
             name: None,
             embeddings: has_rows.then(|| path(layout::EMBEDDINGS)),
+            header: None,
         });
     }
     Ok((files, request))

@@ -5,6 +5,8 @@ mod create;
 mod dry_run;
 mod ignored;
 mod inputs;
+mod neo4j;
+mod relationships;
 mod summary;
 
 use std::path::PathBuf;
@@ -20,7 +22,9 @@ use super::space::ShapeArgs;
 use crate::bulk::colocate::{Colocated, colocate_sources};
 use crate::bulk::duplicates;
 use crate::bulk::ends::EndsRule;
-use crate::bulk::load::{Findings, IN_FLIGHT_DEFAULT, Input, Loaded, Loader, OnError, Rules};
+use crate::bulk::load::{
+    Findings, IN_FLIGHT_DEFAULT, Input, LoadError, Loaded, Loader, OnError, Rules,
+};
 use crate::bulk::rejects::Rejects;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::ReadOptions;
@@ -49,10 +53,11 @@ pub struct ImportArgs {
     #[arg(long, value_name = "[RELATION=]FILE")]
     pub edges: Vec<PathBuf>,
     /// Import a directory that `engram export` wrote. Implies --keep-times; with --create, the
-    /// space gets the exported settings, of which --replicas can be overridden
-    #[arg(long, value_name = "DIR", conflicts_with_all = [
-        "memories", "embeddings", "edges", "colocate", "bulk", "dimension", "metric", "partitions",
-        "embedding_model", "files",
+    /// space gets the exported settings, of which --replicas can be overridden. With a URL such as
+    /// bolt://HOST or neo4j+s://HOST, copy a running Neo4j 5 database with its indexes and
+    /// constraints; the same command resumes an interrupted copy
+    #[arg(long, value_name = "DIR|URL", conflicts_with_all = [
+        "memories", "embeddings", "edges", "colocate", "bulk", "files",
     ])]
     pub from: Option<PathBuf>,
     /// Store each record's created_millis and updated_millis instead of the current time. Records
@@ -121,6 +126,9 @@ pub async fn run(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let mut rejects = Rejects::new(report_path(args)?);
+    if let Some(address) = args.from.as_deref().and_then(neo4j::Address::parse) {
+        return Box::pin(neo4j::run(address?, rejects, args, client_args, seams)).await;
+    }
     let mut inputs = Inputs::open(args)?;
     if let Some(diff) = inputs.diff.take() {
         return Box::pin(apply::run(*diff, args, client_args)).await;
@@ -132,7 +140,11 @@ pub async fn run(
     let mut warnings = Warnings::new(client_args.output);
     warnings.add(inputs.warnings());
     warnings.add(ignored::for_records(args, &mut inputs)?);
+    let is_graph = args.reading.is_property_graph();
     if args.dry_run {
+        if is_graph {
+            relationships::keep_apart(&mut inputs.all, None).await?;
+        }
         return dry_run::run(args, inputs, warnings, client_args, seams).await;
     }
     let kinds = [Kind::Memories, Kind::Edges].map(|kind| inputs.has(kind));
@@ -150,6 +162,12 @@ pub async fn run(
     let described = client.describe_space(&args.space).await?;
     let space = described.space.unwrap_or_default();
     let colocated = colocated(args, &described.partitions, &mut inputs.all)?;
+    let mut present = None;
+    if is_graph {
+        // A bulk load needs an empty space, and must send the same records when it is resumed.
+        let stored = (!args.replace && !args.bulk).then(|| client.space(&args.space));
+        present = Some(relationships::keep_apart(&mut inputs.all, stored.as_ref()).await?);
+    }
     let embeddings = Embeddings {
         dimension: space.dimension,
         metric: metric_of(space.metric()),
@@ -174,7 +192,7 @@ pub async fn run(
         progress: Progress::Shown,
         seams: seams.clone(),
     };
-    let (counts, findings) = if args.bulk {
+    let (mut counts, mut findings) = if args.bulk {
         let id = args
             .load
             .map_or_else(|| seams.random_id(), uuid::Uuid::into_bytes);
@@ -183,9 +201,17 @@ pub async fn run(
         (Counts::of_bulk_load(&filled), findings)
     } else {
         let importing = loader.import(inputs.all, &rules, &described.partitions, &mut rejects);
-        let (loaded, findings) = Box::pin(importing).await?;
+        let (loaded, findings) = Box::pin(importing)
+            .await
+            .map_err(|it| failure_of(it, is_graph))?;
         (Counts::of_import(kinds, &loaded, &findings), findings)
     };
+    if let Some(present) = present {
+        findings
+            .empty_files
+            .retain(|file| !present.files.contains(file));
+        counts.add_present(present.count);
+    }
     // Records with timestamps, and those of a bulk load, are indexed in the background.
     if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {
         super::space::keywords::wait(&client.space(&args.space), seams).await?;
@@ -209,6 +235,17 @@ pub async fn run(
     Ok(Exit::answer(
         rejects.count() + findings.present == 0 && !is_broken,
     ))
+}
+
+fn failure_of(error: LoadError, is_graph: bool) -> Failure {
+    match error {
+        LoadError::Client { error } if is_graph => {
+            let mut failure = Failure::of_steps(error);
+            failure.next += "; the same command then stores what is missing";
+            failure
+        }
+        other => other.into(),
+    }
 }
 
 fn report_path(args: &ImportArgs) -> Result<PathBuf, Failure> {

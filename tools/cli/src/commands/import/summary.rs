@@ -72,6 +72,17 @@ impl Counts {
         }
     }
 
+    /// The relationships that `--property-graph` has left out.
+    pub fn add_present(&mut self, count: u64) {
+        self.json["edges_present"] = json!(count);
+        if count > 0 {
+            let count = counted(count, "relationship was", "relationships were");
+            self.lines.push(format!(
+                "{count} in the space already, with the same properties"
+            ));
+        }
+    }
+
     pub fn with_warnings(
         mut self,
         args: &ImportArgs,
@@ -81,6 +92,7 @@ impl Counts {
         // An export may well have gaps and empty files.
         if args.from.is_none() {
             warnings.add(findings.gaps.warnings());
+            warnings.add(merged_relationships(args, &findings.repeats));
             // An empty input is often a failed command before the pipe.
             for file in &findings.empty_files {
                 warnings.output.warn(&format!("{file} has no records"));
@@ -193,6 +205,16 @@ fn remarks(args: &ImportArgs, findings: &Findings) -> Vec<String> {
     lines
 }
 
+pub(super) fn merged_relationships(args: &ImportArgs, repeats: &Repeats) -> Option<String> {
+    // With these options, the repeats are meant to add up.
+    let is_meant = args.keep_times || args.reading.is_undirected();
+    let (file, line) = repeats.edges.first.as_ref().filter(|_| !is_meant)?;
+    Some(format!(
+        "{file}, line {line}: rows with the same ends and relation become one association; \
+         --property-graph keeps each as a relationship of its own"
+    ))
+}
+
 pub(super) fn add_repeats(repeats: &Repeats, value: &mut Value, lines: &mut Vec<String>) {
     let kinds = [
         (
@@ -230,7 +252,7 @@ fn placement(colocated: &Colocated) -> String {
     )
 }
 
-fn refusals(rejects: &Rejects) -> String {
+pub(super) fn refusals(rejects: &Rejects) -> String {
     let Some(first) = rejects.first() else {
         return "nothing was refused".to_owned();
     };

@@ -2,6 +2,7 @@
 
 mod cells;
 mod errors;
+mod files;
 mod parameters;
 mod parts;
 mod print;
@@ -48,6 +49,9 @@ pub struct QueryArgs {
     /// Take parameters from a JSON object in this file; --param overrides them
     #[arg(long, value_name = "FILE")]
     params_file: Option<PathBuf>,
+    /// Let LOAD CSV read this file of yours, as 'file:///NAME'. Repeatable
+    #[arg(long, value_name = "FILE")]
+    csv: Vec<PathBuf>,
     /// Run all statements as one transaction
     #[arg(long, conflicts_with_all = ["stale", "as_of"])]
     transaction: bool,
@@ -90,10 +94,10 @@ pub(super) async fn run(
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
     let parameters = parameters::of(args)?;
-    let input = input(args)?;
+    let (input, files) = (input(args)?, files::Files::read(&args.csv)?);
     let space = (args.past.fixed(&client_args.connect()?, &args.space)).await?;
     let format = format_of(client_args.output, matches);
-    let mut session = Session::new(space, args, parameters, format);
+    let mut session = Session::new(space, args, (parameters, files), format);
     if args.transaction {
         session.begin().await?;
     }

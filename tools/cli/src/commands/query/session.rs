@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use engram_client::{Error, Query, SpaceClient, Transaction, types as v1};
 
 use super::errors::{failure, located};
+use super::files::{self, Files};
 use super::parameters::{self, Parameters};
 use super::print::Format;
 use super::script::{Entry, Script};
@@ -26,6 +27,7 @@ End a statement with a semicolon. Ctrl-C cancels it. A command ends with its lin
 pub(super) struct Session {
     space: SpaceClient,
     parameters: Parameters,
+    files: Files,
     is_read_only: bool,
     is_stale: bool,
     pub format: Format,
@@ -44,12 +46,13 @@ impl Session {
     pub fn new(
         space: SpaceClient,
         args: &QueryArgs,
-        parameters: Parameters,
+        (parameters, files): (Parameters, Files),
         format: Format,
     ) -> Self {
         Self {
             space,
             parameters,
+            files,
             is_read_only: args.read_only,
             is_stale: args.stale,
             format,
@@ -86,7 +89,10 @@ impl Session {
     }
 
     async fn run_statement(&mut self, entry: Entry<'_>) -> Result<ControlFlow<()>, Failure> {
-        let query = self.query(entry.text);
+        let files = self.files.for_statement(entry.text)?;
+        let query = self
+            .query(entry.text)
+            .parameters(files.map(|it| (files::PARAMETER.to_owned(), it)));
         // The state stays `Failed` if the statement fails or is cancelled.
         match std::mem::replace(&mut self.state, State::Failed) {
             State::Idle => {

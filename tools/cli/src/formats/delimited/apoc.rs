@@ -9,7 +9,7 @@ use crate::formats::records::Kind;
 use crate::formats::table::{Cell, ReadRows, Row, Rows, Table};
 
 const NODE: [(&str, Role); 2] = [("_id", Role::Id), ("_labels", Role::Labels)];
-const EDGE: [(&str, Role); 3] = [
+pub(super) const EDGE: [(&str, Role); 3] = [
     ("_start", Role::From),
     ("_end", Role::To),
     ("_type", Role::Relation),
@@ -32,6 +32,10 @@ pub(super) fn mark_edges(columns: &mut [Column]) {
     if starts_with(columns, &EDGE) {
         mark(columns, &EDGE);
     }
+}
+
+pub(super) fn is_export(columns: &[Column]) -> bool {
+    starts_with(columns, &EDGE) || start_of_edges(columns).is_some()
 }
 
 /// The position of `_start`, if these are the columns of such a file.

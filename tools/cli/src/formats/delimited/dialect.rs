@@ -5,6 +5,7 @@ use std::io;
 
 use engram_code::encoding::unix_lines;
 
+use super::neo4j::{lacks_ids, rejoined};
 use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, can_be, choose, kind_of};
@@ -25,6 +26,10 @@ pub(super) struct Dialect {
     pub keeps_spaces: bool,
     /// The line of the header, or of the first edge.
     pub first_line: u64,
+    /// The header comes from another file, so it does not count as a line.
+    pub has_added_header: bool,
+    /// A separator between the braces of a heading does not end it.
+    pub joins_options: bool,
     pub shape: Shape,
 }
 
@@ -49,6 +54,7 @@ struct Sample<'a> {
     lines: Vec<(u64, &'a str)>,
     separators: Vec<u8>,
     options: &'a ReadOptions,
+    has_added_header: bool,
 }
 
 pub(super) fn detect(text: &str, request: Request<'_>) -> io::Result<Dialect> {
@@ -72,6 +78,7 @@ pub(super) fn detect(text: &str, request: Request<'_>) -> io::Result<Dialect> {
             .or(hint)
             .map_or(SEPARATORS.into(), |it| vec![it]),
         options,
+        has_added_header: request.header.is_some(),
     };
     if options.no_header {
         let evident = sample.edge_list(|rows, separator| is_evident(rows, separator, request.kind));
@@ -84,7 +91,10 @@ pub(super) fn detect(text: &str, request: Request<'_>) -> io::Result<Dialect> {
     let may_be_list = options.header_line.is_none() && request.kind != Some(Kind::Memories);
     let edge_list =
         || sample.edge_list(|rows, it| may_be_list && is_evident(rows, it, request.kind));
-    if let Some(dialect) = sample.header(&by_name).or_else(edge_list) {
+    let header = sample
+        .header(&by_name)
+        .or_else(|| sample.header_without_ids(request.kind));
+    if let Some(dialect) = header.or_else(edge_list) {
         return Ok(dialect);
     }
     let Some((separator, first)) = sample.first_row() else {
@@ -181,14 +191,30 @@ impl Sample<'_> {
             keeps_spaces: self.options.keep_spaces,
             has_quotes: !self.options.no_quotes && shape != Shape::Dictionaries,
             first_line,
+            has_added_header: self.has_added_header,
+            joins_options: self.options.property_graph,
             shape,
         }
     }
 
     fn rows(&self, separator: u8) -> impl Iterator<Item = Split> {
-        self.lines
-            .iter()
-            .map(move |(line, text)| split(*line, text, separator))
+        self.lines.iter().map(move |(line, text)| {
+            let mut row = split(*line, text, separator);
+            if self.options.property_graph {
+                row.cells = rejoined(row.cells, separator);
+            }
+            row
+        })
+    }
+
+    /// With `--property-graph`, nodes need no ids. Their header is the first line.
+    fn header_without_ids(&self, kind: Option<Kind>) -> Option<Dialect> {
+        let separators = self.separators.iter().copied();
+        let separators = separators.filter(|it| *it != b' ' || self.separators.len() == 1);
+        let firsts = separators.filter_map(|it| Some((self.rows(it).next()?, it)));
+        let (row, separator) = firsts.max_by_key(|(row, _)| row.cells.len())?;
+        (self.options.property_graph && lacks_ids(&columns(&row, &self.options.columns), kind))
+            .then(|| self.dialect(separator, row.line, Shape::Header))
     }
 
     /// The first line that names an id or two ends, and has more cells than the titles above it.

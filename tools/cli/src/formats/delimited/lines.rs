@@ -71,7 +71,9 @@ impl Lines {
             scanner: Scanner {
                 dialect,
                 title: LineCounter::starting_at(1),
-                counter: LineCounter::starting_at(dialect.first_line),
+                counter: LineCounter::starting_at(
+                    dialect.first_line - u64::from(dialect.has_added_header),
+                ),
                 state: State::Title,
                 passed: Vec::new(),
                 cells: Vec::new(),
@@ -270,6 +272,7 @@ impl Scanner {
             keeps_spaces,
             first_line,
             shape,
+            ..
         } = self.dialect;
         if self.state == State::Title {
             let ends_title = (self.title.previous, byte) == (b'\r', b'\n');
@@ -339,6 +342,8 @@ mod tests {
                 has_quotes: shape == Shape::Header,
                 keeps_spaces: false,
                 first_line: 1,
+                has_added_header: false,
+                joins_options: false,
                 shape,
             };
             // No line fits into one byte.

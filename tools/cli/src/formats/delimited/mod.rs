@@ -4,6 +4,7 @@ mod apoc;
 mod dialect;
 mod formula;
 mod lines;
+mod neo4j;
 mod read;
 mod write;
 

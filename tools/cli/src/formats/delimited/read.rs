@@ -10,12 +10,16 @@ use super::apoc;
 use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
 use super::lines::{Line, Lines};
+use super::neo4j::{self, CellRules};
 use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
 use crate::formats::header::{Column, Role, folded};
 use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, ReadRows, Row, Table, check_width};
 use crate::formats::values::{literal, shown};
+
+/// Hexadecimal digits of the id of a node that has none in its file.
+const GENERATED_ID_DIGITS: usize = 32;
 
 /// One table, or two if the file has both nodes and relationships.
 pub(in crate::formats) fn tables(stored: Stored, request: Request<'_>) -> io::Result<Vec<Table>> {
@@ -28,11 +32,11 @@ pub(in crate::formats) fn tables(stored: Stored, request: Request<'_>) -> io::Re
 
 fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
     let sample = stored.sample()?;
-    let dialect = detect(&sample, request).map_err(|error| match is_binary(&sample) {
+    let mut dialect = detect(&sample, request).map_err(|error| match is_binary(&sample) {
         true => invalid("it is not JSON, CSV, an edge list, GraphML or Parquet"),
         false => error,
     })?;
-    let reader = Reader::new(&stored, dialect)?;
+    let reader = Reader::new(&stored, dialect, CellRules::default())?;
     check_width(reader.headings.len())?;
     let mut columns = reader.columns();
     apoc::mark_edges(&mut columns);
@@ -41,9 +45,22 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
     let is_plain = !reader.is_exported
         && !columns.iter().any(|it| it.is_marked)
         && apoc::start_of_edges(&columns).is_none();
-    if is_plain && !request.options.keep_case {
+    let options = request.options;
+    if is_plain && !options.keep_case && !options.property_graph {
         lower_case(&mut columns);
     }
+    let mut rules = CellRules::default();
+    if options.property_graph && dialect.shape == Shape::Header {
+        rules = neo4j::prepare(&mut columns, &reader.headings, request)?;
+        let header = unix_lines(&sample)
+            .lines()
+            .nth(dialect.first_line as usize - 1)
+            .map(str::to_owned);
+        // Where the header is padded, so are the rows.
+        rules.keeps_spaces = !header.is_some_and(|it| neo4j::is_padded(&it, dialect.separator));
+        dialect.keeps_spaces |= rules.keeps_spaces && rules.verbatim.contains(&true);
+    }
+    rules.keeps_all_spaces = options.keep_spaces;
     let separator = match dialect.separator {
         b'\t' => "tabs".to_owned(),
         b' ' => "spaces".to_owned(),
@@ -55,7 +72,10 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
             Layout::Delimited {
                 separator: dialect.separator,
             },
-            format!("table separated by {separator}, header on line {line}"),
+            match dialect.has_added_header {
+                true => format!("table separated by {separator}, header in another file"),
+                false => format!("table separated by {separator}, header on line {line}"),
+            },
         ),
         Shape::EdgeList { .. } | Shape::Dictionaries => (
             Layout::EdgeList,
@@ -66,7 +86,7 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
         layout,
         description,
         columns,
-        rows: Box::new(move || Ok(Box::new(Reader::new(&stored, dialect)?))),
+        rows: Box::new(move || Ok(Box::new(Reader::new(&stored, dialect, rules.clone())?))),
     })
 }
 
@@ -91,6 +111,7 @@ struct Reader {
     line: Line,
     dialect: Dialect,
     headings: Vec<String>,
+    rules: CellRules,
     /// The file's line ends are converted, and so are those within its cells.
     has_returns: bool,
     /// `engram export` wrote it: cells are not padded, and formulas are escaped.
@@ -113,7 +134,7 @@ fn unpadded(cell: &str) -> &str {
 }
 
 impl Reader {
-    fn new(stored: &Stored, dialect: Dialect) -> io::Result<Self> {
+    fn new(stored: &Stored, dialect: Dialect, rules: CellRules) -> io::Result<Self> {
         let mut lines = Lines::new(stored.text()?, dialect);
         let mut line = Line::default();
         if dialect.shape == Shape::Header {
@@ -121,6 +142,9 @@ impl Reader {
         }
         let cells = line.cells.iter();
         let mut headings: Vec<String> = cells.map(|(cell, _)| unpadded(cell).to_owned()).collect();
+        if dialect.joins_options {
+            headings = neo4j::rejoined(headings, dialect.separator);
+        }
         // Without a heading, a cell in these columns is more likely a stray separator than data.
         while headings.pop_if(|last| last.is_empty()).is_some() {}
         Ok(Self {
@@ -128,10 +152,11 @@ impl Reader {
             dialect,
             has_returns: line.ends_with_return,
             line,
-            is_exported: headings
-                .iter()
-                .any(|it| folded(&Column::parse(it).name) == folded(Role::Updated.key())),
+            is_exported: !rules.verbatim.contains(&true)
+                && (headings.iter())
+                    .any(|it| folded(&Column::parse(it).name) == folded(Role::Updated.key())),
             headings,
+            rules,
         })
     }
 
@@ -168,7 +193,7 @@ impl Reader {
                 _ => String::new(),
             };
             let (text, is_quoted) = std::mem::replace(&mut self.line.cells[at], (spare, false));
-            *cell = self.cell(text, is_quoted);
+            *cell = self.cell(at, text, is_quoted);
         }
         let line = &mut self.line;
         let width = match self.dialect.shape {
@@ -196,13 +221,23 @@ impl Reader {
         } else {
             (cells.len() == 1 && width > 1).then(|| "the row has no separator".to_owned())
         };
+        if let Some(seed) = &self.rules.id_seed {
+            let hash = blake3::hash(format!("{seed}\n{}\n{}", line.number, line.raw).as_bytes());
+            cells.resize(width, Cell::Empty);
+            cells.push(Cell::Text(hash.to_hex()[..GENERATED_ID_DIGITS].to_owned()));
+        }
         row.line = line.number;
         std::mem::swap(&mut row.raw, &mut line.raw);
     }
 
-    fn cell(&self, text: String, is_quoted: bool) -> Cell {
-        let text = match (self.is_exported, is_quoted || self.dialect.keeps_spaces) {
+    fn cell(&self, at: usize, text: String, is_quoted: bool) -> Cell {
+        let (rules, is_verbatim) = (&self.rules, self.rules.verbatim.get(at) == Some(&true));
+        if text.is_empty() && is_quoted && is_verbatim && rules.keeps_empty {
+            return Cell::Text(text);
+        }
+        let text = match (self.is_exported, is_quoted || rules.keeps_all_spaces) {
             (true, _) => unescape(&text),
+            (false, is_kept) if is_verbatim && (is_kept || rules.keeps_spaces) => text,
             (false, _) if unpadded(&text).len() == text.len() => text,
             (false, true) if !text.trim().is_empty() => text,
             (false, _) => unpadded(&text).to_owned(),

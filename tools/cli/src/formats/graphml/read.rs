@@ -7,6 +7,8 @@ use super::events::{Element, Events, Item};
 use super::scan::{Usage, may_repeat, names, scan};
 use super::{ORDINAL_MARK, ORDINAL_SYMBOL, with_mark};
 use crate::formats::decode::invalid;
+use crate::formats::detect::Request;
+use crate::formats::graph_values::not_finite;
 use crate::formats::header::{Column, Role, Type};
 use crate::formats::lines::LINE_BYTES_MAX;
 use crate::formats::records::Kind;
@@ -17,7 +19,8 @@ use crate::formats::values::{Decimal, shown, typed};
 /// yEd keeps the caption of a node or edge among its graphics.
 const CAPTION: &str = "caption";
 
-pub(in crate::formats) fn tables(stored: &Stored, wanted: Option<Kind>) -> io::Result<Vec<Table>> {
+pub(in crate::formats) fn tables(stored: &Stored, request: Request<'_>) -> io::Result<Vec<Table>> {
+    let (wanted, keeps_all_floats) = (request.kind, request.options.property_graph);
     // Its errors name a file that is not GraphML better than those of the scan.
     Reader::new(stored, Kind::Memories, &Usage::default())?;
     let usages = scan(stored)?;
@@ -29,6 +32,7 @@ pub(in crate::formats) fn tables(stored: &Stored, wanted: Option<Kind>) -> io::R
             columns: Reader::new(&stored, kind, &usage)?.columns,
             rows: Box::new(move || {
                 let mut reader = Reader::new(&stored, kind, &usage)?;
+                reader.keeps_all_floats = keeps_all_floats;
                 Ok(Box::new(std::iter::from_fn(move || {
                     reader.next_row().transpose()
                 })))
@@ -63,6 +67,8 @@ struct Reader {
     /// The column of the attribute with labels or a relation, if the file has it.
     attribute: Option<usize>,
     open: Vec<Open>,
+    /// NaN and the infinities are values.
+    keeps_all_floats: bool,
 }
 
 impl Reader {
@@ -93,6 +99,7 @@ impl Reader {
             key_bytes: 0,
             attribute,
             open: Vec::new(),
+            keeps_all_floats: false,
         };
         let (mut has_root, mut is_gephi) = (false, false);
         while let Some(item) = reader.events.next_item()? {
@@ -287,6 +294,10 @@ impl Reader {
             Some(&(at, of)) if self.columns[at].name == Role::Relation.key() => {
                 let text = text.map(|it| with_mark(it, ORDINAL_SYMBOL, ORDINAL_MARK));
                 row.cells[at] = cell(text, of);
+            }
+            Some(&(at, Type::Float)) if self.keeps_all_floats => {
+                let special = text.as_deref().and_then(not_finite);
+                row.cells[at] = special.map_or_else(|| cell(text, Type::Float), Cell::Value);
             }
             Some(&(at, of)) => row.cells[at] = cell(text, of),
             None => row.problem = Some("a <data> has no key".to_owned()),

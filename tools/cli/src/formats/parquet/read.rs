@@ -4,7 +4,7 @@ use std::io;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::{Arc, Once};
 
-use parquet::basic::ConvertedType;
+use parquet::basic::{ConvertedType, LogicalType};
 use parquet::errors::ParquetError;
 use parquet::file::reader::{FileReader as _, SerializedFileReader};
 use parquet::record::reader::RowIter;
@@ -13,6 +13,7 @@ use parquet::schema::types::{Type, TypePtr};
 use super::cells::cell;
 use super::sizes::{check_footer, check_group, refusal};
 use crate::formats::decode::invalid;
+use crate::formats::graph_values::Tagged;
 use crate::formats::header::{Column, Role, choose};
 use crate::formats::options::ReadOptions;
 use crate::formats::stored::Stored;
@@ -26,6 +27,11 @@ pub(in crate::formats) fn table(stored: Stored, options: &ReadOptions) -> io::Re
     check_width(schema.num_columns())?;
     let root = schema.root_schema_ptr();
     let column = |field: &TypePtr| match field.name().starts_with(['~', ':']) {
+        _ if options.property_graph => {
+            let mut column = Column::parse(field.name());
+            column.tagged = column.tagged.or(temporal_type(field));
+            column
+        }
         true => Column::parse(field.name()),
         false => Column::plain(field.name()),
     };
@@ -52,6 +58,23 @@ pub(in crate::formats) fn table(stored: Stored, options: &ReadOptions) -> io::Re
         columns,
         rows: Box::new(move || rows(&stored, Arc::clone(&root), is_read.clone())),
     })
+}
+
+fn temporal_type(field: &Type) -> Option<Tagged> {
+    let info = field.get_basic_info();
+    match (info.logical_type_ref(), info.converted_type()) {
+        (Some(LogicalType::Timestamp(it)), _) if !it.is_adjusted_to_u_t_c => {
+            Some(Tagged::LocalDateTime)
+        }
+        (Some(LogicalType::Timestamp(_)), _)
+        | (_, ConvertedType::TIMESTAMP_MILLIS | ConvertedType::TIMESTAMP_MICROS) => {
+            Some(Tagged::DateTime)
+        }
+        (Some(LogicalType::Time(_)), _)
+        | (_, ConvertedType::TIME_MILLIS | ConvertedType::TIME_MICROS) => Some(Tagged::LocalTime),
+        (_, ConvertedType::DATE) => Some(Tagged::Date),
+        _ => None,
+    }
 }
 
 /// A column that is not read has empty cells.

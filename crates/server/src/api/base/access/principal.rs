@@ -101,6 +101,14 @@ impl Principal {
         self.key().is_none_or(Key::covers_all_spaces)
     }
 
+    pub fn role_name(&self) -> &'static str {
+        match &self.identity {
+            Identity::Anonymous => Role::Admin.name(),
+            Identity::Token(caller, _) => caller.role.name(),
+            Identity::Key(key) => key.role.name(),
+        }
+    }
+
     pub(super) fn require(&self, needed: Role) -> Result<(), AccessFailure> {
         let (name, role) = match &self.identity {
             Identity::Anonymous => return Ok(()),

@@ -2,7 +2,9 @@
 
 use std::time::UNIX_EPOCH;
 
-use engram_cypher::procedures::transactions::{LIST, LIST_COLUMNS, TERMINATE, TERMINATE_COLUMNS};
+use engram_cypher::procedures::transactions::{
+    LIST, LIST_COLUMNS, TERMINATE, TERMINATE_COLUMNS, UNMEASURED_COLUMNS,
+};
 use engram_cypher::procedures::{Context, FieldType, Procedures, Rows, Signature};
 use engram_cypher::temporal::Duration;
 use engram_cypher::{Error, ErrorKind, Value};
@@ -18,7 +20,7 @@ pub fn signatures() -> [Signature; 2] {
     let terminate = Signature::new(TERMINATE, "The same as TERMINATE TRANSACTIONS.");
     [
         with(
-            &LIST_COLUMNS,
+            &[&LIST_COLUMNS[..], &UNMEASURED_COLUMNS].concat(),
             list.optional_input("ids", FieldType::List, Value::Null),
         ),
         with(&TERMINATE_COLUMNS, terminate.input("ids", FieldType::List)),

@@ -242,7 +242,7 @@ fn nearest(
     let definition = definition((procedure, VECTORS), kind, &arguments[0], context)?;
     let settings = definition.vector_settings()?;
     let limit = arguments[1]
-        .as_int()
+        .as_whole()
         .and_then(|it| usize::try_from(it).ok());
     let limit =
         limit.ok_or_else(|| invalid(procedure, "the number of neighbours must be 0 or more"))?;
@@ -321,7 +321,7 @@ fn matching(
     let query = TextQuery::parse(text)?;
     let options = Settings::new(procedure, &arguments[2]);
     options.allow(&["skip", "limit", "analyzer"])?;
-    let count = |key| options.get(key, "0 or more", |it| usize::try_from(it.as_int()?).ok());
+    let count = |key| options.get(key, "0 or more", |it| usize::try_from(it.as_whole()?).ok());
     let (skip, limit) = (
         count("skip")?.unwrap_or(0),
         count("limit")?.unwrap_or(usize::MAX),
@@ -394,7 +394,7 @@ fn await_indexes(
     let (schema, clock) = (context.graph().usable_schema()?, &store.link.seams().clock);
     let seconds = arguments
         .last()
-        .and_then(Value::as_int)
+        .and_then(Value::as_whole)
         .unwrap_or(AWAIT_SECONDS);
     let end = (clock.monotonic()).saturating_add(Duration::from_secs(seconds.max(0) as u64));
     let mut definitions = &schema.definitions[..];

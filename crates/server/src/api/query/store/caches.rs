@@ -343,10 +343,11 @@ impl Properties {
         self.entries.iter().find(|it| it.0 == key).map(|it| &it.1)
     }
 
+    /// A stored `_id` is data, such as that of MongoDB.
     pub fn without_fields(&self) -> Vec<(Token, Value)> {
         let entries = self.entries.iter();
         entries
-            .filter(|it| !(self.is_field)(it.0))
+            .filter(|it| it.0 == ID_TOKEN || !(self.is_field)(it.0))
             .cloned()
             .collect()
     }

@@ -215,7 +215,7 @@ impl EngineStore {
                 .borrow_mut()
                 .value_of(cell)
                 .filter(|_| !self.is_translated(key))?;
-            properties.extend((!is_field(key)).then_some((key, value)));
+            properties.extend((key == ID_TOKEN || !is_field(key)).then_some((key, value)));
         }
         let handles = self.handles.borrow();
         properties.sort_unstable_by_key(|it| handles.name(it.0));

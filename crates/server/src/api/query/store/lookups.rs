@@ -10,12 +10,11 @@ use engram_core::transaction::{Lookup, Observation, ValueTest};
 use engram_core::types::{MemoryHash, Value as Stored};
 use engram_core::value::{Cell, Number, ValueRef};
 use engram_cypher::store::{Nodes, Predicate, Selection, Test, Token};
-use engram_cypher::{NodeId, Result, Store as _, Value};
+use engram_cypher::{Error, ErrorKind, NodeId, Result, Store as _, Value};
 
 use super::EngineStore;
 use super::caches::{ID_TOKEN, is_node_field};
 use super::decoded::decoded;
-use super::nodes::number_of;
 use crate::api::memories::cypher_values::plain_scalar;
 
 /// The first page is small, so that a `LIMIT` ends a scan early.
@@ -495,13 +494,20 @@ impl EngineStore {
     }
 
     pub(super) fn node_by_number(&self, number: i64) -> Result<Option<NodeId>> {
-        let Ok(least) = u128::try_from(number).map(|it| it << 65) else {
+        let numbering = self.numbering();
+        let Some(least) = numbering.least_hash(number) else {
             return Ok(None);
         };
         let after = least.checked_sub(1).map(|it| MemoryHash(it.to_be_bytes()));
         let lookup = self.lookup_of(&[]);
-        let first = self.page(&lookup, after, 1)?.0.into_iter().next();
-        let found = first.filter(|(hash, _)| number_of(*hash) == number);
+        let first = self.page(&lookup, after, 2)?.0.into_iter();
+        let mut numbered = first.filter(|(hash, _)| numbering.of(*hash) == number);
+        let found = numbered.next();
+        if numbered.next().is_some() {
+            let message =
+                format!("two nodes have the id {number}; use elementId(), which is always unique");
+            return Err(Error::new(ErrorKind::Argument, "AmbiguousId", message));
+        }
         match found {
             Some((hash, part)) => self.observe_in(part, || Observation::Exists(hash)),
             None => self.observe_lookup(None, &lookup),

@@ -383,7 +383,7 @@ impl Store for EngineStore {
     }
 
     fn id(&self, node: NodeId) -> Result<i64> {
-        Ok(nodes::number_of(self.place_of(node).1))
+        Ok(self.numbering().of(self.place_of(node).1))
     }
 
     fn relationships(
@@ -451,15 +451,18 @@ impl Store for EngineStore {
     }
 
     fn relationship_element_id(&self, relationship: RelationshipId) -> Result<Arc<str>> {
-        Ok(relationships::identity_of(&self.key_of(relationship)?.1).element_id)
+        Ok(relationships::identity_of(&self.key_of(relationship)?.1, self.numbering()).element_id)
     }
 
     fn relationship_identity(&self, relationship: RelationshipId) -> Result<Identity> {
-        Ok(relationships::identity_of(&self.key_of(relationship)?.1))
+        Ok(relationships::identity_of(
+            &self.key_of(relationship)?.1,
+            self.numbering(),
+        ))
     }
 
     fn relationship_id(&self, relationship: RelationshipId) -> Result<i64> {
-        Ok(relationships::identity_of(&self.key_of(relationship)?.1).id)
+        Ok(relationships::identity_of(&self.key_of(relationship)?.1, self.numbering()).id)
     }
 
     fn commits_handles(&self) -> bool {

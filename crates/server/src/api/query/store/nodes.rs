@@ -25,9 +25,23 @@ use crate::api::query::changes::vector_of;
 const NEARBY_IDS: usize = 16;
 const DRAWS_PER_PART: usize = 32;
 
-/// The first 63 bits, so that numbers are in the order of hashes.
-pub fn number_of(hash: MemoryHash) -> i64 {
-    (u128::from_be_bytes(hash.0) >> 65) as i64
+/// How many of the first bits of a hash make the number that `id()` returns. Numbers are thus in the order of hashes.
+#[derive(Clone, Copy)]
+pub struct Numbering(u32);
+
+impl Numbering {
+    pub const LONG: Self = Self(63);
+    const SHORT: Self = Self(53);
+
+    pub fn of(self, hash: MemoryHash) -> i64 {
+        (u128::from_be_bytes(hash.0) >> (u128::BITS - self.0)) as i64
+    }
+
+    /// The first hash with this number.
+    pub fn least_hash(self, number: i64) -> Option<u128> {
+        let number = u128::try_from(number).ok().filter(|it| it >> self.0 == 0)?;
+        Some(number << (u128::BITS - self.0))
+    }
 }
 
 pub fn gone(entity: &str) -> Error {
@@ -37,12 +51,19 @@ pub fn gone(entity: &str) -> Error {
 }
 
 impl EngineStore {
+    pub fn numbering(&self) -> Numbering {
+        match self.snapshot().space.extensions.has_short_ids {
+            true => Numbering::SHORT,
+            false => Numbering::LONG,
+        }
+    }
+
     #[inline]
     pub fn place_of(&self, node: NodeId) -> (usize, MemoryHash) {
         self.handles.borrow().place(node)
     }
 
-    pub(super) fn plain_to_stored(&self, element_id: &str) -> Result<MemoryId, MemoryIdError> {
+    pub fn plain_to_stored(&self, element_id: &str) -> Result<MemoryId, MemoryIdError> {
         id_in(self.snapshot().space.scope(), MemoryId::new(element_id)?)
     }
 
@@ -285,7 +306,7 @@ impl EngineStore {
             let kind = ErrorKind::ConstraintVerificationFailed;
             return Err(Error::new(kind, "UniquenessViolated", message));
         }
-        let id = number_of(hash);
+        let id = self.numbering().of(hash);
         Ok(Identity { element_id, id })
     }
 

@@ -10,7 +10,7 @@ use engram_cypher::store::{Direction, Identity, Neighbor, Token, Way};
 use engram_cypher::{Error, ErrorKind, NodeId, RelationshipId, Result};
 
 use super::caches::{ENTRY_BYTES, EdgeRecord, WEIGHT_TOKEN};
-use super::nodes::{gone, number_of};
+use super::nodes::{Numbering, gone};
 use super::observed::Read;
 use super::{EngineStore, LISTS_AHEAD, RECORDS_AHEAD};
 
@@ -27,7 +27,7 @@ pub fn headings(direction: Direction) -> &'static [Heading] {
 }
 
 /// The element id holds the key: the hashes of both ends, the ordinal if there is one, and the type.
-pub fn identity_of(key: &EdgeKey) -> Identity {
+pub fn identity_of(key: &EdgeKey, numbering: Numbering) -> Identity {
     let (kind, ordinal) = (key.relation.type_name(), key.relation.ordinal());
     let mut digits = [0; 64];
     for (pair, byte) in digits
@@ -46,7 +46,7 @@ pub fn identity_of(key: &EdgeKey) -> Identity {
     ]
     .concat();
     Identity {
-        id: number_of(MemoryHash::of(&element_id)),
+        id: numbering.of(MemoryHash::of(&element_id)),
         element_id: element_id.into(),
     }
 }
@@ -408,7 +408,7 @@ impl EngineStore {
             true => first.relation.clone(),
             false => Relation::parallel(kind, position, self.writer_tag()).ok_or_else(invalid)?,
         };
-        let identity = identity_of(&EdgeKey { relation, ..first });
+        let identity = identity_of(&EdgeKey { relation, ..first }, self.numbering());
         (self.caches.borrow_mut().positions).insert(first, (taken, position + 1));
         Ok(identity)
     }
@@ -478,7 +478,10 @@ mod tests {
             };
             assert_eq!(key.relation.type_name(), kind);
             assert_eq!(Relation::position_of(key.relation.as_str()), position);
-            assert_eq!(key_in(&identity_of(&key).element_id), Some(key));
+            assert_eq!(
+                key_in(&identity_of(&key, Numbering::LONG).element_id),
+                Some(key)
+            );
         }
         assert_eq!(key_in("é:é"), None);
     }

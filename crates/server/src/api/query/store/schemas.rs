@@ -83,7 +83,7 @@ impl EngineStore {
             self.read_schemas(0, [Some(scope.as_str()), None].map(schema_hash))?;
         inherited
             .definitions
-            .retain(|it| !it.is_constraint() || it.holds_in_each_scope());
+            .retain(|it| !it.is_unique() || it.holds_in_each_scope());
         let pair = Some((Arc::new(own), Some(Arc::new(inherited))));
         self.caches.borrow_mut().schemas.in_scope.clone_from(&pair);
         Ok(pair)

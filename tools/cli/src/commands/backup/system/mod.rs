@@ -11,7 +11,7 @@ use engram_backup::KeyEntry;
 use engram_client::{Error, ErrorKind};
 
 pub use self::parts::{Parts, part_args};
-pub use self::restore::{Selection, restore};
+pub use self::restore::{Selection, keep_ids, restore};
 pub use self::save::{save, save_lines, save_tenancy, settings_of};
 
 pub const OLDER_CLUSTER: &str =

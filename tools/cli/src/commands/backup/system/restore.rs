@@ -227,3 +227,17 @@ async fn restore_keys(
     }
     Ok(())
 }
+
+/// Gives a space that was just created the ids that `saved` had.
+pub async fn keep_ids(
+    client: &Client,
+    name: &str,
+    (backup, saved): (&Backup<'_>, &str),
+) -> Result<(), Failure> {
+    let line = backup.contents.system.lines.get(saved);
+    if !line.is_some_and(|it| it.has_short_ids) {
+        // An older cluster has no other ids.
+        drop(unless_refused(client.space(name).keep_long_ids().await)?);
+    }
+    Ok(())
+}

@@ -31,8 +31,10 @@ pub async fn save(
 pub async fn settings_of(client: &Client, name: &str) -> Result<LineEntry, Error> {
     let (space, mut line) = (client.space(name), LineEntry::default());
     line.schedule = ScheduleEntry::from_api(or_none(space.consolidation_schedule().await)?);
-    line.is_protected = or_none(space.protection().await)?.is_protected;
+    let protection = or_none(space.protection().await)?;
+    line.is_protected = protection.is_protected;
     if !name.contains('@') {
+        line.has_short_ids = protection.has_short_ids;
         let layout = or_none(space.layout().await)?;
         line.read_replicas = Some(layout.read_replicas).filter(|it| *it > 0);
         line.split_bytes = Some(layout.split_bytes).filter(|it| *it > 0);

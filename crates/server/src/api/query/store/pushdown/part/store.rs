@@ -13,7 +13,6 @@ use super::PartStore;
 use super::fetch::plain_hop;
 use super::reads::Read;
 use crate::api::query::store::decoded::decoded;
-use crate::api::query::store::nodes::number_of;
 use crate::api::query::store::pushdown::messages::Field;
 use crate::api::query::store::pushdown::packing::{Fact, Reader};
 use crate::api::query::store::relationships::identity_of;
@@ -161,7 +160,7 @@ impl Store for PartStore<'_> {
     }
 
     fn id(&self, node: NodeId) -> Result<i64> {
-        Ok(number_of(self.hash(node.0 as u32)))
+        Ok(self.own.numbering().of(self.hash(node.0 as u32)))
     }
 
     fn relationships(
@@ -235,7 +234,10 @@ impl Store for PartStore<'_> {
 
     fn relationship_identity(&self, relationship: RelationshipId) -> Result<Identity> {
         let key = self.key_of(&self.foreign.borrow(), relationship.0 as u32);
-        Ok(identity_of(&key.ok_or_else(|| self.unfit())?))
+        Ok(identity_of(
+            &key.ok_or_else(|| self.unfit())?,
+            self.own.numbering(),
+        ))
     }
 
     fn columns(&self) -> Option<&dyn Columns> {

@@ -1,0 +1,131 @@
+//! What surrounds a statement on a node: the files that it may read, its caller and the settings.
+
+use std::io::{self, Cursor, Read};
+use std::sync::Arc;
+use std::time::Duration;
+
+use engram_cypher::{Environment, Error, Map, Value};
+use engram_encoding::streams::{self, Reader};
+use engram_encoding::text::Mixed;
+use engram_encoding::zip;
+
+use super::csv_sources::{CsvSources, path_in, unreadable};
+use super::link::Link;
+use super::running::limits;
+use super::{QueryRoom, Statement};
+use crate::api::base::failure::QueryFailure;
+
+/// The parameter in which a client supplies files to `LOAD CSV`: a map from each name to its bytes or its text.
+const FILES_PARAMETER: &str = "engram.files";
+
+/// Takes the supplied files out of the parameters, which also travel to other nodes.
+pub(super) fn without_files(parameters: Map) -> (Map, Map) {
+    match parameters.get(FILES_PARAMETER).and_then(Value::as_map) {
+        None => (parameters, Map::default()),
+        Some(files) => (
+            parameters
+                .iter()
+                .filter(|it| *it.0 != *FILES_PARAMETER)
+                .cloned()
+                .collect(),
+            files.clone(),
+        ),
+    }
+}
+
+impl QueryRoom {
+    pub(crate) fn allow_csv_from(&self, sources: CsvSources) {
+        self.queries.csv_sources.get_or_init(|| sources);
+    }
+}
+
+pub(super) struct Surroundings<'a>(pub &'a Link, pub &'a Statement);
+
+impl Surroundings<'_> {
+    fn sources(&self) -> &CsvSources {
+        self.0
+            .services
+            .queries
+            .csv_sources
+            .get_or_init(CsvSources::default)
+    }
+
+    /// A supplied file goes by the last part of the path.
+    fn supplied(&self, url: &str) -> Option<Reader<'static>> {
+        let bytes: Arc<[u8]> = match self.1.files.get(path_in(url)?.rsplit('/').next()?)? {
+            Value::Bytes(bytes) => Arc::clone(bytes),
+            Value::String(text) => Arc::clone(text).into(),
+            _ => return None,
+        };
+        Some(Box::new(Cursor::new(bytes)))
+    }
+}
+
+fn decoded(source: Reader<'_>) -> io::Result<Box<dyn Read + '_>> {
+    let source = match streams::gunzipped(source)? {
+        (head, source) if head.starts_with(zip::ZIP_MAGIC) => zip::first_file(source)?,
+        (_, source) => source,
+    };
+    Ok(Box::new(Mixed::new(streams::utf8(source)?)))
+}
+
+impl Environment for Surroundings<'_> {
+    fn open(&self, url: &str) -> Result<Box<dyn Read + '_>, Error> {
+        let source = self
+            .supplied(url)
+            .map_or_else(|| self.sources().open(url, self.0), Ok)?;
+        decoded(source).map_err(|error| {
+            error.downcast().unwrap_or_else(|error| {
+                unreadable(format!("LOAD CSV cannot read the file: {error}"))
+            })
+        })
+    }
+
+    fn database(&self) -> String {
+        self.0.space.clone()
+    }
+
+    fn user(&self) -> (String, String) {
+        let caller = &self.0.caller;
+        let name = caller
+            .key()
+            .map_or_else(|| caller.label(), |it| it.name.clone());
+        (name, caller.role_name().to_owned())
+    }
+
+    fn settings(&self) -> Vec<(&'static str, Value, &'static str)> {
+        let (limits, address) = (limits(self.0), self.0.services.queries.bolt_address.get());
+        vec![
+            (
+                "db.memory.transaction.max",
+                Value::Int(limits.memory_bytes_max as i64),
+                "The bytes of memory that one statement may use.",
+            ),
+            (
+                "db.transaction.entities_written.max",
+                Value::Int(limits.entities_written_max as i64),
+                "The nodes and relationships that one transaction may write.",
+            ),
+            (
+                "dbms.security.allow_csv_import_from_file_urls",
+                (!self.sources().is_empty()).into(),
+                "Whether the node was started with --load-csv-from.",
+            ),
+            (
+                "server.bolt.enabled",
+                address.is_some().into(),
+                "Whether the node serves Bolt.",
+            ),
+        ]
+    }
+
+    fn sleep(&self, time: Duration) -> Result<(), Error> {
+        self.0.wait(|link| async move {
+            let slept = link
+                .while_running(link.seams().clock.sleep(time.min(2 * link.work_left())))
+                .await?;
+            Ok(slept.ok_or(QueryFailure::Timeout)?)
+        })?;
+        self.0.check_interrupt()
+    }
+}

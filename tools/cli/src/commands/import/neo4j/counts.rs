@@ -1,0 +1,68 @@
+//! Compares the numbers of nodes and relationships. Neo4j answers each of these statements without a scan.
+
+use engram_client::{Query, SpaceClient, plain_json};
+use serde::Serialize;
+
+use super::database::Database;
+use super::schema::quoted;
+use crate::terminal::failure::Failure;
+
+pub(super) const NODES: &str = "MATCH (n) RETURN count(n) AS count";
+pub(super) const RELATIONSHIPS: &str = "MATCH ()-[r]->() RETURN count(r) AS count";
+
+#[derive(Serialize)]
+pub(super) struct Count {
+    /// `nodes`, `relationships`, `(:Label)` or `[:TYPE]`.
+    pub of: String,
+    pub source: u64,
+    pub space: u64,
+}
+
+pub(super) async fn in_source(database: &mut Database, statement: &str) -> Result<u64, Failure> {
+    let rows = database.rows(statement).await?;
+    let count = rows.first().and_then(|it| it.get("count")?.as_int());
+    Ok(count.unwrap_or(0).unsigned_abs())
+}
+
+/// Of all nodes, all relationships, and each label and type of the source.
+pub(super) async fn compare(
+    database: &mut Database,
+    space: &SpaceClient,
+) -> Result<Vec<Count>, Failure> {
+    let mut statements = vec![
+        ("nodes".to_owned(), NODES.to_owned()),
+        ("relationships".to_owned(), RELATIONSHIPS.to_owned()),
+    ];
+    let labels = database
+        .rows("CALL db.labels() YIELD label RETURN label")
+        .await?;
+    for name in labels.iter().filter_map(|it| it.get("label")?.as_str()) {
+        let statement = format!("MATCH (n:{}) RETURN count(n) AS count", quoted(name));
+        statements.push((format!("(:{name})"), statement));
+    }
+    let listing = "CALL db.relationshipTypes() YIELD relationshipType RETURN relationshipType";
+    let types = database.rows(listing).await?;
+    for name in types
+        .iter()
+        .filter_map(|it| it.get("relationshipType")?.as_str())
+    {
+        let statement = format!("MATCH ()-[r:{}]->() RETURN count(r) AS count", quoted(name));
+        statements.push((format!("[:{name}]"), statement));
+    }
+    let mut counts = Vec::new();
+    for (of, statement) in statements {
+        let source = in_source(database, &statement).await?;
+        let rows = Box::pin(space.query(Query::new(statement).read_only()))
+            .await?
+            .rows;
+        let space = rows
+            .first()
+            .and_then(|it| plain_json(it.values.first()?).as_u64());
+        counts.push(Count {
+            of,
+            source,
+            space: space.unwrap_or(0),
+        });
+    }
+    Ok(counts)
+}
