@@ -87,6 +87,10 @@ async fn work(
     let (client, clock) = (&context.client, &context.clock);
     let space = client.space(SPACE);
     retry(clock, || space.set_protected(true)).await?;
+    // Nodes store the latest changes as commands. Further ones make them encode the map itself, which a restart reads.
+    for millis in [1_000, 2_000, 0] {
+        retry(clock, || space.set_refractory_period(millis)).await?;
+    }
     let mut copy = Followed {
         cursor: retry(clock, || space.cursor()).await?,
         ..Followed::default()
