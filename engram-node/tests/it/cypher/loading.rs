@@ -167,3 +167,18 @@ fn a_merge_and_an_import_with_times_are_checked_for_required_properties() {
         );
     });
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_space_with_the_ids_of_0_3_keeps_them_in_a_branch_and_a_restored_copy() {
+    let shell = Shell::new().await;
+    shell.json(0, "engram space create s --replicas 1");
+    shell.client().space("s").keep_long_ids().await.unwrap();
+    rows(&shell, r#"CREATE ({_id: "a"})"#);
+    let copies = "engram backup create saved && engram restore saved --space s --as copy";
+    shell.says(0, &format!("{copies} && engram branch create s b"), "s@b");
+    for name in ["s", "s@b", "copy"] {
+        let found = shell.json(0, &format!("engram query {name} 'MATCH (n) RETURN id(n)'"));
+        // What release 0.3 answers.
+        assert_eq!(found["rows"], json!([[845_295_670_003_028_521_i64]]));
+    }
+}
