@@ -7,6 +7,7 @@ const FILES: &[&str] = &[
     "engram/v1/engram.proto",
     "engram/v1/activity.proto",
     "engram/v1/consolidation.proto",
+    "engram/v1/contents.proto",
     "engram/v1/conversations.proto",
     "engram/v1/cypher.proto",
     "engram/v1/disks.proto",
