@@ -15,5 +15,5 @@ done
 export ENGRAM_BINARY="$binary" PYTHONPATH="$PWD/src"
 # The tests start many interpreters, and pip has not compiled their packages.
 export PYTHONPYCACHEPREFIX="$venv/bytecode" PYTHONDONTWRITEBYTECODE=
-export LANGSMITH_TRACING=false LANGCHAIN_TRACING_V2=false
+export LANGSMITH_TRACING=false LANGCHAIN_TRACING_V2=false OPENAI_AGENTS_DISABLE_TRACING=1 OTEL_SDK_DISABLED=true
 exec "$venv/bin/python" -m pytest "$@"

@@ -7,6 +7,7 @@ import pytest
 from langgraph.store.base import GetOp, ListNamespacesOp, MatchCondition, PutOp, SearchOp
 from langgraph.store.memory import InMemoryStore
 
+import engram_graph
 from engram_graph.langgraph import EngramStore, search
 
 LABELS = ["a", "b", 'q"\\ é']
@@ -121,8 +122,13 @@ async def test_random_operations(shared_db, space_name, seed, index, monkeypatch
     if seed == 3:
         monkeypatch.setattr(search, "RECALL_LIMIT_MAX", 4)
     generator = random.Random(seed)
+    if index is None:
+        shared_db.space(space_name, create=True, embedder=None)
     store, reference = EngramStore(shared_db, space_name, index=index), Reference(index=index)
     source, answered = operations(generator), 0
+    if index is None:
+        # InMemoryStore ignores a query then.
+        source = (op._replace(query=None) if isinstance(op, SearchOp) else op for op in source)
     batch = [PutOp(("a",), "first", {"n": 0})]
     for step in range(120):
         actual = await store.abatch(batch) if step % 2 else store.batch(batch)
@@ -150,3 +156,33 @@ async def test_an_async_embedder_and_a_value_that_is_not_json(shared_db, space_n
     with pytest.raises(ValueError, match="'k' is not JSON"):
         store.put(("u1",), "k", {"set": {1}})
     assert EngramStore(shared_db, space_name).get(("u1",), "k").value == {"text": "tea"}
+
+
+def test_a_query_searches_without_an_index(shared_db, space_name):
+    # As earlier releases made it.
+    shared_db.space(space_name, create=True, embedder=None, keywords=False)
+    store = EngramStore(shared_db, space_name)
+    store.put(("u1",), "home", {"text": "lives in Oslo", "n": 1})
+    store.put(("u1",), "hidden", {"text": "tea, tea and tea", "n": 1}, index=False)
+    store.put(("u1",), "gift", {"text": "gave a tin of tea to a neighbour in May", "n": 2})
+    store.put(("u1",), "drink", {"text": "tea", "n": 1})
+    store.put(("u2",), "other", {"text": "tea", "n": 1})
+
+    def keys(**options):
+        found = store.search(("u1",), query="tea", **options)
+        return [(item.key, item.score is not None) for item in found]
+
+    everything = [("drink", True), ("gift", True), ("home", False), ("hidden", False)]
+    assert keys() == everything
+    assert [keys(limit=1, offset=offset)[0] for offset in range(4)] == everything
+    assert keys(filter={"n": {"$gt": 1}}, limit=1) == [("gift", True)]
+
+
+def test_a_store_works_where_no_model_can_be_loaded(tmp_path, monkeypatch):
+    monkeypatch.setenv("ENGRAM_MODEL_DIR", str(tmp_path))
+    with engram_graph.connect(tmp_path / "data", timeout=60) as db:
+        with pytest.warns(UserWarning, match="keywords only"):
+            store = EngramStore(db)
+        store.put(("u1",), "home", {"text": "lives in Oslo"})
+        store.put(("u1",), "drink", {"text": "prefers tea"})
+        assert store.search(("u1",), query="tea")[0].key == "drink"

@@ -55,8 +55,10 @@ print(space.recall([1, 2])[0].id)
 
 def test_the_examples_of_the_guide_run(tmp_path):
     guides = PYTHON.parent / "docs" / "guides"
-    guide = (guides / "python.md").read_text() + (guides / "langchain.md").read_text()
+    names = ("python.md", "langchain.md", "agent-frameworks.md")
+    guide = "".join((guides / name).read_text() for name in names)
     blocks = re.findall(r"(?<!-->\n)^```python\n(.*?)^```", guide, re.DOTALL | re.MULTILINE)
     command = [sys.executable, "-c", "\n".join([*blocks, "db.close()"])]
     output = subprocess.check_output(command, cwd=tmp_path, text=True)
     assert output.splitlines()[0] == "The harbour budget was approved in May."
+    assert "drink" in output.splitlines()

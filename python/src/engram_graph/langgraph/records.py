@@ -24,6 +24,8 @@ from engram_graph.errors import invalid
 from engram_graph.types import Memory
 
 ITEM, VECTOR, NAMESPACE = "langgraph:item", "langgraph:vector", "langgraph:namespace"
+UNINDEXED = "unindexed"
+"""The property of an item that no query may rank."""
 SEARCH_TERMS_MAX = 32
 """Terms in one filter, which keeps it within the server's limit."""
 
@@ -81,6 +83,8 @@ def item_records(op: PutOp, vectors: list[list[float]], order: int, revision: st
     id = item_id(op.namespace, op.key)
     shared = {"terms": prefixes + _field_terms(json.loads(content)), "revision": revision}
     own = {"namespace": list(op.namespace), "key": op.key, "order": order, "vectors": len(vectors)}
+    if op.index is False:
+        own[UNINDEXED] = True
     item = Memory(id, content, [ITEM], shared | own, vectors[0] if vectors else None)
     further = zip(vector_ids(item), vectors[1:], strict=True)
     return [item, *(Memory(at, "", [VECTOR], shared | {"item": id}, row) for at, row in further)]

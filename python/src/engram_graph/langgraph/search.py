@@ -1,5 +1,6 @@
 """Searches of the store, with and without a query."""
 
+import functools
 import json
 import math
 from collections.abc import Iterable
@@ -7,18 +8,23 @@ from typing import Any
 
 from langgraph.store.base import SearchItem, SearchOp
 
+from engram_graph._texts import question
+from engram_graph.errors import EngramError
 from engram_graph.langgraph import records
 from engram_graph.langgraph.matching import passes
 from engram_graph.sync import Space
 from engram_graph.types import Hit, Memory
 
 RECALL_LIMIT_MAX = 1000
+SEARCH_LIMIT_MAX = 200
 
 
 def search(space: Space, op: SearchOp, vector: list[float] | None) -> list[SearchItem]:
     end = op.offset + op.limit
     if op.limit <= 0:
         return []
+    if vector is None and (asked := question(op.query or "")):
+        return _answering(space, op, asked, end)[op.offset : end]
     if vector is None:
         return [records.search_item_of(item) for item in _listed(space, op, {})[op.offset : end]]
     found = _nearest(space, op, vector, end)[op.offset : end]
@@ -44,6 +50,35 @@ def _listed(space: Space, op: SearchOp, tests: dict[str, Any]) -> list[Memory]:
     ages = {records.namespace_of(it): it.properties["order"] for it in stored}
     items.sort(key=lambda item: (ages.get(records.namespace_of(item), 0), item.properties["order"]))
     return items
+
+
+def _answering(space: Space, op: SearchOp, asked: str, count: int) -> list[SearchItem]:
+    """The hits of the space's own search, and then the other items, which have no score."""
+    scores, found = {hit.id: hit.score for hit in _text_hits(space, op, asked)}, []
+    ids = list(scores)
+    for start in range(0, len(ids), count):
+        items = space.get_many(ids[start : start + count])
+        found += [records.search_item_of(it, scores[it.id]) for it in items if _is_wanted(it, op)]
+        if len(found) >= count:
+            return found
+    others = (item for item in _listed(space, op, {}) if item.id not in scores)
+    return found + [records.search_item_of(item) for item in others]
+
+
+def _text_hits(space: Space, op: SearchOp, asked: str) -> list[Hit]:
+    """Always asks for as many, because scores depend on that, and pages must agree."""
+    filter = records.candidates(op, records.ITEM) | {records.UNINDEXED: {"$ne": True}}
+    ask = functools.partial(
+        space.search, asked, limit=SEARCH_LIMIT_MAX, filter=filter, mode="fused", with_content=False
+    )
+    try:
+        return ask()
+    except EngramError as error:
+        # Earlier releases made the space without that index.
+        if error.code not in ("NO_KEYWORD_INDEX", "INDEX_BUILDING"):
+            raise
+    space.index_keywords()
+    return ask()
 
 
 def _nearest(space: Space, op: SearchOp, vector: list[float], count: int) -> list[SearchItem]:

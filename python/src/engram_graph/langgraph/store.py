@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import warnings
 from collections.abc import Iterable
 from dataclasses import dataclass
 
@@ -17,11 +18,11 @@ from langgraph.store.base import (
 )
 from langgraph.store.base.embed import ensure_embeddings, get_text_at_path, tokenize_path
 
-from engram_graph.errors import invalid
+from engram_graph.errors import EngramError, NotFoundError, invalid
 from engram_graph.langgraph import records
 from engram_graph.langgraph.matching import fits
 from engram_graph.langgraph.search import search
-from engram_graph.sync import Database
+from engram_graph.sync import Database, Space
 from engram_graph.types import Memory
 
 
@@ -36,10 +37,28 @@ class _Plan:
     queries: list[str]
 
 
+def _text_space(db: Database, name: str) -> Space:
+    """An existing space keeps its settings. A store must also work where no model can be had."""
+    space = db.space(name)
+    try:
+        space.describe()
+        return space
+    except NotFoundError:
+        pass
+    try:
+        return db.space(name, create=True)
+    except EngramError as error:
+        if error.code not in ("EMBEDDER_FAILED", "EMBEDDER_FORBIDDEN", "UNKNOWN_EMBEDDER"):
+            raise
+        warnings.warn(f"{name!r} is searched by keywords only: {error}", stacklevel=3)
+    return db.space(name, create=True, embedder=None)
+
+
 class EngramStore(BaseStore):
     """A persistent store that answers as LangGraph's InMemoryStore does.
 
-    Values must be JSON. A missing space is created, with `index["dims"]` dimensions.
+    Values must be JSON. A missing space is created, with `index["dims"]` dimensions. Without an
+    `index` it gets the built-in embedder, and a query is answered by the space's own search.
     """
 
     def __init__(
@@ -48,7 +67,7 @@ class EngramStore(BaseStore):
         self._embeddings = ensure_embeddings(index.get("embed")) if index else None
         self._fields = (index or {}).get("fields") or ["$"]
         if not index:
-            self.space = db.space(space, create=True, embedder=None, keywords=False)
+            self.space = _text_space(db, space)
         elif "dims" in index:
             self.space = db.space(space, create=True, dimension=index["dims"], metric="cosine")
         else:
