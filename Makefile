@@ -146,6 +146,7 @@ check-api: bootstrap ## the public Rust API against that of each release since 0
 references: bootstrap ## regenerate docs/reference from the code
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test --locked -p engram-cypher --lib -- functions::tests::reference
+	@$(MAKE) --no-print-directory typescript-types
 
 # Two tests of 0.2 expect what has changed on purpose: main's callers in a checkout of another branch, which was a wrong
 # result, and exactly seven code tools. python/tests has their successors.
@@ -174,6 +175,17 @@ test-monitoring: build ## a real Prometheus and a collector watch three nodes: m
 .PHONY: test-console
 test-console: build ## the web console in Chromium (from Debian) against real nodes (ARGS="-k NAME")
 	@scripts/test-console.sh $(TARGET_DIR)/debug/engram $(ARGS)
+
+.PHONY: typescript typescript-types test-typescript
+typescript: ## the tarball of the TypeScript client: target/engram-graph-VERSION.tgz
+	@scripts/pack-typescript.sh $(TARGET_DIR)
+
+typescript-types: ## regenerate the TypeScript client's types from docs/reference/openapi.json
+	@scripts/typescript-tools.sh
+	@node typescript/generate.mjs
+
+test-typescript: build ## the TypeScript client, installed from its tarball, under Node and in Chromium against real nodes (ARGS=faults)
+	@scripts/test-typescript.sh $(TARGET_DIR)/debug/engram $(ARGS)
 
 .PHONY: wasm test-javascript test-wasm
 WASM := $(abspath $(TARGET_DIR))/engram-pack
@@ -260,12 +272,14 @@ check: bootstrap ## read-only: formatting, lints, licences and sources of depend
 	@$(CLIPPY)
 	@scripts/check-python.sh
 	@scripts/check-console.sh
+	@scripts/check-typescript.sh
 	@scripts/check_dependencies.py
 	@scripts/deny.sh
 
 fix: bootstrap ## formatting, and lints that can be fixed by themselves
 	@$(CARGO) fmt --all
 	@$(CARGO) clippy $(SELECT) --all-targets --fix --allow-dirty --allow-staged
+	@scripts/check-typescript.sh --write
 
 deny: ## licences, bans, sources; advisories where their database can be reached
 	@scripts/deny.sh
