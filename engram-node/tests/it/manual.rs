@@ -333,12 +333,14 @@ sessions! {
     the_code_team_session_runs: "docs/guides/code-team.md", NO_SERVER, ["sent 1 notice"];
     the_consolidation_session_runs: "docs/guides/consolidation.md", NO_SERVER,
         ["3 of 4 episodes consolidated", "episodes: mon, tue, wed"];
+    the_chat_export_session_runs: "docs/guides/chat-exports.md", NO_SERVER, ["named Bruno"];
     the_conversation_session_runs: "docs/guides/conversations.md", NO_SERVER,
         ["superseded on 2024-03-01"];
     the_cypher_session_runs: "docs/guides/cypher.md", NO_SERVER, ["parse_config"];
     the_disaster_drill_runs: "docs/guides/operations/disasters.md", 25_000..27_000,
         ["may-lack-writes", "Recovered as cluster", "healthy", "restored: 1 memories"];
     the_document_session_runs: "docs/guides/documents.md", NO_SERVER, ["rebuilt in 1932"];
+    the_notes_session_runs: "docs/guides/notes.md", NO_SERVER, ["aliases: The Pilot", "links_to"];
     the_history_session_runs: "docs/guides/history.md", NO_SERVER,
         ["conflict in tea (open)", "1 conflict resolved", "reverted notes to v1"];
     the_http_session_runs: "docs/guides/http.md", 27_000..29_000,
@@ -351,6 +353,7 @@ sessions! {
     the_moving_session_runs: "docs/guides/moving-from-neo4j.md", NO_SERVER, ["Rent"];
     the_neo4j_session_runs: "docs/guides/coming-from-neo4j.md", NO_SERVER, ["Night Train"];
     the_pack_session_runs: "docs/guides/packs.md", NO_SERVER, ["into notes.pack", "70 degrees"];
+    the_contents_session_runs: "docs/guides/contents.md", NO_SERVER, ["superseded by new"];
     the_scope_session_runs: "docs/guides/scopes.md", NO_SERVER, ["Ann drinks tea"];
     the_security_session_runs: "docs/guides/operations/security.md", NO_SERVER, ["node1"];
     the_text_session_runs: "docs/guides/text.md", NO_SERVER, ["3 added", "path: ", "[meeting.md]"];

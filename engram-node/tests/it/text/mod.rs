@@ -1,16 +1,19 @@
 //! `add`, `search` and `context` with the real binary. The tests of `model` use the built-in model.
 
 mod changing;
+mod contents;
 mod context;
 mod conversations;
 mod converted;
 mod copies;
 mod documents;
+mod exports;
 mod files;
 mod forgetting;
 mod forms;
 mod model;
 mod model_settings;
+mod notes;
 pub mod provider;
 mod rate_limits;
 mod searching;
@@ -67,14 +70,15 @@ impl Project {
         }
     }
 
-    fn run_with(&self, words: &[&str], stdin: &str) -> Output {
+    /// The command, with pipes.
+    fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_engram"));
         for (name, _) in std::env::vars() {
             if name.starts_with("ENGRAM_") && !name.starts_with("ENGRAM_MODEL_") {
                 command.env_remove(name);
             }
         }
-        let mut child = command
+        command
             .args(words)
             .env("ENGRAM_LOCAL", self.at("memory"))
             .env("ENGRAM_OUTPUT", "json")
@@ -82,9 +86,12 @@ impl Project {
             .current_dir(&self.working)
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("it starts");
+            .stderr(Stdio::piped());
+        command
+    }
+
+    fn run_with(&self, words: &[&str], stdin: &str) -> Output {
+        let mut child = self.command(words).spawn().expect("it starts");
         let mut pipe = child.stdin.take().expect("a pipe");
         pipe.write_all(stdin.as_bytes()).expect("written");
         drop(pipe);

@@ -11,6 +11,7 @@
 mod absent;
 mod authored;
 mod cache;
+mod directories;
 mod filed;
 mod hidden;
 mod links;
@@ -50,6 +51,8 @@ use futures::{Stream, StreamExt as _, stream};
 
 pub(crate) use self::authored::is_added_to;
 use self::cache::Cache;
+#[doc(hidden)]
+pub use self::directories::{Directories, FileEvent};
 pub(crate) use self::filed::{AuthoredFile, Mode as SaveMode, save as save_authored};
 use self::mount::Mount;
 pub use self::origin::{FETCHED_BYTES_MAX, FetchError, Fetched, Unpacker};

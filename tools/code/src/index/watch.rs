@@ -1,6 +1,4 @@
 //! Runs the indexer whenever the tree changes.
-//!
-//! Each directory that the walk enters is watched by itself, so ignored ones cost nothing.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -8,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use engram_platform::files::{version, with_slashes};
-use notify::event::ModifyKind;
-use notify::{Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::directories::{Directories, FileEvent};
 use super::scan::{Scope, is_hidden_config};
 use super::{IndexError, Indexer, Report, unread};
 use crate::languages::Language;
@@ -49,9 +46,8 @@ struct Inbox {
 /// Keeps a space up to date with a tree.
 pub struct Watcher {
     indexer: Indexer,
-    notifier: RecommendedWatcher,
+    directories: Directories,
     inbox: Arc<Inbox>,
-    watched: BTreeSet<PathBuf>,
     next: Next,
 }
 
@@ -84,16 +80,10 @@ impl Watcher {
                 receiver.arrived.notify_one();
             }
         };
-        let config = notify::Config::default()
-            .with_follow_symlinks(false)
-            .with_event_kinds(EventKindMask::CORE);
-        let notifier =
-            RecommendedWatcher::new(handler, config).map_err(|error| watch_error(&error))?;
         Ok(Self {
             indexer,
-            notifier,
+            directories: Directories::new(handler)?,
             inbox,
-            watched: BTreeSet::new(),
             next: Next::First,
         })
     }
@@ -138,7 +128,7 @@ impl Watcher {
                 self.next = Next::Events;
             }
             let pending = std::mem::take(&mut *self.inbox.pending.lock());
-            let has_directories = self.forget_directories(&pending.entries);
+            let has_directories = self.directories.forget(&pending.entries);
             let is_unseen = pending.git && self.indexer.tree.has_absent_files;
             if self.next != Next::Events || pending.all || has_directories || is_unseen {
                 return Scope::All;
@@ -193,28 +183,6 @@ impl Watcher {
         }
     }
 
-    /// Stops watching the directories at and below `entries`, which may have been replaced. Returns
-    /// whether any of `entries` is or was a directory.
-    fn forget_directories(&mut self, entries: &BTreeSet<PathBuf>) -> bool {
-        let mut has_directories = false;
-        for entry in entries {
-            let below = self
-                .watched
-                .range(entry.clone()..)
-                .take_while(|it| it.starts_with(entry));
-            let below = Vec::from_iter(below.cloned());
-            has_directories |= !below.is_empty() || entry.is_dir();
-            below.iter().for_each(|directory| self.unwatch(directory));
-        }
-        has_directories
-    }
-
-    fn unwatch(&mut self, directory: &Path) {
-        self.watched.remove(directory);
-        // The watch of a deleted directory has ended by itself.
-        drop(self.notifier.unwatch(directory));
-    }
-
     /// Watches the directories of the last walk. Returns whether any is new.
     fn watch_directories(&mut self) -> Result<bool, IndexError> {
         let mut wanted = BTreeSet::from_iter(std::mem::take(
@@ -229,35 +197,19 @@ impl Watcher {
                 repository.git_dir().join("logs"),
             ]);
         }
-        for directory in &self.watched - &wanted {
-            self.unwatch(&directory);
-        }
-        let count = self.watched.len();
-        for directory in &wanted - &self.watched {
-            match self.notifier.watch(&directory, RecursiveMode::NonRecursive) {
-                Ok(()) => drop(self.watched.insert(directory)),
-                // The next walk reports it as unreadable, or does not find it.
-                Err(_) if directory.read_dir().is_err() => {}
-                Err(error) => return Err(watch_error(&error)),
-            }
-        }
-        Ok(self.watched.len() > count)
+        self.directories.watch(&wanted)
     }
 }
 
 impl Pending {
     /// Returns whether the event may matter.
-    fn add(&mut self, event: notify::Result<Event>, root: &Path, git_dir: Option<&Path>) -> bool {
-        let Some(event) = event.ok().filter(|event| !event.need_rescan()) else {
+    fn add(&mut self, event: Option<FileEvent>, root: &Path, git_dir: Option<&Path>) -> bool {
+        let Some(FileEvent { paths, is_entry }) = event else {
             self.all = true;
             return true;
         };
-        let is_entry = !matches!(
-            event.kind,
-            EventKind::Access(_) | EventKind::Modify(ModifyKind::Data(_))
-        );
         let mut matters = false;
-        for path in event.paths {
+        for path in paths {
             if git_dir.is_some_and(|it| path.starts_with(it)) {
                 (self.git, matters) = (true, true);
                 continue;
@@ -285,8 +237,4 @@ impl Pending {
         }
         matters
     }
-}
-
-fn watch_error(error: &notify::Error) -> IndexError {
-    IndexError::Watch(error.to_string())
 }

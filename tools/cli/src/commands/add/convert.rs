@@ -1,4 +1,4 @@
-//! The formats that a child process converts to Markdown: PDF, Word, HTML, RTF, EPUB and notebooks.
+//! The formats that a child process converts to Markdown.
 
 use std::io::Read as _;
 use std::path::Path;
@@ -16,13 +16,24 @@ use crate::formats::decode::Reader;
 const PAGES_SHOWN: usize = 10;
 
 /// Each format with its extensions, and its name in the converter.
-const FORMATS: [(Format, &str, documents::Format); 6] = [
+const FORMATS: [(Format, &str, documents::Format); 9] = [
     (Format::Pdf, "pdf", documents::Format::Pdf),
     (Format::Docx, "docx docm dotx doc", documents::Format::Word),
     (Format::Html, "html htm xhtml", documents::Format::Html),
     (Format::Rtf, "rtf", documents::Format::Rtf),
     (Format::Epub, "epub", documents::Format::Epub),
     (Format::Ipynb, "ipynb", documents::Format::Notebook),
+    (
+        Format::Spreadsheet,
+        "xlsx xlsm xltx xlsb xls ods",
+        documents::Format::Spreadsheet,
+    ),
+    (
+        Format::Slides,
+        "pptx pptm ppsx ppt odp",
+        documents::Format::Slides,
+    ),
+    (Format::Csv, "csv tsv", documents::Format::Csv),
 ];
 
 pub(super) fn format_of_extension(extension: &str) -> Option<Format> {
@@ -54,7 +65,12 @@ pub(super) fn read(
     format: documents::Format,
 ) -> Result<(v1::Document, Option<String>), Problem> {
     let mut bytes = Vec::new();
-    (source.take(CONVERTED_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
+    if format == documents::Format::Csv {
+        // It declares no encoding, so it is decoded or refused like any text.
+        bytes = text_document(source)?.text.into_bytes();
+    } else {
+        (source.take(CONVERTED_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
+    }
     let is_doc = path
         .extension()
         .is_some_and(|it| it.eq_ignore_ascii_case("doc"));
@@ -65,8 +81,17 @@ pub(super) fn read(
         }
         // Plain text has this extension, too.
         Err(Error::OtherFormat(_)) if is_doc => {
-            let document = text_document(Box::new(std::io::Cursor::new(bytes)), Format::Text)?;
+            let document = text_document(Box::new(std::io::Cursor::new(bytes)))?;
             Ok((document, None))
+        }
+        // Without the names of its columns in each row, it may fit.
+        Err(error @ Error::TextSize) if format == documents::Format::Csv => {
+            let document = text_document(Box::new(std::io::Cursor::new(bytes)))?;
+            let warning = format!(
+                "{}: it is added as plain text, because as a table {error}",
+                place(path, None)
+            );
+            Ok((document, Some(warning)))
         }
         Err(error) => Err(Problem::new(None, error)),
     }

@@ -1,6 +1,6 @@
 //! From the paths on the command line to files and pipes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
 
@@ -8,6 +8,7 @@ use engram_platform::files::with_slashes;
 use ignore::{DirEntry, WalkBuilder};
 
 use super::input::{Format, Input, Problem, open, place};
+use super::notes::is_obsidian_data;
 use super::summary::Summary;
 use super::unreadable;
 use crate::formats::source::is_stdin;
@@ -31,6 +32,24 @@ pub(super) struct Found {
     pub inputs: Vec<Input>,
     /// The position in `inputs` of each origin, or of each pipe's name.
     pub positions: BTreeMap<String, usize>,
+    /// The absolute paths of the directories that were entered.
+    pub directories: BTreeSet<PathBuf>,
+    /// The origins of the files that are neither read nor removed.
+    set_aside: BTreeSet<String>,
+}
+
+impl Found {
+    pub fn has(&self, origin: &str) -> bool {
+        self.positions.contains_key(origin) || self.set_aside.contains(origin)
+    }
+
+    /// Takes files out of `inputs`, which must have no pipe.
+    pub fn set_aside(&mut self, is_unchanged: impl Fn(&str) -> bool) {
+        let unchanged = self.inputs.extract_if(.., |it| is_unchanged(&it.origin));
+        self.set_aside.extend(unchanged.map(|input| input.origin));
+        let origins = self.inputs.iter().map(|input| input.origin.clone());
+        self.positions = origins.zip(0..).collect();
+    }
 }
 
 pub(super) struct Finder<'a> {
@@ -160,6 +179,7 @@ impl<'a> Finder<'a> {
             };
             is_whole &= entry.error().is_none();
             if entry.file_type().is_some_and(|kind| kind.is_dir()) {
+                self.found.directories.insert(entry.into_path());
                 continue;
             }
             let inner = entry.path().strip_prefix(absolute).unwrap_or(entry.path());
@@ -184,7 +204,9 @@ impl<'a> Finder<'a> {
             .require_git(in_repository)
             .git_global(false)
             .sort_by_file_name(Ord::cmp)
-            .filter_entry(move |entry| Some(entry.path()) != database.as_deref())
+            .filter_entry(move |entry| {
+                Some(entry.path()) != database.as_deref() && !is_obsidian_data(entry.path())
+            })
             .build()
     }
 
@@ -197,6 +219,13 @@ impl<'a> Finder<'a> {
         }
         if !entry.file_type().is_some_and(|kind| kind.is_file()) {
             return Err(Problem::new(None, "it is not a regular file"));
+        }
+        let name = entry.file_name().to_string_lossy();
+        if name.ends_with('~') || (name.starts_with('#') && name.ends_with('#')) {
+            return Err(Problem::new(
+                None,
+                "it is an editor's backup; name it to add it",
+            ));
         }
         let input = self.input(path);
         Ok(Input {

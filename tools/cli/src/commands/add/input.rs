@@ -7,7 +7,8 @@ use clap::ValueEnum;
 use engram_client::types as v1;
 use engram_code::encoding::{Mixed, decode};
 
-use super::markdown::Markdown;
+use super::markdown::FRONT_MATTER;
+use super::notes::Note;
 use super::{convert, record};
 use crate::formats::decode::{Reader, gunzipped, uncompressed, utf8};
 use crate::formats::error::LoadError;
@@ -18,8 +19,6 @@ use crate::formats::source::{Source, name_of};
 const TEXT_FILE_BYTES_MAX: usize = 8 << 20;
 /// Bytes of the title that `add` takes from a Markdown file.
 const MARKDOWN_TITLE_BYTES_MAX: usize = 1_024;
-/// The property with the front matter of a Markdown file.
-const FRONT_MATTER: &str = "front_matter";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Format {
@@ -41,6 +40,12 @@ pub(super) enum Format {
     Epub,
     /// A Jupyter notebook
     Ipynb,
+    /// A spreadsheet of Excel or OpenDocument
+    Spreadsheet,
+    /// A presentation of PowerPoint or OpenDocument
+    Slides,
+    /// A table with commas, semicolons or tabs between its cells
+    Csv,
 }
 
 impl Format {
@@ -119,11 +124,16 @@ impl Input {
             None => self.detect_format()?,
         };
         self.format = Some(format);
-        let path = self.path.clone();
+        let (path, origin) = (self.path.clone(), self.origin.clone());
         let bytes = self.bytes(last)?;
         Ok(match (format, convert::needed_for(format)) {
             (Format::Jsonl, _) => Documents::Records(lines(bytes)?),
-            (_, None) => Documents::One(Some(text_document(bytes, format)?.into())),
+            (Format::Markdown, _) => {
+                let note = Note::read(&text_document(bytes)?.text, &origin);
+                let warning = (note.warning).map(|it| format!("{}: {it}", place(&path, None)));
+                Documents::Converted(Some(markdown_document(note).into()), warning)
+            }
+            (_, None) => Documents::One(Some(text_document(bytes)?.into())),
             (_, Some(format)) => {
                 let (document, warning) = convert::read(&path, bytes, format)?;
                 Documents::Converted(Some(Box::new(document)), warning)
@@ -190,7 +200,11 @@ fn lines(bytes: Reader<'_>) -> io::Result<Lines<Mixed<Reader<'_>>>> {
     Ok(Lines::new(Mixed::new(utf8(uncompressed(bytes)?)?)))
 }
 
-pub(super) fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Document, Problem> {
+pub(super) fn read_text(path: &Path) -> Result<String, Problem> {
+    Ok(text_document(gunzipped(open(path)?.into_raw()?)?.1)?.text)
+}
+
+pub(super) fn text_document(source: Reader<'_>) -> Result<v1::Document, Problem> {
     let too_large = || {
         let limit = TEXT_FILE_BYTES_MAX >> 20;
         Problem::new(None, format!("it is larger than {limit} MiB; split it"))
@@ -205,25 +219,24 @@ pub(super) fn text_document(source: Reader<'_>, format: Format) -> Result<v1::Do
     if text.len() > TEXT_FILE_BYTES_MAX {
         return Err(too_large());
     }
-    Ok(match format {
-        Format::Markdown => markdown_document(Markdown::parse(&text)),
-        _ => v1::Document {
-            text,
-            ..Default::default()
-        },
+    Ok(v1::Document {
+        text,
+        ..Default::default()
     })
 }
 
-fn markdown_document(mut parsed: Markdown) -> v1::Document {
+fn markdown_document(note: Note) -> v1::Document {
+    let mut parsed = note.markdown;
+    let fields = (note.properties.into_iter()).map(|(key, value)| (key, value.into()));
     let length = parsed.title.floor_char_boundary(MARKDOWN_TITLE_BYTES_MAX);
     parsed.title.truncate(length);
     let matter = Some(parsed.front_matter).filter(|matter| !matter.is_empty());
     let matter = matter.map(|it| (FRONT_MATTER.to_owned(), serde_json::Value::from(it).into()));
     v1::Document {
         title: parsed.title,
-        text: parsed.body,
+        text: engram_documents::label_tables(parsed.body),
         format: v1::DocumentFormat::Markdown.into(),
-        properties: matter.into_iter().collect(),
+        properties: fields.chain(matter).collect(),
         ..Default::default()
     }
 }

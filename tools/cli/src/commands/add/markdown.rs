@@ -2,6 +2,8 @@
 
 /// Longest front matter, in bytes. Anything longer is taken for text between two rules.
 const FRONT_MATTER_BYTES_MAX: usize = 16 << 10;
+/// The property with the front matter of a Markdown file.
+pub(super) const FRONT_MATTER: &str = "front_matter";
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct Markdown {
@@ -10,24 +12,41 @@ pub(super) struct Markdown {
     pub front_matter: String,
     /// With blank lines in place of the front matter, so that line numbers stay those of the file.
     pub body: String,
+    /// The offset in the file of the text after the front matter.
+    pub body_start: usize,
+    /// The lines before that.
+    skipped: usize,
 }
 
 impl Markdown {
-    pub fn parse(text: &str) -> Self {
-        let (matter, body) = split_front_matter(text).unwrap_or(("", text));
-        let skipped = text[..text.len() - body.len()].matches('\n').count();
+    /// In a note, the first key may have spaces, as in `date created`. Elsewhere that is taken for prose.
+    pub fn parse(text: &str, is_note: bool) -> Self {
+        let (matter, body) = split_front_matter(text, is_note).unwrap_or(("", text));
+        let body_start = text.len() - body.len();
+        let skipped = text[..body_start].matches('\n').count();
         let others = matter.lines().filter(|line| title_field(line).is_none());
         let title = matter.lines().find_map(title_field);
         Self {
             title: title.or_else(|| top_heading(body)).unwrap_or_default(),
             front_matter: Vec::from_iter(others).join("\n").trim().to_owned(),
             body: "\n".repeat(skipped) + body,
+            body_start,
+            skipped,
+        }
+    }
+
+    /// Writes lines into the place of the front matter, which had at least two more.
+    pub fn begin_with(&mut self, lines: &[String]) {
+        if !lines.is_empty() {
+            let blank = self.skipped.saturating_sub(lines.len() + 1);
+            let lead = "\n".repeat(blank) + &lines.join("\n") + "\n\n";
+            self.body.replace_range(..self.skipped, &lead);
         }
     }
 }
 
 /// YAML between lines of `---`, or TOML between lines of `+++`, and the text after it.
-fn split_front_matter(text: &str) -> Option<(&str, &str)> {
+fn split_front_matter(text: &str, is_note: bool) -> Option<(&str, &str)> {
     let (first, rest) = text.trim_start().split_once('\n')?;
     let ends: &[&str] = match first.trim_end() {
         "---" => &["---", "..."],
@@ -38,7 +57,7 @@ fn split_front_matter(text: &str) -> Option<(&str, &str)> {
     for line in rest.split_inclusive('\n') {
         if ends.contains(&line.trim_end()) {
             let matter = &rest[..length];
-            let is_matter = length <= FRONT_MATTER_BYTES_MAX && starts_with_field(matter);
+            let is_matter = length <= FRONT_MATTER_BYTES_MAX && starts_with_field(matter, is_note);
             return is_matter.then(|| (matter, &rest[length + line.len()..]));
         }
         length += line.len();
@@ -46,11 +65,11 @@ fn split_front_matter(text: &str) -> Option<(&str, &str)> {
     None
 }
 
-fn starts_with_field(matter: &str) -> bool {
+fn starts_with_field(matter: &str, is_note: bool) -> bool {
     let mut lines = matter.lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
     let key = first.and_then(|line| line.split_once([':', '=']));
-    key.is_some_and(|(key, _)| !key.trim().contains(' '))
+    key.is_some_and(|(key, _)| is_note || !key.trim().contains(' '))
 }
 
 /// The value of a `title` field that stands on one line.
@@ -112,18 +131,18 @@ mod tests {
             ("Quay\n====\ntext", "Quay"),
             ("    # code\n#hashtag", ""),
         ] {
-            assert_eq!(Markdown::parse(text).title, title, "{text}");
+            assert_eq!(Markdown::parse(text, false).title, title, "{text}");
         }
     }
 
     #[test]
     fn front_matter_leaves_the_text_and_keeps_its_line_numbers() {
-        let parsed = Markdown::parse("---\ntitle: Quay\ntags: [a]\n---\ntext");
+        let parsed = Markdown::parse("---\ntitle: Quay\ntags: [a]\n---\ntext", false);
         assert_eq!(
             (&*parsed.front_matter, &*parsed.body),
             ("tags: [a]", "\n\n\n\ntext")
         );
         let rules = "---\nThe plan is this: wait.\n---\ntext";
-        assert_eq!(Markdown::parse(rules).body, rules);
+        assert_eq!(Markdown::parse(rules, false).body, rules);
     }
 }

@@ -8,10 +8,12 @@ mod find;
 mod input;
 mod markdown;
 mod messages;
+mod notes;
 mod record;
 mod send;
 mod stored;
 mod summary;
+mod watch;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal as _;
@@ -29,6 +31,7 @@ use serde_json::Value;
 use self::check::{Checked, digest, is_blank};
 use self::find::{Finder, Found};
 use self::input::{Format, Input, Problem, place};
+use self::notes::Linker;
 use self::send::Sender;
 use self::stored::{DIRECTORY, Stored};
 use self::summary::Summary;
@@ -49,16 +52,19 @@ pub struct AddArgs {
     /// Files and directories; - reads standard input [default: standard input, if it is piped]
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
-    /// File with the turns of conversations: JSON Lines, or the message lists of the OpenAI and Anthropic
-    /// APIs; - reads standard input. Repeatable
+    /// File, ZIP archive or directory with conversations: an export of ChatGPT, Claude, WhatsApp or Slack,
+    /// JSON Lines, or the messages of OpenAI, Anthropic or LangChain; - reads standard input. Repeatable
     #[arg(long, value_name = "FILE", conflicts_with_all = ["paths", "title", "id", "format", "no_links", "no_remove", "supersedes"])]
     messages: Vec<PathBuf>,
-    /// Session of the messages that name none [default: the file's name]
+    /// Session of the messages that name none; for ChatGPT, Claude and Slack, the start of each session's
+    /// name [default: the file's name, or the product's]
     #[arg(long, value_name = "NAME", requires = "messages")]
     session: Option<String>,
     /// The messages are new turns, not a transcript that may repeat stored ones; none replaces another text
     #[arg(long, requires = "messages")]
     append: bool,
+    #[command(flatten)]
+    chat: messages::ChatArgs,
     /// From when the texts hold, such as 2026-05-01 or 2026-05-01T12:00:00Z
     #[arg(long, value_name = "TIME", value_parser = time::parse)]
     valid_from: Option<i64>,
@@ -91,12 +97,16 @@ pub struct AddArgs {
     /// configuration, or none for a space that is searched by keywords [default: builtin:int8]
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     embedder: Option<String>,
-    /// Do not link chunks to the names they mention or to each other
+    /// Do not link chunks to the names they mention or to each other, nor notes to those they link to
     #[arg(long)]
     no_links: bool,
     /// Keep the documents that came from these paths earlier and are gone
     #[arg(long)]
     no_remove: bool,
+    /// Keep running, and add each change in the directories as it is saved. With --output json, each
+    /// run is one line
+    #[arg(long, requires = "paths", conflicts_with_all = ["messages", "id", "title", "supersedes"])]
+    watch: bool,
     /// Format of every input [default: by the file's extension, or by content]
     #[arg(long, value_enum)]
     format: Option<Format>,
@@ -116,6 +126,9 @@ pub(crate) async fn run(
     if !args.messages.is_empty() {
         return messages::run(args, &properties, client_args, seams).await;
     }
+    if args.watch {
+        return Box::pin(watch::run(args, &properties, client_args, seams)).await;
+    }
     let mut summary = Summary::default();
     let finder = Finder::new(client_args.local.as_deref(), args.format, &mut summary)?;
     let mut found = finder.find(&args.paths_or_stdin()?)?;
@@ -123,32 +136,16 @@ pub(crate) async fn run(
     args.name_single_document(&mut found)?;
 
     let client = client_args.connect()?;
-    let space = client.space(&args.space);
-    prepare_space(args, &client, seams, &mut summary).await?;
-    if let Some(id) = &args.supersedes {
-        check_superseded(&space, id, &checked).await?;
-    }
-    let stored = compare(&space, &mut found, &checked, &mut summary).await?;
-    let bar = Progress::Shown.bar("add", Some(checked.documents));
-    bar.enable_steady_tick(BAR_TICK);
-    let adding = Adding {
+    let (inputs, linker) = ((found, checked), &mut Linker::default());
+    store(
         args,
-        properties,
-        sender: Sender::new(&space, args.no_links, bar, &mut summary),
-        added: BTreeSet::new(),
-        read: BTreeSet::new(),
-    };
-    let ended = adding.all(found, &checked, &stored).await;
-    ended.map_err(|failure| summary.interrupted(failure))?;
-    if let Some((supersedes, id)) = args.supersedes.clone().zip(summary.id.clone()) {
-        let request = v1::SupersedeRequest {
-            id,
-            supersedes,
-            ..Default::default()
-        };
-        let linked = space.supersede(request).await;
-        linked.map_err(|error| summary.interrupted(error.into()))?;
-    }
+        &properties,
+        inputs,
+        (&client, seams),
+        linker,
+        &mut summary,
+    )
+    .await?;
     if summary.documents() == 0 {
         summary.warnings.push("no documents were found".to_owned());
     }
@@ -158,6 +155,46 @@ pub(crate) async fn run(
         client_args.output,
     )?;
     Ok(Exit::Ok)
+}
+
+/// Brings the space up to date with the inputs.
+async fn store(
+    args: &AddArgs,
+    properties: &BTreeMap<String, Value>,
+    (mut found, checked): (Found, Checked),
+    (client, seams): (&Client, &Seams),
+    linker: &mut Linker,
+    summary: &mut Summary,
+) -> Result<(), Failure> {
+    let space = client.space(&args.space);
+    prepare_space(args, client, seams, summary).await?;
+    if let Some(id) = &args.supersedes {
+        check_superseded(&space, id, &checked).await?;
+    }
+    let stored = compare(&space, &mut found, &checked, summary).await?;
+    linker.cover(&found);
+    let bar = Progress::Shown.bar("add", Some(checked.documents));
+    bar.enable_steady_tick(BAR_TICK);
+    let adding = Adding {
+        args,
+        properties: properties.clone(),
+        sender: Sender::new(&space, args.no_links, bar, summary),
+        added: BTreeSet::new(),
+        read: BTreeSet::new(),
+    };
+    let ended = adding.all(found, &checked, &stored).await;
+    let removed = ended.map_err(|failure| summary.interrupted(failure))?;
+    if let Some((supersedes, id)) = args.supersedes.clone().zip(summary.id.clone()) {
+        let request = v1::SupersedeRequest {
+            id,
+            supersedes,
+            ..Default::default()
+        };
+        let linked = space.supersede(request).await;
+        linked.map_err(|error| summary.interrupted(error.into()))?;
+    }
+    let linked = Box::pin(linker.update(&space, &removed, summary)).await;
+    linked.map_err(|error| summary.interrupted(Failure::of_steps(error)))
 }
 
 /// Finds what would fail only after the new version is stored.
@@ -316,12 +353,13 @@ struct Adding<'a> {
 }
 
 impl Adding<'_> {
+    /// Returns the ids of the documents that it has removed.
     async fn all(
         mut self,
         mut found: Found,
         checked: &Checked,
         stored: &Stored,
-    ) -> Result<(), Failure> {
+    ) -> Result<Vec<String>, Failure> {
         let inputs = found.inputs.iter_mut().zip(&checked.is_usable);
         for (input, _) in inputs.filter(|(_, is_usable)| **is_usable) {
             self.add(input).await?;
@@ -330,7 +368,8 @@ impl Adding<'_> {
             true => Vec::new(),
             false => stored.gone(&found, &self.added, &self.read),
         };
-        self.sender.finish(&gone).await
+        self.sender.finish(&gone).await?;
+        Ok(gone)
     }
 
     async fn add(&mut self, input: &mut Input) -> Result<(), Failure> {

@@ -18,7 +18,7 @@ use super::input::Input;
 
 /// The property with the directory in which a file was first found.
 pub(super) const DIRECTORY: &str = "engram_directory";
-const ORIGIN: &str = "origin";
+pub(super) const ORIGIN: &str = "origin";
 const IDS_PER_LOOKUP: usize = 256;
 
 struct StoredDocument {
@@ -123,7 +123,7 @@ impl Stored {
                 let is_inside = directory.is_some_and(|it| Path::new(&root.origin).starts_with(it));
                 root.is_directory && root.is_whole && is_inside && origin.starts_with(&root.origin)
             };
-            !found.positions.contains_key(&stored.origin) && found.roots.iter().any(covers)
+            !found.has(&stored.origin) && found.roots.iter().any(covers)
         };
         let gone = self.0.iter().filter(|(id, stored)| {
             !added.contains(*id)
@@ -203,16 +203,21 @@ fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
 }
 
 fn filter_of(root: &Root) -> String {
+    filter_of_path(&root.origin, root.is_directory)
+}
+
+/// Matches the chunks that came from a file, or from beneath a directory.
+pub(super) fn filter_of_path(origin: &str, is_directory: bool) -> String {
     // The filter quotes the path; the first " = " is the one after the constant key.
     let compare = |operator: &str, path: &str| {
         let equals = Filter::property_equals(&format!("{PROPERTY}.{ORIGIN}"), path);
         equals.to_string().replacen(" = ", operator, 1)
     };
-    if !root.is_directory {
-        return compare(" = ", &root.origin);
+    if !is_directory {
+        return compare(" = ", origin);
     }
     // '0' is the character after '/'.
-    let directory = root.origin.trim_end_matches('/');
+    let directory = origin.trim_end_matches('/');
     let (first, end) = (format!("{directory}/"), format!("{directory}0"));
     format!("{} and {}", compare(" >= ", &first), compare(" < ", &end))
 }

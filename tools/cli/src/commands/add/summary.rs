@@ -8,6 +8,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::input::{Problem, place};
+use super::notes::LinkCounts;
 use crate::terminal::failure::Failure;
 use crate::terminal::output::Output;
 use crate::terminal::progress::{counted, thousands};
@@ -37,6 +38,8 @@ pub(super) struct Summary {
     chunks_removed: u64,
     embedded: u64,
     cache_hits: u64,
+    #[serde(flatten)]
+    pub links: LinkCounts,
     skips: Vec<Skip>,
     pub warnings: Vec<String>,
     /// The id of the document, if there was exactly one.
@@ -83,14 +86,35 @@ impl Summary {
         failure
     }
 
+    /// Whether a run of a watch has anything to say.
+    pub fn has_news(&self) -> bool {
+        let links = self.links.links_added + self.links.links_removed;
+        self.added + self.removed + self.skipped + links > 0
+    }
+
     pub fn print(&self, space: &str, time: Duration, output: Output) -> Result<(), Failure> {
-        self.warnings
-            .iter()
-            .for_each(|warning| output.warn(warning));
+        self.warn(output);
+        output.print(&self.json(space, time), || self.text(space, time))
+    }
+
+    /// Prints a run of a watch. False once nothing reads the output.
+    pub fn stream(&self, space: &str, time: Duration, output: Output) -> Result<bool, Failure> {
+        self.warn(output);
+        output.stream(&match output {
+            Output::Json => vec![self.json(space, time).to_string()],
+            _ => self.text(space, time).lines().map(str::to_owned).collect(),
+        })
+    }
+
+    fn warn(&self, output: Output) {
+        self.warnings.iter().for_each(|it| output.warn(it));
+    }
+
+    fn json(&self, space: &str, time: Duration) -> serde_json::Value {
         let mut value = json!(self);
         value["space"] = space.into();
         value["seconds"] = time.as_secs_f64().into();
-        output.print(&value, || self.text(space, time))
+        value
     }
 
     fn text(&self, space: &str, time: Duration) -> String {
@@ -118,6 +142,19 @@ impl Summary {
         lines.push(format!(
             "chunks: {chunks} in all, {written} written, {embedded} embedded, {hits} cache hits"
         ));
+        let it = &self.links;
+        let links = [
+            it.links,
+            it.links_added,
+            it.links_removed,
+            it.links_unresolved,
+        ];
+        if links != [0; 4] {
+            let [all, added, removed, unresolved] = links.map(thousands);
+            lines.push(format!(
+                "links: {all} in all, {added} added, {removed} removed, {unresolved} to missing notes"
+            ));
+        }
         lines.join("\n")
     }
 }
