@@ -28,6 +28,7 @@ mod call;
 mod client;
 mod consolidate;
 mod contact;
+mod contents;
 mod conversations;
 mod cypher;
 mod disks;

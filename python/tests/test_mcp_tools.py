@@ -22,6 +22,7 @@ from mcp_support import (
 )
 
 READING = {"read_graph", "search_nodes", "open_nodes", "search", "context", "related"}
+READING |= {"list", "read_session"}
 WRITING = {"create_entities", "create_relations", "add_observations", "remember", "forget"} | {
     "delete_entities",
     "delete_observations",
@@ -85,7 +86,8 @@ async def use_text(client):
     assert [hit["id"] for hit in filtered["hits"]] == [stored["id"]]
 
     context = await call(client, "context", query="dredging", tokens=200)
-    assert context["text"].startswith(f"[{stored['id']}]\n{note['text']}")
+    head, passage = context["text"].splitlines()[:2]
+    assert head.startswith(f"[{stored['id']}] stored 20") and passage == note["text"]
     assert context["ids"][0] == stored["id"] and 0 < context["tokens"] <= 200
 
     async def around_the_lock():
@@ -229,6 +231,8 @@ def test_a_fixed_space_confines_every_tool(tmp_path):
         "search": {"query": "tide"},
         "context": {"query": "tide"},
         "related": {"id": "tide"},
+        "list": {"kind": "documents"},
+        "read_session": {"session": "tide"},
         "remember": {"text": "ebb"},
         "forget": {"ids": ["tide"]},
     }

@@ -7,6 +7,7 @@ import { activityView } from "./views/activity.js";
 import { addView } from "./views/add.js";
 import { clusterView, workView } from "./views/cluster.js";
 import { conflictsView } from "./views/conflicts.js";
+import { contentsView } from "./views/contents.js";
 import { graphView } from "./views/graph.js";
 import { historyView } from "./views/history.js";
 import { memoriesView } from "./views/memories.js";
@@ -27,6 +28,7 @@ const VIEWS = [
   { name: "query", title: "Query", open: queryView, outline: "M4 5l5 5-5 5M11 15h6" },
   { name: "graph", title: "Graph", open: graphView, outline: "M3 8h4v4H3zM13 3h4v4h-4zM13 13h4v4h-4zM7 9l6-3M7 11l6 3" },
   { name: "memories", title: "Memories", open: memoriesView, outline: "M5 3h10v14H5zM8 7h4M8 10h4M8 13h2" },
+  { name: "contents", title: "Contents", open: contentsView, outline: "M3 5h1M7 5h10M3 10h1M7 10h10M3 15h1M7 15h10" },
   { name: "add", title: "Add", open: addView, writes: true, outline: "M10 4v12M4 10h12" },
   { name: "activity", title: "Activity", open: activityView, outline: "M2 10h4l2-6 4 12 2-6h4" },
   { name: "history", title: "History", open: historyView, outline: "M17 10a7 7 0 1 1-14 0 7 7 0 0 1 14 0M10 6v4l3 2" },

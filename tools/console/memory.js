@@ -5,13 +5,15 @@ import { comparison } from "./compare.js";
 import { button, fill, h } from "./dom.js";
 import { decimal, enumName, json, marksOf, passage, relationName, sentence, time } from "./format.js";
 import { markdown, plain } from "./markdown.js";
-import { href, withoutPoint } from "./route.js";
+import { href, inScope, withoutPoint } from "./route.js";
 import { badge, load, loaded, section, switcher } from "./widgets.js";
 
 const ASSOCIATIONS_SHOWN = 50;
 const VERSIONS_PER_PAGE = 20;
+/** Turns that are shown before the message from which a session is opened. */
+const TURNS_BEFORE = 2;
 /** Extensions of files that are Markdown, or that `engram add` converts to it. */
-const MARKDOWN_SOURCES = "md markdown mdx pdf docx docm dotx doc html htm xhtml rtf epub ipynb".split(" ");
+const MARKDOWN_SOURCES = "md markdown mdx pdf docx docm dotx doc html htm xhtml rtf epub ipynb xlsx xlsm xltx xls ods pptx pptm ppsx odp".split(" ");
 
 /**
  * @param {string} space
@@ -81,10 +83,24 @@ export function formatted(memory, text) {
  * @returns {[string, string][]}
  */
 export function provenance(memory) {
-  const { title, heading, page, session, role, time: said, origin } = marksOf(memory);
+  const { title, heading, page, session, speaker, role, time: said, origin } = marksOf(memory);
   const section = typeof heading === "string" && heading.split(" > ").filter((it, n) => n > 0 || it !== title).join(" › ");
-  const facts = { Section: section, Page: page, File: origin, Session: session, Role: role, Said: typeof said === "number" && time(said) };
+  const facts = { Section: section, Page: page, File: origin, Session: session, Speaker: speaker, Role: role, Said: typeof said === "number" && time(said) };
   return Object.entries(facts).flatMap(([name, value]) => (value && typeof value !== "object" ? [[name, String(value)]] : []));
+}
+
+/**
+ * A link to the conversation around a message. Nothing for another memory.
+ * @param {string} space
+ * @param {Memory | undefined} memory
+ */
+export function sessionLink(space, memory) {
+  const { session, position, turn } = marksOf(memory);
+  if (typeof session !== "string" || typeof position !== "number" || typeof turn !== "string") return null;
+  // Only a call on the whole space shows the scope's tag.
+  const [, scope = ""] = /^\{([^}]*)\}/.exec(turn) ?? [];
+  const from = position > TURNS_BEFORE ? String(position - TURNS_BEFORE) : "";
+  return h("a", { href: href("contents", { space: inScope(space, scope), kind: "messages", session, from }) }, "Read the conversation");
 }
 
 /**
@@ -110,6 +126,7 @@ export function record(space, memory) {
   return [
     memory.content ? content(memory) : h("p", { class: "muted" }, "No content."),
     memory.labels.length > 0 && h("p", { class: "row" }, labels(memory)),
+    sessionLink(space, memory),
     properties.length > 0 && section("Properties", h("dl", { class: "facts code" }, properties)),
     h(
       "dl",

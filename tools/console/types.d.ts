@@ -56,6 +56,38 @@ interface SearchHit {
   explanation?: Explanation;
 }
 
+interface ScopeSummary {
+  name: string;
+  memories: number;
+  documents: number;
+  messages: number;
+}
+
+interface DocumentSummary {
+  id: string;
+  title: string;
+  chunks: number;
+  updated_millis: number;
+  preview: string;
+}
+
+interface SessionSummary {
+  name: string;
+  scope: string;
+  messages: number;
+  first_millis: Wide;
+  last_millis: Wide;
+  preview: string;
+}
+
+interface ChatMessage {
+  id: string;
+  time_millis: Wide;
+  speaker: string;
+  role: string;
+  text: string;
+}
+
 interface SpreadResult {
   activated: { id: string; score: number; path: Step[]; path_reversed: boolean[] }[];
   activated_total: number;
@@ -234,6 +266,10 @@ interface Replies {
   "Sync/WriteDevice": { record: string };
   "Text/Search": { hits: SearchHit[]; truncated: boolean };
   "Lookup/List": { memories: Memory[]; next_page_token: string };
+  "Contents/ListScopes": { scopes: ScopeSummary[]; next_page_token: string };
+  "Contents/ListDocuments": { documents: DocumentSummary[]; next_page_token: string; total: number };
+  "Contents/ListSessions": { sessions: SessionSummary[]; next_page_token: string };
+  "Contents/ReadSession": { messages: ChatMessage[]; next_page_token: string };
   "Lookup/Count": { count: number };
   "Lookup/Missing": { missing: string[] };
   "Memories/Get": { memories: Memory[] };

@@ -2,7 +2,7 @@
 
 use engram_types::conversation::MessageMarks;
 use engram_types::text::document::PROPERTY;
-use engram_types::time::{Validity, shown};
+use engram_types::time::{DAY_MILLIS, Validity, shown};
 
 use crate::v1;
 
@@ -44,5 +44,23 @@ impl v1::Memory {
             false => format!("valid until {}", shown(it)),
         }));
         notes
+    }
+
+    /// For people: the days on which a note was stored and changed. A note states no time, has no title and is not
+    /// from a file. The day on which a file was added says nothing about the age of its text.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn storage_notes(&self) -> Vec<String> {
+        let marks = self.exact_property(PROPERTY);
+        let marks = marks.as_ref().and_then(|it| it.as_object());
+        let is_work = marks.is_some_and(|it| it.contains_key("title") || it.contains_key("origin"));
+        if is_work || self.created_millis == 0 || self.stated_millis().is_some() {
+            return Vec::new();
+        }
+        let day = |millis: i64| shown(millis - millis.rem_euclid(DAY_MILLIS));
+        let (stored, changed) = (day(self.created_millis), day(self.updated_millis));
+        let changed = (changed > stored).then(|| format!("changed {changed}"));
+        let stored = format!("stored {stored}");
+        [stored].into_iter().chain(changed).collect()
     }
 }

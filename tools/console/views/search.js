@@ -2,9 +2,9 @@
 
 import { call } from "../api.js";
 import { chosen, form, h, selectField, textField } from "../dom.js";
-import { count, decimal, passage } from "../format.js";
+import { count, decimal, marksOf, passage, time } from "../format.js";
 import { clipToMatch, highlight, matcher } from "../matches.js";
-import { formatted, labels, memoryLink, pathOf, provenance } from "../memory.js";
+import { formatted, labels, memoryLink, pathOf, provenance, sessionLink } from "../memory.js";
 import { href, navigate, partsOf } from "../route.js";
 import { bar, emptyState, heading, loaded, notice } from "../widgets.js";
 
@@ -102,7 +102,7 @@ function hitCard(space, { id, score, memory, explanation }, greatest, matches) {
     h(
       "div",
       { class: "stack tight" },
-      h("p", { class: "row" }, memoryLink(space, memory?.id ?? id), labels(memory)),
+      h("p", { class: "row" }, memoryLink(space, memory?.id ?? id), labels(memory), storedAt(memory)),
       (title || place.length > 0) && highlight(h(
         "p",
         { class: "row source" },
@@ -118,6 +118,15 @@ function hitCard(space, { id, score, memory, explanation }, greatest, matches) {
       { class: "why stack tight" },
       h("dl", {}, h("dt", {}, "Score"), h("dd", {}, h("strong", {}, decimal(score))), signals),
       h("a", { href: href("graph", { space, seed: memory?.id ?? id }) }, "Spread from here"),
+      sessionLink(space, memory),
     ),
   );
+}
+
+/**
+ * A message shows when it was said instead.
+ * @param {Memory | undefined} memory
+ */
+function storedAt(memory) {
+  return memory && !marksOf(memory).turn && h("span", { class: "muted end" }, `Stored ${time(memory.created_millis)}`);
 }

@@ -97,6 +97,7 @@ readers! {
     "changes": following::ChangesQuery => following::ChangesPage, Record;
     "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
+    "contents": text::contents::ContentsQuery => text::contents::Slice, Record;
     "directory": base::directory::filling::StatusQuery => engram_core::partition::DirectoryStatus, Record;
     "directory-values": base::directory::filling::ValuesQuery => engram_core::partition::ScannedValues, Record;
     "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, RecordInProtobuf;
@@ -205,6 +206,13 @@ macro_rules! operations {
             AddMessages: Write, once add_messages(it: AddMessagesRequest) -> AddMessagesResponse
                 = adds(&it.space, it.messages.len(), it).storing_texts().embedding(true);
             ListMessages: Read, large list_messages(it: ListMessagesRequest) -> ListMessagesResponse = reads(&it.space);
+        }
+
+        contents_server::{Contents, ContentsServer} with max_encoding_message_size {
+            ListScopes: Read, large list_scopes(it: ListScopesRequest) -> ListScopesResponse = reads(&it.space);
+            ListDocuments: Read, large list_documents(it: ListDocumentsRequest) -> ListDocumentsResponse = reads(&it.space);
+            ListSessions: Read, large list_sessions(it: ListSessionsRequest) -> ListSessionsResponse = reads(&it.space);
+            ReadSession: Read, large read_session(it: ReadSessionRequest) -> ReadSessionResponse = reads(&it.space);
         }
 
         cypher_server::{Cypher, CypherServer} with max_decoding_message_size, max_encoding_message_size {

@@ -8,6 +8,7 @@ use std::time::Duration;
 use engram_client::{AnyMessage, Direct};
 use engram_cluster::config::Config;
 use engram_cluster::telemetry::Observation;
+use engram_proto::v1::contents_server::Contents;
 use engram_proto::v1::conversations_server::Conversations;
 use engram_proto::v1::cypher_server::Cypher;
 use engram_proto::v1::lookup_server::Lookup;
@@ -114,6 +115,10 @@ impl DirectDoor {
             Retrieval::search: Search(RetrievalRequest);
             Retrieval::context: Context(RetrievalContextRequest);
             Conversations::list_messages: ListMessages(ListMessagesRequest);
+            Contents::list_scopes: ListScopes(ListScopesRequest);
+            Contents::list_documents: ListDocuments(ListDocumentsRequest);
+            Contents::list_sessions: ListSessions(ListSessionsRequest);
+            Contents::read_session: ReadSession(ReadSessionRequest);
             Lookup::list: List(ListRequest);
             Lookup::count: Count(CountRequest);
             Lookup::reaches: Reaches(ReachesRequest);

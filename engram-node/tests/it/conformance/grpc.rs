@@ -10,6 +10,9 @@ pub async fn call(client: &Client, method: &str, request: &Value) -> Result<Valu
     let answer = match method.split_once('/') {
         Some(("Spaces", _)) => Box::pin(on_spaces(client, method, request)).await,
         Some(("Text", _)) => Box::pin(on_text(client, method, request)).await,
+        Some(("Contents" | "Conversations", _)) => {
+            Box::pin(on_contents(client, method, request)).await
+        }
         Some(("History", _)) => Box::pin(on_history(client, method, request)).await,
         _ => Box::pin(on_memories(client, method, request)).await,
     };
@@ -97,6 +100,39 @@ async fn on_spaces(client: &Client, method: &str, json: &Value) -> Result<Value,
                 .describe_space(&field::<String>(json, "name"))
                 .await?;
             json!({"memories": described.memories, "edges": described.edges})
+        }
+        _ => panic!("no translation of {method}"),
+    })
+}
+
+async fn on_contents(client: &Client, method: &str, json: &Value) -> Result<Value, Error> {
+    let space = client.space(field::<String>(json, "space"));
+    macro_rules! page {
+        ($call:ident($type:ident, $selector:ident), $list:ident, $key:ident) => {{
+            let request = message!($type, json, [$selector, limit, page_token]);
+            let page = space.$call(request).await?;
+            let entries = page.$list.iter().map(|it| json!({stringify!($key): it.$key}));
+            json!({stringify!($list): Value::from_iter(entries), "next_page_token": page.next_page_token})
+        }};
+    }
+    Ok(match method {
+        "Contents/ListScopes" => page!(list_scopes(ListScopesRequest, prefix), scopes, name),
+        "Contents/ListDocuments" => {
+            page!(list_documents(ListDocumentsRequest, prefix), documents, id)
+        }
+        "Contents/ListSessions" => page!(
+            list_sessions(ListSessionsRequest, prefix),
+            sessions,
+            messages
+        ),
+        "Contents/ReadSession" => page!(read_session(ReadSessionRequest, session), messages, text),
+        "Conversations/AddMessages" => {
+            let messages = field::<Vec<Value>>(json, "messages")
+                .into_iter()
+                .map(Into::into);
+            let request =
+                message!(AddMessagesRequest, json, [session], messages: messages.collect());
+            json!({"messages": with_ids(&space.add_messages(request).await?.messages, |it| &it.id)})
         }
         _ => panic!("no translation of {method}"),
     })

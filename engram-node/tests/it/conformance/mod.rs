@@ -53,6 +53,7 @@ async fn conforms(door: &Door) {
         reembed::refused_change_keeps_the_vectors,
         refusals::bad_input_changes_nothing,
         text::add_search_context,
+        text::contents_in_pages,
         text::keywords_for_an_existing_space,
     );
     // By itself: on a cluster it moves replicas, which other spaces share.

@@ -86,3 +86,48 @@ pub async fn keywords_for_an_existing_space(space: Space<'_>) {
         ids("old new")
     );
 }
+
+pub async fn contents_in_pages(space: Space<'_>) {
+    let (partitions, replicas) = (space.door.partitions, space.door.replicas);
+    let shape = json!({"keywords": true, "partitions": partitions, "replicas": replicas});
+    space.call("Spaces/CreateSpace", shape).await;
+    let documents = ["c", "{ann}d", "a"].map(|id| json!({"id": id, "text": "tea"}));
+    (space.call("Text/Add", json!({"documents": documents}))).await;
+    let turns = ["one", "two", "three"].map(|text| json!({"text": text}));
+    let chat = json!({"session": "chat", "messages": turns});
+    space.call("Conversations/AddMessages", chat).await;
+
+    for (method, mut request, (list, key), expected) in [
+        ("ListScopes", json!({}), ("scopes", "name"), json!(["ann"])),
+        (
+            "ListDocuments",
+            json!({}),
+            ("documents", "id"),
+            json!(["a", "c", "{ann}d"]),
+        ),
+        (
+            "ListSessions",
+            json!({}),
+            ("sessions", "messages"),
+            json!([3]),
+        ),
+        (
+            "ReadSession",
+            json!({"session": "chat"}),
+            ("messages", "text"),
+            json!(["one", "two", "three"]),
+        ),
+    ] {
+        let (method, mut found) = (format!("Contents/{method}"), Vec::new());
+        request["limit"] = json!(2);
+        while request["page_token"] != "" {
+            let page = space.call(&method, request.clone()).await;
+            let entries = page[list].as_array().expect("a list");
+            found.extend(entries.iter().map(|it| it[key].clone()));
+            request["page_token"] = page["next_page_token"].clone();
+        }
+        assert_eq!(Value::from(found), expected);
+        request["page_token"] = json!("tea");
+        space.refused(&method, request, "INVALID_PAGE_TOKEN").await;
+    }
+}

@@ -9,6 +9,7 @@ mod code;
 mod compact;
 mod console;
 mod consolidate;
+mod contents;
 pub mod edge;
 pub mod export;
 mod file;
@@ -116,7 +117,7 @@ commands! {
         ///
         /// Creates the space if it does not exist. Adding a path again writes only what changed, and removes
         /// the documents that are gone. In directories, hidden files, symbolic links and what .gitignore
-        /// excludes are left out.
+        /// excludes are left out. Links between Markdown files become associations.
         /// A line of JSON Lines is {"id", "title", "text", "labels": [..], "properties": {..},
         /// "entities": [..], "triples": [[subject, predicate, object], ..]}. Only "text" is required; other
         /// keys become properties.
@@ -133,9 +134,9 @@ commands! {
         Context(search::ContextArgs) => search::context(args, client);
         /// Serve memory to an agent over the Model Context Protocol
         ///
-        /// Offers the nine tools of the reference memory server, and remember, search, context, related and
-        /// forget. It speaks on standard input and output unless --http is given, and creates its space if
-        /// that is missing.
+        /// Offers the nine tools of the reference memory server, and remember, search, context, related, list,
+        /// read_session and forget. It speaks on standard input and output unless --http is given, and creates its
+        /// space if that is missing.
         #[command(arg = scope::arg())]
         Mcp(mcp::McpArgs) => mcp::run(args, matches, client, open),
             // It opens the directory itself, after it has checked its arguments.
@@ -163,6 +164,18 @@ commands! {
         /// Count the memories that match a filter
         #[command(arg = scope::arg())]
         Count(list::CountArgs) => list::count(args, client);
+        /// List the scopes of a space, with what each holds
+        #[command(arg = scope::arg())]
+        Scopes(contents::ContentsArgs) => contents::scopes(args, client);
+        /// List the documents of a space
+        #[command(arg = scope::arg())]
+        Documents(contents::ContentsArgs) => contents::documents(args, client);
+        /// List the conversations of a space
+        #[command(arg = scope::arg())]
+        Sessions(contents::ContentsArgs) => contents::sessions(args, client);
+        /// Print the messages of a conversation, in the order spoken
+        #[command(arg = scope::arg())]
+        Messages(contents::MessagesArgs) => contents::messages(args, client);
         /// Remove a memory, or all that match a filter, with their outgoing associations
         #[command(arg = scope::arg())]
         Forget(memory::ForgetArgs) => memory::forget(args, client);

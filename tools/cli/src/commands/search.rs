@@ -208,6 +208,15 @@ fn hit_json(hit: &v1::RetrievalHit) -> Value {
     let memory = hit.memory.as_ref().map(memory_json);
     let mut value =
         json!({ "id": hit.id, "score": hit.score, "relevance": hit.relevance, "memory": memory });
+    if let Some(marks) = hit.memory.as_ref().and_then(v1::Memory::message_marks) {
+        value["message"] = json!({
+            "session": marks.session,
+            "position": marks.turn.position,
+            "time_millis": marks.millis,
+            "speaker": marks.speaker,
+            "role": marks.role,
+        });
+    }
     if let Some(why) = &hit.explanation {
         value["explanation"] = json!({
             "vector": why.vector,
@@ -253,11 +262,7 @@ fn hit_text(rank: usize, hit: &v1::RetrievalHit, question: &str) -> String {
     let mut lines = vec![format!(
         "{rank:>2}. {id}  (score {score}{relevance}{place}{times})"
     )];
-    lines.extend(
-        hit.memory
-            .iter()
-            .flat_map(|it| excerpt(&it.content, question)),
-    );
+    lines.extend(hit.memory.iter().flat_map(|it| quotation(it, question)));
     if let Some(why) = &hit.explanation {
         let legs = [
             ("vector", why.vector),
@@ -305,9 +310,9 @@ fn place(memory: &v1::Memory) -> String {
     page.or(line).into_iter().chain(heading).collect()
 }
 
-/// When a message was said and in which role, and when a memory is valid.
+/// When a note was stored, when a message was said and in which role, and when a memory is valid.
 fn times(memory: &v1::Memory) -> String {
-    let notes = memory.time_notes();
+    let notes = [memory.storage_notes(), memory.time_notes()].concat();
     String::from_iter(
         notes
             .iter()
@@ -315,11 +320,26 @@ fn times(memory: &v1::Memory) -> String {
     )
 }
 
-fn on_one_line(text: &str) -> String {
+pub(super) fn on_one_line(text: &str) -> String {
     let lines = text
         .lines()
         .map(|line| Vec::from_iter(line.split_whitespace()).join(" "));
     Vec::from_iter(lines.filter(|line| !line.is_empty())).join(" ¦ ")
+}
+
+/// The excerpt of a memory. That of a message begins with its speaker, whichever part of it matches.
+fn quotation(memory: &v1::Memory, question: &str) -> Vec<String> {
+    let mut lines = excerpt(&memory.content, question);
+    let marks = memory.message_marks();
+    if let Some(name) = marks.as_ref().and_then(|it| it.name())
+        && let Some(first) = lines.first_mut()
+    {
+        let name = shorten(&on_one_line(name), LINE_CHARACTERS / 2);
+        if !first.starts_with(name.trim_end_matches('…')) {
+            *first = format!("{name}: {first}");
+        }
+    }
+    lines
 }
 
 /// What matches the question in a text, or else its beginning, in short lines.

@@ -5,6 +5,7 @@
 
 mod arguments;
 mod code;
+mod contents;
 mod cypher;
 mod reference;
 mod retrieve;
@@ -37,7 +38,12 @@ const SPACES_SHOWN: usize = 30;
 
 /// The tools that the options allow. Others can be neither listed nor called.
 pub(crate) fn table(options: &Options) -> Vec<Tool> {
-    let groups = [reference::tools(), retrieve::tools(), store::tools()];
+    let groups = [
+        reference::tools(),
+        retrieve::tools(),
+        contents::tools(),
+        store::tools(),
+    ];
     let mut tools = Vec::from_iter(groups.into_iter().flatten());
     tools.extend(options.code_space.iter().flat_map(|_| code::tools()));
     if options.cypher {
@@ -259,7 +265,7 @@ mod tests {
             read_only: true,
             ..Options::default()
         };
-        let reading = "read_graph search_nodes open_nodes search context related";
+        let reading = "read_graph search_nodes open_nodes search context related list read_session";
         assert_eq!(names(&options).join(" "), reading);
     }
 
@@ -313,6 +319,6 @@ mod tests {
             let has_it = |it: &Tool| it.definition.input_schema["properties"][SPACE].is_object();
             table(&options).into_iter().filter(has_it).count()
         };
-        assert_eq!((with_argument(None), with_argument(Some("a"))), (5, 0));
+        assert_eq!((with_argument(None), with_argument(Some("a"))), (7, 0));
     }
 }

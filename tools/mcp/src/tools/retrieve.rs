@@ -91,7 +91,8 @@ const SEARCH: About = About {
     effect: Effect::Reads,
     description: "Find the memories that best answer a question, among remembered texts, documents \
         and the entities of the knowledge graph. Ranks by meaning, keywords and associations, best \
-        first. A hit with a relevance below 0.25 is probably unrelated. Dates in the question count.",
+        first. A hit with a relevance below 0.25 is probably unrelated. Dates in the question count. \
+        A message has its speaker, the time when it was said, and its session.",
 };
 
 #[derive(Deserialize, JsonSchema)]

@@ -1,7 +1,9 @@
 //! Memories as Engram's own tools show them, and lists of them in pages.
 
 use engram_client::types::Memory;
+use engram_types::scope::split_id;
 use engram_types::text::Excerpts;
+use engram_types::time::shown;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde_json::{Map, Value};
@@ -24,11 +26,51 @@ pub(super) struct View {
     labels: Vec<String>,
     #[serde(skip_serializing_if = "Map::is_empty")]
     properties: Map<String, Value>,
-    /// The time of the last change, in milliseconds since 1970.
+    #[serde(flatten)]
+    said: Said,
+    /// When it was last stored or changed, in milliseconds since 1970. This is not when it was said.
     updated_millis: i64,
     /// The memory is too large: its content has only some parts, or its labels and properties are left out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     truncated: bool,
+}
+
+// Who said a message and when. Other memories have only a time.
+#[derive(Debug, Default, Serialize, JsonSchema)]
+struct Said {
+    /// When it was said, or else the start of its validity, or else when it was first stored.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    time: String,
+    /// Who said it, if it is a message.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    speaker: String,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    role: String,
+    /// The conversation of a message, to pass to read_session with its scope.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    session: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scope: Option<String>,
+    /// The place of a message in its session.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    position: Option<u32>,
+}
+
+impl Said {
+    fn of(memory: &Memory) -> Self {
+        let stored = Some(memory.created_millis).filter(|it| *it > 0);
+        let time = memory.stated_millis().or(stored).map(shown);
+        let mut said = Self {
+            time: time.unwrap_or_default(),
+            ..Self::default()
+        };
+        if let Some(marks) = memory.message_marks() {
+            said.scope = split_id(&marks.turn.session).0.map(str::to_owned);
+            (said.speaker, said.role) = (marks.speaker, marks.role);
+            (said.session, said.position) = (Some(marks.session), Some(marks.turn.position));
+        }
+        said
+    }
 }
 
 impl View {
@@ -43,6 +85,7 @@ impl View {
             content: memory.content.clone(),
             labels: memory.labels.clone(),
             properties,
+            said: Said::of(memory),
             updated_millis: memory.updated_millis,
             truncated: false,
         };
@@ -53,6 +96,13 @@ impl View {
         view.content.clear();
         if json_bytes(&view) > bytes / 2 {
             (view.labels, view.properties) = Default::default();
+        }
+        if json_bytes(&view) > bytes {
+            let time = std::mem::take(&mut view.said.time);
+            view.said = Said {
+                time,
+                ..Said::default()
+            };
         }
         let room = bytes.saturating_sub(json_bytes(&view));
         let fits = |excerpt: &str| json_bytes(&excerpt) <= room + json_bytes(&"");

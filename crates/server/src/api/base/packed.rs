@@ -19,7 +19,7 @@ use super::past::POINT_SEPARATOR;
 use super::unpacking::Unpacking;
 
 /// The operations that read only through the pack or the cluster map.
-const ANSWERED: [&str; 26] = [
+const ANSWERED: [&str; 30] = [
     "back_up",
     "begin_transaction",
     "commit_transaction",
@@ -32,14 +32,18 @@ const ANSWERED: [&str; 26] = [
     "get",
     "get_layout",
     "list",
+    "list_documents",
     "list_messages",
     "list_nodes",
+    "list_scopes",
+    "list_sessions",
     "list_spaces",
     "missing",
     "neighborhood",
     "neighbors",
     "query",
     "reaches",
+    "read_session",
     "recall",
     "retrieve",
     "retrieve_context",

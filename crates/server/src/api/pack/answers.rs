@@ -24,6 +24,7 @@ use crate::api::memories::content::text_answers::{hashes, search};
 use crate::api::memories::export::ScopeExport;
 use crate::api::memories::recall;
 use crate::api::memories::turns::LastMessages;
+use crate::api::text::contents::ContentsQuery;
 use crate::api::text::search::TurnsQuery;
 
 /// The helpers that the partitions share fail only on what they are asked.
@@ -76,6 +77,10 @@ pub(super) async fn answer(pack: &Pack, query: &Query) -> Result<Answer, Failure
 async fn named(pack: &Pack, query: &Query) -> Result<Answer, Failure> {
     if let Some(query) = TurnsQuery::from_query(query) {
         return Ok(TurnsQuery::wrap_answer(query.answer_from(pack).await?));
+    }
+    if let Some(query) = ContentsQuery::from_query(query) {
+        let slice = Box::pin(query.answer_from(pack)).await?;
+        return Ok(ContentsQuery::wrap_answer(slice));
     }
     if let Some(query) = LastMessages::from_query(query) {
         let last = TurnKey::parse(&query.last_turn).ok_or(InputError::Missing("the turn"))?;

@@ -1,6 +1,9 @@
 //! Context: the results of a search, packed into a token budget.
 
 mod citation;
+mod versions;
+
+use std::collections::BTreeMap;
 
 use engram_cluster::routing::Deadline;
 use engram_core::search::Shingles;
@@ -8,6 +11,7 @@ use engram_core::text::Excerpts;
 use engram_proto::v1;
 
 use self::citation::{Citation, in_spoken_order};
+use self::versions::Versions;
 use super::TextRoom;
 use super::search::SEARCH_LIMIT_MAX;
 use crate::api::base::failure::Failure;
@@ -22,6 +26,8 @@ const TOKENS_PER_HIT: usize = 50;
 /// A hit with more than one in so many tokens of the budget is long, and may be cut. That many are also kept for
 /// the hits after the best one.
 const LONG_SHARE: usize = 4;
+/// A smaller budget needs all its tokens for the text, so it has no dates of storage.
+const DATED_FROM_TOKENS: usize = 50;
 /// The search for an excerpt starts at this size, which hardly any text exceeds.
 const BYTES_PER_TOKEN: usize = 12;
 
@@ -80,7 +86,7 @@ impl TextRoom {
         let (_, scope) = scopes::parse(&request.space)?;
         let search = v1::RetrievalRequest {
             options: request.options,
-            space: request.space,
+            space: request.space.clone(),
             query: request.query.clone(),
             mode: request.mode,
             limit: (10 + budget / TOKENS_PER_HIT).min(SEARCH_LIMIT_MAX) as u32,
@@ -92,11 +98,13 @@ impl TextRoom {
             token: request.token,
         };
         let found = Box::pin(self.retrieve(search, deadline)).await?;
+        let versions = Box::pin(self.versions_of(&request.space, &found, deadline)).await?;
         let found = scopes::leave(scope.as_ref(), found);
+        let is_dated = budget >= DATED_FROM_TOKENS;
         let blocks = self
             .router()
             .seams()
-            .blocking(|| distinct(found.hits))
+            .blocking(move || distinct(found.hits, versions, is_dated))
             .await;
         let tokenizer = &request.tokenizer;
         let counter = Counter {
@@ -260,11 +268,19 @@ fn shares(sizes: &[Size], budget: usize) -> Vec<usize> {
 }
 
 /// The hits that have content and repeat no better one. What was said at another time is no repetition.
-fn distinct(hits: Vec<v1::RetrievalHit>) -> Vec<Block> {
+fn distinct(
+    hits: Vec<v1::RetrievalHit>,
+    mut versions: BTreeMap<String, Versions>,
+    is_dated: bool,
+) -> Vec<Block> {
     let mut kept: Vec<(Shingles, Option<i64>)> = Vec::new();
     let block = |hit: v1::RetrievalHit| {
         let memory = hit.memory?;
-        let (content, citation) = (memory.content.trim(), Citation::of(&memory));
+        let versions = versions.remove(&hit.id).unwrap_or_default();
+        let (content, citation) = (
+            memory.content.trim(),
+            Citation::of(&memory, &versions, is_dated),
+        );
         let shingles = Shingles::of(content);
         let repeats = |(it, time): &(Shingles, _)| {
             shingles.is_near_duplicate_of(it) && *time == citation.millis

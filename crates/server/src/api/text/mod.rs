@@ -1,6 +1,7 @@
 //! The calls that take text: documents, conversations, search, and changes of model.
 
 mod add;
+pub(super) mod contents;
 mod context;
 pub(super) mod conversations;
 mod index_keywords;

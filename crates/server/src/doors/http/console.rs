@@ -62,6 +62,7 @@ const FILES: &[(&str, &str)] = files![
     "views/add.js",
     "views/cluster.js",
     "views/conflicts.js",
+    "views/contents.js",
     "views/graph.js",
     "views/history.js",
     "views/memories.js",

@@ -62,8 +62,12 @@ requests! {
     GetQuotaRequest {}
     GetRequest { ids }
     ImportEdgesRequest { edges }
+    // The listings of the service Contents confine themselves to the scope of their space.
+    ListDocumentsRequest {}
     ListMessagesRequest {}
     ListRequest { ; filter }
+    ListScopesRequest {}
+    ListSessionsRequest {}
     ListVersionsRequest { id }
     MissingRequest { ids }
     NeighborhoodRequest { ids; filter }
@@ -73,6 +77,7 @@ requests! {
     QueryRequest {}
     ReachesRequest { from, to }
     ReadForPackRequest {}
+    ReadSessionRequest {}
     RecallRequest { query; filter }
     RememberRequest { memory, edges }
     ReplaceEdgesRequest { from, edges }
@@ -115,6 +120,7 @@ ids! {
     DiffBatch { differences }
     Difference { base_memory, target_memory, base_edge, target_edge }
     Document { id }
+    DocumentSummary { id }
     Edge { from, to }
     EdgeRef { from, to }
     EdgeWrite { from, to }
@@ -124,6 +130,7 @@ ids! {
     Hit { id, memory }
     HybridScoring { seeds }
     ImportEdge { from, to }
+    ListDocumentsResponse { documents }
     ListMessagesResponse { messages }
     ListResponse { memories }
     ListVersionsResponse { changes }
@@ -136,6 +143,7 @@ ids! {
     OutEdge { to }
     PathStep { id }
     ReachesResponse { missing }
+    ReadSessionResponse { messages }
     RecallResponse { hits }
     RememberResponse { id }
     RetrievalHit { id, memory, explanation }
@@ -168,7 +176,7 @@ without_ids! {
     TransferPrimaryResponse UpdateResponse VerifyResponse
     DescribeDisksResponse ListMovesResponse ListNodesResponse ListOverdueLocksResponse ListPartitionsResponse StatusResponse
     ListJobsResponse ListStatementStatisticsResponse ListTransactionsResponse TerminateTransactionsResponse
-    ReadChangesResponse ReportBackupResponse SpaceProtection
+    ListScopesResponse ListSessionsResponse ReadChangesResponse ReportBackupResponse SpaceProtection
 }
 
 impl Ids for Memory {

@@ -47,10 +47,10 @@ const CONTENT_DIGEST: &str = "content";
 /// The fields of the first chunk that say how it was added, so that another content is treated alike.
 const FORMAT: &str = "format";
 const LINKS: &str = "links";
-const TITLE: &str = "title";
-const ORIGIN: &str = "origin";
+pub(in crate::api) const TITLE: &str = "title";
+pub(in crate::api) const ORIGIN: &str = "origin";
 /// The field of a chunk with its position.
-pub(super) const POSITION: &str = "chunk";
+pub(in crate::api) const POSITION: &str = "chunk";
 /// The field of the first chunk with the number of chunks.
 pub(in crate::api) const CHUNKS: &str = "chunks";
 
@@ -158,7 +158,7 @@ pub(in crate::api) fn mark(memory: &v1::Memory, field: &str) -> Option<Value> {
 }
 
 /// Empty if the chunk has no such text.
-fn text_mark(memory: &v1::Memory, field: &str) -> String {
+pub(in crate::api) fn text_mark(memory: &v1::Memory, field: &str) -> String {
     match mark(memory, field) {
         Some(Value::Text(text)) => text,
         _ => String::new(),

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use engram_core::conversation::TurnKey;
 use engram_proto::v1;
 
+use super::versions::Versions;
 use crate::api::memories::documents::page_of;
 
 pub(super) struct Citation {
@@ -16,9 +17,13 @@ pub(super) struct Citation {
 }
 
 impl Citation {
-    pub fn of(memory: &v1::Memory) -> Self {
+    pub fn of(memory: &v1::Memory, versions: &Versions, is_dated: bool) -> Self {
         let mut notes = Vec::from_iter(page_of(memory).map(|page| format!("page {page}")));
+        if is_dated {
+            notes.extend(memory.storage_notes());
+        }
         notes.extend(memory.time_notes());
+        notes.extend(versions.notes(memory.validity().is_superseded));
         Self {
             note: match notes.is_empty() {
                 true => String::new(),

@@ -195,7 +195,7 @@ impl TextRoom {
     }
 }
 
-fn chat_message(
+pub(super) fn chat_message(
     (marks, mut memory): (MessageMarks, v1::Memory),
 ) -> Result<v1::ChatMessage, InputError> {
     let (simple, exact) = properties_from_api(memory.properties, memory.values)?;
