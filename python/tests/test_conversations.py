@@ -42,6 +42,17 @@ def test_replies_with_the_placeholder_id_of_the_agents_sdk_all_stay(chat):
     assert [it.text for it in chat.messages()] == ["next", "one", "next", "two"]
 
 
+def test_hosted_tools_and_documents_of_text_are_kept(chat):
+    memo = {"type": "document", "source": {"type": "text", "data": "High tide is at noon"}}
+    scan = {"type": "document", "source": {"type": "base64", "data": "AAAA"}}
+    search = {"type": "web_search_call", "id": "ws_1", "action": {"query": "tides"}}
+    chat.add_messages([{"role": "user", "content": [memo, scan]}, search])
+    assert [it.text for it in chat.messages()] == [
+        "High tide is at noon\n[document]",
+        'web_search({"query":"tides"})',
+    ]
+
+
 def test_a_bad_message_is_named_and_stores_nothing(chat):
     with pytest.raises(InvalidError, match="message 2 of the request"):
         chat.add_messages([{"text": "a"}, {"text": "b", "time": "noon"}])

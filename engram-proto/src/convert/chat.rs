@@ -1,5 +1,8 @@
 //! Messages as people have them: Engram's own JSON, and that of the OpenAI, Anthropic and LangChain APIs.
 
+mod content;
+mod langchain;
+
 use engram_types::conversation::USER;
 use engram_types::limits::CONTENT_BYTES_MAX;
 use engram_types::time::{self, VALID_FROM, VALID_TO};
@@ -11,14 +14,8 @@ use crate::v1::ChatMessage;
 const MILLISECONDS_FROM: f64 = 1e11;
 /// OpenAI's Agents SDK gives this id to every item from a Chat Completions model.
 const PLACEHOLDER_ID: &str = "__fake_id__";
-const TEXT_KEYS: [&str; 6] = [
-    "text",
-    "content",
-    "refusal",
-    "tool_calls",
-    "function_call",
-    "output",
-];
+const ASSISTANT: &str = "assistant";
+const TOOL: &str = "tool";
 
 type Fields = Map<String, Value>;
 
@@ -31,7 +28,8 @@ impl ChatMessage {
         let Value::Object(mut fields) = given else {
             return Err("expected an object with \"text\" or \"content\"".to_owned());
         };
-        let (text, implied_role) = take_text(&mut fields)?;
+        langchain::flatten(&mut fields);
+        let (text, implied_role) = content::take_text(&mut fields)?;
         // pandas and the APIs' libraries write null for what a message does not have.
         fields.retain(|_, value| !value.is_null());
         let role = take_name(&mut fields, &["role"])?.to_lowercase();
@@ -42,7 +40,7 @@ impl ChatMessage {
             role: match (implied_role, role.as_str()) {
                 (Some(role), _) => role.to_owned(),
                 (None, "human") => USER.to_owned(),
-                (None, "ai" | "model") => "assistant".to_owned(),
+                (None, "ai" | "model") => ASSISTANT.to_owned(),
                 (None, _) => role,
             },
             time_millis: take_time(&mut fields, &["time", "timestamp", "created_at"])?,
@@ -52,7 +50,7 @@ impl ChatMessage {
         if message.id == PLACEHOLDER_ID {
             message.id.clear();
         }
-        if message.role.is_empty() && [USER, "assistant"].contains(&message.speaker.as_str()) {
+        if message.role.is_empty() && [USER, ASSISTANT].contains(&message.speaker.as_str()) {
             message.role.clone_from(&message.speaker);
         }
         if let Some(labels) = fields.remove("labels") {
@@ -147,85 +145,6 @@ fn kind(fields: &Fields) -> &str {
         .unwrap_or_default()
 }
 
-/// The text, and the role if the kind of content decides it.
-fn take_text(fields: &mut Fields) -> Result<(String, Option<&'static str>), String> {
-    let mut lines = Vec::new();
-    // The Responses API has calls, their results and reasoning as items beside the messages.
-    let mut role = match kind(fields) {
-        "reasoning" => return Ok((String::new(), None)),
-        "function_call" => {
-            let line = call(fields);
-            fields.retain(|key, _| key != "name" && key != "arguments");
-            return Ok((line, Some("assistant")));
-        }
-        "function_call_output" => Some("tool"),
-        _ => None,
-    };
-    if !TEXT_KEYS.iter().any(|key| fields.contains_key(*key)) {
-        let keys = Vec::from_iter(fields.keys().map(String::as_str)).join(", ");
-        return Err(format!(
-            "the key \"text\" or \"content\" is missing; the message has: {keys:.200}"
-        ));
-    }
-    for key in TEXT_KEYS {
-        let given = fields.remove(key).unwrap_or_default();
-        let parts = given
-            .as_array()
-            .map_or(std::slice::from_ref(&given), Vec::as_slice);
-        if key.contains("call") {
-            lines.extend(parts.iter().filter_map(Value::as_object).map(call));
-            continue;
-        }
-        // Anthropic sends the results of tools as a turn of the user.
-        let is_result = |part: &Value| part["type"] == "tool_result";
-        role = role.or((!parts.is_empty() && parts.iter().all(is_result)).then_some("tool"));
-        add_lines(&given, &mut lines);
-    }
-    lines.retain(|line| !line.is_empty());
-    Ok((lines.join("\n"), role))
-}
-
-/// Recursion is as deep as the value, which its decoder has bounded.
-fn add_lines(content: &Value, lines: &mut Vec<String>) {
-    match content {
-        Value::Null => {}
-        Value::String(text) => lines.push(text.clone()),
-        Value::Array(parts) => parts.iter().for_each(|part| add_lines(part, lines)),
-        Value::Object(part) => {
-            let inner = TEXT_KEYS[..3].iter().find_map(|key| part.get(*key));
-            match (kind(part), inner) {
-                ("thinking" | "redacted_thinking" | "reasoning", _) => {}
-                ("tool_use" | "server_tool_use" | "tool_call", _) => lines.push(call(part)),
-                (_, Some(inner)) => add_lines(inner, lines),
-                ("", None) => lines.push(content.to_string()),
-                // An image, a sound or a file.
-                (other, None) => lines.push(format!("[{other:.40}]")),
-            }
-        }
-        Value::Bool(_) | Value::Number(_) => lines.push(content.to_string()),
-    }
-}
-
-/// A call of a tool as `name(arguments)`.
-fn call(fields: &Fields) -> String {
-    let function = fields
-        .get("function")
-        .and_then(Value::as_object)
-        .unwrap_or(fields);
-    let name = function
-        .get("name")
-        .and_then(Value::as_str)
-        .unwrap_or("tool");
-    match ["arguments", "input", "args"]
-        .iter()
-        .find_map(|key| function.get(*key))
-    {
-        Some(Value::String(arguments)) => format!("{name}({arguments})"),
-        Some(arguments) => format!("{name}({arguments})"),
-        None => format!("{name}()"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -280,6 +199,101 @@ mod tests {
                 ChatMessage::from_json(message.clone().into_json()),
                 Ok(message)
             );
+        }
+    }
+
+    /// The role, a colon and the text.
+    fn said(given: Value) -> String {
+        let message = ChatMessage::from_json(given).unwrap();
+        format!("{}:{}", message.role, message.text)
+    }
+
+    #[test]
+    fn the_items_of_hosted_tools_are_read_or_skipped() {
+        let unknown = format!("new_{}", "0a".repeat(16));
+        for (given, expected) in [
+            (
+                json!({"type": "web_search_call", "id": "ws_1", "action": {"query": "tides"}}),
+                r#"assistant:web_search({"query":"tides"})"#,
+            ),
+            (
+                json!({"type": "custom_tool_call", "call_id": "c", "name": "sql", "input": "a"}),
+                "assistant:sql(a)",
+            ),
+            (
+                json!({"type": "code_interpreter_call", "id": "c", "code": "1+1", "outputs": [{"type": "logs", "logs": "2"}]}),
+                "assistant:code_interpreter(1+1)\n2",
+            ),
+            (
+                json!({"type": "image_generation_call", "id": "i", "action": "generate", "revised_prompt": "a cat", "result": "AAAA"}),
+                "assistant:image_generation(a cat)\n[image]",
+            ),
+            (
+                json!({"type": "apply_patch_call_output", "call_id": "c", "output": "done"}),
+                "tool:done",
+            ),
+            (json!({"type": "item_reference", "id": "m"}), ":"),
+            (json!({"type": "future", "id": unknown}), ":"),
+            (
+                json!({"type": "phone_call", "id": 1, "text": "Hello"}),
+                ":Hello",
+            ),
+            (
+                json!({"role": "assistant", "audio": {"data": "AAAA", "transcript": "Hello"}}),
+                "assistant:Hello",
+            ),
+            (
+                json!({"role": "assistant", "tool_calls": [{"type": "custom", "custom": {"name": "sql", "input": "a"}}]}),
+                "assistant:sql(a)",
+            ),
+        ] {
+            assert_eq!(said(given), expected);
+        }
+        assert!(ChatMessage::from_json(json!({"type": "note", "id": "1", "body": "a"})).is_err());
+    }
+
+    #[test]
+    fn the_results_of_hosted_tools_keep_their_text() {
+        let hit = json!({"type": "web_search_result", "title": "Tides", "url": "u", "encrypted_content": "x"});
+        let run =
+            json!({"type": "code_execution_result", "stdout": "2", "stderr": "", "content": []});
+        let document = |data: &str| json!({"type": "document", "title": "Memo", "source": {"type": "text", "data": data}});
+        let content = json!([
+            {"type": "web_search_tool_result", "content": [hit]},
+            {"type": "code_execution_tool_result", "content": run},
+            document("Short"),
+            document(&"a".repeat(CONTENT_BYTES_MAX)),
+        ]);
+        assert_eq!(
+            said(json!({"role": "assistant", "content": content})),
+            "assistant:Tides\nu\n2\nMemo\nShort\nMemo\n[document of 1048576 bytes]"
+        );
+    }
+
+    #[test]
+    fn the_messages_of_langchain_keep_their_roles() {
+        let class = ["langchain", "schema", "messages", "AIMessageChunk"];
+        let early = json!({"function_call": {"name": "f", "arguments": "{}"}});
+        for (given, expected) in [
+            (json!({"type": "human", "content": "a"}), "user:a"),
+            (
+                json!({"type": "tool", "data": {"content": "a", "id": null}}),
+                "tool:a",
+            ),
+            (
+                json!({"type": "chat", "data": {"content": "a", "role": "judge"}}),
+                "judge:a",
+            ),
+            (
+                json!({"lc": 1, "type": "constructor", "id": class, "kwargs": {"content": "a"}}),
+                "assistant:a",
+            ),
+            (
+                json!({"type": "ai", "data": {"content": "", "additional_kwargs": early}}),
+                "assistant:f({})",
+            ),
+        ] {
+            assert_eq!(said(given), expected);
         }
     }
 

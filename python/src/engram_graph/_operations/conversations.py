@@ -73,7 +73,7 @@ class Conversations(SpaceBase):
         found: list[Message] = []
         while True:
             page = (await self._read(_LIST, request)).messages
-            found += map(_message_of, reversed(page))
+            found += map(message_of, reversed(page))
             if len(page) < request.limit or (last is not None and len(found) >= last):
                 return found[:last][::-1]
             request.before = page[0].position
@@ -95,7 +95,7 @@ class Conversations(SpaceBase):
         )
 
 
-def _message_of(it: pb.ChatMessage) -> Message:
+def message_of(it: pb.ChatMessage) -> Message:
     properties = values_of(it.properties)
     time = time_of(it.time_millis)
     return Message(
@@ -118,11 +118,16 @@ def _parts(content: Any) -> Any:
     content = _plain(content)
     if not isinstance(content, list):
         return content
-    kinds = [part.get("type") if isinstance(part, dict) else None for part in content]
-    return [
-        {"type": kind} if str(kind) in _MEDIA else part
-        for kind, part in zip(kinds, content, strict=True)
-    ]
+    return [_without_bytes(part) for part in content]
+
+
+def _without_bytes(part: Any) -> Any:
+    if not isinstance(part, dict) or str(part.get("type")) not in _MEDIA:
+        return part
+    source = part.get("source")
+    is_text = isinstance(source, dict) and source.get("type") in ("text", "content")
+    kept = ("type", "title", "transcript", "source") if is_text else ("type", "title", "transcript")
+    return {key: it for key, it in part.items() if key in kept}
 
 
 def _added(message: pb.AddedMessage) -> AddedMessage:
