@@ -1,9 +1,13 @@
-//! The first file of a ZIP archive, from a stream that cannot seek.
+//! ZIP archives: any member of a file, or the first file of a stream that cannot seek.
 
+use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 
 use flate2::Crc;
 use flate2::bufread::DeflateDecoder;
+use rawzip::{
+    CompressionMethod, FileReader, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveEntryWayfinder,
+};
 
 use crate::streams::{Reader, invalid};
 
@@ -12,6 +16,66 @@ const DESCRIPTOR_MAGIC: [u8; 4] = *b"PK\x07\x08";
 const IS_ENCRYPTED: u16 = 1;
 /// The checksum and the sizes follow the data.
 const HAS_DESCRIPTOR: u16 = 8;
+
+/// An archive whose members are streamed from its file.
+pub struct Archive(ZipArchive<FileReader>);
+
+pub struct Member {
+    /// With `/` between directories, and at the end of a directory's name.
+    pub name: Vec<u8>,
+    /// Its size without compression. Reading fails if the data is longer.
+    pub bytes: u64,
+    pub is_symlink: bool,
+    place: ZipArchiveEntryWayfinder,
+    method: CompressionMethod,
+    is_encrypted: bool,
+}
+
+fn damaged(error: impl std::fmt::Display) -> io::Error {
+    let error = error.to_string();
+    invalid(format!("it is damaged: {}", error.escape_debug()))
+}
+
+impl Archive {
+    pub fn open(file: File) -> io::Result<Self> {
+        let zip = ZipArchive::from_file(file, &mut vec![0; RECOMMENDED_BUFFER_SIZE]);
+        zip.map(Self).map_err(damaged)
+    }
+
+    pub fn for_each_member<E: From<io::Error>>(
+        &self,
+        mut visit: impl FnMut(Member) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
+        let mut headers = self.0.entries(&mut buffer);
+        while let Some(header) = headers.next_entry().map_err(damaged)? {
+            let path = header.file_path();
+            let slash = |it: &u8| if *it == b'\\' { b'/' } else { *it };
+            visit(Member {
+                name: path.as_ref().iter().map(slash).collect(),
+                bytes: header.uncompressed_size_hint(),
+                is_symlink: header.mode().is_symlink(),
+                place: header.wayfinder(),
+                method: header.compression_method(),
+                is_encrypted: header.flags().is_encrypted(),
+            })?;
+        }
+        Ok(())
+    }
+
+    pub fn read(&self, member: &Member) -> io::Result<Reader<'_>> {
+        let entry = self.0.get_entry(member.place).map_err(damaged)?;
+        let content: Reader<'_> = match member.method {
+            _ if member.is_encrypted => return Err(invalid("it is encrypted")),
+            CompressionMethod::STORE => Box::new(entry.reader()),
+            CompressionMethod::DEFLATE => {
+                Box::new(flate2::read::DeflateDecoder::new(entry.reader()))
+            }
+            _ => return Err(invalid("its compression is not Deflate")),
+        };
+        Ok(Box::new(entry.verifying_reader(content)))
+    }
+}
 
 enum Data<R> {
     Stored(io::Take<R>),

@@ -48,7 +48,7 @@ enum Layout {
 }
 
 /// Counts the lines of a text that arrives in parts. LF, CR and CRLF each end a line.
-pub(super) struct LineCounter {
+pub(crate) struct LineCounter {
     pub line: u64,
     /// The last byte added: `\r\n` is one line break even when it is added in two steps.
     pub previous: u8,

@@ -130,6 +130,7 @@ pub(crate) async fn run(
         return Box::pin(watch::run(args, &properties, client_args, seams)).await;
     }
     let mut summary = Summary::default();
+    messages::suggest_for_exports(args, &mut summary)?;
     let finder = Finder::new(client_args.local.as_deref(), args.format, &mut summary)?;
     let mut found = finder.find(&args.paths_or_stdin()?)?;
     let checked = Checked::of(&mut found.inputs, &mut summary)?;

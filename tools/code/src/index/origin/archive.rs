@@ -5,8 +5,8 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, Read, Seek as _};
 use std::path::{Path, PathBuf};
 
-use flate2::read::{DeflateDecoder, MultiGzDecoder};
-use rawzip::{CompressionMethod, RECOMMENDED_BUFFER_SIZE, ZipArchive};
+use engram_encoding::zip::Archive;
+use flate2::read::MultiGzDecoder;
 use tar::EntryType;
 
 use super::{FETCHED_BYTES_MAX, FetchError, Unpacker};
@@ -112,38 +112,18 @@ fn tar(source: impl Read, unpacker: &mut Unpacker) -> Result<(), FetchError> {
 }
 
 fn zip(file: File, unpacker: &mut Unpacker) -> Result<(), FetchError> {
-    let mut buffer = vec![0; RECOMMENDED_BUFFER_SIZE];
-    let archive = ZipArchive::from_file(file, &mut buffer).map_err(damaged)?;
-    let mut headers = archive.entries(&mut buffer);
-    while let Some(header) = headers.next_entry().map_err(damaged)? {
-        let (path, bytes) = (header.file_path(), header.uncompressed_size_hint());
-        let name = Vec::from_iter(
-            path.as_ref()
-                .iter()
-                .map(|it| if *it == b'\\' { b'/' } else { *it }),
-        );
+    let invalid = |error: io::Error| FetchError::Invalid(error.to_string());
+    let archive = Archive::open(file).map_err(invalid)?;
+    archive.for_each_member(|member| {
+        let (name, bytes) = (&member.name, member.bytes);
         if name.ends_with(b"/") {
-            unpacker.place(&name)?;
-        } else if header.mode().is_symlink() {
-            unpacker.add_link(&name)?;
-        } else if !Unpacker::reads(&name, bytes) {
-            unpacker.add(&name, bytes, io::empty())?;
+            unpacker.place(name).map(drop)
+        } else if member.is_symlink {
+            unpacker.add_link(name)
+        } else if Unpacker::reads(name, bytes) {
+            unpacker.add(name, bytes, archive.read(&member).map_err(invalid)?)
         } else {
-            let entry = archive.get_entry(header.wayfinder()).map_err(damaged)?;
-            let content: Box<dyn Read> = match header.compression_method() {
-                _ if header.flags().is_encrypted() => {
-                    return Err(FetchError::Invalid("it is encrypted".to_owned()));
-                }
-                CompressionMethod::STORE => Box::new(entry.reader()),
-                CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(entry.reader())),
-                _ => {
-                    return Err(FetchError::Invalid(
-                        "its compression is not Deflate".to_owned(),
-                    ));
-                }
-            };
-            unpacker.add(&name, bytes, entry.verifying_reader(content))?;
+            unpacker.add(name, bytes, io::empty())
         }
-    }
-    Ok(())
+    })
 }

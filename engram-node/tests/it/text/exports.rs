@@ -1,0 +1,342 @@
+//! `add --messages` with the exports of chat programs, and with messages of an unknown shape.
+
+use std::io::Write as _;
+
+use serde_json::{Value, json};
+
+use super::{Project, list};
+
+const MAY_8: i64 = 1_683_504_000;
+
+fn zip(files: &[(&str, String)]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut archive = rawzip::ZipArchiveWriter::new(&mut bytes);
+    for (name, content) in files {
+        let (mut entry, config) = archive.new_file(*name).start().expect("begun");
+        let mut writer = config.wrap(&mut entry);
+        writer.write_all(content.as_bytes()).expect("written");
+        let (_, descriptor) = writer.finish().expect("ended");
+        entry.finish(descriptor).expect("ended");
+    }
+    archive.finish().expect("ended");
+    bytes
+}
+
+impl Project {
+    /// The messages that are added, changed and unchanged.
+    fn import(&self, words: &[&str]) -> [u64; 3] {
+        let summary = self.add(&[&["--messages"], words].concat());
+        ["added", "changed", "unchanged"].map(|key| summary[key].as_u64().expect("a count"))
+    }
+
+    fn refusal(&self, words: &[&str]) -> String {
+        self.error(&[&["add", "s", "--messages"], words].concat(), 2)
+    }
+
+    /// Each message of a session as its minutes after `MAY_8`, its role and its content.
+    fn session(&self, name: &str) -> Vec<String> {
+        let mut messages = self.list(&format!("property.engram.session = {name:?}"));
+        let number = |it: &Value, key: &str| it["properties"]["engram"][key].as_i64();
+        messages.sort_by_key(|it| (number(it, "position"), number(it, "time")));
+        let shown = |it: &Value| {
+            let minutes = (number(it, "time").expect("a time") / 1_000 - MAY_8) / 60;
+            let role = it["properties"]["engram"]["role"].as_str().unwrap_or("-");
+            let content = it["content"].as_str().expect("a text");
+            format!("{minutes} {role} {content}")
+        };
+        messages.iter().map(shown).collect()
+    }
+}
+
+fn chatgpt(id: &str, current: &str) -> Value {
+    let node = |parent: &str, role: &str, minute: i64, content: Value| {
+        let message = json!({"author": {"role": role}, "create_time": MAY_8 + 60 * minute, "content": content});
+        json!({"parent": parent, "message": message})
+    };
+    let text = |parts: Value| json!({"content_type": "multimodal_text", "parts": parts});
+    let image = json!({"content_type": "image_asset_pointer"});
+    let cited = "A \u{e200}entity\u{e202}[\"animal\", \"tortoise\"]\u{e201}.\u{e200}cite\u{e202}turn0\u{e201}";
+    json!({"id": id, "title": "Pets", "current_node": current, "mapping": {
+        "root": {"parent": null, "message": null},
+        "z": node("root", "user", 1, text(json!([image, "What is this?"]))),
+        "dropped": node("z", "assistant", 2, text(json!(["A stone."]))),
+        "y": node("z", "assistant", 3, json!({"content_type": "thoughts", "thoughts": []})),
+        "x": node("y", "assistant", 3, text(json!([cited]))),
+        "later": node("x", "user", 9, text(json!(["Thanks HALF"]))),
+    }})
+}
+
+#[test]
+fn chatgpt_is_read_along_the_current_branch_and_a_later_export_adds_what_is_new() {
+    let project = Project::new();
+    let first = json!([chatgpt("a", "x")]).to_string();
+    let files = [("conversations.json", first), ("user.json", "{}".into())];
+    project.write("export.zip", zip(&files));
+    assert!(
+        project
+            .error(&["add", "s", "export.zip"], 2)
+            .contains("the export of a chat")
+    );
+    assert_eq!(project.import(&["export.zip"]), [2, 0, 0]);
+    assert_eq!(project.import(&["export.zip"]), [0, 0, 2]);
+
+    // A conversation that was branched off has the same ids within it.
+    let later = json!([chatgpt("a", "later")]).to_string();
+    project.write(
+        "new/conversations-000.json",
+        later.replace("HALF", "\\ud83d"),
+    );
+    project.write("new/conversations-001.json", chatgpt("b", "x").to_string());
+    assert_eq!(
+        project.import(&["export.zip", "--messages", "new"]),
+        [3, 0, 4]
+    );
+    assert_eq!(
+        project.session("chatgpt/a"),
+        [
+            "1 user [image]\nWhat is this?",
+            "3 assistant A tortoise.",
+            "9 user Thanks \u{fffd}"
+        ]
+    );
+
+    project.write("cut.json", &later[..later.len() - 1]);
+    assert!(
+        project
+            .refusal(&["cut.json"])
+            .contains("ends within a list")
+    );
+    project.write(
+        "circle.json",
+        later.replace("\"parent\":null", "\"parent\":\"x\""),
+    );
+    assert!(project.refusal(&["circle.json"]).contains("circle;"));
+}
+
+#[test]
+fn claude_is_read_in_order_with_its_tools_and_long_attachments() {
+    let project = Project::new();
+    let answer = json!({"uuid": "2", "sender": "assistant", "created_at": "2023-05-08T00:01:00Z", "text": "Hm. Noon.", "content": [
+        {"type": "thinking", "thinking": "Hm."},
+        {"type": "tool_use", "name": "tides", "input": {}},
+        {"type": "tool_result", "content": [{"type": "text", "text": "12:00"}]},
+        {"type": "text", "text": "Noon."},
+    ]});
+    let question = json!({"uuid": "1", "sender": "human", "created_at": "2023-05-08T00:01:00Z", "text": "When?",
+        "attachments": [{"file_name": "port.txt", "extracted_content": "Oslo"}]});
+    let long =
+        json!({"uuid": "1", "sender": "human", "text": format!("{} end", "-".repeat(1_100_000))});
+    let export = json!([
+        {"uuid": "c", "name": "Tides", "chat_messages": [answer, question]},
+        {"uuid": "long", "name": "", "chat_messages": [long]},
+    ]);
+    project.write("conversations.json", export.to_string());
+    assert_eq!(project.import(&["conversations.json"]), [7, 0, 0]);
+    assert_eq!(
+        project.session("claude/c"),
+        [
+            "1 user When?\n[file: port.txt]\nOslo",
+            "1 assistant tides({})",
+            "1 tool 12:00",
+            "1 assistant Noon."
+        ]
+    );
+    assert!(project.session("claude/long")[2].ends_with("- end"));
+}
+
+#[test]
+fn slack_keeps_names_times_and_threads_in_an_archive_a_directory_and_a_day() {
+    let project = Project::new();
+    let stamp = |minute: i64| format!("{}.000100", MAY_8 + 60 * minute);
+    let said = |minute, user: &str, text: &str| json!({"type": "message", "ts": stamp(minute), "user": user, "text": text});
+    let reply = |minute, text: &str| {
+        let mut reply = said(minute, "U2", text);
+        reply["thread_ts"] = stamp(1).into();
+        reply
+    };
+    let mut joined = said(0, "U1", "<@U1> has joined the channel");
+    joined["subtype"] = "channel_join".into();
+    let users =
+        json!([{"id": "U1", "real_name": "Ann"}, {"id": "U2", "profile": {"real_name": "Bob"}}]);
+    let day = json!([
+        joined,
+        said(1, "U1", "<@U2> is <https://a.example|this> &lt; 5?"),
+        said(2, "U1", "Lunch"),
+        reply(3, "Yes"),
+    ]);
+    let files = [
+        ("team/users.json", users.to_string()),
+        ("team/general/2023-05-08.json", day.to_string()),
+    ];
+    project.write("slack.zip", zip(&files));
+    files
+        .iter()
+        .for_each(|(name, text)| project.write(name, text));
+    assert_eq!(project.import(&["slack.zip"]), [3, 0, 0]);
+    assert_eq!(project.import(&[files[1].0]), [0, 0, 3]);
+    let next_day = json!([reply(1_500, "No, it is 6")]);
+    project.write("team/general/2023-05-09.json", next_day.to_string());
+    assert_eq!(project.import(&["team"]), [1, 0, 3]);
+    assert_eq!(
+        project.session("slack/general"),
+        [
+            "1 - Ann: @Bob is this (https://a.example) < 5?",
+            "3 - Bob: Yes",
+            "1500 - Bob: No, it is 6",
+            "2 - Ann: Lunch"
+        ]
+    );
+}
+
+#[test]
+fn whatsapp_reads_alike_from_every_phone_and_in_every_encoding() {
+    let project = Project::new();
+    let chat = |stamps: [&str; 2]| {
+        let [first, second] = stamps;
+        format!("{first}Zoë: See\nyou: soon\n{second}Bob: ok\n{second}Zoë: ok\n")
+    };
+    let android = chat(["08/05/2023, 00:05 - ", "13/05/2023, 12:30 - "]);
+    project.write("WhatsApp Chat with Bob.txt", &android);
+    assert_eq!(project.import(&["WhatsApp Chat with Bob.txt"]), [3, 0, 0]);
+    assert_eq!(
+        project.session("whatsapp/Bob"),
+        [
+            "5 - Zoë: See\nyou: soon",
+            "7950 - Bob: ok",
+            "7950 - Zoë: ok"
+        ]
+    );
+    let others = [
+        ["5/8/23, 12:05\u{202f}AM - ", "5/13/23, 12:30\u{202f}PM - "],
+        ["\u{200e}[08.05.23, 00:05:00] ", "[13.05.23, 12:30:00] "],
+        ["8/5/23 12:05 a. m. – ", "13/5/23 12:30 p. m. - "],
+        ["2023/5/8 凌晨12:05 - ", "2023/5/13 中午12:30 - "],
+    ];
+    let utf16 = format!("\u{feff}{}", android.replace('\n', "\r\n"));
+    let mut saved = Vec::from(others.map(|it| chat(it).into_bytes()));
+    saved.push(utf16.encode_utf16().flat_map(u16::to_le_bytes).collect());
+    saved.push(
+        android
+            .replace('\n', "\r")
+            .chars()
+            .map(|it| it as u8)
+            .collect(),
+    );
+    for bytes in saved {
+        project.write("WhatsApp Chat with Bob (1).txt", &bytes);
+        let counts = project.import(&["WhatsApp Chat with Bob (1).txt"]);
+        assert_eq!(counts, [0, 0, 3], "{}", String::from_utf8_lossy(&bytes));
+    }
+    let longer = chat(others[1]) + "[14.05.23, 00:00:00] Bob: ok";
+    project.write("WhatsApp Chat - Bob.zip", zip(&[("_chat.txt", longer)]));
+    assert_eq!(project.import(&["WhatsApp Chat - Bob.zip"]), [1, 0, 3]);
+    project.write("empty.txt", "13/05/2023, 12:30 - Bob: ");
+    assert_eq!(project.add(&["--messages", "empty.txt"])["skipped"], 1);
+    let warnings = project.add(&["empty.txt"])["warnings"].to_string();
+    assert!(
+        warnings.contains("engram add s --messages empty.txt"),
+        "{warnings}"
+    );
+}
+
+#[test]
+fn an_unclear_order_of_day_and_month_is_not_guessed() {
+    let project = Project::new();
+    project.write(
+        "a.txt",
+        "05/08/2023, 03:00 - Ann changed the subject to \"a: b\"\n",
+    );
+    let refusal = project.refusal(&["a.txt"]);
+    assert!(
+        refusal.contains("line 1") && refusal.contains("--date-order dmy or --date-order mdy"),
+        "{refusal}"
+    );
+    assert!(
+        project
+            .refusal(&["a.txt", "--date-order", "ymd"])
+            .contains("is no date")
+    );
+    project.import(&["a.txt", "--date-order", "mdy", "--timezone", "Europe/Oslo"]);
+    assert_eq!(
+        project.session("whatsapp/a"),
+        ["60 system Ann changed the subject to \"a: b\""]
+    );
+}
+
+#[test]
+fn keys_that_were_not_understood_are_named_and_can_be_mapped() {
+    let project = Project::new();
+    let message = json!({"from": {"name": "Ann"}, "sent": MAY_8.to_string(), "body": "Hi"});
+    project.write("chat.json", json!({"log": [message]}).to_string());
+    assert!(
+        project
+            .refusal(&["chat.json"])
+            .contains("has: log; name the key")
+    );
+    let known = ["chat.json", "--map", "log=messages", "--map", "body=text"];
+    let summary = project.add(&[&["--session", "bare", "--messages"], &known[..]].concat());
+    let warnings = list(&summary["warnings"]);
+    for (warning, flag) in warnings.iter().zip(["KEY=speaker", "KEY=time"]) {
+        let warning = warning.as_str().expect("a text");
+        assert!(
+            warning.contains("from.name, sent") && warning.contains(flag),
+            "{warning}"
+        );
+    }
+    assert_eq!(warnings.len(), 2);
+    let with = |time| [&known[..], &["--map", "from.name=speaker", "--map", time]].concat();
+    assert!(project.refusal(&with("snet=time")).contains("\"snet\""));
+    project.import(&with("sent=time"));
+    assert_eq!(project.session("chat"), ["0 - Ann: Hi"]);
+}
+
+#[test]
+fn lists_and_requests_are_sessions_and_a_mistake_has_its_line() {
+    let project = Project::new();
+    let said = |text: &str| json!({"time": MAY_8, "text": text}).to_string();
+    let [a, b, c, d] = ["a", "b", "c", "d"].map(said);
+    let human = json!({"type": "human", "data": {"content": "e", "time": MAY_8}});
+    let search = json!({"type": "web_search_call", "id": "ws", "action": "f", "time": MAY_8});
+    let text = format!(
+        "[\n{a},\n{b}\n]\r\n\u{feff}[{c}]\n[{{\"id\": 7, \"messages\": [{d}, {human}, {search}]}}]"
+    );
+    project.write("f.json", text);
+    project.import(&["f.json"]);
+    assert_eq!(project.session("f"), ["0 - a", "0 - b"]);
+    assert_eq!(project.session("f#2"), ["0 - c"]);
+    assert_eq!(
+        project.session("7"),
+        ["0 - d", "0 user e", "0 assistant web_search(f)"]
+    );
+    project.write(
+        "g.json",
+        format!("{a}\n{{\"messages\": [\n{b},\n{{\"txt\": 1}}]}}"),
+    );
+    assert!(project.refusal(&["g.json"]).contains("line 4"));
+}
+
+#[test]
+fn an_archive_that_expands_past_the_limit_or_its_stated_size_is_refused() {
+    let project = Project::new();
+    let names = [
+        "conversations-0.json",
+        "conversations-1.json",
+        "conversations-2.json",
+    ];
+    let archive = zip(&names.map(|name| (name, "[    ]".to_owned())));
+    for (size, reason) in [
+        (3_u32 << 30, "more than 8 GiB"),
+        (2, "conversations-0.json"),
+    ] {
+        let mut bytes = archive.clone();
+        for at in 0..bytes.len() {
+            // The size of a member is at this offset in its header in the archive's directory.
+            if bytes[at..].starts_with(b"PK\x01\x02") {
+                bytes[at + 24..at + 28].copy_from_slice(&size.to_le_bytes());
+            }
+        }
+        project.write("export.zip", bytes);
+        let refusal = project.refusal(&["export.zip"]);
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+}

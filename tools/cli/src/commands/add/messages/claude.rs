@@ -1,0 +1,112 @@
+//! Claude's `conversations.json`. It does not say which version of an edited turn is current, so all are read.
+
+use engram_client::types as v1;
+use engram_types::conversation::USER;
+use engram_types::time;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::super::input::Problem;
+use super::json::{Fields, has, without_place};
+use super::outbox::{Outbox, Turn};
+
+#[derive(Deserialize)]
+struct Conversation {
+    uuid: String,
+    name: Option<String>,
+    created_at: Option<String>,
+    chat_messages: Vec<Value>,
+}
+
+pub(super) fn is_conversation(fields: &Fields<'_>) -> bool {
+    has(fields, "chat_messages", "[") && has(fields, "uuid", "\"")
+}
+
+pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
+    let chat: Conversation = serde_json::from_str(text).map_err(|error| {
+        let why = without_place(&error);
+        Problem::new(None, format!("it is no conversation of Claude: {why}"))
+    })?;
+    let parse = |text: Option<&str>| {
+        let millis = text.map(time::parse).transpose();
+        millis.map_err(|error| Problem::new(None, error))
+    };
+    let (mut messages, mut millis) = (Vec::new(), parse(chat.created_at.as_deref())?);
+    for (place, message) in chat.chat_messages.iter().enumerate() {
+        millis = parse(message["created_at"].as_str())?.or(millis);
+        messages.push((millis, place, message));
+    }
+    // Some exports are in no order, and give a question and its answer the same time.
+    messages
+        .sort_by_key(|(millis, _, it)| (*millis, it["index"].as_u64(), it["sender"] != "human"));
+    let session = outbox.session("claude", &chat.uuid);
+    for (millis, place, message) in messages {
+        let id = message["uuid"]
+            .as_str()
+            .map_or(place.to_string(), str::to_owned);
+        for (number, (role, text)) in passages(message).into_iter().enumerate() {
+            let turn = Turn {
+                key: format!("{id} {number}"),
+                millis,
+                role: role.to_owned(),
+                text,
+                properties: [("title".to_owned(), chat.name.clone().unwrap_or_default())].into(),
+                ..Turn::default()
+            };
+            outbox.push_turn(&session, &turn)?;
+        }
+    }
+    Ok(())
+}
+
+/// The roles and texts of a message. The results of tools interrupt an answer.
+fn passages(message: &Value) -> Vec<(&str, String)> {
+    let sender = match message["sender"].as_str().unwrap_or_default() {
+        "human" => USER,
+        other => other,
+    };
+    let list = |key: &str| message[key].as_array().map_or(&[][..], Vec::as_slice);
+    let mut lines = Vec::new();
+    for block in list("content") {
+        let role = if block["type"] == "tool_result" {
+            "tool"
+        } else {
+            sender
+        };
+        lines.push((role, text_of(block)));
+    }
+    // `text` repeats the blocks, with the reasoning. Early exports have nothing else.
+    if list("content").iter().all(|it| it["text"] == "") {
+        lines.extend(message["text"].as_str().map(|it| (sender, it.to_owned())));
+    }
+    let name = |file: &Value| format!("[file: {}]", file["file_name"].as_str().unwrap_or_default());
+    for file in list("attachments") {
+        lines.push((sender, name(file)));
+        lines.extend(
+            file["extracted_content"]
+                .as_str()
+                .map(|it| (sender, it.to_owned())),
+        );
+    }
+    lines.extend(list("files").iter().map(|it| (sender, name(it))));
+    lines.retain(|(_, text)| !text.trim().is_empty());
+
+    let runs = lines.chunk_by(|one, next| one.0 == next.0);
+    runs.map(|run| {
+        (
+            run[0].0,
+            Vec::from_iter(run.iter().map(|it| it.1.as_str())).join("\n"),
+        )
+    })
+    .collect()
+}
+
+fn text_of(block: &Value) -> String {
+    match (block["type"].as_str(), block["text"].as_str()) {
+        (Some("token_budget"), _) => String::new(),
+        (_, Some(text)) => text.to_owned(),
+        // The blocks are those of Anthropic's API, whose reader refuses only what is too long for one message.
+        _ => v1::ChatMessage::from_json(json!({"content": [block]}))
+            .map_or_else(|_| block.to_string(), |it| it.text),
+    }
+}

@@ -1,0 +1,101 @@
+//! Sends the messages that wait, some thousands at a time.
+
+use std::collections::{HashMap, HashSet};
+use std::io::{self, BufRead as _};
+
+use engram_client::types::{self as v1, MessageOutcome};
+use engram_client::{Outcome, SpaceClient};
+use indicatif::ProgressBar;
+use serde_json::Value;
+
+use super::outbox::Spool;
+use crate::terminal::failure::Failure;
+
+/// Messages and bytes that are in memory at a time. The client cuts them into requests.
+const ROUND_MESSAGES: usize = 4_096;
+const ROUND_BYTES: usize = 16 << 20;
+
+#[derive(Default)]
+pub(super) struct Sent {
+    pub added: u64,
+    pub changed: u64,
+    pub unchanged: u64,
+    pub skipped: u64,
+    pub embedded: u64,
+    pub cache_hits: u64,
+    /// By session.
+    pub continuation: HashMap<String, String>,
+}
+
+#[derive(Default)]
+struct Round {
+    messages: Vec<v1::Value>,
+    bytes: usize,
+    ids: HashSet<String>,
+}
+
+pub(super) async fn all(
+    spool: Spool,
+    space: &SpaceClient,
+    append: bool,
+    bar: &ProgressBar,
+) -> Result<Sent, Failure> {
+    let (mut sent, mut round) = (Sent::default(), Round::default());
+    for line in spool.lines.lines() {
+        let line = line?;
+        let message: Value = serde_json::from_str(&line).map_err(io::Error::other)?;
+        let has_id = |id: &&str| !append && !id.is_empty() && message["text"] != "";
+        let id = message["id"].as_str().filter(has_id).map(str::to_owned);
+        // Two exports may have the same turn, but one request may not.
+        let is_repeated = id.as_ref().is_some_and(|it| round.ids.contains(it));
+        if is_repeated || round.messages.len() == ROUND_MESSAGES || round.bytes >= ROUND_BYTES {
+            let messages = std::mem::take(&mut round).messages;
+            Box::pin(sent.send(messages, space, append, bar)).await?;
+        }
+        round.ids.extend(id);
+        round.bytes += line.len();
+        round.messages.push(message.into());
+    }
+    Box::pin(sent.send(round.messages, space, append, bar)).await?;
+    Ok(sent)
+}
+
+impl Sent {
+    async fn send(
+        &mut self,
+        messages: Vec<v1::Value>,
+        space: &SpaceClient,
+        append: bool,
+        bar: &ProgressBar,
+    ) -> Result<(), Failure> {
+        let before = self.added + self.changed + self.unchanged + self.skipped;
+        let request = v1::AddMessagesRequest {
+            messages,
+            append,
+            continuation: std::mem::take(&mut self.continuation),
+            ..Default::default()
+        };
+        let show =
+            |it: &v1::AddMessagesResponse| bar.set_position(before + it.messages.len() as u64);
+        let answer = space.add_messages_with_progress(request, show).await;
+        let answer = answer.map_err(|mut error| {
+            if before > 0 {
+                error.outcome = Outcome::Unknown;
+                error.message += &format!("; {before} earlier messages were stored");
+            }
+            error
+        })?;
+        for message in &answer.messages {
+            *match message.outcome() {
+                MessageOutcome::Added => &mut self.added,
+                MessageOutcome::Changed => &mut self.changed,
+                MessageOutcome::Unchanged => &mut self.unchanged,
+                MessageOutcome::Skipped | MessageOutcome::Unspecified => &mut self.skipped,
+            } += 1;
+        }
+        self.embedded += answer.embedded;
+        self.cache_hits += answer.cache_hits;
+        self.continuation = answer.continuation;
+        Ok(())
+    }
+}

@@ -1,0 +1,343 @@
+//! The text that WhatsApp exports on Android and iOS: a line begins a message, or continues one.
+//!
+//! The file is read twice, since a single date anywhere in it may decide the order of day and month.
+
+use std::collections::HashMap;
+use std::io::BufRead;
+
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use memchr::memchr2;
+
+use super::super::AddArgs;
+use super::super::input::{Problem, place};
+use super::files::File;
+use super::outbox::{Outbox, Turn};
+use super::stamp::{DateOrder, Stamp, is_invisible};
+use crate::terminal::progress::counted;
+
+/// Bytes of a line or a message of WhatsApp, which itself allows 65,536 characters.
+const WHATSAPP_MESSAGE_BYTES_MAX: usize = 8 << 20;
+/// A text before a colon that is longer is no name.
+const NAME_CHARACTERS: usize = 100;
+/// Earlier messages, at least, among which a text is recognised as said twice in one minute.
+const REMEMBERED_MESSAGES: usize = 65_536;
+const FILE_PREFIXES: [&str; 2] = ["WhatsApp Chat with ", "WhatsApp Chat - "];
+const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
+/// iOS begins what the app says with this mark.
+const NOTICE_MARK: char = '\u{200e}';
+
+fn first_line(head: &str) -> &str {
+    let mut lines = head.split(['\r', '\n']);
+    lines.find(|it| !it.trim().is_empty()).unwrap_or_default()
+}
+
+pub(super) fn is_chat(file: File<'_>) -> Result<bool, Problem> {
+    let head = file.head()?;
+    Ok(Stamp::split(first_line(&head)).is_some())
+}
+
+pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
+    let order = file.preview(|text| order_of(text, args.chat.date_order))?;
+    let session = match &args.session {
+        Some(session) => session.clone(),
+        None => outbox.session("whatsapp", &name_of(file)?),
+    };
+    let zone = args.chat.timezone.clone().unwrap_or(TimeZone::UTC);
+    let (mut text, mut repeats) = (file.text()?, Repeats::default());
+    let mut store = |time: DateTime, said: &str| {
+        let (speaker, text) = speaker_and_text(said);
+        let instant = zone.to_timestamp(time);
+        let turn = Turn {
+            key: repeats.key(time, &text),
+            millis: Some(
+                instant
+                    .map_err(|it| Problem::new(None, it))?
+                    .as_millisecond(),
+            ),
+            role: if speaker.is_empty() { "system" } else { "" }.to_owned(),
+            speaker,
+            text,
+            ..Turn::default()
+        };
+        Ok::<_, Problem>(outbox.push_turn(&session, &turn)?)
+    };
+    let (mut lines, mut open) = (Lines::new(&mut text), None::<(DateTime, String)>);
+    while let Some(line) = lines.next()? {
+        if let Some(time) = line.stamp.and_then(|it| it.read(order)) {
+            let ended = open.replace((time, line.rest.to_owned()));
+            ended.map_or(Ok(()), |(time, said)| store(time, &said))?;
+        } else if let Some((_, said)) = &mut open {
+            check_length(said.len() + line.rest.len(), line.number)?;
+            said.extend(["\n", line.rest]);
+        }
+    }
+    open.map_or(Ok(()), |(time, said)| store(time, &said))?;
+    if let Some((first, count)) = lines.doubtful {
+        let (place, count) = (
+            place(&file.path(), Some(first)),
+            counted(count, "line", "lines"),
+        );
+        outbox.warnings.push(format!(
+            "{place}: a date and time in another style count as text of the message before, in {count}"
+        ));
+    }
+    if args.chat.timezone.is_none() {
+        let warning = "WhatsApp names no time zone, so its times are read as UTC; pass the phone's with --timezone";
+        if !outbox.warnings.iter().any(|it| it == warning) {
+            outbox.warnings.push(warning.to_owned());
+        }
+    }
+    Ok(())
+}
+
+/// Android names the file after the chat. iOS names the archive, and the sender of the first notice.
+fn name_of(file: File<'_>) -> Result<String, Problem> {
+    let stem = file.stem();
+    let mut name = stem.rsplit('/').next().unwrap_or_default().to_owned();
+    if name.is_empty() || name.starts_with("_chat") {
+        let head = file.head()?;
+        // The line of an attachment begins with the mark too, and names its sender.
+        let line = Some(first_line(&head)).filter(|it| !it.starts_with(NOTICE_MARK));
+        let said = line.and_then(Stamp::split).map_or("", |(_, said)| said);
+        name = match said.split_once(": ") {
+            Some((_, text)) if text.starts_with(NOTICE_MARK) => return Ok(speaker_and_text(said).0),
+            _ => file.parent_name().unwrap_or_else(|| "chat".to_owned()),
+        };
+    }
+    // A second download is saved as "name (1)".
+    let copy = name.strip_suffix(')').and_then(|it| it.rsplit_once('('));
+    let copy = copy.filter(|(_, number)| number.len() <= 2 && number.parse::<u8>().is_ok());
+    let name = copy.map_or(name.as_str(), |(name, _)| name.trim_end());
+    let short = FILE_PREFIXES.iter().find_map(|it| name.strip_prefix(it));
+    Ok(short.unwrap_or(name).replace(is_invisible, ""))
+}
+
+/// A notice of Android has no speaker, but may quote a colon.
+fn speaker_and_text(said: &str) -> (String, String) {
+    let is_name = |name: &str| {
+        let quotes = name.matches(['"', '“', '”', '„', '«', '»']).count();
+        quotes.is_multiple_of(2) && !name.contains('\n') && name.chars().count() <= NAME_CHARACTERS
+    };
+    let colons = said
+        .match_indices(':')
+        .map(|(at, _)| (&said[..at], &said[at + 1..]));
+    let mut colons =
+        colons.filter(|(_, text)| text.is_empty() || text.starts_with(char::is_whitespace));
+    let (name, text) = colons
+        .next()
+        .filter(|(name, _)| is_name(name))
+        .unwrap_or(("", said));
+    let name = name
+        .replace(is_invisible, "")
+        .replace(['\u{a0}', '\u{202f}'], " ");
+    // A tilde marks somebody who is not among the contacts.
+    let name = name.trim_start_matches('~').trim();
+    (
+        name.to_owned(),
+        text.replace(is_invisible, "").trim().to_owned(),
+    )
+}
+
+/// Messages have no ids. A key leaves out the speaker, whose name changes with the phone's contacts.
+#[derive(Default)]
+struct Repeats {
+    recent: HashMap<blake3::Hash, u32>,
+    earlier: HashMap<blake3::Hash, u32>,
+}
+
+impl Repeats {
+    fn key(&mut self, time: DateTime, text: &str) -> String {
+        if self.recent.len() == REMEMBERED_MESSAGES {
+            self.earlier = std::mem::take(&mut self.recent);
+        }
+        let said = format!("{} {}:{} {text}", time.date(), time.hour(), time.minute());
+        let digest = blake3::hash(said.as_bytes());
+        let before = self.earlier.get(&digest).copied().unwrap_or(0);
+        let count = self.recent.entry(digest).or_insert(before);
+        *count += 1;
+        format!("{digest} {count}")
+    }
+}
+
+/// What one order makes of the dates so far.
+#[derive(Default)]
+struct Fit {
+    /// The first and the last time.
+    range: Option<(DateTime, DateTime)>,
+    /// The first line that it cannot read.
+    misfit: Option<(u64, String)>,
+}
+
+impl Fit {
+    fn days(&self) -> i64 {
+        self.range.map_or(0, |(first, last)| {
+            last.date().duration_since(first.date()).as_hours() / 24
+        })
+    }
+}
+
+fn order_of(text: &mut dyn BufRead, mut given: Option<DateOrder>) -> Result<DateOrder, Problem> {
+    let (mut lines, mut fits) = (Lines::new(text), ORDERS.map(|_| Fit::default()));
+    let mut example = None;
+    while let Some(line) = lines.next()? {
+        let Some(stamp) = line.stamp else { continue };
+        given = given.filter(|_| !stamp.begins_with_year());
+        let times = ORDERS.map(|order| stamp.read(order));
+        for (fit, time) in fits.iter_mut().zip(times) {
+            match time {
+                Some(time) => {
+                    let (first, last) = fit.range.unwrap_or((time, time));
+                    fit.range = Some((first.min(time), last.max(time)));
+                }
+                None if fit.misfit.is_none() => {
+                    fit.misfit = Some((line.number, stamp.written.to_owned()))
+                }
+                None => {}
+            }
+        }
+        if example.is_none() && times[0] != times[1] {
+            example = Some((line.number, stamp.written.to_owned()));
+        }
+    }
+    let mut open = Vec::from_iter(
+        ORDERS
+            .into_iter()
+            .zip(fits)
+            .filter(|(it, _)| given.is_none_or(|given| given == *it)),
+    );
+    // Few phones begin with a short year, and most days could be one. Such a chat would leap by years from day to day.
+    let others = open
+        .iter()
+        .filter(|(order, fit)| *order != DateOrder::Ymd && fit.range.is_some());
+    let shortest = others.map(|(_, fit)| fit.days()).min();
+    open.retain(|(order, fit)| {
+        *order != DateOrder::Ymd || shortest.is_none_or(|it| fit.days() < it)
+    });
+    if open.iter().all(|(_, fit)| fit.misfit.is_some()) {
+        let (line, written) = open
+            .into_iter()
+            .filter_map(|(_, fit)| fit.misfit)
+            .max()
+            .unwrap_or_default();
+        let how = if given.is_some() {
+            "in the given order"
+        } else {
+            "in the order of those before it"
+        };
+        return Err(Problem::new(
+            Some(line),
+            format!("{written:?} is no date {how}; correct the line, or pass another --date-order"),
+        ));
+    }
+    open.retain(|(_, fit)| fit.misfit.is_none());
+    match (&open[..], example) {
+        ([(order, _)], _) | ([(order, _), (DateOrder::Mdy, _)], None) => Ok(*order),
+        (_, example) => {
+            let (line, written) = example.unzip();
+            let flags = open
+                .iter()
+                .map(|(order, _)| format!("--date-order {order:?}").to_lowercase());
+            let date = written.map_or("its dates".to_owned(), |it| format!("{it:?}"));
+            let flags = Vec::from_iter(flags).join(" or ");
+            Err(Problem::new(
+                line,
+                format!("the order of day and month in {date} is unclear; pass {flags}"),
+            ))
+        }
+    }
+}
+
+fn check_length(bytes: usize, line: u64) -> Result<(), Problem> {
+    if bytes <= WHATSAPP_MESSAGE_BYTES_MAX {
+        return Ok(());
+    }
+    let limit = WHATSAPP_MESSAGE_BYTES_MAX >> 20;
+    let reason = format!("a message is larger than {limit} MiB; export the chat again");
+    Err(Problem::new(Some(line), reason))
+}
+
+struct Line<'a> {
+    number: u64,
+    /// Present if the line begins a message.
+    stamp: Option<Stamp<'a>>,
+    rest: &'a str,
+}
+
+struct Lines<'a> {
+    text: &'a mut dyn BufRead,
+    bytes: Vec<u8>,
+    number: u64,
+    /// That of the first message.
+    style: Option<String>,
+    /// The first line that has a stamp but begins no message, and how many there are.
+    doubtful: Option<(u64, u64)>,
+}
+
+impl<'a> Lines<'a> {
+    fn new(text: &'a mut dyn BufRead) -> Self {
+        Self {
+            text,
+            bytes: Vec::new(),
+            number: 0,
+            style: None,
+            doubtful: None,
+        }
+    }
+
+    fn next(&mut self) -> Result<Option<Line<'_>>, Problem> {
+        self.number += 1;
+        if !self.fill()? {
+            return Ok(None);
+        }
+        let number = self.number;
+        let rest = str::from_utf8(&self.bytes).map_err(|it| Problem::new(Some(number), it))?;
+        // DOS programs end a file with Ctrl-Z.
+        let rest = rest.trim_end_matches('\u{1a}');
+        if let Some((stamp, said)) = Stamp::split(rest) {
+            if self.style.is_none() && stamp.time.is_none() {
+                let reason = format!(
+                    "{:?} is no known way to write a time; export the chat with a 24-hour clock",
+                    stamp.written
+                );
+                return Err(Problem::new(Some(number), reason));
+            }
+            let style = self.style.get_or_insert_with(|| stamp.style.clone());
+            if *style == stamp.style && stamp.time.is_some() {
+                return Ok(Some(Line {
+                    number,
+                    stamp: Some(stamp),
+                    rest: said,
+                }));
+            }
+            self.doubtful.get_or_insert((number, 0)).1 += 1;
+        }
+        Ok(Some(Line {
+            number,
+            stamp: None,
+            rest,
+        }))
+    }
+
+    /// Reads up to LF, CR or CRLF. False at the end of the text.
+    fn fill(&mut self) -> Result<bool, Problem> {
+        self.bytes.clear();
+        loop {
+            let block = self.text.fill_buf()?;
+            let end = memchr2(b'\n', b'\r', block);
+            let (length, ending) = (end.unwrap_or(block.len()), end.map(|at| block[at]));
+            if block.is_empty() {
+                return Ok(!self.bytes.is_empty());
+            }
+            check_length(self.bytes.len() + length, self.number)?;
+            self.bytes.extend_from_slice(&block[..length]);
+            self.text.consume(length + usize::from(end.is_some()));
+            if ending == Some(b'\r') && self.text.fill_buf()?.first() == Some(&b'\n') {
+                self.text.consume(1);
+            }
+            if ending.is_some() {
+                return Ok(true);
+            }
+        }
+    }
+}
