@@ -12,6 +12,8 @@ const FOREIGN = [
   ["a PDF file", /\.pdf$/, /^\s*%PDF-/],
   ["an EPUB book", /\.epub$/, /^PK\x03\x04.*epub\+zip/s],
   ["a Word document", /\.(docx|docm|dotx|doc)$/, /^PK\x03\x04.*word\//s],
+  ["a spreadsheet", /\.(xlsx|xlsm|xltx|xlsb|xls|ods)$/, /^PK\x03\x04.*(xl\/work|opendocument\.spreadsheet)/s],
+  ["a presentation", /\.(pptx|pptm|ppsx|ppt|odp)$/, /^PK\x03\x04.*(ppt\/slide|opendocument\.presentation)/s],
   ["an RTF document", /\.rtf$/, /^\s*\{\\rtf/],
   ["an HTML page", /\.(html|htm|xhtml)$/, /^\s*<(!doctype html|html|head>|body)/i],
   ["a Jupyter notebook", /\.ipynb$/, /^\s*\{\s*"(cells|metadata|nbformat).*"(cell_type|nbformat)"/s],

@@ -1,7 +1,7 @@
-//! The ZIP archives of XML that Word and EPUB files are.
+//! The ZIP archives of XML that Office, OpenDocument and EPUB files are.
 
 use std::collections::BTreeMap;
-use std::io::Read;
+use std::io::{self, Read, Write};
 
 use flate2::bufread::DeflateDecoder;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
@@ -48,10 +48,30 @@ impl<'a> Archive<'a> {
         })
     }
 
+    pub fn has(&self, name: &str) -> bool {
+        self.entries.contains_key(&name.to_lowercase())
+    }
+
     /// The HTML or XML of an entry, if the archive has it.
     pub fn text(&mut self, name: &str) -> Result<Option<String>, Error> {
+        let mut bytes = Vec::new();
+        let is_found = self.unpack(name, &mut bytes)?;
+        Ok(is_found.then(|| decode::markup(&bytes)))
+    }
+
+    /// Counts all XML entries against the budget, before another reader decompresses them.
+    pub fn check_markup_size(&mut self) -> Result<(), Error> {
+        let is_markup = |it: &&String| it.ends_with(".xml") || it.ends_with(".rels");
+        for name in Vec::from_iter(self.entries.keys().filter(is_markup).cloned()) {
+            self.unpack(&name, &mut io::sink())?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether the archive has the entry.
+    fn unpack(&mut self, name: &str, to: &mut impl Write) -> Result<bool, Error> {
         let Some(entry) = self.entries.get(&name.to_lowercase()) else {
-            return Ok(None);
+            return Ok(false);
         };
         if entry.is_encrypted {
             return Err(Error::Encrypted);
@@ -65,12 +85,11 @@ impl<'a> Archive<'a> {
             CompressionMethod::DEFLATE => Box::new(DeflateDecoder::new(stored.data())),
             _ => return Err(Error::damaged(format!("{name} has an unknown compression"))),
         };
-        let mut bytes = Vec::new();
         // The size in the header may be wrong.
         let mut reader = stored.verifying_reader(reader).take(self.budget as u64 + 1);
-        reader.read_to_end(&mut bytes).map_err(Error::damaged)?;
-        self.budget = (self.budget.checked_sub(bytes.len())).ok_or(Error::UnpackedSize)?;
-        Ok(Some(decode::markup(&bytes)))
+        let size = io::copy(&mut reader, to).map_err(Error::damaged)?;
+        self.budget = (self.budget.checked_sub(size as usize)).ok_or(Error::UnpackedSize)?;
+        Ok(true)
     }
 
     /// The XML of an entry that a document may lack. It is then an empty element.

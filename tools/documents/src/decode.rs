@@ -26,6 +26,11 @@ pub(crate) fn text(bytes: &[u8], declared: Option<&'static Encoding>) -> String 
     text
 }
 
+pub(crate) fn is_binary(text: &str) -> bool {
+    let controls = text.bytes().filter(|it| *it < b'\t').count();
+    text.starts_with("%PDF-") || controls > 1 + text.len() / 100
+}
+
 /// HTML or XML, in the encoding of its `meta` element or its XML declaration.
 pub(crate) fn markup(bytes: &[u8]) -> String {
     let head = String::from_utf8_lossy(&bytes[..bytes.len().min(DECLARATION_BYTES)]);

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// How many bytes [`Format::of_content`] looks at.
 pub const SNIFFED_BYTES: usize = 4 << 10;
 pub(crate) const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
-/// The container of Word 97-2003, and of every encrypted Office file.
+/// The container of Office 97-2003, and of every encrypted Office file.
 pub(crate) const COMPOUND_MAGIC: &[u8] = b"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +18,14 @@ pub enum Format {
     Rtf,
     Epub,
     Notebook,
+    /// Excel or OpenDocument.
+    #[doc(hidden)]
+    Spreadsheet,
+    /// PowerPoint or OpenDocument.
+    #[doc(hidden)]
+    Slides,
+    #[doc(hidden)]
+    Csv,
 }
 
 impl Format {
@@ -27,10 +35,18 @@ impl Format {
         let head = &bytes[..bytes.len().min(SNIFFED_BYTES)];
         let has = |text: &str| find(head, text.as_bytes()).is_some();
         if head.starts_with(ZIP_MAGIC) {
-            return match has("application/epub+zip") || has("META-INF/container.xml") {
-                true => Some(Self::Epub),
-                false => (has("word/") || has("[Content_Types].xml")).then_some(Self::Word),
-            };
+            let signs = [
+                ("application/epub+zip", Self::Epub),
+                ("META-INF/container.xml", Self::Epub),
+                ("opendocument.spreadsheet", Self::Spreadsheet),
+                ("opendocument.presentation", Self::Slides),
+                ("word/", Self::Word),
+                ("xl/work", Self::Spreadsheet),
+                ("ppt/slide", Self::Slides),
+                // Every Office file has it. The conversion looks at the whole archive.
+                ("[Content_Types].xml", Self::Word),
+            ];
+            return signs.into_iter().find(|it| has(it.0)).map(|it| it.1);
         }
         if head.starts_with(COMPOUND_MAGIC) {
             return Some(Self::Word);
@@ -56,6 +72,9 @@ impl Format {
             Self::Rtf => "an RTF document",
             Self::Epub => "an EPUB book",
             Self::Notebook => "a Jupyter notebook",
+            Self::Spreadsheet => "a spreadsheet",
+            Self::Slides => "a presentation",
+            Self::Csv => "a CSV file",
         }
     }
 }

@@ -1,4 +1,5 @@
-//! Converts PDF, Word, HTML, RTF, EPUB and Jupyter notebooks to Markdown, for `engram add`.
+//! Converts PDF, Word, HTML, RTF, EPUB, Jupyter notebooks, spreadsheets and slides to Markdown, for
+//! `engram add`.
 //!
 //! [`convert`] parses in the calling process. [`convert_in_child`] runs it in a process that calls
 //! [`serve`], and so also bounds time and memory, and survives a crash of a parser.
@@ -17,9 +18,14 @@ mod html;
 mod markdown;
 mod math;
 mod notebook;
+mod office;
+mod open_document;
 mod pdf;
 mod rtf;
 mod scripts;
+mod sheet;
+mod slides;
+mod table;
 #[cfg(test)]
 mod tests;
 mod word;
@@ -29,10 +35,12 @@ use serde::{Deserialize, Serialize};
 pub use self::child::{SUBCOMMAND, convert_in_child, serve};
 pub use self::error::Error;
 pub use self::format::{Format, SNIFFED_BYTES};
+#[doc(hidden)]
+pub use self::table::label_tables;
 
-/// Size of a PDF, Word, HTML, RTF, EPUB or notebook file that `add` reads, in bytes.
+/// Size of a file that `add` converts, in bytes.
 pub const CONVERTED_FILE_BYTES_MAX: usize = 256 << 20;
-/// Bytes that `add` decompresses from one Word, EPUB or PDF file. Images are not decompressed.
+/// Bytes that `add` decompresses from one file that it converts. Images are not decompressed.
 const UNPACKED_BYTES_MAX: usize = 256 << 20;
 /// Bytes of the text that `add` takes from a file that it converts.
 const CONVERTED_TEXT_BYTES_MAX: usize = 8 << 20;
@@ -62,11 +70,14 @@ pub fn convert(bytes: Vec<u8>, format: Format) -> Result<Converted, Error> {
     if bytes.trim_ascii().is_empty() {
         return Ok(Converted::default());
     }
-    // Programs export RTF and HTML under Word's extensions, because Word opens them.
-    let format = match (format, Format::of_content(&bytes)) {
+    let is_office = matches!(format, Format::Word | Format::Spreadsheet | Format::Slides);
+    let office = is_office.then(|| office::format_of(&bytes)).flatten();
+    // Programs export RTF and HTML under Office's extensions, because Office opens them.
+    let format = office.unwrap_or(match (format, Format::of_content(&bytes)) {
         (Format::Word | Format::Rtf, Some(actual)) => actual,
+        (Format::Spreadsheet, Some(Format::Html)) => Format::Html,
         _ => format,
-    };
+    });
     match format {
         Format::Pdf => pdf::convert(bytes),
         Format::Word => word::convert(&bytes),
@@ -74,5 +85,8 @@ pub fn convert(bytes: Vec<u8>, format: Format) -> Result<Converted, Error> {
         Format::Rtf => rtf::convert(&bytes),
         Format::Epub => epub::convert(&bytes),
         Format::Notebook => notebook::convert(&bytes),
+        Format::Spreadsheet => sheet::convert(&bytes),
+        Format::Slides => slides::convert(&bytes),
+        Format::Csv => sheet::delimited::convert(&bytes, format),
     }
 }

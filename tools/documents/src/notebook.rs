@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::markdown::Writer;
-use crate::{Converted, Error, Format, decode};
+use crate::{Converted, Error, Format, decode, html, label_tables};
 
 /// Bytes of the output of a notebook's cell that `add` keeps. Logs would otherwise drown the text.
 const CELL_OUTPUT_BYTES_MAX: usize = 2 << 10;
@@ -31,7 +31,7 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
                 title = title.or(first
                     .and_then(|it| it.strip_prefix("# "))
                     .map(str::to_owned));
-                writer.markdown(&without_data(&source));
+                writer.markdown(&label_tables(without_data(&source)));
             }
             Some("heading") => {
                 writer.heading(cell["level"].as_u64().unwrap_or(1) as usize, &source)
@@ -67,7 +67,9 @@ fn output(cell: &Value) -> String {
         }
         text += &match output["ename"].as_str() {
             Some(name) => format!("{name}: {}", joined(&output["evalue"])),
-            None => joined(&output["text"]) + &joined(&output["data"]["text/plain"]),
+            None => table(output).unwrap_or_else(|| {
+                joined(&output["text"]) + &joined(&output["data"]["text/plain"])
+            }),
         };
         text.extend((!text.ends_with('\n')).then_some('\n'));
     }
@@ -81,6 +83,15 @@ fn output(cell: &Value) -> String {
         text.push('…');
     }
     text
+}
+
+/// A data frame from its HTML. Its plain text aligns values by spaces, and wraps wide rows.
+fn table(output: &Value) -> Option<String> {
+    let page = Some(joined(&output["data"]["text/html"])).filter(|it| it.contains("<table"))?;
+    let mut writer = Writer::default();
+    html::write(&page, &mut writer);
+    let text = writer.finish("").ok()?.text.replace("\n\n", "\n");
+    Some(text).filter(|it| !it.is_empty())
 }
 
 /// Without the bytes of pasted images.

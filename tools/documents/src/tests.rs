@@ -1,7 +1,9 @@
 //! Small files of each format, built here.
 
 mod equations;
+mod office;
 mod right_to_left;
+mod tables;
 
 use std::io::Write as _;
 
@@ -292,7 +294,7 @@ fn html_keeps_what_a_reader_sees() {
         ),
         (
             "<table><tr><th><th>May<tr><td>fog<td>3</table>",
-            "| May\nfog | 3",
+            "| May\n\nfog | May: 3",
         ),
         ("<pre># a\n  ```</pre>", "````\n# a\n  ```\n````"),
         (

@@ -98,6 +98,30 @@ fn search_and_context_cite_the_page() {
 }
 
 #[test]
+fn every_chunk_of_a_long_table_names_its_columns() {
+    let project = Project::new();
+    let rows = |row: fn(u32) -> String| String::from_iter((0..150).map(row));
+    let csv = rows(|at| format!("ship{at},,{at}.50\n"));
+    project.write("dues.csv", format!("Ship,Debit,Credit\n{csv}"));
+    let markdown = rows(|at| format!("| boat{at} | {at}.50 | |\n"));
+    project.write(
+        "dues.md",
+        format!("| Ship | Debit | Credit |\n|-|-|-|\n{markdown}"),
+    );
+    project.add(&["dues.csv", "dues.md"]);
+    for (word, row) in [
+        ("ship140", "Ship: ship140 | Credit: 140.50"),
+        ("boat140", "| Ship: boat140 | Debit: 140.50 | |"),
+    ] {
+        let hits = project.hits("s", word, &["--mode", "keyword"]);
+        let memory = &hits[0]["memory"];
+        assert_ne!(memory["properties"]["engram"]["chunk"], 0, "{hits}");
+        assert!(memory["content"].as_str().unwrap().contains(row), "{hits}");
+    }
+    assert_eq!(counts(&project.add(&["dues.csv", "dues.md"])), [0, 2, 0, 0]);
+}
+
+#[test]
 fn a_bad_file_is_named_and_does_not_stop_a_directory() {
     let project = Project::new();
     project.write("docs/cut.docx", b"PK\x03\x04");

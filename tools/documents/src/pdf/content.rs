@@ -13,6 +13,7 @@ use hayro_font::{
     CMapResolverFn, CharCode, FontCache, FontGlyph, FontQuery, FontResolverFn, UNITS_PER_EM,
 };
 
+use super::fields::{self, Field, Widget};
 use super::lines::{Glyph, Lines, Page};
 use super::{streams, text_string};
 use crate::{Error, UNPACKED_BYTES_MAX};
@@ -129,22 +130,33 @@ impl<'a> Interpreter<'a> {
         };
         self.run(&content, page.resources(), state.clone(), 0)?;
         self.end_marked_content(0);
-        self.fields(page, &state)?;
+        let fields = self.fields(page, &state)?;
         self.end_marked_content(0);
         let (width, height) = page.render_dimensions();
+        let lines = std::mem::take(&mut self.lines).finish();
         Ok(Page {
-            lines: std::mem::take(&mut self.lines).finish(),
+            fields: fields.iter().map(|it| it.text(&lines)).collect(),
+            lines,
             height: height.into(),
             image_share: std::mem::take(&mut self.image_area) / f64::from(width * height),
         })
     }
 
-    /// What was filled in or typed on the page, which its content does not have.
-    fn fields(&mut self, page: &page::Page<'a>, state: &State<'a>) -> Result<(), Error> {
+    /// What was filled in or typed on the page, which its content does not have. Returns the fields
+    /// that have a value, and draws the rest.
+    fn fields(&mut self, page: &page::Page<'a>, state: &State<'a>) -> Result<Vec<Field>, Error> {
+        let mut filled = Vec::new();
         let annotations = page.raw().get::<Array<'_>>("Annots");
         for annotation in annotations.iter().flat_map(Array::filter_iter::<Dict<'_>>) {
             let kind = annotation.get::<Name<'_>>("Subtype");
-            if kind.is_some_and(|it| matches!(it.as_str(), "Widget" | "FreeText"))
+            let widget = match kind.as_ref().map(Name::as_str) {
+                Some("Widget") => fields::read(&annotation, state.transform),
+                Some("FreeText") => Widget::Drawn,
+                _ => Widget::Blank,
+            };
+            if let Widget::Filled(field) = widget {
+                filled.push(field);
+            } else if matches!(widget, Widget::Drawn)
                 && let Some(form) = annotation
                     .get::<Dict<'_>>("AP")
                     .and_then(|it| it.get::<Stream<'_>>("N"))
@@ -155,7 +167,7 @@ impl<'a> Interpreter<'a> {
                 self.form(&form, page.resources(), state, 0)?;
             }
         }
-        Ok(())
+        Ok(filled)
     }
 
     /// The parser inflates a stream whole, so only the limit on memory bounds a single one.

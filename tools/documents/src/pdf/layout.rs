@@ -1,7 +1,7 @@
 //! From the lines of all pages to headings and paragraphs.
 //!
 //! A heading is a line that a bookmark names, or a short block in larger type than the body. In a file
-//! without bookmarks, bold type suffices.
+//! without bookmarks, bold type suffices. A stamp that is turned against the page's text is never one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -121,6 +121,8 @@ struct Block<'a> {
 }
 
 pub(super) fn write(mut pages: Vec<Page>, outline: &[Entry], writer: &mut Writer) {
+    let body_size = body_size(&pages);
+    super::tables::find(&mut pages);
     for page in &mut pages {
         page.lines.retain(|line| line.role != Role::Running);
     }
@@ -133,21 +135,26 @@ pub(super) fn write(mut pages: Vec<Page>, outline: &[Entry], writer: &mut Writer
         let headings = bookmarked(&page.lines, &entries.remove(&number).unwrap_or_default());
         blocks(&page.lines, &headings, spacing)
     }));
-    find_headings(&mut blocks, body_size(&pages));
+    find_headings(&mut blocks, body_size);
 
     let lines = pages.iter().flat_map(|page| &page.lines);
     // The first and the last word of a line may be halves.
     let words = lines.flat_map(|it| it.text.split(' ').skip(1));
     let words = BTreeSet::from_iter(words.filter(|it| !it.ends_with('-')).map(bare));
-    for page in blocks {
+    for (blocks, page) in blocks.into_iter().zip(&pages) {
         writer.begin_page();
-        for block in page {
+        for block in blocks {
+            block.lines[0]
+                .rows
+                .iter()
+                .for_each(|it| writer.paragraph(it));
             let text = joined(block.lines, &words);
             match block.level {
                 Some(level) => writer.heading(level, &text),
                 None => writer.paragraph(&text),
             }
         }
+        page.fields.iter().for_each(|it| writer.paragraph(it));
     }
 }
 
@@ -201,6 +208,9 @@ fn blocks<'a>(
         };
         let is_indented = indent > 0.8 * line.size && line.text.ends_with('.');
         is_alike
+            && line.is_turned == next.is_turned
+            && line.rows.is_empty()
+            && next.rows.is_empty()
             && !is_indented
             && (0.0..usual + 0.2).contains(&spacing(line, next))
             && !headings.contains_key(&at)
@@ -236,6 +246,7 @@ fn find_headings(pages: &mut [Vec<Block<'_>>], body_size: f64) {
         let characters = || block.lines.iter().flat_map(|it| it.text.chars());
         let is_bold = first.is_bold && block.lines.len() == 1 && first.size >= 0.95 * body_size;
         block.level.is_none()
+            && !first.is_turned
             && (first.size >= HEADING_SCALE * body_size || (is_bold && bookmarked.is_empty()))
             && block.lines.len() <= HEADING_LINES
             && characters().count() <= HEADING_CHARACTERS

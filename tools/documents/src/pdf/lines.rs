@@ -10,6 +10,10 @@ use crate::markdown::one_line;
 const WORD_GAP_EM: f64 = 0.15;
 /// A wider gap separates the cells of a table.
 const CELL_GAP_EM: f64 = 2.0;
+/// A wider gap may separate cells, if other rows agree.
+const PIECE_GAP_EM: f64 = 0.7;
+/// The same for a gap without a space, after a number or in a line that has spaces elsewhere.
+const UNSPACED_PIECE_GAP_EM: f64 = 0.4;
 /// A glyph that is further above or below begins a line. Superscripts stay within it.
 const LINE_SHIFT_EM: f64 = 0.6;
 /// The part of a page that a scan covers at least.
@@ -17,6 +21,8 @@ const SCAN_SHARE: f64 = 0.3;
 
 pub(super) struct Page {
     pub lines: Vec<Line>,
+    /// The filled fields of its form, as text.
+    pub fields: Vec<String>,
     pub height: f64,
     /// The part of its area that images cover.
     pub image_share: f64,
@@ -24,7 +30,7 @@ pub(super) struct Page {
 
 impl Page {
     pub fn has_text(&self) -> bool {
-        self.lines.iter().any(|line| line.role == Role::Text)
+        !self.fields.is_empty() || self.lines.iter().any(|line| line.role == Role::Text)
     }
 
     pub fn is_scanned(&self) -> bool {
@@ -41,6 +47,7 @@ pub(super) enum Role {
     Running,
 }
 
+#[derive(Clone)]
 pub(super) struct Line {
     pub text: String,
     pub start: Point,
@@ -52,6 +59,25 @@ pub(super) struct Line {
     pub is_bold: bool,
     pub has_cells: bool,
     pub role: Role,
+    /// With length 1.
+    pub direction: Vec2,
+    /// It does not run in the direction of most text on its page.
+    pub is_turned: bool,
+    pub pieces: Vec<Piece>,
+    /// If it stands for a table, the rows of that. It then has no text.
+    pub rows: Vec<String>,
+}
+
+/// A part of a line between wide gaps. Its position is measured along the line and across it.
+#[derive(Clone)]
+pub(super) struct Piece {
+    pub text: String,
+    pub left: f64,
+    pub right: f64,
+    /// Of its baseline.
+    pub y: f64,
+    pub size: f64,
+    pub is_bold: bool,
 }
 
 #[derive(Clone)]
@@ -160,7 +186,22 @@ impl Lines {
         lines.dedup_by(|line, before| {
             line.text == before.text && line.start.distance(before.start) < 0.2 * line.size
         });
+        mark_turned(&mut lines);
         lines
+    }
+}
+
+fn mark_turned(lines: &mut [Line]) {
+    let directions = [(0.0, 1.0), (0.0, -1.0), (-1.0, 0.0), (1.0, 0.0)].map(Vec2::from);
+    let follows = |line: &Line, direction: Vec2| line.direction.dot(direction) > 0.95;
+    let usual = directions.into_iter().max_by_key(|direction| {
+        let lines = lines.iter().filter(|it| follows(it, *direction));
+        lines.map(|it| it.text.len()).sum::<usize>()
+    });
+    for line in lines {
+        // A title may stand upright above a table or a figure that is turned.
+        let is_upright = follows(line, Vec2::new(1.0, 0.0));
+        line.is_turned = !is_upright && !usual.is_some_and(|it| follows(line, it));
     }
 }
 
@@ -178,11 +219,9 @@ fn line_of(drawn: &[Glyph], rtl_share: Option<f64>) -> Option<Line> {
     let mut sizes = Vec::from_iter(visible.iter().map(|it| it.size));
     sizes.sort_by(f64::total_cmp);
 
-    let (mut parts, has_cells) = parts_of(&glyphs);
-    let is_rtl = rtl_share.is_some_and(|it| bidi::into_reading_order(&mut parts, it));
-    let text = String::from_iter(parts.iter().map(|it| it.text));
+    let (text, has_cells, is_rtl) = text_of(&glyphs, rtl_share);
     Some(Line {
-        text: Some(plain(&text)).filter(|it| !it.is_empty())?,
+        text: Some(text).filter(|it| !it.is_empty())?,
         start: first.start,
         right_edge: is_rtl.then_some(last.end.x),
         width: first.start.distance(last.end),
@@ -190,7 +229,52 @@ fn line_of(drawn: &[Glyph], rtl_share: Option<f64>) -> Option<Line> {
         is_bold: visible.iter().all(|it| it.is_bold),
         has_cells,
         role: Role::Text,
+        direction: first.direction,
+        is_turned: false,
+        pieces: pieces_of(&glyphs, rtl_share),
+        rows: Vec::new(),
     })
+}
+
+/// The text, whether it forms several cells, and whether it is read from the right.
+fn text_of(glyphs: &[(usize, &Glyph)], rtl_share: Option<f64>) -> (String, bool, bool) {
+    let (mut parts, has_cells) = parts_of(glyphs);
+    let is_rtl = rtl_share.is_some_and(|it| bidi::into_reading_order(&mut parts, it));
+    let text = String::from_iter(parts.iter().map(|it| it.text));
+    (plain(&text), has_cells, is_rtl)
+}
+
+fn pieces_of(glyphs: &[(usize, &Glyph)], rtl_share: Option<f64>) -> Vec<Piece> {
+    let visible = (0..glyphs.len()).filter(|at| !glyphs[*at].1.text.trim().is_empty());
+    let visible = Vec::from_iter(visible);
+    let has_spaces = visible.len() < glyphs.len();
+    let is_near = |before_at: &usize, at: &usize| {
+        let (before, glyph) = (glyphs[*before_at].1, glyphs[*at].1);
+        let gap = |from: Point, to: Point| (to - from).dot(glyph.direction);
+        let gap = gap(before.end, glyph.start).max(gap(glyph.end, before.start));
+        let limit = match at - before_at {
+            1 if before.text.ends_with(is_unspaced) && glyph.text.starts_with(is_unspaced) => 1.0,
+            1 if has_spaces || before.text.ends_with(char::is_numeric) => UNSPACED_PIECE_GAP_EM,
+            _ => PIECE_GAP_EM,
+        };
+        gap <= limit * glyph.size.max(before.size)
+    };
+    let piece = |run: &[usize]| {
+        let members = || run.iter().map(|at| glyphs[*at].1);
+        let main = members().rev().max_by(|a, b| a.size.total_cmp(&b.size))?;
+        let edges = || {
+            members().flat_map(|it| [it.start, it.end].map(|it| it.to_vec2().dot(main.direction)))
+        };
+        Some(Piece {
+            text: text_of(&glyphs[run[0]..=run[run.len() - 1]], rtl_share).0,
+            left: edges().fold(f64::MAX, f64::min),
+            right: edges().fold(f64::MIN, f64::max),
+            y: main.direction.cross(main.start.to_vec2()),
+            size: main.size,
+            is_bold: members().all(|it| it.is_bold),
+        })
+    };
+    visible.chunk_by(is_near).filter_map(piece).collect()
 }
 
 /// The glyphs with the spaces and signs between them, and whether they form several cells. Each

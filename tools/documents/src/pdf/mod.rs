@@ -1,20 +1,23 @@
 //! PDF: from glyphs to lines (`content`, `lines`), and from lines to headings and paragraphs (`layout`).
 //!
 //! Text is read in the order in which it is drawn. Programs draw columns one after the other, so that
-//! is more often right than an order by position. Only right-to-left lines are sorted (`bidi`).
+//! is more often right than an order by position. Only right-to-left lines are sorted (`bidi`),
+//! and tables are read by position (`tables`).
 
 mod bidi;
 mod content;
+mod fields;
 mod layout;
 mod lines;
 mod outline;
 mod streams;
+mod tables;
 
 use hayro_font::hayro_syntax::object::{Name, Object};
 use hayro_font::hayro_syntax::{LoadPdfError, Pdf};
 
 use self::content::Interpreter;
-use crate::markdown::Writer;
+use crate::markdown::{Writer, one_line};
 use crate::{Converted, Error, Format, SNIFFED_BYTES, decode};
 
 pub(crate) fn convert(bytes: Vec<u8>) -> Result<Converted, Error> {
@@ -50,9 +53,15 @@ pub(crate) fn convert(bytes: Vec<u8>) -> Result<Converted, Error> {
     if !scanned_pages.is_empty() && !pages.iter().any(lines::Page::has_text) {
         return Err(Error::Scanned);
     }
+    // Some programs take the first text that they find for the title.
+    let is_stamp = |title: &String| {
+        let mut lines = pages.iter().take(1).flat_map(|it| &it.lines);
+        lines.any(|it| it.is_turned && it.text == one_line(title))
+    };
+    let title = pdf.metadata().title.as_deref().map(text_string);
+    let title = title.filter(|it| !is_stamp(it));
     let mut writer = Writer::default();
     layout::write(pages, &outline::entries(&pdf), &mut writer);
-    let title = pdf.metadata().title.as_deref().map(text_string);
     Ok(Converted {
         scanned_pages,
         ..writer.finish(&title.unwrap_or_default())?

@@ -4,6 +4,7 @@
 //! if they add up to the number of pages that Word recorded.
 
 mod styles;
+mod table;
 
 use std::collections::BTreeMap;
 
@@ -15,7 +16,8 @@ use crate::archive::{Archive, Local as _, parse, resolve};
 use crate::format::COMPOUND_MAGIC;
 use crate::markdown::{Writer, one_line};
 use crate::math::Equation;
-use crate::{Converted, Error, Format, scripts};
+use crate::table::Block;
+use crate::{Converted, Error, Format, office, scripts};
 
 /// Stands for a page break in a paragraph's text. XML cannot contain it.
 const PAGE_BREAK: char = '\x0c';
@@ -25,7 +27,7 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
         return Err(compound_file(bytes));
     }
     let mut archive = Archive::open(bytes, Format::Word)?;
-    let path = main_part(&mut archive)?;
+    let path = office::main_part(&mut archive, "word/document.xml")?;
     let document = archive.required(&path)?;
     let document = parse(&document)?;
     let content = document.root_element().child("body");
@@ -68,10 +70,7 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
 
 /// Tells by the names of its streams what a compound file is.
 fn compound_file(bytes: &[u8]) -> Error {
-    let has_stream = |name: &str| {
-        let name = Vec::from_iter(name.encode_utf16().flat_map(u16::to_le_bytes));
-        memchr::memmem::find(bytes, &name).is_some()
-    };
+    let has_stream = |name| office::has_stream(bytes, name);
     if has_stream("EncryptedPackage") {
         Error::Encrypted
     } else if has_stream("WordDocument") {
@@ -81,21 +80,6 @@ fn compound_file(bytes: &[u8]) -> Error {
     }
 }
 
-fn main_part(archive: &mut Archive<'_>) -> Result<String, Error> {
-    let xml = archive.optional("_rels/.rels")?;
-    let xml = parse(&xml)?;
-    let mut parts = xml.root().all("Relationship");
-    let main = parts.find(|it| {
-        it.get("Type")
-            .is_some_and(|it| it.ends_with("/officeDocument"))
-    });
-    Ok(resolve(
-        "",
-        main.and_then(|it| it.get("Target"))
-            .unwrap_or("word/document.xml"),
-    ))
-}
-
 #[derive(Default)]
 struct Body<'a> {
     writer: Writer,
@@ -103,8 +87,8 @@ struct Body<'a> {
     /// The notes that nothing has referred to yet, by element name and id.
     notes: BTreeMap<(&'a str, &'a str), Node<'a, 'a>>,
     notes_seen: usize,
-    /// The notes of the current block.
-    due_notes: Vec<String>,
+    /// The notes and the nested tables of the current block.
+    due: Vec<Block>,
     /// Whether Word has marked a page break of its own.
     was_laid_out: bool,
     /// Word may or may not mark a break that the author made.
@@ -121,11 +105,11 @@ impl<'a> Body<'a> {
                     self.inline_element(node, &mut text);
                     self.writer.paragraph(&text);
                 }
-                "tr" => self.row(node),
+                "tbl" => (self.table(node).iter()).for_each(|it| it.write(&mut self.writer)),
                 _ => self.blocks(node),
             }
-            for note in self.due_notes.drain(..) {
-                self.writer.paragraph(&note);
+            for block in self.due.drain(..) {
+                block.write(&mut self.writer);
             }
         }
     }
@@ -150,37 +134,6 @@ impl<'a> Body<'a> {
                     .heading(level, &(marker.unwrap_or_default() + part)),
                 (None, Some(marker)) => self.writer.item(&(marker + part)),
                 (None, None) => self.writer.paragraph(part),
-            }
-        }
-    }
-
-    /// Each cell of a row may mark the same page break.
-    fn row(&mut self, row: Node<'a, 'a>) {
-        let cells = row
-            .children()
-            .filter(|it| matches!(it.tag_name().name(), "tc" | "sdt"));
-        let cells = Vec::from_iter(cells.map(|cell| {
-            let mut text = String::new();
-            self.inline(cell, &mut text);
-            text
-        }));
-        let breaks = cells.iter().map(|it| it.matches(PAGE_BREAK).count()).max();
-        for page in 0..=breaks.unwrap_or(0) {
-            if page > 0 {
-                self.writer.begin_page();
-            }
-            let starts_page = |cell: &str| cell.trim_start_matches('\n').starts_with(PAGE_BREAK);
-            let has_moved = cells.iter().any(|it| starts_page(it));
-            let parts = cells.iter().map(|cell| {
-                let skipped = usize::from(has_moved && !starts_page(cell));
-                let part = page
-                    .checked_sub(skipped)
-                    .and_then(|at| cell.split(PAGE_BREAK).nth(at));
-                one_line(part.unwrap_or_default())
-            });
-            let parts = Vec::from_iter(parts);
-            if parts.iter().any(|it| !it.is_empty()) {
-                self.writer.item(&parts.join(" | "));
             }
         }
     }
@@ -217,6 +170,15 @@ impl<'a> Body<'a> {
                 text.push('\n');
                 self.inline(node, text);
                 text.push('\n');
+            }
+            // In a cell or a text box, which counts its page breaks.
+            "tbl" => {
+                for block in self.table(node) {
+                    match block {
+                        Block::NewPage => text.push(PAGE_BREAK),
+                        block => self.due.push(block),
+                    }
+                }
             }
             "oMath" => {
                 let (mut equation, mut after) = (Equation::default(), String::new());
@@ -269,13 +231,16 @@ impl<'a> Body<'a> {
             let mut content = format!("[{}] ", self.notes_seen);
             *text += content.trim_end();
             self.inline(note, &mut content);
-            self.due_notes.push(one_line(&content));
+            self.due.push(Block::Paragraph(one_line(&content)));
         }
     }
 }
 
+fn is_on(switch: Node<'_, '_>) -> bool {
+    !matches!(switch.get("val"), Some("0" | "false" | "off"))
+}
+
 fn is_shown(node: Node<'_, '_>) -> bool {
-    let is_on = |switch: Node<'_, '_>| !matches!(switch.get("val"), Some("0" | "false" | "off"));
     match node.tag_name().name() {
         // A fallback repeats the choice before it.
         "" | "del" | "moveFrom" | "Fallback" | "pPr" | "rPr" | "rt" => false,

@@ -119,6 +119,10 @@ const SELECTED: &[(&str, &[&str])] = &[
         "tools/documents/src/notebook.rs",
         &["CELL_OUTPUT_BYTES_MAX"],
     ),
+    (
+        "tools/documents/src/table/mod.rs",
+        &["COLUMN_LABEL_BYTES_MAX", "MERGED_COLUMNS_MAX"],
+    ),
 ];
 
 /// The values of [`SELECTED`], by file and name.

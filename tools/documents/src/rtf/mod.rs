@@ -1,9 +1,12 @@
 //! RTF: paragraphs and rows, with headings from styles and outline levels.
 
+mod table;
+
 use std::collections::BTreeMap;
 
 use encoding_rs::{Encoding, WINDOWS_1252};
 
+use self::table::Rows;
 use crate::markdown::Writer;
 use crate::math::Equation;
 use crate::scripts::{self, Script};
@@ -60,6 +63,7 @@ struct Group {
     style: i32,
     outline_level: Option<usize>,
     is_in_table: bool,
+    is_bold: bool,
     is_hidden: bool,
     is_deleted: bool,
     script: Option<Script>,
@@ -91,6 +95,9 @@ struct Reader<'a> {
     style_name: String,
     equation: Option<Equation>,
     is_item: bool,
+    rows: Rows,
+    /// Whether `text` has a part that is not bold.
+    has_plain_text: bool,
     has_images: bool,
 }
 
@@ -217,7 +224,7 @@ impl<'a> Reader<'a> {
             "intbl" => group.is_in_table = true,
             "pard" => (group.style, group.outline_level, group.is_in_table) = (0, None, false),
             "plain" => {
-                (group.font, group.script) = (None, None);
+                (group.font, group.script, group.is_bold) = (None, None, false);
                 (group.is_hidden, group.is_deleted) = (false, false);
             }
             "super" => group.script = (value != 0).then_some(Script::Raised),
@@ -235,6 +242,7 @@ impl<'a> Reader<'a> {
                 group.equation_depth = Some(equation.depth());
                 equation.open(&word[1..]);
             }
+            "b" => group.is_bold = value != 0,
             "v" => group.is_hidden = value != 0,
             "deleted" => group.is_deleted = value != 0,
             "uc" => group.fallback_length = number,
@@ -248,10 +256,16 @@ impl<'a> Reader<'a> {
                     }
                 }
             }
-            "par" | "sect" | "page" if is_body && !group.is_in_table => self.end_paragraph(),
-            "row" | "nestrow" if is_body => {
-                self.is_item = true;
+            "par" | "sect" | "page" if is_body && !group.is_in_table && !self.rows.is_in_row() => {
                 self.end_paragraph();
+            }
+            "par" if is_body && self.equation.is_none() => self.text += "\n\n",
+            "cell" if is_body => self.end_cell(),
+            "row" if is_body => {
+                if !self.text.trim().is_empty() {
+                    self.end_cell();
+                }
+                self.rows.end_row();
             }
             "cell" | "nestcell" => {
                 let script = group.script.take();
@@ -267,7 +281,12 @@ impl<'a> Reader<'a> {
             "rquote" => self.push("’"),
             "ldblquote" => self.push("“"),
             "rdblquote" => self.push("”"),
-            _ => self.destination(word),
+            _ => {
+                if is_body {
+                    self.rows.describe(word, value);
+                }
+                self.destination(word);
+            }
         }
     }
 
@@ -325,6 +344,7 @@ impl<'a> Reader<'a> {
         match self.group.destination {
             _ if self.group.is_hidden || self.group.is_deleted => {}
             Destination::Body | Destination::Note | Destination::Marker => {
+                self.has_plain_text |= !self.group.is_bold && !text.trim().is_empty();
                 match &mut self.equation {
                     Some(equation) => equation.text(text),
                     None => scripts::push(&mut self.text, self.group.script.as_slice(), text),
@@ -336,8 +356,16 @@ impl<'a> Reader<'a> {
         }
     }
 
+    fn end_cell(&mut self) {
+        let is_bold = !std::mem::take(&mut self.has_plain_text);
+        self.rows.end_cell(std::mem::take(&mut self.text), is_bold);
+        self.is_item = false;
+    }
+
     fn end_paragraph(&mut self) {
         self.decode();
+        self.rows.write(&mut self.writer);
+        self.has_plain_text = false;
         let text = std::mem::take(&mut self.text);
         let style_level = self.heading_styles.get(&self.group.style).copied();
         match (
@@ -345,7 +373,7 @@ impl<'a> Reader<'a> {
             self.group.outline_level.or(style_level),
         ) {
             (_, Some(level)) if !self.group.is_in_table => self.writer.heading(level, &text),
-            (true, _) => self.writer.item(text.trim_end_matches([' ', '|'])),
+            (true, _) => self.writer.item(&text),
             (false, _) => self.writer.paragraph(&text),
         }
     }

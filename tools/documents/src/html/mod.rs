@@ -2,8 +2,11 @@
 //!
 //! It reads tokens and builds no tree, so nesting costs no stack, and XHTML's `<script/>` ends at once.
 
+mod table;
+
 use html5gum::{StartTag, State, Token, Tokenizer};
 
+use self::table::OpenTable;
 use crate::markdown::Writer;
 use crate::math::Equation;
 use crate::scripts::{self, SCRIPT_DEPTH_MAX, Script};
@@ -11,13 +14,10 @@ use crate::{Converted, Error, Format, decode};
 
 /// Open elements of an HTML page that `add` tracks. It reads deeper ones as part of their parent.
 const OPEN_ELEMENTS_MAX: usize = 512;
-/// A cell with more text lays out the page, so its paragraphs stay apart.
-const LONG_CELL_BYTES: usize = 200;
 
 pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
     let html = decode::markup(bytes);
-    let controls = html.bytes().filter(|it| *it < b'\t').count();
-    if html.starts_with("%PDF-") || controls > 1 + html.len() / 100 {
+    if decode::is_binary(&html) {
         return Err(Error::OtherFormat(Format::Html));
     }
     let mut writer = Writer::default();
@@ -32,7 +32,7 @@ pub(crate) fn write(html: &str, writer: &mut Writer) -> String {
         open: Vec::new(),
         text: String::new(),
         marker: None,
-        first_cells: 0,
+        tables: Vec::new(),
         title: String::new(),
         scripts: Vec::new(),
         equation: None,
@@ -77,6 +77,7 @@ enum Kind {
     /// With the number of the next item, if items are numbered.
     List(Option<i64>),
     Item,
+    Table,
     Row,
     Cell,
     Title,
@@ -96,12 +97,14 @@ impl Kind {
             "ol" => Self::List(Some(attribute(tag, "start").parse().unwrap_or(1))),
             "ul" | "menu" => Self::List(None),
             "li" => Self::Item,
+            "table" => Self::Table,
             "tr" => Self::Row,
             "td" | "th" => Self::Cell,
             "address" | "article" | "aside" | "blockquote" | "caption" | "center" | "dd"
             | "details" | "div" | "dl" | "dt" | "fieldset" | "figcaption" | "figure" | "footer"
-            | "form" | "header" | "hr" | "legend" | "main" | "p" | "section" | "summary"
-            | "table" => Self::Block,
+            | "form" | "header" | "hr" | "legend" | "main" | "p" | "section" | "summary" => {
+                Self::Block
+            }
             _ => Self::Inline,
         }
     }
@@ -117,6 +120,13 @@ fn attribute<'a>(tag: &'a StartTag<()>, name: &str) -> &'a str {
 fn style(tag: &StartTag<()>) -> String {
     let style = attribute(tag, "style");
     style.to_ascii_lowercase().replace(' ', "")
+}
+
+fn is_bold(name: &str, tag: &StartTag<()>) -> bool {
+    let style = style(tag);
+    matches!(name, "b" | "strong")
+        || style.contains("font-weight:bold")
+        || style.contains("font-weight:700")
 }
 
 fn script(name: &str, tag: &StartTag<()>) -> Option<Script> {
@@ -202,6 +212,7 @@ struct Element {
     /// The kind that decides how text in it is written: its own, or that of an element around it.
     context: Kind,
     is_script: bool,
+    is_bold: bool,
 }
 
 struct Page<'a> {
@@ -211,8 +222,8 @@ struct Page<'a> {
     text: String,
     /// The bullet or number of an item that has no text yet.
     marker: Option<String>,
-    /// The cells of the current row up to the first one with text.
-    first_cells: usize,
+    /// The open tables, the outermost first.
+    tables: Vec<OpenTable>,
     title: String,
     /// Those of the open elements, the outermost first.
     scripts: Vec<Script>,
@@ -237,37 +248,83 @@ impl Page<'_> {
         if name == "button" && !matches!(outer, Kind::Heading(_)) {
             kind = Kind::Hidden;
         }
+        let is_tabular = matches!(kind, Kind::Table | Kind::Row | Kind::Cell);
+        let has_room = self.open.len() < OPEN_ELEMENTS_MAX || raw_state(tag).is_some();
+        let is_in_text = matches!(outer, Kind::Hidden | Kind::Code | Kind::Heading(_));
+        let is_stray = kind != Kind::Table && self.tables.is_empty();
+        if is_tabular
+            && (is_in_text || is_stray || !has_room || (tag.self_closing && kind != Kind::Cell))
+        {
+            kind = Kind::Block;
+        }
         let context = match (outer, kind) {
             (Kind::Hidden, _) | (_, Kind::Hidden) => Kind::Hidden,
             (Kind::Code | Kind::Heading(_), _) | (_, Kind::Inline) => outer,
-            (Kind::Item | Kind::Cell, Kind::Block) if name != "table" => outer,
+            (Kind::Item, Kind::Block) => outer,
             _ => kind,
         };
         if context != Kind::Hidden {
             self.separate(kind, context);
             match (kind, &*name) {
                 (Kind::Item, _) if context == kind => self.marker = Some(self.next_marker()),
-                (Kind::Cell, _) if !self.text.trim().is_empty() => self.text += " | ",
-                (Kind::Cell, _) => self.first_cells += 1,
-                (Kind::Row, _) => self.first_cells = 0,
-                (_, "br") if outer == Kind::Cell && self.text.len() < LONG_CELL_BYTES => {
-                    self.text.push(' ')
+                (Kind::Table | Kind::Row | Kind::Cell, _) | (_, "thead" | "tbody" | "tfoot") => {
+                    self.start_in_table(kind, &name, tag);
                 }
                 (_, "br") => self.text.push('\n'),
                 _ => {}
             }
         }
-        let has_room = self.open.len() < OPEN_ELEMENTS_MAX || raw_state(tag).is_some();
         if has_room && !tag.self_closing && !is_void(&name) {
             let has_room = kind == Kind::Inline && self.scripts.len() < SCRIPT_DEPTH_MAX;
             let script = script(&name, tag).filter(|_| has_room);
             self.scripts.extend(script);
+            let is_bold = self.is_bold() || is_bold(&name, tag);
             self.open.push(Element {
                 name,
                 kind,
                 context,
                 is_script: script.is_some(),
+                is_bold,
             });
+        }
+    }
+
+    fn is_bold(&self) -> bool {
+        self.open.last().is_some_and(|it| it.is_bold)
+    }
+
+    fn start_in_table(&mut self, kind: Kind, name: &str, tag: &StartTag<()>) {
+        let span = |name| attribute(tag, name).trim().parse().unwrap_or(1);
+        match (kind, self.tables.last_mut()) {
+            (Kind::Table, outer) => {
+                if let Some(outer) = outer {
+                    outer.write(self.writer);
+                }
+                self.tables.push(OpenTable::new());
+            }
+            (Kind::Row, Some(table)) => table.end_row(),
+            (Kind::Cell, Some(table)) => {
+                table.begin_cell(name == "th", span("colspan"), span("rowspan"))
+            }
+            (_, Some(table)) => table.begin_group(name == "thead"),
+            (_, None) => {}
+        }
+    }
+
+    fn end_in_table(&mut self, kind: Kind, name: &str) {
+        let Some(table) = self.tables.last_mut() else {
+            return;
+        };
+        match kind {
+            Kind::Cell => table.end_cell(),
+            Kind::Row => table.end_row(),
+            Kind::Table => {
+                table.end_row();
+                table.write(self.writer);
+                self.tables.pop();
+            }
+            Kind::Inline if name == "thead" => table.begin_group(false),
+            _ => {}
         }
     }
 
@@ -311,7 +368,7 @@ impl Page<'_> {
             "li" => (&["li"], &["ul", "ol", "menu"]),
             "dt" | "dd" => (&["dt", "dd"], &["dl"]),
             "td" | "th" => (&["td", "th"], &["table"]),
-            "tr" => (&["tr"], &["table"]),
+            "tr" | "tbody" | "tfoot" => (&["tr"], &["table"]),
             "rt" | "rp" => (&["rt", "rp"], &["ruby"]),
             _ if matches!(kind, Kind::Inline | Kind::Hidden) && name != "p" => return,
             "p" | "h1" | "h2" | "h3" | "h4" | "h5" | "h6" => (
@@ -370,8 +427,11 @@ impl Page<'_> {
             if kind == Kind::Item {
                 self.marker = None;
             }
-            if self.open.pop().is_some_and(|it| it.is_script) {
-                self.scripts.pop();
+            if let Some(element) = self.open.pop() {
+                self.end_in_table(kind, &element.name);
+                if element.is_script {
+                    self.scripts.pop();
+                }
             }
         }
     }
@@ -383,10 +443,7 @@ impl Page<'_> {
             (Kind::Code, _, Kind::Code) => self
                 .text
                 .extend((!self.text.ends_with('\n')).then_some('\n')),
-            (Kind::Heading(_), _, Kind::Heading(_)) | (_, Kind::Cell, _) => self.text.push(' '),
-            (Kind::Cell, Kind::Block, Kind::Cell) if self.text.len() < LONG_CELL_BYTES => {
-                self.text.push(' ')
-            }
+            (Kind::Heading(_), _, Kind::Heading(_)) => self.text.push(' '),
             _ => self.flush(),
         }
     }
@@ -394,6 +451,10 @@ impl Page<'_> {
     fn push(&mut self, text: &str) {
         if let Some(equation) = &mut self.equation {
             return equation.text(text);
+        }
+        let is_plain = !self.is_bold() && self.context() != Kind::Hidden && !text.trim().is_empty();
+        if let Some(table) = self.tables.last_mut().filter(|_| is_plain) {
+            table.note_plain_text();
         }
         match self.context() {
             Kind::Hidden => {}
@@ -411,12 +472,18 @@ impl Page<'_> {
         if text.trim().is_empty() {
             return;
         }
-        let empty_cells = std::mem::take(&mut self.first_cells).saturating_sub(1);
-        match (self.context(), self.marker.take()) {
+        let (context, marker) = (self.context(), self.marker.take());
+        if let Some(table) = self.tables.last_mut().filter(|it| it.is_in_cell()) {
+            if table.holds_data() || !matches!(context, Kind::Heading(_) | Kind::Code) {
+                let is_item = marker.is_some();
+                return table.push(&(marker.unwrap_or_default() + text.trim()), is_item);
+            }
+            table.write(self.writer);
+        }
+        match (context, marker) {
             (Kind::Heading(level), _) => self.writer.heading(level, &text),
             (Kind::Code, _) => self.writer.code("", &text),
             (_, Some(marker)) => self.writer.item(&(marker + text.trim_start())),
-            (Kind::Row, None) => self.writer.item(&("| ".repeat(empty_cells) + &text)),
             _ => self.writer.paragraph(&text),
         }
     }
