@@ -20,6 +20,19 @@ def secured(tmp_path_factory):
         yield node, certs / "ca.crt", issued
 
 
+def test_files_are_added_with_the_connections_tls_and_token(secured, space_name, tmp_path):
+    node, ca, tokens = secured
+    (tmp_path / "a.txt").write_text("The ferry leaves at seven.")
+    with eg.connect(node.address, ca=ca, token=tokens["admin"], timeout=60) as db:
+        assert db.space(space_name, create=True, keywords=True).add_files(tmp_path).added == 1
+    (tmp_path / "b.txt").write_text("The lock opens at six.")
+    with (
+        eg.connect(node.address, ca=ca, token=tokens["read"]) as db,
+        pytest.raises(eg.PermissionDeniedError),
+    ):
+        db.space(space_name).add_files(tmp_path)
+
+
 async def test_tls_and_tokens(either, secured, space_name):
     node, ca, tokens = secured
     url = f"https://{node.address}"

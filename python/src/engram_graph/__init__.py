@@ -5,6 +5,7 @@ from engram_graph._operations.devices import AsyncDeviceSync
 from engram_graph._operations.watch import AsyncWatch
 from engram_graph.aio import AsyncDatabase, AsyncSpace, connect_async
 from engram_graph.consolidation import Consolidated, ConsolidatedGroup, ConsolidationSchedule
+from engram_graph.contents import DocumentSummary, Listing, ScopeSummary, SessionSummary
 from engram_graph.conversations import AddedMessage, Message, Version
 from engram_graph.cypher import (
     Duration,
@@ -44,7 +45,7 @@ from engram_graph.errors import (
     UnavailableError,
     UnsupportedError,
 )
-from engram_graph.files import FileReference, KnownClone
+from engram_graph.files import AddedFiles, FileReference, KnownClone, SkippedFile
 from engram_graph.sync import Database, DeviceSync, Space, Transaction, Watch, connect
 from engram_graph.tenancy import ApiKey, CreatedKey, Quota
 from engram_graph.types import (
@@ -87,6 +88,7 @@ __version__ = "0.4.0"
 __all__ = [
     "Activated",
     "Added",
+    "AddedFiles",
     "AddedMessage",
     "AlreadyExistsError",
     "ApiKey",
@@ -112,6 +114,7 @@ __all__ = [
     "DeviceSync",
     "Difference",
     "Document",
+    "DocumentSummary",
     "Duration",
     "Edge",
     "EngramError",
@@ -125,6 +128,7 @@ __all__ = [
     "InternalError",
     "InvalidError",
     "KnownClone",
+    "Listing",
     "Memory",
     "MergeConflict",
     "MergeError",
@@ -150,6 +154,9 @@ __all__ = [
     "Rejection",
     "Relationship",
     "Replaced",
+    "ScopeSummary",
+    "SessionSummary",
+    "SkippedFile",
     "Space",
     "SpaceDescription",
     "SpaceInfo",

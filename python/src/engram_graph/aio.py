@@ -16,9 +16,11 @@ from engram_graph._client.opening import (
     open_client,
 )
 from engram_graph._convert import enum_number, period_millis, put_decay, retention_millis
+from engram_graph._operations.adding import Adding
 from engram_graph._operations.base import DROP_SPACE, checked_timeout, space_info
 from engram_graph._operations.bulk import Bulk
 from engram_graph._operations.consolidation import Consolidation
+from engram_graph._operations.contents import Contents
 from engram_graph._operations.conversations import Conversations
 from engram_graph._operations.cypher import Cypher
 from engram_graph._operations.devices import Devices
@@ -52,7 +54,9 @@ class AsyncSpace(
     Queries,
     Cypher,
     Text,
+    Adding,
     Conversations,
+    Contents,
     Bulk,
     Purges,
     Merges,

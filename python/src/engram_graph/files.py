@@ -1,4 +1,4 @@
-"""The values of portable references to files."""
+"""The results of adding files, and portable references to files."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -8,6 +8,26 @@ from engram_graph.errors import InvalidError, NotFoundError
 from engram_graph.types import Memory
 
 FILE_PROPERTY = "file"
+
+
+@dataclass(slots=True)
+class SkippedFile:
+    path: str
+    reason: str
+
+
+@dataclass(slots=True)
+class AddedFiles:
+    added: int
+    """Documents that are new or have changed."""
+    unchanged: int
+    removed: int
+    chunks: int
+    skipped: list[SkippedFile]
+    """Files of a directory that cannot be read, and files without text."""
+    warnings: list[str]
+    id: str | None
+    """The id of the document, if there was exactly one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -143,6 +143,7 @@ class Space:
 
     add = _blocking(AsyncSpace.add)
     add_many = _blocking(AsyncSpace.add_many)
+    add_files = _blocking(AsyncSpace.add_files)
     search = _blocking(AsyncSpace.search)
     context = _blocking(AsyncSpace.context)
     add_messages = _blocking(AsyncSpace.add_messages)
@@ -150,6 +151,15 @@ class Space:
     supersede = _blocking(AsyncSpace.supersede)
     index_keywords = _blocking(AsyncSpace.index_keywords)
     reembed = _blocking(AsyncSpace.reembed)
+
+    scopes = _iterating(AsyncSpace.scopes)
+    scopes_page = _blocking(AsyncSpace.scopes_page)
+    documents = _iterating(AsyncSpace.documents)
+    documents_page = _blocking(AsyncSpace.documents_page)
+    sessions = _iterating(AsyncSpace.sessions)
+    sessions_page = _blocking(AsyncSpace.sessions_page)
+    read_session = _iterating(AsyncSpace.read_session)
+    read_session_page = _blocking(AsyncSpace.read_session_page)
 
     consolidate = _blocking(AsyncSpace.consolidate)
     schedule_consolidation = _blocking(AsyncSpace.schedule_consolidation)

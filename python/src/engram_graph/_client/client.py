@@ -99,6 +99,9 @@ class Client:
         self.routes = Routes()
         self.query_timeout = QUERY_SECONDS
         self.is_closed = False
+        self.command_options: dict[str, str | bool] = {}
+        """With `token` and the endpoints, they let a command of the binary connect in the same way."""
+        self.token: str | None = None
         self._process = os.getpid()
         self._balanced: set[str] = set()
         """The addresses at which two connections have reached different nodes."""

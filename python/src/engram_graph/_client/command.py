@@ -6,6 +6,7 @@ travels in the environment. On Unix, the command ends with this process, even af
 
 import contextlib
 import json
+import math
 import os
 import subprocess
 import tempfile
@@ -20,6 +21,7 @@ from engram_graph._client.local import find_binary, no_binary
 from engram_graph._client.transport import closed
 from engram_graph.errors import EngramError, Outcome, invalid
 
+DURATION_SECONDS_MAX = 86_400
 _POLL_FIRST_SECONDS = 0.001
 _POLL_MAX_SECONDS = 0.05
 # The rest of the client does not read these either.
@@ -50,6 +52,16 @@ _CLASSES = {code: kind for kind, codes in _CODES.items() for code in codes.split
 
 Options = Mapping[str, str | os.PathLike[str] | bool | None]
 """True is a flag without a value. False and None are left out."""
+
+
+def duration(seconds: float) -> str:
+    if not 0 < seconds <= DURATION_SECONDS_MAX:
+        raise invalid(f"expected a positive number of seconds up to a day, not {seconds!r}")
+    return f"{math.ceil(seconds * 1000)}ms"
+
+
+def deadline_of(timeout: float) -> str:
+    return duration(min(timeout, DURATION_SECONDS_MAX))
 
 
 def error_of(printed: Mapping[str, Any], may_pass: bool) -> EngramError:

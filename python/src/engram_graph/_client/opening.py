@@ -1,6 +1,7 @@
 """From the arguments of `connect` to a client."""
 
 import os
+import ssl
 import time
 import weakref
 from collections.abc import Callable, Sequence
@@ -67,6 +68,7 @@ async def open_client(
         finalizer = weakref.finalize(client, _clean_up, client.transport, local, os.getpid())
         # The child ends with this process anyway, and other exit handlers may still write.
         finalizer.atexit = local.has_link
+        client.command_options = {"local": os.fspath(local.directory)}
         may_use = None
     else:
         addresses, schemes = endpoints.parse(place)
@@ -79,11 +81,14 @@ async def open_client(
             raise InvalidError("PLAINTEXT_TOKEN", message, hint=hint)
         transport = transport_for(ChannelSettings(credentials, (), metadata))
         client = Client(transport, endpoints.Endpoints(addresses), None)
+        client.command_options = _command_options(options, has_tls=credentials is not None)
 
         def may_use(address: str) -> bool:
             # The loopback address of a remote node would lead to this machine.
             return not remote if endpoints.is_loopback(address) else not is_exposed
 
+    if (token := options.get("token")) is not None:
+        client.token = checked_token(token)
     client.query_timeout = timeout or client.query_timeout
     try:
         if client.local is not None:
@@ -150,6 +155,20 @@ def _credentials(schemes: set[str], options: ConnectOptions) -> grpc.ChannelCred
     if bool(files[1]) != bool(files[2]):
         raise invalid("cert and key must be given together")
     return grpc.ssl_channel_credentials(*(_pem(file) if file else None for file in files))
+
+
+def _command_options(options: ConnectOptions, *, has_tls: bool) -> dict[str, str | bool]:
+    """The binary has no built-in authorities, so without `ca` it gets those of the system."""
+    ca = options.get("ca")
+    if has_tls and not ca:
+        # If the file is missing, the command fails and does not connect without TLS.
+        paths = ssl.get_default_verify_paths()
+        ca = paths.cafile or paths.openssl_cafile
+    files = {"ca": ca, "cert": options.get("cert"), "key": options.get("key")}
+    return {
+        "allow-plaintext-token": bool(options.get("allow_plaintext_token")),
+        **{name: str(Path(file).expanduser().absolute()) for name, file in files.items() if file},
+    }
 
 
 def _pem(file: str | os.PathLike[str]) -> bytes:

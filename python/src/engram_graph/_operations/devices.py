@@ -3,7 +3,6 @@
 import contextlib
 import dataclasses
 import json
-import math
 import os
 import tempfile
 from collections.abc import AsyncGenerator, Iterator, Mapping, Sequence
@@ -12,7 +11,7 @@ from typing import Any, TypeVar
 
 from engram_graph._client import blocks, endpoints
 from engram_graph._client.client import Client, Rpc, Safety
-from engram_graph._client.command import Command, Options, error_of
+from engram_graph._client.command import Command, Options, deadline_of, duration, error_of
 from engram_graph._client.opening import checked_token
 from engram_graph._convert import positive, text_of, texts, time_of
 from engram_graph._operations.base import SpaceBase
@@ -32,7 +31,6 @@ from engram_graph.types import Filter, Memory, MergeChoice
 T = TypeVar("T", SyncReport, SyncStatus, Memory)
 File = str | os.PathLike[str] | None
 
-DURATION_SECONDS_MAX = 86_400
 IDS_PER_COMMAND = 200
 """Keeps a command line below the system's limit."""
 
@@ -55,8 +53,7 @@ class AsyncDeviceSync:
             message = "a device is a directory, and this connection is to a cluster"
             raise InvalidError("NOT_LOCAL", message, hint='connect("./directory")')
         self._client, self._space, self._token = client, space, token
-        deadline = _duration(min(timeout, DURATION_SECONDS_MAX))
-        self._options: Options = {"local": client.local.directory, "deadline": deadline}
+        self._options: Options = {"local": client.local.directory, "deadline": deadline_of(timeout)}
 
     async def register(
         self,
@@ -152,7 +149,7 @@ class AsyncDeviceSync:
         Yields the first report, each that has news, and each failure that may pass. Raises one
         that cannot, such as DEVICE_RETIRED. Ends when it or the database is closed.
         """
-        options = {"interval": None if interval is None else _duration(interval)}
+        options = {"interval": None if interval is None else duration(interval)}
         was_open = not self._client.is_closed
         async with contextlib.aclosing(self._command("daemon", options).lines()) as lines:
             try:
@@ -187,12 +184,6 @@ class Devices(SpaceBase):
     async def retire_device(self, id: str) -> None:
         """Refuses all further syncs of a device."""
         await self._write(_RETIRE, api.RetireDeviceRequest(device=text_of("the id", id)))
-
-
-def _duration(seconds: float) -> str:
-    if not 0 < seconds <= DURATION_SECONDS_MAX:
-        raise invalid(f"expected a positive number of seconds up to a day, not {seconds!r}")
-    return f"{math.ceil(seconds * 1000)}ms"
 
 
 @contextlib.contextmanager
