@@ -1,8 +1,9 @@
 """The values that calls take and return."""
 
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, Protocol, TypedDict
 
 
@@ -159,6 +160,32 @@ class Hit:
     explanation: Explanation | None = None
     relevance: float | None = None
     """Of a `search`: how well it matches the question, from 0 to 1, comparable across questions."""
+
+    @property
+    def speaker(self) -> str | None:
+        """Who said it, if it is a message: the speaker's name, or else the role."""
+        name: str | None = self._message.get("speaker") or self._message.get("role")
+        return name
+
+    @property
+    def session(self) -> str | None:
+        """The name of its session, if it is a message."""
+        return self._message.get("session")
+
+    @property
+    def time(self) -> datetime | None:
+        """When it was said, or else the start of its validity, or else when it was stored."""
+        stated = (self._message.get("time"), self.memory.properties.get("engram_valid_from"))
+        for millis in (*stated, self.memory.created_millis or None):
+            if isinstance(millis, int):
+                with suppress(OverflowError):
+                    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=millis)
+        return None
+
+    @property
+    def _message(self) -> dict[str, Any]:
+        marks = self.memory.properties.get("engram")
+        return marks if isinstance(marks, dict) and "turn" in marks else {}
 
 
 @dataclass(slots=True)
