@@ -85,7 +85,7 @@ export function formatted(memory, text) {
 export function provenance(memory) {
   const { title, heading, page, session, speaker, role, time: said, origin } = marksOf(memory);
   const section = typeof heading === "string" && heading.split(" > ").filter((it, n) => n > 0 || it !== title).join(" › ");
-  const facts = { Section: section, Page: page, File: origin, Session: session, Speaker: speaker, Role: role, Said: typeof said === "number" && time(said) };
+  const facts = { Section: section, Page: page, File: origin, Speaker: speaker, Session: session, Role: role, Said: typeof said === "number" && time(said) };
   return Object.entries(facts).flatMap(([name, value]) => (value && typeof value !== "object" ? [[name, String(value)]] : []));
 }
 
