@@ -1,6 +1,7 @@
 //! The rows that name the columns of a table. A name may wrap, or stand above several others.
 
 use super::columns::{Column, Columns};
+use super::records::BESIDE_EM;
 use super::{Row, Text};
 use crate::table::is_year;
 
@@ -60,7 +61,9 @@ pub(super) fn length(rows: &[Row]) -> Option<usize> {
                 .any(|it| it.is_value && it.text.contains('.'));
         let is_beneath_title = first.size > 1.4 * row.size;
         !is_beneath_title
-            && (is_bold_line || (is_names(row) && is_alike && row.gap(above) < HEADER_GAP_EM))
+            && (is_bold_line
+                || row.gap(above) < BESIDE_EM
+                || (is_names(row) && is_alike && row.gap(above) < HEADER_GAP_EM))
     });
     let mut length = 1 + further.count();
     // The name of a section may follow the header, in the first column.

@@ -11,7 +11,7 @@ pub(super) const LINE_GAP_EM: f64 = 1.6;
 /// The first cell of a record may stand beside the last of so many lines.
 pub(super) const RECORD_LINES: usize = 12;
 /// Nearer rows cannot stand beneath each other. One is centred beside the lines of a cell.
-const BESIDE_EM: f64 = 0.85;
+pub(super) const BESIDE_EM: f64 = 0.85;
 
 /// What some rows have in which columns.
 #[derive(Default)]
