@@ -293,17 +293,17 @@ impl Sequence {
 
     /// Not drawn either. Each place drops a definition and declares another, and then tries to forget its schema.
     async fn change_schemas(&mut self, nodes: &Nodes) -> Checked {
-        let is_constraint = self.seed % 4 >= 2;
+        let requirement = statements::requirement(self.seed);
         let places = self.oracle.places().into_iter();
         for place in places.filter(|it| *it != Place::Tag) {
             let space = self.space(nodes, place);
             let mut names = self.states[&place].definitions.iter();
             if let Some(name) = names.find(|it| *it != statements::KEY).cloned() {
-                Box::pin(space.query(statements::retract(&name, is_constraint))).await?;
+                Box::pin(space.query(statements::retract(&name, requirement.is_some()))).await?;
                 self.oracle.record(place, &name, Change::Drop);
             }
             let name = format!("d{}{place:?}", self.log.len());
-            Box::pin(space.query(statements::declare(&name, is_constraint))).await?;
+            Box::pin(space.query(statements::declare(&name, requirement))).await?;
             self.oracle.record(place, &name, Change::Declare);
             let request = v1::ForgetWhereRequest {
                 filter: format!("label = '{SCHEMA_LABEL}'"),
@@ -749,6 +749,9 @@ impl Sequence {
             Box::pin(self.check_messages(nodes, place)).await?;
             let (space, state) = (self.space(nodes, place), &self.states[&place]);
             Box::pin(statements::check(&space, state)).await?;
+            if place != Place::Tag && statements::requirement(self.seed).is_some() {
+                Box::pin(statements::check_constraints(&space, state)).await?;
+            }
         }
         let hub = self.space(nodes, Place::Hub);
         for cursor in &self.foreign_cursors {

@@ -44,11 +44,30 @@ fn between(edge: &Edge, clauses: &str) -> Query {
     .parameter("to", edge.to.as_str())
 }
 
-pub fn declare(name: &str, is_constraint: bool) -> Query {
-    Query::new(match is_constraint {
-        true => format!("CREATE CONSTRAINT {name} FOR (n:Note) REQUIRE n.{name} IS UNIQUE"),
-        false => format!("CREATE INDEX {name} FOR (n:Note) ON n.{name}"),
+/// What the constraints of a sequence require. `None` if it declares indexes.
+pub fn requirement(seed: u64) -> Option<&'static str> {
+    let all = ["UNIQUE", "NOT NULL", ":: STRING", "NODE KEY"];
+    (seed % 4 >= 2).then(|| all[((seed / 4 * 2 + seed % 2) % 4) as usize])
+}
+
+pub fn declare(name: &str, requirement: Option<&str>) -> Query {
+    Query::new(match requirement {
+        Some(it) => format!("CREATE CONSTRAINT {name} FOR (n:Note) REQUIRE n.{name} IS {it}"),
+        None => format!("CREATE INDEX {name} FOR (n:Note) ON n.{name}"),
     })
+}
+
+/// Each constraint holds wherever it has arrived, also by a sync, a merge or a restore.
+pub async fn check_constraints(space: &SpaceClient, state: &State) -> Checked {
+    for name in state.definitions.iter().filter(|it| *it != KEY) {
+        // Breaks every kind of requirement.
+        let text = format!("CREATE (:Note {{{name}: 1}}), (:Note {{{name}: 1}}), (:Note)");
+        match Box::pin(space.query(text.as_str())).await {
+            Err(it) if it.message.contains("constraint") => {}
+            other => fail!("schema: {} answers {text} with {other:?}", space.name()),
+        }
+    }
+    Ok(())
 }
 
 pub fn retract(name: &str, is_constraint: bool) -> Query {
@@ -107,7 +126,8 @@ pub async fn check(space: &SpaceClient, state: &State) -> Checked {
             .map(|it| Vec::from_iter(it.values.iter().map(text_of)));
         Ok::<_, engram_client::Error>(Vec::from_iter(rows))
     };
-    let names = BTreeSet::from_iter(rows("SHOW INDEXES YIELD name").await?.concat());
+    let mut names = BTreeSet::from_iter(rows("SHOW INDEXES YIELD name").await?.concat());
+    names.extend(rows("SHOW CONSTRAINTS YIELD name").await?.concat());
     if names != state.definitions {
         fail!(
             "schema: {} lists {names:?}, not {:?}",
