@@ -34,23 +34,11 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
     vec![
         BuiltIn {
             signature: keys(nodes("db.schema.nodeTypeProperties")),
-            call: |_, context| {
-                census(
-                    EntityKind::Node,
-                    "MATCH (e) RETURN [labels(e)] AS kind, properties(e) AS properties",
-                    context,
-                )
-            },
+            call: node_census,
         },
         BuiltIn {
             signature: counted(nodes("apoc.meta.nodeTypeProperties")),
-            call: |_, context| {
-                census(
-                    EntityKind::Node,
-                    "MATCH (e) RETURN [labels(e)] AS kind, properties(e) AS properties",
-                    context,
-                )
-            },
+            call: node_census,
         },
         BuiltIn {
             signature: keys(types("db.schema.relTypeProperties")),
@@ -77,6 +65,11 @@ pub(super) fn procedures() -> Vec<BuiltIn> {
             },
         },
     ]
+}
+
+fn node_census(_: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
+    let scan = "MATCH (e) RETURN [labels(e)] AS kind, properties(e) AS properties";
+    census(EntityKind::Node, scan, context)
 }
 
 /// For each kind, its count, and for each of its keys the count and the types.
