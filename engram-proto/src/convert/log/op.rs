@@ -16,18 +16,39 @@ use crate::log::{
     self as wire, op::Op as WireOp, outcome::Outcome, rejection::Why, update::Expiry,
 };
 
+pub(super) fn op_to_wire((index, op): &(u32, Op)) -> wire::Op {
+    wire::Op {
+        index: *index,
+        op: Some(op.into()),
+    }
+}
+
+pub(super) fn ops_from_wire(
+    messages: impl ExactSizeIterator<Item = Result<wire::Op, DecodeError>>,
+) -> Result<Vec<(u32, Op)>, DecodeError> {
+    let mut ops: Vec<(u32, Op)> = Vec::with_capacity(messages.len());
+    for op in messages {
+        let op = op?;
+        if ops.last().is_some_and(|(last, _)| *last >= op.index) {
+            let actual = u64::from(op.index);
+            return Err(DecodeError::OutOfRange {
+                what: "operation index",
+                actual,
+            });
+        }
+        ops.push((op.index, known("an operation", op.op)?.try_into()?));
+    }
+    Ok(ops)
+}
+
 impl From<&Write> for wire::Write {
     fn from(write: &Write) -> Self {
-        let op = |(index, op): &(u32, Op)| wire::Op {
-            index: *index,
-            op: Some(op.into()),
-        };
         Self {
             client: write.client.0.to_vec().into(),
             counter: write.counter,
             retried: write.retried,
             stamp: write.stamp.0,
-            ops: write.ops.iter().map(op).collect(),
+            ops: write.ops.iter().map(op_to_wire).collect(),
         }
     }
 }
@@ -36,23 +57,12 @@ impl TryFrom<wire::Write> for Write {
     type Error = DecodeError;
 
     fn try_from(message: wire::Write) -> Result<Self, DecodeError> {
-        let mut ops: Vec<(u32, Op)> = Vec::with_capacity(message.ops.len());
-        for op in message.ops {
-            if ops.last().is_some_and(|(last, _)| *last >= op.index) {
-                let actual = u64::from(op.index);
-                return Err(DecodeError::OutOfRange {
-                    what: "operation index",
-                    actual,
-                });
-            }
-            ops.push((op.index, known("an operation", op.op)?.try_into()?));
-        }
         Ok(Self {
             client: client(&message.client)?,
             counter: message.counter,
             retried: message.retried,
             stamp: Hlc(message.stamp),
-            ops,
+            ops: ops_from_wire(message.ops.into_iter().map(Ok))?,
         })
     }
 }
