@@ -13,6 +13,8 @@ use crate::types::{EdgeKey, MemoryHash};
 
 /// A version takes at most so many records in place, because no snapshot can be taken meanwhile.
 const IN_PLACE_RECORDS_MAX: usize = 4 << 10;
+/// So many records without a reader are a load, after which a new base costs less than following it.
+const FOLLOWED_UNREAD_RECORDS: usize = 16 << 10;
 
 /// Each subject that a command has changed, with its records as the command has left them.
 pub struct NewRecords<'a> {
@@ -35,6 +37,10 @@ impl ColumnIndex {
             version.progress.position = log.end();
         };
         let mut shared = self.shared.state.lock();
+        if shared.followed_unread > FOLLOWED_UNREAD_RECORDS {
+            return;
+        }
+        shared.followed_unread += count;
         let Some(latest) = shared.latest.as_mut().filter(|it| is_next(it)) else {
             return;
         };

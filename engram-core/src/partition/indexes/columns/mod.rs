@@ -92,6 +92,8 @@ struct State {
     is_provisional: bool,
     /// Whether a reader has come since the job last looked.
     was_read: bool,
+    /// The records that commits have added to `latest` since the last reader.
+    followed_unread: usize,
     /// Whether a reader has had to do without columns since the job last ran.
     was_missed: bool,
     /// Whether the job's last work has failed.
@@ -242,7 +244,7 @@ impl PinnedColumns {
         };
         let version = self.version_for_reader(log, source)?;
         let mut state = self.index.shared.state.lock();
-        state.was_read = true;
+        (state.was_read, state.followed_unread) = (true, 0);
         state.was_missed |= version.is_none();
         drop(state);
         Ok(version.map(|it| ColumnView::new(it, source.view, scope)))
