@@ -161,7 +161,7 @@ impl FramedDoor {
         let receipt = rooms.authorize(caller, need).await?;
         let call = rooms.begin_authorized(operation, receipt, Some(wait))?;
         let call = call.enter(&mut request)?;
-        let result = Box::pin(rooms.query(request, None, call.deadline(), caller)).await;
+        let result = Box::pin(rooms.query(request, None, call.deadlines(), caller)).await;
         call.end(result)
     }
 

@@ -13,10 +13,14 @@ use tonic::body::Body;
 use crate::api::{WAIT_DEFAULT, WAIT_MAX, parse_timeout, request_timed_out};
 
 const GRPC_TIMEOUT: &str = "grpc-timeout";
+/// The header holds eight digits.
+const LONGEST_HEADER_MILLIS: u128 = 99_999_999;
 /// How much later than the deadline the timer fires, so that the service's own answer comes first.
 const GRACE: Duration = Duration::from_millis(500);
 /// Its reply begins at once and goes on until its deadline; the timeout is for the beginning of a reply.
 const SPREAD: &str = "/engram.v1.Memories/Spread";
+/// A statement that commits batches can outlast the longest deadline.
+const QUERY: &str = "/engram.v1.Cypher/Query";
 /// Most gRPC clients apply a deadline to a whole stream, so they give none. Its statement then gets the longest.
 const STREAM_QUERY: &str = "/engram.v1.CypherStreams/StreamQuery";
 
@@ -35,11 +39,11 @@ pub async fn within<F: Future<Output = http::Response<Body>>>(
     let needs_deadline = match request.uri().path() {
         SPREAD => false,
         STREAM_QUERY => true,
+        QUERY => given.unwrap_or(WAIT_DEFAULT) > limit,
         _ => given.unwrap_or(WAIT_DEFAULT).min(WAIT_MAX) > limit,
     };
-    if needs_deadline
-        && let Ok(wait) = HeaderValue::try_from(format!("{}m", limit.min(WAIT_MAX).as_millis()))
-    {
+    let millis = limit.as_millis().min(LONGEST_HEADER_MILLIS);
+    if needs_deadline && let Ok(wait) = HeaderValue::try_from(format!("{millis}m")) {
         request.headers_mut().insert(GRPC_TIMEOUT, wait);
     }
     let response = seams.timeout(limit.saturating_add(GRACE), call(request));

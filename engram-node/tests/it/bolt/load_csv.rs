@@ -1,7 +1,10 @@
-//! Where `LOAD CSV` may read, and where it may not.
+//! Where `LOAD CSV` may read, and for how long a load may run.
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::TcpListener;
+
+use engram_bolt::packstream::encode;
+use engram_cypher::{Map, Value};
 
 use super::wire::{Node, PULL_ALL, RESET, Wire, run};
 
@@ -91,4 +94,29 @@ async fn no_redirect_leaves_the_listed_prefix() {
         .write_all(b"GET /stop HTTP/1.0\r\n\r\n")
         .unwrap();
     server.join().unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_batch_has_its_own_time_while_the_driver_waits() {
+    let node = Node::start(&["--request-timeout-millis=4000"]).await;
+    let mut wire = node.client();
+    let batches = |count: u32, millis: u32| {
+        format!(
+            "UNWIND range(1, {count}) AS i \
+             CALL (i) {{ CALL apoc.util.sleep(CASE i WHEN 1 THEN 0 ELSE {millis} END) CREATE (:A) }} \
+             IN TRANSACTIONS OF 1 ROW"
+        )
+    };
+    wire.query(&batches(16, 300));
+    assert_eq!(wire.query("MATCH (a:A) RETURN count(a)"), "[16]");
+
+    let mut limited = run(&batches(1_000, 300));
+    limited.pop();
+    let timeout = Map::from_iter([("tx_timeout", Value::Int(2_000))]);
+    limited.extend(encode(&Value::Map(timeout)));
+    for statement in [limited, run(&batches(2, 100_000))] {
+        let answer = wire.ask(&[&statement, PULL_ALL]).concat();
+        assert!(answer.contains("earlier batches"), "{answer}");
+        wire.ask(&[RESET]);
+    }
 }

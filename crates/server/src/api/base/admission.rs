@@ -40,6 +40,8 @@ const IDENTITY_KEPT: Duration = Duration::from_secs(60);
 /// A call that was let in.
 pub struct Admitted {
     pub deadline: Deadline,
+    /// When its client stops waiting, which can be later.
+    client_waits: Deadline,
     /// When it came, in the node's monotonic time.
     at: Duration,
     _permit: OwnedSemaphorePermit,
@@ -58,6 +60,11 @@ pub(crate) struct Call<'a> {
 impl Call<'_> {
     pub fn deadline(&self) -> Deadline {
         self.admitted.deadline
+    }
+
+    /// The deadline, and how far a statement that commits batches may postpone it.
+    pub fn deadlines(&self) -> [Deadline; 2] {
+        [self.admitted.deadline, self.admitted.client_waits]
     }
 
     /// Translates the request, if it names a scope.
@@ -127,7 +134,7 @@ impl Base {
         wait: Option<Duration>,
     ) -> Result<Admitted, Failure> {
         self.check_fitness(operation)?;
-        let wait = wait_of(wait);
+        let (wait, patience) = (wait_of(wait), patience_of(wait));
         let permit = std::sync::Arc::clone(&self.state.requests).try_acquire_owned();
         let permit = permit.map_err(|_| {
             metrics::counter!("engram_requests_refused_total").increment(1);
@@ -139,6 +146,7 @@ impl Base {
         let at = self.router().seams().clock.monotonic();
         Ok(Admitted {
             deadline: self.router().deadline(wait),
+            client_waits: self.router().deadline(patience),
             at,
             _permit: permit,
         })
@@ -292,12 +300,16 @@ fn given_wait<T>(request: &Request<T>) -> Option<Duration> {
     parse_timeout(header.to_str().ok()?)
 }
 
-/// How long a call may take: what its client gave it, less what the answer needs to get back.
-fn wait_of(given: Option<Duration>) -> Duration {
-    let wait = given.map_or(WAIT_DEFAULT, |wait| {
+/// The time that a client gave its call, less what the answer needs to get back.
+fn patience_of(given: Option<Duration>) -> Duration {
+    given.map_or(WAIT_DEFAULT, |wait| {
         wait.saturating_sub(RETURN_TRIP.min(wait / 10))
-    });
-    wait.min(WAIT_MAX)
+    })
+}
+
+/// How long a call may take.
+fn wait_of(given: Option<Duration>) -> Duration {
+    patience_of(given).min(WAIT_MAX)
 }
 
 /// At most 8 digits and a unit (the gRPC protocol over HTTP/2).

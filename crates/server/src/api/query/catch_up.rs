@@ -98,7 +98,7 @@ impl CatchUp {
     /// To be called after a conflict. A new duplicate or another change of the schema is a conflict too.
     pub async fn commit(mut self: Box<Self>, link: &Link) -> Result<Positions, Failure> {
         let (seams, clock) = (link.seams(), &link.seams().clock);
-        while !link.deadline.has_passed(seams) {
+        while !link.deadline().has_passed(seams) {
             let began = clock.monotonic();
             self = self.advance(link).await?.0;
             let caught_up = clock.monotonic();
@@ -115,7 +115,7 @@ impl CatchUp {
                 drop(hold);
                 // Writers keep at least half of the time.
                 let held = clock.monotonic().saturating_sub(caught_up).min(HOLD_MAX);
-                clock.sleep(held.min(link.deadline.left(seams))).await;
+                clock.sleep(held.min(link.deadline().left(seams))).await;
             }
         }
         Err(QueryFailure::Conflict.into())

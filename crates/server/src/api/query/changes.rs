@@ -53,8 +53,8 @@ pub struct Draft {
     /// The updates of chunks to which the rules of documents apply.
     pub revised: Vec<Op>,
     pub orphans: Orphans,
-    /// About what it takes in the log.
-    pub bytes: usize,
+    /// About what `edges` take in the log.
+    pub edge_bytes: usize,
 }
 
 /// What the deleted nodes leave behind, and is forgotten after the commit.
@@ -88,8 +88,9 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
             ops: Vec::with_capacity(op_count),
             revised: Vec::new(),
             orphans: Orphans::default(),
-            bytes: 0,
+            edge_bytes: 0,
         },
+        bytes: 0,
         changed: Chunks::default(),
         deleted: Chunks::default(),
     };
@@ -105,6 +106,8 @@ pub fn draft(store: &EngineStore, changes: &Changes) -> Result<Option<Draft>, Er
 struct Builder<'a> {
     store: &'a EngineStore,
     draft: Draft,
+    /// About what the draft takes in the log.
+    bytes: usize,
     changed: Chunks,
     deleted: Chunks,
 }
@@ -210,8 +213,8 @@ impl Builder<'_> {
     }
 
     fn count(&mut self, bytes: usize) -> Result<(), Error> {
-        self.draft.bytes += bytes;
-        match self.draft.bytes {
+        self.bytes += bytes;
+        match self.bytes {
             // The estimates err upwards, and the leader checks the exact size.
             bytes if bytes / self.draft.space.partitions.len() > 6 * COMMAND_BYTES_MAX => {
                 Err(self.store.link.fail(QueryFailure::TooLarge { bytes }))
@@ -227,7 +230,9 @@ impl Builder<'_> {
     }
 
     fn edit(&mut self, (part, key): (usize, EdgeKey), edit: EdgeEdit) -> Result<(), Error> {
-        self.count(EDIT_BYTES + key.relation.as_str().len() + edit.bytes())?;
+        let bytes = EDIT_BYTES + key.relation.as_str().len() + edit.bytes();
+        self.draft.edge_bytes += bytes;
+        self.count(bytes)?;
         if self.draft.space.partitions.len() > 1 {
             self.draft.sources.insert(key.from, part);
         }

@@ -5,7 +5,7 @@ use engram_cluster::routing::{Router, WriteError};
 use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::limits::COMMAND_BYTES_MAX;
 use engram_core::transaction::{Commit, Premises, ReadKeys, Verdict};
-use engram_core::types::Sequence;
+use engram_core::types::{PropertyValue, Sequence};
 use engram_proto::log;
 use prost::Message as _;
 
@@ -82,7 +82,7 @@ impl Link {
 
 impl QueryRoom {
     async fn commit_draft(&self, mut draft: Draft, link: &Link) -> Result<Positions, Failure> {
-        let (space, deadline) = (draft.space.clone(), link.deadline);
+        let (space, deadline) = (draft.space.clone(), link.deadline());
         let embeds = |op: &Op| op.has_embedding() || space.embedder().is_some() && has_content(op);
         if draft.ops.iter().chain(&draft.revised).any(embeds) {
             self.inner.room.admit_embeddings().await?;
@@ -119,7 +119,7 @@ impl QueryRoom {
 
 async fn propose(link: &Link, mut draft: Draft) -> Result<Positions, Failure> {
     // The operations now have their terms and vectors.
-    let bytes = draft.bytes + draft.ops.iter().map(Op::estimated_bytes).sum::<usize>();
+    let bytes = draft.edge_bytes + draft.ops.iter().map(guessed_bytes).sum::<usize>();
     let mut shares = take_shares(&mut draft);
     let first = shares[0].place.id;
     let committed = match draft.validation {
@@ -135,6 +135,18 @@ async fn propose(link: &Link, mut draft: Draft) -> Result<Positions, Failure> {
     committed
 }
 
+/// The share of an operation in the estimate that [`check_size`] trusts up to a quarter of the limit. That of a new
+/// memory without a vector or a list is an upper bound already. The others leave out names, contexts and lengths.
+fn guessed_bytes(op: &Op) -> usize {
+    let is_list = |it: &PropertyValue| matches!(it, PropertyValue::List(_));
+    match op {
+        Op::Remember(it) if it.embedding.is_none() && !it.properties.values().any(is_list) => {
+            op.estimated_bytes() / 2
+        }
+        _ => 2 * op.estimated_bytes(),
+    }
+}
+
 /// Commits with one log entry. Premises that list no reads hold only for one state: `reads` carry them to the newest, and
 /// if that is overtaken too, the transaction takes a lock instead.
 async fn commit_within(
@@ -143,7 +155,7 @@ async fn commit_within(
     mut premises: Premises,
     mut reads: Option<Box<(Pin, ReadKeys)>>,
 ) -> Result<Positions, Failure> {
-    let (router, place, deadline) = (link.services.router(), share.place, link.deadline);
+    let (router, place, deadline) = (link.services.router(), share.place, link.deadline());
     if let Some(known) = reads.take() {
         let verdict = Box::pin(link.services.check_applied(&known, None, deadline)).await;
         match verdict {

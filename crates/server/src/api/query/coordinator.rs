@@ -124,7 +124,8 @@ impl Coordinator {
             }
         };
         let entries = std::mem::take(&mut self.entries);
-        let entered = (self.link.services).enter_gains(self.places[0], entries, self.link.deadline);
+        let entered =
+            (self.link.services).enter_gains(self.places[0], entries, self.link.deadline());
         let checked = match entered.await {
             Ok(()) => self.check(id).await,
             Err(_) => Err(QueryFailure::Conflict.into()),
@@ -133,7 +134,7 @@ impl Coordinator {
             self.resolve(id, false, &self.places).await;
             return Err(conflict);
         }
-        if self.link.deadline.left(self.link.seams()) < DECIDE_TIME {
+        if self.link.deadline().left(self.link.seams()) < DECIDE_TIME {
             self.resolve(id, false, &self.places).await;
             return Err(QueryFailure::Timeout.into());
         }
@@ -186,7 +187,7 @@ impl Coordinator {
         if !is_aborted {
             return Ok(Some(prepared));
         }
-        let wait = link.deadline.left(seams).min(RESOLVE_WAIT_MAX);
+        let wait = link.deadline().left(seams).min(RESOLVE_WAIT_MAX);
         drop(seams.timeout(wait, join_all(releases)).await);
         // An operation may be invalid only because it was computed from a state that never existed.
         if matches!(failure, Some(Failure::Rejected(_) | Failure::Input(_))) {
@@ -197,7 +198,7 @@ impl Coordinator {
 
     /// Waits until the partitions take a `Prepare` again, and returns the id of the next attempt.
     async fn await_admission(&mut self) -> Result<TransactionId, Failure> {
-        let (router, deadline) = (self.link.services.router(), self.link.deadline);
+        let (router, deadline) = (self.link.services.router(), self.link.deadline());
         Box::pin(router.await_admission(&self.places, deadline)).await;
         if deadline.has_passed(router.seams()) {
             return Err(QueryFailure::Conflict.into());
@@ -212,7 +213,7 @@ impl Coordinator {
 
     async fn check(&self, id: TransactionId) -> Result<(), Failure> {
         let (services, seams, deadline) =
-            (&self.link.services, self.link.seams(), self.link.deadline);
+            (&self.link.services, self.link.seams(), self.link.deadline());
         if self.reads.is_empty() || planted!("check-skipped") {
             return Ok(());
         }
@@ -242,7 +243,7 @@ impl Coordinator {
             &self.places[1..],
         );
         let decide = InternalCommand::Decide { id, commit: true };
-        let answer = Box::pin(router.command(home, decide.into(), self.link.deadline)).await;
+        let answer = Box::pin(router.command(home, decide.into(), self.link.deadline())).await;
         let mut positions = match (outcome_of(&answer).cloned(), answer) {
             (Some(OpOutcome::DONE), Ok(applied)) => Positions::written(home.id, applied.sequence),
             (Some(OpOutcome::CONFLICT), _) => {
@@ -286,7 +287,7 @@ impl Coordinator {
             return Vec::new();
         }
         let (seams, resolved) = (self.link.seams(), self.spawn_resolve(id, commit, places));
-        let mut wait = self.link.deadline.left(seams);
+        let mut wait = self.link.deadline().left(seams);
         if !(commit && self.link.awaits_all_parts()) {
             wait = wait.min(RESOLVE_WAIT_MAX);
         }
@@ -327,7 +328,7 @@ fn outcome_of(answer: &Result<Applied, WriteError>) -> Option<&OpOutcome> {
 /// Proposes a `Prepare`. Also returns whether the partition may hold its lock, now or later.
 async fn vote(link: &Link, place: PartitionRecord, command: &mut PartitionCommand) -> (Vote, bool) {
     let router = link.services.router();
-    let answer = router.pursue(place, command, link.deadline).await;
+    let answer = router.pursue(place, command, link.deadline()).await;
     // Without a decision to commit, an unknown outcome of this command is an abort of the transaction.
     let answer = answer.map_err(|error| match error {
         WriteError::Unknown {

@@ -77,7 +77,7 @@ impl QueryRoom {
         }
         let seams = link.seams();
         if prepared.concerns_databases() {
-            let wait = (link.deadline.left(seams) / 2).min(CONFIRM_WAIT);
+            let wait = (link.deadline().left(seams) / 2).min(CONFIRM_WAIT);
             Box::pin(self.router().confirm_map(wait)).await;
         }
         let spaces = self.list_spaces(&link.caller).spaces.into_iter();

@@ -98,7 +98,7 @@ impl<'a> Delivery<'a> {
         {
             return Err(link.fail(QueryFailure::UnknownTransaction));
         }
-        if link.deadline.has_passed(link.seams()) {
+        if link.deadline().has_passed(link.seams()) {
             let seconds = RESULT_STREAM_AGE_MAX.as_secs();
             return Err(too_slow(&format!(
                 "was not read to its end within {seconds} s"

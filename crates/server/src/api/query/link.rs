@@ -1,7 +1,7 @@
 //! What a statement on a blocking thread has of its call: the deadline, the caller, and a way to wait for tasks.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
@@ -57,9 +57,8 @@ pub struct Call {
     /// While it runs again after it has given way for lack of memory.
     pub rerun_turn: Mutex<Option<OwnedSemaphorePermit>>,
     may_run_again: AtomicBool,
-    timing: Timing,
-    /// Once rows have left the node.
-    streaming: OnceLock<Streaming>,
+    timing: Mutex<Timing>,
+    is_streaming: AtomicBool,
     cancelled: CancellationToken,
     needs_cut: AtomicBool,
     awaits_columns: AtomicBool,
@@ -84,23 +83,13 @@ impl std::ops::Deref for Link {
     }
 }
 
-pub struct Timing {
-    /// That of the call. Once rows have left the node, it is the end of their stream.
-    pub deadline: Deadline,
-}
-
-struct Streaming {
-    timing: Timing,
-    /// When the next part must be ready.
-    work_ends: Mutex<Deadline>,
-}
-
-impl std::ops::Deref for Call {
-    type Target = Timing;
-
-    fn deref(&self) -> &Timing {
-        self.streaming.get().map_or(&self.timing, |it| &it.timing)
-    }
+struct Timing {
+    /// That of the call, or of the present batch. Once rows have left the node, it is the end of their stream.
+    deadline: Deadline,
+    /// The same, but in a stream it is when the next part must be ready.
+    work_ends: Deadline,
+    /// The time that each batch gets, and when the client stops waiting.
+    renewal: Option<(Duration, Deadline)>,
 }
 
 /// Frees the statement's place, also after a panic.
@@ -142,8 +131,12 @@ impl Link {
             account: services.queries.memory.account(tenant),
             rerun_turn: Mutex::default(),
             may_run_again: AtomicBool::new(true),
-            timing: Timing { deadline },
-            streaming: OnceLock::new(),
+            timing: Mutex::new(Timing {
+                deadline,
+                work_ends: deadline,
+                renewal: None,
+            }),
+            is_streaming: AtomicBool::new(false),
             cancelled: (work.as_ref())
                 .map_or_else(CancellationToken::new, |it| it.ended.child_token()),
             work,
@@ -189,6 +182,25 @@ impl Link {
     /// Whether a batch of `CALL { .. } IN TRANSACTIONS` was committed.
     pub fn has_committed(&self) -> bool {
         self.has_committed.load(Ordering::Relaxed)
+    }
+
+    pub fn deadline(&self) -> Deadline {
+        self.timing.lock().deadline
+    }
+
+    /// Gives each batch after the first as much time as is left now, but none past `client_waits`.
+    pub fn renew_with_batches(&self, client_waits: Deadline) {
+        let timing = &mut *self.timing.lock();
+        timing.renewal = Some((timing.deadline.left(self.seams()), client_waits));
+    }
+
+    pub fn begin_next_batch(&self) {
+        let timing = &mut *self.timing.lock();
+        if let Some((time, client_waits)) = timing.renewal {
+            let renewed = Deadline::after(self.seams(), time).min(client_waits);
+            timing.deadline = timing.deadline.max(renewed);
+            timing.work_ends = timing.deadline;
+        }
     }
 
     pub fn note_committed_batch(&self) {
@@ -262,27 +274,26 @@ impl Link {
 
     /// Whether rows have left the node, so that the statement cannot be repeated.
     pub fn is_streaming(&self) -> bool {
-        self.streaming.get().is_some()
+        self.is_streaming.load(Ordering::Relaxed)
     }
 
     pub fn begin_stream(&self, ends: Deadline) {
         self.forbid_running_again();
-        self.streaming.get_or_init(|| Streaming {
-            timing: Timing { deadline: ends },
-            work_ends: Mutex::new(self.timing.deadline),
-        });
+        if !self.is_streaming.swap(true, Ordering::Relaxed) {
+            self.timing.lock().deadline = ends;
+        }
     }
 
     /// The time for which the statement may still work.
     pub fn work_left(&self) -> Duration {
-        let postponed = self.streaming.get().map(|it| *it.work_ends.lock());
-        postponed.unwrap_or(self.timing.deadline).left(self.seams())
+        let ends = self.timing.lock().work_ends;
+        ends.left(self.seams())
     }
 
     /// Has no effect before the stream has begun.
     pub fn set_work_left(&self, left: Duration) {
-        if let Some(streaming) = self.streaming.get() {
-            *streaming.work_ends.lock() = Deadline::after(self.seams(), left);
+        if self.is_streaming() {
+            self.timing.lock().work_ends = Deadline::after(self.seams(), left);
         }
     }
 

@@ -184,7 +184,7 @@ impl QueryRoom {
         &self,
         mut request: v1::QueryRequest,
         outlet: Option<Outlet>,
-        deadline: Deadline,
+        [deadline, client_waits]: [Deadline; 2],
         caller: &Principal,
     ) -> Result<R, Failure> {
         self.require_nodes_of(Release::THIRD, "Cypher")?;
@@ -206,6 +206,7 @@ impl QueryRoom {
             (&*request.space, &freshness),
         );
         let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
+        link.renew_with_batches(client_waits);
         self.run_alone(&link, &statement).await
     }
 
@@ -241,7 +242,7 @@ impl QueryRoom {
     async fn read_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
         let (mut rereads, mut settle) = (Rereads::new(link), Settle::WithSurvey);
         loop {
-            let space = self.space_for(&link.space, &link.freshness, link.deadline);
+            let space = self.space_for(&link.space, &link.freshness, link.deadline());
             let failure = match waiting::read_alone(link, space.await?, statement, settle).await {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
@@ -289,7 +290,7 @@ impl QueryRoom {
         link: &Link,
         statement: &Statement,
     ) -> Result<R, Failure> {
-        let (seams, deadline) = (self.router().seams(), link.deadline);
+        let (seams, deadline) = (self.router().seams(), link.deadline());
         let (mut pauses, mut attempts) = (Pauses::default(), Attempts::default());
         link.set_first_attempt(true);
         loop {
@@ -352,7 +353,7 @@ impl QueryRoom {
                 _ => break executed,
             }
             drop(executed);
-            Box::pin(turn.queue(link.deadline)).await;
+            Box::pin(turn.queue(link.deadline())).await;
         };
         if let Some(draft) = draft {
             response.set_token(Box::pin(link.commit(draft)).await?.token());

@@ -178,7 +178,7 @@ impl Seeker<'_> {
                 seen: entry.written,
                 holders: Vec::from_iter(holders.iter().map(|it| it.place.id)),
             };
-            let (router, deadline) = (self.link.services.router(), self.link.deadline);
+            let (router, deadline) = (self.link.services.router(), self.link.deadline());
             if !may_prune || router.tell_directory(place, prune, deadline).await.is_err() {
                 break;
             }
@@ -212,7 +212,7 @@ impl Seeker<'_> {
             sought: self.sought.clone(),
             for_write: self.for_write,
         };
-        let reading = linearizable(self.space, self.link.deadline);
+        let reading = linearizable(self.space, self.link.deadline());
         let part = Box::pin(self.link.services.read_one(&reading, place, query)).await?;
         let excerpt = match part.answer {
             Excerpted::Found(excerpt) => excerpt,

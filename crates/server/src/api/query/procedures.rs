@@ -231,7 +231,7 @@ fn search(store: &EngineStore, request: v1::RetrievalRequest) -> Result<Hits, Er
         services
             .permit(&link.caller, &rules::retrieve(&request))
             .await?;
-        Box::pin(services.retrieve(request, link.deadline)).await
+        Box::pin(services.retrieve(request, link.deadline())).await
     })?;
     let hit = |it: v1::RetrievalHit| (it.id, vec![it.score.into(), it.relevance.into()]);
     Ok(found.hits.into_iter().map(hit).collect())
@@ -269,9 +269,9 @@ fn recall(
     let found = store.link.wait(|link| async move {
         let space = link
             .services
-            .space_for(&link.space, &link.freshness, link.deadline);
+            .space_for(&link.space, &link.freshness, link.deadline());
         request.embedding_model = space.await?.config.embedding_model;
-        Box::pin((link.services).recall(addressed!(link, request), link.deadline)).await
+        Box::pin((link.services).recall(addressed!(link, request), link.deadline())).await
     })?;
     let hits = found.hits.into_iter();
     Ok(hits.map(|it| (it.id, vec![it.score.into()])).collect())
@@ -367,7 +367,7 @@ fn spread(
     let events: Vec<v1::SpreadEvent> = store.link.wait(|link| async move {
         let events = link
             .services
-            .spread(addressed!(link, request), link.deadline);
+            .spread(addressed!(link, request), link.deadline());
         let events = Box::pin(events).await?.try_collect().await;
         events.map_err(|status| {
             crate::api::base::failure::QueryFailure::Spread(status.message().to_owned()).into()

@@ -34,7 +34,7 @@ impl Rereads {
         let (seams, pause) = (link.seams(), PAUSES.pause(self.conflicts));
         let is_conflict = matches!(failure, Failure::Query(QueryFailure::Conflict));
         let may_repeat = (is_conflict || is_view_lost(&failure)) && !link.is_streaming();
-        if !may_repeat || link.deadline.left(seams) <= pause {
+        if !may_repeat || link.deadline().left(seams) <= pause {
             return Err(failure);
         }
         metrics::counter!("engram_transaction_retries_total").increment(1);

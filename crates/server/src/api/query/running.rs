@@ -308,6 +308,7 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
                 if store.checks_empty_batches() {
                     store.forget_reads();
                 }
+                store.link.begin_next_batch();
                 return Ok(());
             }
         }
@@ -329,12 +330,13 @@ fn commit_batch(store: &EngineStore, changes: &Changes, pauses: &mut Pauses) -> 
         };
         if is_committed {
             link.note_committed_batch();
+            link.begin_next_batch();
         } else {
             metrics::counter!("engram_transaction_retries_total").increment(1);
             let seams = link.seams();
             seams
                 .clock
-                .sleep(pause.min(link.deadline.left(seams)))
+                .sleep(pause.min(link.deadline().left(seams)))
                 .await;
         }
         let next = Snapshot::reopen(&link, &space, Settle::Later);

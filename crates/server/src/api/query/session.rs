@@ -232,7 +232,7 @@ impl QueryRoom {
         &self,
         target: &Target,
         asked: SessionStatement<'_>,
-        deadline: Deadline,
+        [deadline, client_waits]: [Deadline; 2],
         caller: &Principal,
     ) -> Result<Ran<R>, Failure> {
         let default = asked.default_database;
@@ -241,6 +241,7 @@ impl QueryRoom {
         let named = (&*target.database, &Freshness::Linearizable);
         let listed = self.list_work(&target.database, caller);
         let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
+        link.renew_with_batches(client_waits);
         let (reply, changes) = match is_for_catalog(target, &statement) {
             true => Box::pin(self.run_on_catalog(&link, statement, default)).await?,
             false => (self.run_alone(&link, &statement).await?, Vec::new()),

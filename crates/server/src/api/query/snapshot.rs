@@ -61,7 +61,7 @@ pub enum Settle {
 
 impl Snapshot {
     pub async fn open(link: &Link, space: SpaceRecord, settle: Settle) -> Result<Self, Failure> {
-        let (services, deadline) = (&link.services, link.deadline);
+        let (services, deadline) = (&link.services, link.deadline());
         if let Some(pack) = services.pack() {
             let now_millis = link.seams().clock.wall_millis();
             let mut snapshot = Self::of_pack(pack, space, now_millis);
@@ -159,7 +159,7 @@ impl Snapshot {
         if self.unsettled.get().is_none() {
             let pins = Vec::from_iter(self.views().map(View::pin));
             self.set_unsettled(link.wait(|link| async move {
-                Ok(link.services.unsettled(pins, link.deadline).await)
+                Ok(link.services.unsettled(pins, link.deadline()).await)
             })?);
         }
         Ok(())
@@ -306,7 +306,7 @@ impl Snapshot {
             Home::Unpacked(view) => answer(view, &question),
             Home::Replica(view) => match view.local() {
                 Some(view) => answer(view, &question),
-                None => link.wait(|link| view.clone().ask(link.deadline, question)),
+                None => link.wait(|link| view.clone().ask(link.deadline(), question)),
             },
             Home::Pack(pack) => {
                 let (pack, scope, now_millis) = (
@@ -316,7 +316,7 @@ impl Snapshot {
                 );
                 link.wait(|link| async move {
                     let answer = Box::pin(pack.answer(&question, scope.as_ref(), now_millis));
-                    Ok(link.services.in_time(link.deadline, answer).await??)
+                    Ok(link.services.in_time(link.deadline(), answer).await??)
                 })
             }
         }
@@ -332,7 +332,7 @@ impl Snapshot {
         for (part, question) in questions {
             answers.push(match &self.parts[part].home {
                 Home::Replica(view) if view.local().is_none() => {
-                    asked.push(view.clone().ask(link.deadline, question));
+                    asked.push(view.clone().ask(link.deadline(), question));
                     None
                 }
                 _ => Some(self.ask(link, part, question)?),

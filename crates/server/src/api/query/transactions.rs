@@ -289,7 +289,7 @@ impl QueryRoom {
                 && turn.must_queue(link)
             {
                 drop(executed);
-                Box::pin(turn.queue(link.deadline)).await;
+                Box::pin(turn.queue(link.deadline())).await;
                 rereads = Rereads::new(link);
                 Settle::Now
             } else if is_on_excerpt {
@@ -318,7 +318,7 @@ impl QueryRoom {
         settle: Settle,
     ) -> Result<Box<Running>, Failure> {
         let reopened = self.across_splits(|| async {
-            let space = self.space_for(&link.space, &link.freshness, link.deadline);
+            let space = self.space_for(&link.space, &link.freshness, link.deadline());
             Running::open(link, space.await?, may_write, settle).await
         });
         Box::pin(reopened).await

@@ -189,7 +189,7 @@ impl Turn {
     /// Pauses the writers of these partitions, except for the call's next commit.
     pub async fn holding(link: &Link, places: &[PartitionRecord]) -> Self {
         let mut turn = Self::new(&link.services, false);
-        turn.hold(places, link.deadline).await;
+        turn.hold(places, link.deadline()).await;
         link.set_requester(turn.requester);
         turn
     }
@@ -356,7 +356,7 @@ impl Attempts {
         let (room, first) = (&link.services, space.partitions[0]);
         let (mut turn, wait) = (
             Turn::new(room, false),
-            room.wait_within(link.deadline, TURN_WAIT),
+            room.wait_within(link.deadline(), TURN_WAIT),
         );
         match self.runs_alone {
             true => turn.be_alone(first, wait).await,
@@ -364,7 +364,7 @@ impl Attempts {
         }
         // A hold lets only one commit through.
         if self.deserves_hold() && !statement.commits_batches() {
-            turn.hold(&space.partitions, link.deadline).await;
+            turn.hold(&space.partitions, link.deadline()).await;
             link.set_requester(turn.requester);
         }
         self.began = room.now();

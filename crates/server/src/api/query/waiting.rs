@@ -39,7 +39,7 @@ pub async fn read_alone<R: Reply>(
     let pending = running.pending_columns();
     if !pending.is_empty() {
         let (seams, space) = (link.seams(), running.space());
-        let share = link.deadline.left(seams) / ATTEMPT_SHARE;
+        let share = link.deadline().left(seams) / ATTEMPT_SHARE;
         let records: usize = pending.iter().map(|it| it.records).sum();
         let time =
             FIRST_ATTEMPT + Duration::from_micros((records / RECORDS_PER_MICROSECOND) as u64);
@@ -54,16 +54,17 @@ pub async fn read_alone<R: Reply>(
             Err(failure) if deadline.has_passed(seams) || is_exhaustion(&failure) => {}
             outcome => return outcome.map(|it| it.0),
         }
-        while pending.iter().any(PendingColumns::is_pending) && link.deadline.left(seams) > share {
+        while pending.iter().any(PendingColumns::is_pending) && link.deadline().left(seams) > share
+        {
             seams.clock.sleep(POLL_PERIOD).await;
         }
         running = Running::open(link, space, false, settle).await?;
     }
     let lacks_columns = pending.iter().any(PendingColumns::is_pending);
-    let share = link.deadline.left(link.seams()) / ATTEMPT_SHARE;
+    let share = link.deadline().left(link.seams()) / ATTEMPT_SHARE;
     loop {
         let space = running.space();
-        link.set_awaits_columns(link.deadline.left(link.seams()) > share + REMOTE_POLL_PERIOD);
+        link.set_awaits_columns(link.deadline().left(link.seams()) > share + REMOTE_POLL_PERIOD);
         let outcome = running.execute_alone(statement).await;
         let is_repeated = link.awaits_columns();
         link.set_awaits_columns(false);

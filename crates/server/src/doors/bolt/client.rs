@@ -450,11 +450,13 @@ impl Caller {
         ends: Option<Deadline>,
     ) -> Ended {
         let (services, asked) = (&self.door.services, self.asked(statement, outlet));
+        let client_waits = ends.unwrap_or(Deadline::after(self.door.seams(), Duration::MAX));
         let ran = self.call(
             (QUERY, need("query", &target.database)),
             self.allowance(Duration::MAX, ends),
             |deadline, who| {
-                async move { (services.run_session_statement(target, asked, deadline, &who)).await }
+                let ends = [deadline, client_waits];
+                async move { (services.run_session_statement(target, asked, ends, &who)).await }
                     .boxed()
             },
         );

@@ -21,7 +21,7 @@ pub async fn stream_query(
         Box::pin(async move {
             let call = own.begin(&head, rules::query(&request)).await?;
             let (call, caller) = (call.enter(&mut request)?, Principal::of(&head));
-            let running = own.query::<Messages>(request, Some(outlet), call.deadline(), &caller);
+            let running = own.query::<Messages>(request, Some(outlet), call.deadlines(), &caller);
             let result = Box::pin(running).await;
             call.end(result)
         })

@@ -199,7 +199,7 @@ mod custom {
             .await?
             .enter(&mut message)?;
         let caller = Principal::of(&head);
-        let result = Box::pin(services.query(message, None, call.deadline(), &caller)).await;
+        let result = Box::pin(services.query(message, None, call.deadlines(), &caller)).await;
         let reply: QueryReply = call.end(result)?;
         let mut response = replies::with_size_hint(Response::new(reply.message));
         if let Some(memory) = reply.memory {

@@ -95,7 +95,7 @@ impl TransactionProcedures<'_> {
             let request = v1::ListTransactionsRequest::default();
             (link
                 .services
-                .list_transactions(request, link.deadline, &link.caller))
+                .list_transactions(request, link.deadline(), &link.caller))
             .await
         })?;
         all.transactions
@@ -122,7 +122,7 @@ impl TransactionProcedures<'_> {
         let ended = self.0.wait(|link| async move {
             (link
                 .services
-                .terminate_transactions(request, link.deadline, &link.caller))
+                .terminate_transactions(request, link.deadline(), &link.caller))
             .await
         })?;
         Ok(ended

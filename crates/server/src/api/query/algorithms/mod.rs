@@ -126,7 +126,7 @@ impl<'t> OnNodes<'t> {
                 .map(|(to, task)| (to.node != local).then_some(task.len())),
         );
         let replies = self.link.wait(|link| async move {
-            let send = |(to, task)| link.services.send_task(to, task, link.deadline);
+            let send = |(to, task)| link.services.send_task(to, task, link.deadline());
             try_join_all(tasks.into_iter().map(send)).await
         });
         // A node that is silent until the deadline has not lost its snapshot.

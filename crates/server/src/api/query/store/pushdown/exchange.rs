@@ -226,7 +226,7 @@ fn send(
         let sent = task.len();
         let reply = link
             .services
-            .send_task(to, task.into(), link.deadline)
+            .send_task(to, task.into(), link.deadline())
             .await?;
         Ok((
             postcard::from_bytes(&reply).unwrap_or_default(),
@@ -285,7 +285,7 @@ async fn find_unsettled(link: &Link, layout: &Layout, parts: &[usize]) -> Vec<(u
     if pins.is_empty() {
         return Vec::new();
     }
-    let keys = link.services.unsettled(pins, link.deadline).await;
+    let keys = link.services.unsettled(pins, link.deadline()).await;
     parts.into_iter().zip(keys).collect()
 }
 
