@@ -12,12 +12,14 @@ from pathlib import Path
 from falkordb import FalkorDB
 from query.cluster import running
 from runner.report import print_header, print_row, verdict
-from runner.timing import processor_seconds
+from runner.timing import children_seconds, processor_seconds
 
 from .on_falkordb import HOST, server
 
 RATIO_MAX = 1.5
 SECONDS_MAX = 1800
+# Longer than the pause before a checkpoint.
+IDLE_SECONDS = 8
 SOURCE = "LOAD CSV WITH HEADERS FROM 'file:///people.csv' AS row"
 REST = "name: row.name, born: toInteger(row.born), city: row.city"
 CREATE = f"CREATE (:Person {{id: toInteger(row.id), {REST}}})"
@@ -44,9 +46,9 @@ def measured(pid: int, load: Callable[[], object]) -> tuple[float, int]:
     load()
     # Work that the load has left to the background counts too.
     busy = 1.0
-    while busy > 0.05:
+    while busy > 0.1:
         start = processor_seconds(pid)
-        time.sleep(1)
+        time.sleep(IDLE_SECONDS)
         busy = processor_seconds(pid) - start
     [kib] = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
     return processor_seconds(pid) - before, int(kib) >> 10
@@ -60,6 +62,20 @@ def on_engram(binary: Path, files: Path, clause: str) -> Load:
         text = f"{SOURCE} CALL (row) {{ {clause} }} IN TRANSACTIONS OF 10000 ROWS"
         cost = measured(cluster.nodes[0].pid, partial(space.query, text))
         return *cost, [int(it) for it in space.query(CHECK).rows[0]]
+
+
+def by_import(binary: Path, files: Path) -> Load:
+    """The same nodes by `engram import`, which writes the store's tables without the log."""
+    with (files / "people.csv").open() as rows, (files / "nodes.csv").open("w") as file:
+        next(rows)
+        file.write("id:ID,name,born:int,city,:LABEL\n")
+        file.writelines(f"{it.rstrip()},Person\n" for it in rows)
+    with running(binary) as cluster:
+        cluster.run("space", "create", "s")
+        load, before = partial(cluster.run, "import", "s", f"{files}/nodes.csv"), children_seconds()
+        seconds, mib = measured(cluster.nodes[0].pid, load)
+        answer = [int(it) for it in cluster.database.space("s").query(CHECK).rows[0]]
+        return seconds + children_seconds() - before, mib, answer
 
 
 def on_falkordb(prefix: Path, files: Path, clause: str, keys: str) -> Load:
@@ -81,18 +97,25 @@ def main() -> None:
     parser.add_argument("conda", type=Path)
     parser.add_argument("--rows", type=int, default=1_000_000)
     arguments = parser.parse_args()
-    columns = ("Processor time over FalkorDB's", "Must", "Engram, s", "Peak MiB", "FalkorDB's MiB")
-    print_header(f"LOAD CSV of {arguments.rows:,} rows", "Load", *columns)
+    columns = ("Processor time over FalkorDB's", "Must", "Engram, s", "FalkorDB, s")
+    title = f"LOAD CSV of {arguments.rows:,} rows"
+    print_header(title, "Load", *columns, "Peak MiB", "FalkorDB's MiB")
+
+    def report(name: str, own: Load, peer: Load, has_must: bool = True) -> None:
+        assert own[2] == peer[2] and own[2][0] == arguments.rows, (own, peer)
+        ratio = own[0] / peer[0]
+        must = verdict(ratio, RATIO_MAX) if has_must else ""
+        print_row(name, f"{ratio:.2f}", must, f"{own[0]:.1f}", f"{peer[0]:.1f}", own[1], peer[1])
+
     with tempfile.TemporaryDirectory() as scratch:
-        write_file(Path(scratch, "people.csv"), arguments.rows)
+        files = Path(scratch)
+        write_file(files / "people.csv", arguments.rows)
         for name, (clause, keys) in LOADS.items():
-            own, own_mib, answer = on_engram(arguments.binary, Path(scratch), clause)
-            peer, peer_mib, expected = on_falkordb(arguments.conda, Path(scratch), clause, keys)
-            assert answer == expected and answer[0] == arguments.rows, (answer, expected)
-            ratio = own / peer
-            print_row(
-                name, f"{ratio:.2f}", verdict(ratio, RATIO_MAX), f"{own:.1f}", own_mib, peer_mib
-            )
+            peer = on_falkordb(arguments.conda, files, clause, keys)
+            report(name, on_engram(arguments.binary, files, clause), peer)
+            if clause == CREATE:
+                imported = by_import(arguments.binary, files)
+                report("`engram import`; FalkorDB as before", imported, peer, has_must=False)
 
 
 if __name__ == "__main__":
