@@ -86,8 +86,7 @@ async def use_text(client):
     assert [hit["id"] for hit in filtered["hits"]] == [stored["id"]]
 
     context = await call(client, "context", query="dredging", tokens=200)
-    head, passage = context["text"].splitlines()[:2]
-    assert head.startswith(f"[{stored['id']}] stored 20") and passage == note["text"]
+    assert context["text"].startswith(f"[{stored['id']}]\n{note['text']}\n(stored 20")
     assert context["ids"][0] == stored["id"] and 0 < context["tokens"] <= 200
 
     async def around_the_lock():

@@ -277,7 +277,7 @@ async def test_text_by_keywords(database, space_name):
     assert next(hit for hit in hits if hit.id == "who").explanation.path[-1].id == "who"
     assert [hit.id for hit in await space.search("budget", filter={"user": "u2"})] == ["ferry"]
     context = await space.context("ferry", mode="keyword")
-    assert context.text.startswith("[ferry] stored 20")
+    assert context.text.startswith("[ferry]\n")
     assert [passage.id for passage in context.passages] == ["ferry"]
 
 

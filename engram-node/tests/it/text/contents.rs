@@ -282,14 +282,17 @@ fn a_context_dates_notes_and_marks_both_ends_of_supersedes() {
     let context = |space: &str, id: &str| {
         let created = &project.json(&["get", space, id])["memories"][0]["created_millis"];
         let day = created.as_i64().expect("a time") / DAY_MILLIS * DAY_MILLIS;
-        let head = format!("[{id}] stored {}", engram_core::time::shown(day));
+        let footer = format!("\n(stored {})", engram_core::time::shown(day));
         let (text, _) = project.text(&["context", space, "live"]);
-        let notes = text.lines().find_map(|line| line.strip_prefix(&head));
+        let mut passages = text.trim_end().split("\n\n");
+        let passage = passages.find_map(|it| it.strip_prefix(&format!("[{id}]")));
+        let passage = passage.filter(|it| it.ends_with(&footer));
+        let notes = passage.and_then(|it| it.split('\n').next());
         notes.unwrap_or_else(|| panic!("{text}")).to_owned()
     };
     for space in ["s", "s{ann}"] {
-        assert_eq!(context(space, "old"), ", superseded by new");
-        assert_eq!(context(space, "new"), ", supersedes old");
+        assert_eq!(context(space, "old"), " superseded by new");
+        assert_eq!(context(space, "new"), " supersedes old");
     }
     project.json(&["forget", "s", "new"]);
     assert_eq!(context("s", "old"), "");

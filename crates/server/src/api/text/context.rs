@@ -40,7 +40,8 @@ struct Block {
 
 impl Block {
     fn text_with(&self, content: &str) -> String {
-        format!("[{}]{}\n{content}", self.passage.id, self.citation.note)
+        let Citation { note, footer, .. } = &self.citation;
+        format!("[{}]{note}\n{content}{footer}", self.passage.id)
     }
 
     fn text(&self) -> String {

@@ -11,6 +11,8 @@ use crate::api::memories::documents::page_of;
 pub(super) struct Citation {
     /// Empty, or a space and the date, the role and the like.
     pub note: String,
+    /// Empty, or a line with the day of storage. Programs written for 0.3 expect a note's text right after its `[ID]`.
+    pub footer: String,
     /// The time that the memory states.
     pub millis: Option<i64>,
     turn: Option<TurnKey>,
@@ -19,15 +21,17 @@ pub(super) struct Citation {
 impl Citation {
     pub fn of(memory: &v1::Memory, versions: &Versions, is_dated: bool) -> Self {
         let mut notes = Vec::from_iter(page_of(memory).map(|page| format!("page {page}")));
-        if is_dated {
-            notes.extend(memory.storage_notes());
-        }
+        let stored = memory.storage_notes();
         notes.extend(memory.time_notes());
         notes.extend(versions.notes(memory.validity().is_superseded));
         Self {
             note: match notes.is_empty() {
                 true => String::new(),
                 false => format!(" {}", notes.join(", ")),
+            },
+            footer: match is_dated && !stored.is_empty() {
+                true => format!("\n({})", stored.join(", ")),
+                false => String::new(),
             },
             millis: memory.stated_millis(),
             turn: memory.message_marks().map(|it| it.turn),
