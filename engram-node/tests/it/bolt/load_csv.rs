@@ -119,4 +119,7 @@ async fn each_batch_has_its_own_time_while_the_driver_waits() {
         assert!(answer.contains("earlier batches"), "{answer}");
         wire.ask(&[RESET]);
     }
+    let reading = batches(1_000, 300).replace("CREATE (:A)", "RETURN 1 AS j") + " RETURN sum(j)";
+    let answer = wire.ask(&[&run(&reading), PULL_ALL]).concat();
+    assert!(answer.contains("TimedOut"), "{answer}");
 }

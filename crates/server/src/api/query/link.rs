@@ -196,7 +196,7 @@ impl Link {
 
     pub fn begin_next_batch(&self) {
         let timing = &mut *self.timing.lock();
-        if let Some((time, client_waits)) = timing.renewal {
+        if let Some((time, client_waits)) = timing.renewal.filter(|_| !self.is_streaming()) {
             let renewed = Deadline::after(self.seams(), time).min(client_waits);
             timing.deadline = timing.deadline.max(renewed);
             timing.work_ends = timing.deadline;

@@ -206,12 +206,19 @@ impl QueryRoom {
             (&*request.space, &freshness),
         );
         let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
-        link.renew_with_batches(client_waits);
-        self.run_alone(&link, &statement).await
+        self.run_alone(&link, &statement, client_waits).await
     }
 
     /// Runs a statement as a transaction of its own.
-    async fn run_alone<R: Reply>(&self, link: &Link, statement: &Statement) -> Result<R, Failure> {
+    async fn run_alone<R: Reply>(
+        &self,
+        link: &Link,
+        statement: &Statement,
+        client_waits: Deadline,
+    ) -> Result<R, Failure> {
+        if statement.prepared.writes() {
+            link.renew_with_batches(client_waits);
+        }
         let measured = link.begin_statement(&statement.prepared);
         loop {
             match self.attempt_alone(link, statement).await {
@@ -290,18 +297,21 @@ impl QueryRoom {
         link: &Link,
         statement: &Statement,
     ) -> Result<R, Failure> {
-        let (seams, deadline) = (self.router().seams(), link.deadline());
+        let seams = self.router().seams();
         let (mut pauses, mut attempts) = (Pauses::default(), Attempts::default());
         link.set_first_attempt(true);
         loop {
-            let space = self.space_for(&link.space, &link.freshness, deadline);
+            let space = self.space_for(&link.space, &link.freshness, link.deadline());
             let mut space = space.await?;
             if statement.prepared.changes_index() && !self.spans_partitions() {
                 narrow_to_schema(&mut space);
             }
             self.check_writable(&space, &link.space)?;
             let mut turn = attempts.next(link, &space, &statement.prepared).await;
-            match Box::pin(self.write_alone(link, space, statement, &mut turn)).await {
+            let written = Box::pin(self.write_alone(link, space, statement, &mut turn)).await;
+            // Batches that change nothing postpone it too.
+            let deadline = link.deadline();
+            match written {
                 Err(failure) if link.has_committed() => {
                     let what = "earlier batches of the statement were committed";
                     let cause = failure.to_string();

@@ -241,10 +241,12 @@ impl QueryRoom {
         let named = (&*target.database, &Freshness::Linearizable);
         let listed = self.list_work(&target.database, caller);
         let (link, _cancel) = Link::new(self, named, (caller, Owner::Work(&listed.work)), deadline);
-        link.renew_with_batches(client_waits);
         let (reply, changes) = match is_for_catalog(target, &statement) {
             true => Box::pin(self.run_on_catalog(&link, statement, default)).await?,
-            false => (self.run_alone(&link, &statement).await?, Vec::new()),
+            false => (
+                self.run_alone(&link, &statement, client_waits).await?,
+                Vec::new(),
+            ),
         };
         let database_changes = changes.len();
         self.change_databases(changes, deadline, caller).await?;
