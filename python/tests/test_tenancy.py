@@ -67,6 +67,23 @@ def test_spaces_share_no_embeddings_once_there_is_a_key(cluster, tmp_path):
     assert cache_hits("b/notes") == 0
 
 
+def test_a_langgraph_query_with_a_key_that_cannot_build_the_index(cluster):
+    from engram_graph.langgraph import EngramStore
+
+    address, admin = cluster
+    owner, writer = (
+        admin("key", "create", role, f"--role={role}", "--space=*")["secret"]
+        for role in ("admin", "write")
+    )
+    with eg.connect(address, token=owner) as db:
+        db.space("store", create=True, embedder=None, keywords=False)
+    with eg.connect(address, token=writer) as db:
+        store = EngramStore(db, "store")
+        store.put(("u",), "drink", {"text": "tea"})
+        with pytest.warns(UserWarning, match="index_keywords"):
+            assert [it.key for it in store.search(("u",), query="tea")] == ["drink"]
+
+
 @pytest.fixture
 def root(cluster):
     """The address, and a token that manages keys."""

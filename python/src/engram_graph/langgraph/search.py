@@ -1,6 +1,7 @@
 """Searches of the store, with and without a query."""
 
 import functools
+import warnings
 import json
 import math
 from collections.abc import Iterable
@@ -9,7 +10,7 @@ from typing import Any
 from langgraph.store.base import SearchItem, SearchOp
 
 from engram_graph._texts import question
-from engram_graph.errors import EngramError
+from engram_graph.errors import EngramError, PermissionDeniedError
 from engram_graph.langgraph import records
 from engram_graph.langgraph.matching import passes
 from engram_graph.sync import Space
@@ -77,7 +78,12 @@ def _text_hits(space: Space, op: SearchOp, asked: str) -> list[Hit]:
         # Earlier releases made the space without that index.
         if error.code not in ("NO_KEYWORD_INDEX", "INDEX_BUILDING"):
             raise
-    space.index_keywords()
+    try:
+        space.index_keywords()
+    except PermissionDeniedError:
+        message = f"the query is ignored until an admin calls index_keywords() on {space.name!r}"
+        warnings.warn(message, stacklevel=2)
+        return []
     return ask()
 
 
