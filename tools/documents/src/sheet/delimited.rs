@@ -18,9 +18,13 @@ pub(crate) fn convert(bytes: &[u8], format: Format) -> Result<Converted, Error> 
         return Err(Error::OtherFormat(format));
     }
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    let (separator, text) = declared_separator(&text).unwrap_or_else(|| (separator(&text), &text));
+    let (declared, text) =
+        declared_separator(&text).map_or((None, &*text), |it| (Some(it.0), it.1));
+    let chosen = |has_quotes| declared.unwrap_or_else(|| separator(text, has_quotes));
+    let has_quotes = !has_open_quote(text, chosen(true));
     let (mut table, mut writer) = (Table::new(Header::Expected), Writer::default());
-    let (mut reader, mut record) = (reader(text, separator), csv::StringRecord::new());
+    let mut reader = reader(text, chosen(has_quotes), has_quotes);
+    let mut record = csv::StringRecord::new();
     loop {
         // The library skips empty lines.
         let rest = text.as_bytes().get(reader.position().byte() as usize);
@@ -38,24 +42,42 @@ pub(crate) fn convert(bytes: &[u8], format: Format) -> Result<Converted, Error> 
     writer.finish("")
 }
 
-fn reader(text: &str, separator: u8) -> csv::Reader<&[u8]> {
+fn reader(text: &str, separator: u8, has_quotes: bool) -> csv::Reader<&[u8]> {
     let mut builder = csv::ReaderBuilder::new();
-    builder.has_headers(false).flexible(true);
+    builder
+        .has_headers(false)
+        .flexible(true)
+        .quoting(has_quotes);
     builder.delimiter(separator).from_reader(text.as_bytes())
+}
+
+/// Whether a cell begins with a quote that nothing closes, and would swallow all later rows.
+fn has_open_quote(text: &str, separator: u8) -> bool {
+    let text = text.trim_end();
+    if !text.contains('"') || text.ends_with('"') {
+        return false;
+    }
+    let ended = format!("{text}\n");
+    let last = reader(&ended, separator, true).into_byte_records().last();
+    let last = last.and_then(Result::ok).unwrap_or_default();
+    last.as_slice().ends_with(b"\n")
 }
 
 /// Excel's first line `sep=;`, and the text after it.
 fn declared_separator(text: &str) -> Option<(u8, &str)> {
     let (first, rest) = text.split_once('\n')?;
     let declared = first.trim_start_matches('"').strip_prefix("sep=")?;
-    Some((declared.bytes().next().filter(u8::is_ascii)?, rest))
+    // A spreadsheet that saves the line again pads it with separators.
+    let (&separator, padding) = declared.as_bytes().split_first()?;
+    (separator.is_ascii() && !padding.iter().any(u8::is_ascii_alphanumeric))
+        .then_some((separator, rest))
 }
 
 /// The one that gives the most rows the same number of cells. A single column has none.
-fn separator(text: &str) -> u8 {
+fn separator(text: &str, has_quotes: bool) -> u8 {
     let agreeing = |separator: u8| {
         let (mut rows, mut all) = (BTreeMap::<usize, usize>::new(), 0);
-        for record in reader(text, separator)
+        for record in reader(text, separator, has_quotes)
             .records()
             .take(SAMPLED_ROWS)
             .flatten()

@@ -67,7 +67,7 @@ fn is_marked(row: &Row, widest: &Row) -> bool {
     row.is_marked && (row.cells.len() > 1 || has_corner)
 }
 
-fn is_bold(row: &Row) -> bool {
+pub(super) fn is_bold(row: &Row) -> bool {
     row.cells.iter().all(|it| it.is_bold)
 }
 

@@ -229,7 +229,11 @@ impl Table {
             if at >= header.end && has_labels && self.header_rows.contains(&texts(row)) {
                 continue;
             }
-            if at >= header.end && (at == 0 || row.follows_gap || row.is_marked) {
+            // An empty row among the data is more common than a second table of the same width.
+            let is_as_wide = |names: &Vec<_>| names.len() == row.cells.len();
+            let goes_on =
+                has_labels && self.header_rows.iter().any(is_as_wide) && !header::is_bold(row);
+            if at >= header.end && (at == 0 || row.follows_gap && !goes_on || row.is_marked) {
                 let likelihood = (!has_labels).then_some(likelihood);
                 if let Some(found) = header::find(&rows[at..], likelihood) {
                     header = at + found.start..at + found.end;

@@ -134,6 +134,19 @@ fn csv_is_read_as_people_save_it() {
 }
 
 #[test]
+fn a_slip_in_a_csv_file_moves_no_value_to_another_column() {
+    let gap = "Name,City,Age\nAnn,Oslo,31\n\nBob,Rome,unknown\nCleo,Bern,22\nDan,Riga,43";
+    assert_eq!(
+        rows(gap, Format::Csv)[3],
+        "Name: Cleo | City: Bern | Age: 22"
+    );
+    let quote = "title\tyear\n\"Weird Al\t1983\nAlien\t1979\nBrazil\t1985\n";
+    assert_eq!(rows(quote, Format::Csv)[2], "title: Alien | year: 1979");
+    let undeclared = "sep=1;width;height\na;2;3\nb;4;5";
+    assert_eq!(rows(undeclared, Format::Csv)[0], "sep=1 | width | height");
+}
+
+#[test]
 fn a_long_markdown_table_stays_a_table_with_the_same_lines() {
     let head = "| **Ship** | Debit | Credit |\n| --- | --- | --- |\n";
     let table = |row: &str, count| head.to_owned() + &row.repeat(count);

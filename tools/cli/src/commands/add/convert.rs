@@ -85,7 +85,7 @@ pub(super) fn read(
             Ok((document, None))
         }
         // Without the names of its columns in each row, it may fit.
-        Err(error @ Error::TextSize) if format == documents::Format::Csv => {
+        Err(error) if format == documents::Format::Csv => {
             let document = text_document(Box::new(std::io::Cursor::new(bytes)))?;
             let warning = format!(
                 "{}: it is added as plain text, because as a table {error}",
