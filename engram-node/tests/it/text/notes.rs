@@ -95,6 +95,17 @@ fn a_note_is_found_by_its_name_aliases_fields_and_tags() {
 }
 
 #[test]
+fn prose_between_two_rules_is_no_front_matter() {
+    let prose = "---\nWritten on Monday: the plan\n\n## Giraffes\nThey are tall.\n---\n";
+    let project = vault(&[("Meeting Notes.md", prose)]);
+    project.add(&["v"]);
+    assert_eq!(
+        ids(&project.hits("s", "giraffes", &[])),
+        ["v/Meeting Notes.md"]
+    );
+}
+
+#[test]
 fn links_are_resolved_as_in_obsidian() {
     let source = "---\nboss: \"[[Chief]]\"\n---\n\
         [[marta quill|her]] ![[Tide#May]] [[Plan]] [[b/Log]] [[Cafe\u{301}]] [[v1.2]] [[list.txt]]\n\n\

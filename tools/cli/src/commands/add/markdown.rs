@@ -69,7 +69,11 @@ fn starts_with_field(matter: &str, is_note: bool) -> bool {
     let mut lines = matter.lines().map(str::trim);
     let first = lines.find(|line| !line.is_empty() && !line.starts_with('#'));
     let key = first.and_then(|line| line.split_once([':', '=']));
-    key.is_some_and(|(key, _)| is_note || !key.trim().contains(' '))
+    // Prose between two rules may have a colon too.
+    let is_field =
+        |line: &str| line.is_empty() || line.starts_with([' ', '\t', '-']) || line.contains(':');
+    let allows_spaces = is_note && matter.lines().all(is_field);
+    key.is_some_and(|(key, _)| allows_spaces || !key.trim().contains(' '))
 }
 
 /// The value of a `title` field that stands on one line.
