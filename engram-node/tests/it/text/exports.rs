@@ -340,3 +340,34 @@ fn an_archive_that_expands_past_the_limit_or_its_stated_size_is_refused() {
         assert!(refusal.contains(reason), "{refusal}");
     }
 }
+
+#[test]
+fn the_same_words_of_another_speaker_are_another_message() {
+    let project = Project::new();
+    let [ann, cleo] = ["Ann", "Cleo"].map(|it| format!("13/05/2023, 09:15 - {it}: ok\n"));
+    project.write("a.txt", ann + &cleo);
+    assert_eq!(project.import(&["a.txt"]), [2, 0, 0]);
+    project.write("a.txt", cleo);
+    assert_eq!(project.import(&["a.txt"]), [0, 0, 1]);
+}
+
+#[test]
+fn a_transcript_is_read_although_it_resembles_an_export() {
+    let project = Project::new();
+    let line = |id| json!({"type": "message", "ts": "1700000000.0", "id": id, "role": "user", "content": id});
+    project.write("chats/user.json", json!([line("a"), line("b")]).to_string());
+    assert_eq!(project.import(&["chats"]), [2, 0, 0]);
+}
+
+#[test]
+fn a_long_history_before_the_stored_messages_is_reported_as_out_of_order() {
+    let project = Project::new();
+    let chat = |from: u32| {
+        let line = |it| format!("13/05/2023, {:02}:{:02} - Ann: m{it}\n", it / 60, it % 60);
+        project.write("a.txt", String::from_iter((from..160).map(line)));
+        project.add(&["--messages", "a.txt"])["warnings"].to_string()
+    };
+    assert!(!chat(155).contains("out of order"));
+    assert!(!chat(150).contains("out of order"));
+    assert!(chat(0).contains("out of order"));
+}

@@ -181,8 +181,9 @@ impl Files {
     pub fn chats(&self, warnings: &mut Vec<String>) -> Result<Vec<File<'_>>, Problem> {
         let is_single = matches!(self.store, Store::Single(_));
         let all = (self.entries.iter()).map(|entry| File { files: self, entry });
-        let all = Vec::from_iter(all.filter(|it| is_single || !COMPANIONS.contains(&it.name())));
+        let mut all = Vec::from_iter(all);
         let is_export = all.iter().any(|it| it.is_named_like_export());
+        all.retain(|it| is_single || !is_export || !COMPANIONS.contains(&it.name()));
         let (chats, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|it| match it.name() {
             _ if is_single => true,
             _ if is_export => it.is_named_like_export(),

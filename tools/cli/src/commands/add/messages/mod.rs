@@ -78,6 +78,9 @@ pub(super) async fn run(
     let sent = Box::pin(send::all(spool, &space, args.append, &bar)).await;
     bar.finish_and_clear();
     let (sent, output) = (sent?, client_args.output);
+    summary.warnings.extend(sent.order.broken.iter().map(|session| {
+        format!("the session {session:?} may be out of order, since new messages precede stored ones; to correct that, forget it and add it again")
+    }));
     (summary.warnings.iter()).for_each(|warning| output.warn(warning));
     let seconds = (seams.clock.monotonic() - began).as_secs_f64();
     let value = json!({

@@ -1,6 +1,6 @@
 //! Sends the messages that wait, some thousands at a time.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::io::{self, BufRead as _};
 
 use engram_client::types::{self as v1, MessageOutcome};
@@ -25,11 +25,38 @@ pub(super) struct Sent {
     pub cache_hits: u64,
     /// By session.
     pub continuation: HashMap<String, String>,
+    pub order: Order,
+}
+
+/// The server puts a new message before a stored one only if both are in one request. Otherwise it appends it.
+#[derive(Default)]
+pub(super) struct Order {
+    appended: HashSet<String>,
+    /// The sessions in which a stored message came after appended ones.
+    pub broken: BTreeSet<String>,
+}
+
+impl Order {
+    fn note_request(&mut self, sessions: &[String], answers: &[v1::AddedMessage]) {
+        let mut ending_new = HashSet::new();
+        for (session, answer) in sessions.iter().zip(answers) {
+            match answer.outcome() {
+                MessageOutcome::Added => drop(ending_new.insert(session)),
+                MessageOutcome::Changed | MessageOutcome::Unchanged => {
+                    ending_new.remove(session);
+                    self.broken.extend(self.appended.take(session));
+                }
+                MessageOutcome::Skipped | MessageOutcome::Unspecified => {}
+            }
+        }
+        self.appended.extend(ending_new.into_iter().cloned());
+    }
 }
 
 #[derive(Default)]
 struct Round {
     messages: Vec<v1::Value>,
+    sessions: Vec<String>,
     bytes: usize,
     ids: HashSet<String>,
 }
@@ -49,34 +76,43 @@ pub(super) async fn all(
         // Two exports may have the same turn, but one request may not.
         let is_repeated = id.as_ref().is_some_and(|it| round.ids.contains(it));
         if is_repeated || round.messages.len() == ROUND_MESSAGES || round.bytes >= ROUND_BYTES {
-            let messages = std::mem::take(&mut round).messages;
-            Box::pin(sent.send(messages, space, append, bar)).await?;
+            Box::pin(sent.send(std::mem::take(&mut round), space, append, bar)).await?;
         }
+        if is_repeated {
+            sent.order.appended.clear();
+        }
+        let session = message["session"].as_str().unwrap_or_default();
+        round.sessions.push(session.to_owned());
         round.ids.extend(id);
         round.bytes += line.len();
         round.messages.push(message.into());
     }
-    Box::pin(sent.send(round.messages, space, append, bar)).await?;
+    Box::pin(sent.send(round, space, append, bar)).await?;
     Ok(sent)
 }
 
 impl Sent {
     async fn send(
         &mut self,
-        messages: Vec<v1::Value>,
+        round: Round,
         space: &SpaceClient,
         append: bool,
         bar: &ProgressBar,
     ) -> Result<(), Failure> {
         let before = self.added + self.changed + self.unchanged + self.skipped;
         let request = v1::AddMessagesRequest {
-            messages,
+            messages: round.messages,
             append,
             continuation: std::mem::take(&mut self.continuation),
             ..Default::default()
         };
-        let show =
-            |it: &v1::AddMessagesResponse| bar.set_position(before + it.messages.len() as u64);
+        let mut done = 0;
+        let show = |it: &v1::AddMessagesResponse| {
+            let sessions = round.sessions.get(done..).unwrap_or_default();
+            self.order.note_request(sessions, &it.messages[done..]);
+            done = it.messages.len();
+            bar.set_position(before + done as u64);
+        };
         let answer = space.add_messages_with_progress(request, show).await;
         let answer = answer.map_err(|mut error| {
             if before > 0 {

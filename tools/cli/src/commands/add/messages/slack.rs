@@ -52,10 +52,13 @@ pub(super) fn is_day(name: &str) -> bool {
 /// A message, or a file that is listed among them. Whoever has added Engram's keys has converted the message.
 pub(super) fn is_entry(fields: &Fields<'_>) -> bool {
     let stamp = fields.get("ts").map(|it| it.get().trim_matches('"'));
-    let is_message = has(fields, "type", "\"message\"") && stamp.and_then(micros).is_some();
+    let has_any = |keys: &[&str]| keys.iter().any(|key| fields.contains_key(*key));
+    let is_message = has(fields, "type", "\"message\"")
+        && stamp.and_then(micros).is_some()
+        && has_any(&["user", "bot_id", "subtype", "username"]);
     let is_file = has(fields, "filetype", "\"") && has(fields, "permalink", "\"");
-    let is_converted = ["speaker", "time", "session"].map(|key| fields.contains_key(key));
-    (is_message || is_file && !fields.contains_key("text")) && is_converted == [false; 3]
+    let is_converted = has_any(&["speaker", "time", "session", "role", "content"]);
+    (is_message || is_file && !fields.contains_key("text")) && !is_converted
 }
 
 /// Of a text such as `1700000000.000100`, which also identifies a message in its channel.

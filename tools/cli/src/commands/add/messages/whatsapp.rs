@@ -49,7 +49,7 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
         let (speaker, text) = speaker_and_text(said);
         let instant = zone.to_timestamp(time);
         let turn = Turn {
-            key: repeats.key(time, &text),
+            key: repeats.key(time, &speaker, &text),
             millis: Some(
                 instant
                     .map_err(|it| Problem::new(None, it))?
@@ -139,7 +139,8 @@ fn speaker_and_text(said: &str) -> (String, String) {
     )
 }
 
-/// Messages have no ids. A key leaves out the speaker, whose name changes with the phone's contacts.
+/// Messages have no ids. A key has the speaker, although a contact can be renamed: without it, one person's "ok" could
+/// replace another's.
 #[derive(Default)]
 struct Repeats {
     recent: HashMap<blake3::Hash, u32>,
@@ -147,11 +148,12 @@ struct Repeats {
 }
 
 impl Repeats {
-    fn key(&mut self, time: DateTime, text: &str) -> String {
+    fn key(&mut self, time: DateTime, speaker: &str, text: &str) -> String {
         if self.recent.len() == REMEMBERED_MESSAGES {
             self.earlier = std::mem::take(&mut self.recent);
         }
-        let said = format!("{} {}:{} {text}", time.date(), time.hour(), time.minute());
+        let (day, hour, minute) = (time.date(), time.hour(), time.minute());
+        let said = format!("{day} {hour}:{minute} {speaker}\n{text}");
         let digest = blake3::hash(said.as_bytes());
         let before = self.earlier.get(&digest).copied().unwrap_or(0);
         let count = self.recent.entry(digest).or_insert(before);
