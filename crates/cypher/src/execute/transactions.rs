@@ -83,6 +83,7 @@ impl<'a> Executor<'a> {
                 // The planner allows no limit after it.
                 let _ = it.replay(&run.done, &op.saved, sink)?;
                 run.done.clear();
+                it.forget_entities()?;
             }
             // Earlier operators may still be running, and expect their slots as they left them.
             it.load(&current, &op.inputs);
@@ -93,6 +94,17 @@ impl<'a> Executor<'a> {
             self.graph.store.end_batches()?;
         }
         self.replay(&run.done, &op.saved, sink)
+    }
+
+    /// No row holds a node or a relationship any more, so a load need not remember all that it has met.
+    fn forget_entities(&mut self) -> Result<()> {
+        // The rows of an outer statement may hold some.
+        if self.text.is_empty() {
+            return Ok(());
+        }
+        self.hubs.clear();
+        self.joins.clear();
+        self.graph.forget_entities()
     }
 
     fn run_waiting(&mut self, run: &mut Run<'_, 'a>) -> Result<()> {

@@ -354,6 +354,12 @@ pub trait Store {
         false
     }
 
+    /// Follows a batch after which the statement holds no handle. The store may give them to other entities.
+    #[doc(hidden)]
+    fn forget_handles(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Follows the last batch of a statement that returns rows. No commit may check the further reads.
     #[doc(hidden)]
     fn end_batches(&self) -> Result<()> {

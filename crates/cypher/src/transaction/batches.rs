@@ -92,6 +92,15 @@ impl Graph<'_> {
         }
     }
 
+    /// Between two batches. No handle from before may be used afterwards.
+    pub fn forget_entities(&mut self) -> Result<()> {
+        let old = std::mem::take(&mut self.batches);
+        self.batches.has_batches = old.has_batches;
+        let handles = old.deleted_nodes.len() + old.deleted_relationships.len();
+        (self.budget).release(handles * HANDLE_BYTES + old.element_id_bytes);
+        self.store.forget_handles()
+    }
+
     /// The stored nodes that the buffer deletes, with their element ids.
     pub(super) fn deleted_nodes(&self) -> Result<Vec<(NodeId, Arc<str>)>> {
         let nodes = self.buffer.nodes.deleted_stored().map(NodeId);

@@ -56,6 +56,31 @@ fn a_bad_row_is_named_by_its_line_and_spares_the_other_batches() {
     });
 }
 
+/// Each batch numbers the nodes and relationships anew, so a number that outlived its batch would name another one.
+#[test]
+fn later_batches_find_what_earlier_ones_have_matched_and_deleted() {
+    on_each_layout(|shell| {
+        rows(shell, "UNWIND range(0, 9) AS i CREATE (:P {id: i})");
+        let pairs = (0..30).map(|it| format!("{},{}\n", it % 10, (it + 1) % 10));
+        shell.write("people.csv", format!("a,b\n{}", String::from_iter(pairs)));
+        let load = |clauses: &str| {
+            let ends = "MATCH (a:P {id: toInteger(row.a)}), (b:P {id: toInteger(row.b)})";
+            let batches = format!("CALL (row) {{ {ends} {clauses} }} IN TRANSACTIONS OF 3 ROWS");
+            shell.json(0, &format!("{PEOPLE} {batches}'"));
+        };
+        let summary = "MATCH (a)-[r]->(b) WHERE b.id = (a.id + 1) % 10 RETURN count(r), sum(r.n)";
+        load("MERGE (a)-[r:NEXT]->(b) SET r.n = coalesce(r.n, 0) + 1");
+        assert_eq!(rows(shell, summary), json!([[10, 30]]));
+        load("MERGE (a)-[:NEXT]->(b)");
+        load("WITH a WHERE a.id % 3 = 0 DETACH DELETE a");
+        assert_eq!(rows(shell, summary), json!([[4, 12]]));
+        assert_eq!(
+            rows(shell, "MATCH (p) RETURN p.id ORDER BY p.id"),
+            json!([[1], [2], [4], [5], [7], [8], [9]])
+        );
+    });
+}
+
 #[test]
 fn a_compressed_file_reads_like_a_plain_one() {
     let shell = super::with_space();

@@ -226,6 +226,14 @@ impl Handles {
         labels.present |= if is_present { bit } else { 0 };
     }
 
+    /// Keeps only the tokens.
+    pub fn forget_entities(&mut self) {
+        self.nodes.clear();
+        self.nodes_by_hash.clear();
+        self.relationships.clear();
+        self.relationships_by_ends.clear();
+    }
+
     pub fn forget_labels(&mut self) {
         (self.nodes.iter_mut()).for_each(|it| it.labels = Labels::default());
     }

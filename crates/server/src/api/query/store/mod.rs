@@ -295,6 +295,16 @@ impl Store for EngineStore {
         self.link.has_committed() && !self.snapshot().is_settled()
     }
 
+    fn forget_handles(&self) -> Result<()> {
+        // From the first commit on, each batch has checked its own reads.
+        if !self.link.has_committed() {
+            self.check_settled()?;
+        }
+        self.handles.borrow_mut().forget_entities();
+        self.forget_reads();
+        Ok(())
+    }
+
     /// The statement cannot run again after a conflict, so the rest of it reads a cut.
     fn end_batches(&self) -> Result<()> {
         if !self.checks_empty_batches() {
