@@ -1,9 +1,9 @@
 """Searches of the store, with and without a query."""
 
 import functools
-import warnings
 import json
 import math
+import warnings
 from collections.abc import Iterable
 from typing import Any
 
