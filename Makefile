@@ -152,18 +152,17 @@ references: bootstrap ## regenerate docs/reference from the code
 # result, and exactly seven code tools. python/tests has their successors.
 SUPERSEDED := $(addprefix --deselect=tests/test_mcp_code.py::,test_the_code_tools_answer_as_the_commands_do \
   test_they_are_listed_only_on_request_and_fit_a_page)
-# Two of 0.2 and of 0.3 expect exactly the MCP tools from before `list` and `read_session`.
-EXACT_TOOLS := $(addprefix --deselect=tests/test_mcp_tools.py::,test_every_tool \
-  test_a_read_only_server_neither_lists_nor_runs_writes)
+# Their tests of the exact list of MCP tools learn of the later ones.
+LATER_TOOLS := -o pythonpath=$(CURDIR)/scripts -p later_mcp_tools
 # One of 0.3 expects that a date in a question hides what is valid now, which was a wrong result too.
 SUPERSEDED_0_3 := --deselect=tests/test_conversations.py::test_a_search_answers_for_the_time_that_is_asked
 test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
 	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
 	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
 	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
-	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED) $(EXACT_TOOLS)'
+	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED) $(LATER_TOOLS)'
 	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
-	  '"$$ENGRAM_RELEASES/0.3.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED_0_3) $(EXACT_TOOLS)'
+	  '"$$ENGRAM_RELEASES/0.3.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED_0_3) $(LATER_TOOLS)'
 
 test-s3: bootstrap ## backups and source trees in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup:: code::sources::
