@@ -338,7 +338,7 @@ sessions! {
         ["superseded on 2024-03-01"];
     the_cypher_session_runs: "docs/guides/cypher.md", NO_SERVER, ["parse_config"];
     the_disaster_drill_runs: "docs/guides/operations/disasters.md", 25_000..27_000,
-        ["may-lack-writes", "Recovered as cluster", "healthy", "restored: 1 memories"];
+        ["may-lack-writes", "Recovered as cluster", "healthy", "restored: 1 memory"];
     the_document_session_runs: "docs/guides/documents.md", NO_SERVER, ["rebuilt in 1932"];
     the_notes_session_runs: "docs/guides/notes.md", NO_SERVER, ["aliases: The Pilot", "links_to"];
     the_history_session_runs: "docs/guides/history.md", NO_SERVER,

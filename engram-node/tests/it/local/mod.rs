@@ -7,6 +7,7 @@ mod commands;
 mod deleted;
 mod directories;
 mod file_references;
+mod reports;
 mod sharing;
 
 use std::fs;

@@ -123,7 +123,7 @@ async fn keys_quotas_schedules_and_devices_come_back() {
         text.contains("left out: keys") && text.contains("left out: devices"),
         "{text}"
     );
-    assert!(text.contains("1 schedules, 1 quotas"), "{text}");
+    assert!(text.contains("1 schedule, 1 quota"), "{text}");
 
     // A tenant restores its space, but no key; and no restore undoes a revocation.
     let resume = format!("restore {place} --id all --resume");

@@ -23,7 +23,7 @@ use crate::formats::records::Kind;
 use crate::formats::{ExportFormat, Staged};
 use crate::options::point::{AsOfArgs, without_point};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{Progress, rate, thousands};
+use crate::terminal::progress::{Progress, count_associations, count_memories, rate, thousands};
 use crate::terminal::text::shell_word;
 use engram_seams::Seams;
 
@@ -147,9 +147,9 @@ fn summary(command: &str, written: &Written, time: std::time::Duration) -> Strin
         ),
     };
     format!(
-        "{} memories and {} associations in {:.1} s ({}){dangling}\n\nto read it back:\n  {command}",
-        thousands(memories),
-        thousands(written.edges),
+        "{} and {} in {:.1} s ({}){dangling}\n\nto read it back:\n  {command}",
+        count_memories(memories),
+        count_associations(written.edges),
         time.as_secs_f64(),
         rate(memories + written.edges, time),
     )

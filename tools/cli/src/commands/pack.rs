@@ -12,7 +12,7 @@ use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::options::point::AsOfArgs;
 use crate::options::scope;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{Progress, thousands};
+use crate::terminal::progress::{Progress, count_associations, count_memories};
 
 #[derive(Debug, Args)]
 #[command(arg = scope::arg())]
@@ -81,9 +81,9 @@ impl PackArgs {
             "bytes_of": BTreeMap::from_iter(parts),
         });
         self.client.output.print(&value, || {
-            let (memories, edges) = (thousands(memories), thousands(edges));
+            let (memories, edges) = (count_memories(memories), count_associations(edges));
             format!(
-                "packed {memories} memories and {edges} associations into {file} ({})",
+                "packed {memories} and {edges} into {file} ({})",
                 HumanBytes(bytes)
             )
         })

@@ -17,7 +17,7 @@ use crate::options::reads::{DirectionArg, consistency};
 use crate::options::vector::VectorFile;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{Output, brief, line, memory_json, quoted, relation_text, table};
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::escape;
 
 /// Activation that a seed of 1.0 injects.
@@ -453,8 +453,12 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
         row
     });
     let mut text = table(&headings, rows);
-    let total = thousands(result.activated_total);
-    let edges = thousands(result.edges_followed);
+    let total = counted(
+        result.activated_total,
+        "activated memory",
+        "activated memories",
+    );
+    let edges = count_associations(result.edges_followed);
     // The first entry is that of the seeds. An `async` spread has none.
     let hops = match result.hops.len().saturating_sub(1) {
         0 => String::new(),
@@ -463,7 +467,7 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
     };
     let _ = write!(
         text,
-        "\n\n{} of {total} activated memories; {edges} associations followed{hops}",
+        "\n\n{} of {total}; {edges} followed{hops}",
         result.activated.len()
     );
     if let Some(hybrid) = &result.hybrid {
@@ -481,14 +485,15 @@ pub fn text(result: &v1::SpreadResult, explain: bool) -> String {
         }
     }
     if result.refractory > 0 {
-        let count = result.refractory;
-        let _ = write!(
-            text,
-            "\n{count} memories were in their refractory period and sent nothing"
-        );
+        let count = count_memories(result.refractory);
+        let _ = write!(text, "\n{count} in the refractory period sent nothing");
     }
     if result.reinforced > 0 {
-        let _ = write!(text, "\n{} associations strengthened", result.reinforced);
+        let _ = write!(
+            text,
+            "\n{} strengthened",
+            count_associations(result.reinforced.into())
+        );
     }
     for seed in &result.missing_seeds {
         let _ = write!(text, "\nseed {}: no such memory", escape(seed));

@@ -11,7 +11,7 @@ use crate::options::point::AsOfArgs;
 use crate::options::reads::{DirectionArg, consistency};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{Output, decimal, line, quoted, relation_text, table};
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::escape;
 
 #[derive(Clone, Debug, Args)]
@@ -168,13 +168,10 @@ fn path_text(args: &PathArgs, answer: &v1::FindPathResponse) -> String {
         return format!("no path from {from} to {to} within {max_hops} hops");
     }
     let mut text = steps_text(&answer.steps);
-    let hops = answer.steps.len() - 1;
+    let hops = counted(answer.steps.len() as u64 - 1, "hop", "hops");
     let strength = decimal(answer.strength);
-    let edges = thousands(answer.edges_read);
-    let _ = write!(
-        text,
-        "\n\n{hops} hops, strength {strength}; {edges} associations read"
-    );
+    let edges = count_associations(answer.edges_read);
+    let _ = write!(text, "\n\n{hops}, strength {strength}; {edges} read");
     text
 }
 
@@ -244,9 +241,9 @@ fn around_text(answer: &v1::NeighborhoodResponse) -> String {
     let members = answer.members.iter();
     let rows = members.map(|member| vec![member.hops.to_string(), member.id.clone()]);
     let mut text = table(&[">HOPS", "ID"], rows);
-    let count = thousands(answer.members.len() as u64);
-    let edges = thousands(answer.edges_read);
-    let _ = write!(text, "\n\n{count} memories, {edges} associations read");
+    let count = count_memories(answer.members.len() as u64);
+    let edges = count_associations(answer.edges_read);
+    let _ = write!(text, "\n\n{count}, {edges} read");
     if answer.truncated {
         let hops = answer.complete_hops;
         let _ = write!(

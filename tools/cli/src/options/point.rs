@@ -6,10 +6,8 @@ use clap::Args;
 use engram_client::{Client, SpaceClient};
 use engram_types::scope::split_space;
 
-use crate::terminal::failure::Failure;
+use crate::terminal::failure::{Failure, TIME_FORMS};
 
-const EXPECTED: &str = "expected a tag, a cursor, a date (2026-05-01), a time with its zone \
-                        (2026-05-01T12:00:00Z or 2026-05-01T14:00+02:00), or an age (\"2h ago\")";
 /// The end of the year 9999, the latest time that RFC 3339 can express.
 const LAST_TIME: Duration = Duration::from_secs(253_402_300_799);
 
@@ -62,24 +60,39 @@ pub(crate) fn revision(name: &str, point: Option<&str>) -> Result<String, Failur
 }
 
 /// A point as a node takes it: a tag, a cursor or a time in UTC.
+pub(crate) fn parse_point(text: &str) -> Result<String, String> {
+    point_at(text.trim(), now()).ok_or_else(|| format!("expected a tag, a cursor, {TIME_FORMS}"))
+}
+
+/// A point that is a time, in milliseconds since the Unix epoch.
+pub(crate) fn parse_millis(text: &str) -> Result<u64, String> {
+    let since = since_epoch(text.trim(), now()).ok_or_else(|| format!("expected {TIME_FORMS}"))?;
+    Ok(since.as_secs() * 1_000 + u64::from(since.subsec_millis()))
+}
+
 #[allow(
     clippy::disallowed_methods,
     reason = "an age on the command line counts from the user's own clock"
 )]
-pub(crate) fn parse_point(text: &str) -> Result<String, String> {
-    point_at(text.trim(), SystemTime::now()).ok_or_else(|| EXPECTED.to_owned())
+fn now() -> SystemTime {
+    SystemTime::now()
 }
 
 fn point_at(text: &str, now: SystemTime) -> Option<String> {
     if text.starts_with(|first: char| first.is_ascii_alphabetic()) {
         return Some(text.to_owned());
     }
+    let time = SystemTime::UNIX_EPOCH + since_epoch(text, now)?;
+    Some(humantime::format_rfc3339_millis(time).to_string())
+}
+
+fn since_epoch(text: &str, now: SystemTime) -> Option<Duration> {
     let time = match text.strip_suffix("ago") {
         Some(age) => now.checked_sub(humantime::parse_duration(age.trim()).ok()?)?,
         None => time_of(&text.to_ascii_uppercase())?,
     };
     let since = time.duration_since(SystemTime::UNIX_EPOCH).ok()?;
-    (since <= LAST_TIME).then(|| humantime::format_rfc3339_millis(time).to_string())
+    (since <= LAST_TIME).then_some(since)
 }
 
 /// A date is its beginning in UTC. A time needs its zone: a guess would read another state.

@@ -6,6 +6,10 @@ use engram_client::{Error, ErrorKind, Outcome};
 
 use super::text::{escape, escape_lines};
 
+/// The ways to write a time where a command takes a point in the past.
+pub(crate) const TIME_FORMS: &str = "a date (2026-05-01), a time with its zone \
+    (2026-05-01T12:00:00Z or 2026-05-01T14:00+02:00), or an age (\"2h ago\")";
+
 /// Exit codes; stable, since scripts branch on them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
@@ -121,6 +125,9 @@ impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let next = if error.hint.is_empty() {
             next_step(&error)
+        } else if error.code == "UNKNOWN_TAG" {
+            // Any point that begins with a letter is a tag, also "yesterday" and the output of `date`.
+            format!("{}; if you meant a time, write {TIME_FORMS}", error.hint)
         } else {
             error.hint.clone()
         };

@@ -79,6 +79,14 @@ pub(crate) fn counted(count: u64, one: &str, many: &str) -> String {
     )
 }
 
+pub(crate) fn count_memories(count: u64) -> String {
+    counted(count, "memory", "memories")
+}
+
+pub(crate) fn count_associations(count: u64) -> String {
+    counted(count, "association", "associations")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -16,7 +16,9 @@ use super::source::Source;
 use super::{RepositoryArgs, backup_id, history_note, manifest_json, system, with_credentials};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{Progress, rate, thousands};
+use crate::terminal::progress::{
+    Progress, count_associations, count_memories, counted, rate, thousands,
+};
 use engram_backup::{
     BackupId, BackupWriter, Brought, Contents, Manifest, Omission, Pull, PullError, Records,
     Repository, RepositoryError, SpaceEntry, Stored,
@@ -169,14 +171,14 @@ fn report(
             false => (inventory.text("saved"), ""),
         };
         format!(
-            "backup {}: {} spaces{}, {} memories, {} associations, {} bytes, {} of them new, in \
+            "backup {}: {}{}, {}, {}, {} bytes, {} of them new, in \
              {:.1} s ({})\n{saved}\n\nto check it, and to restore it:\n  engram backup verify {place} \
              {}{identity}\n  engram restore {place} --id {}{identity}",
             manifest.id,
-            manifest.spaces.len(),
+            counted(manifest.spaces.len() as u64, "space", "spaces"),
             history_note(&manifest.spaces),
-            thousands(memories),
-            thousands(edges),
+            count_memories(memories),
+            count_associations(edges),
             thousands(bytes),
             thousands(brought.bytes),
             time.as_secs_f64(),

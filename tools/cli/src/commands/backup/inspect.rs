@@ -18,7 +18,7 @@ use super::{
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
-use crate::terminal::progress::{Progress, thousands};
+use crate::terminal::progress::{Progress, counted, thousands};
 
 /// A backup's file, and the backup itself unless it needs another key.
 type Opened<'a> = (
@@ -53,6 +53,10 @@ fn open_all<'a>(
     }
 }
 
+fn time_text(millis: u64) -> String {
+    engram_types::time::format(i64::try_from(millis).unwrap_or(i64::MAX))
+}
+
 pub fn list(
     repository: &dyn Repository,
     identities: &Identities,
@@ -81,7 +85,11 @@ pub fn list(
         }
         let mut value = json!({ "id": id.as_str(), "started_millis": stored.started_millis() });
         let mut cells = ["encrypted; needs --identity", "?", "?"].map(str::to_owned);
+        // Only the start of an encrypted backup can be read without its identity.
+        let mut finished = format!("after {}", time_text(stored.started_millis()));
         if let Some(contents) = backup.map(|it| it.contents) {
+            // The earliest time for which `restore --as-of` takes this backup.
+            finished = time_text(contents.manifest.finished_millis);
             let spaces = &contents.manifest.spaces;
             let names = Vec::from_iter(spaces.iter().map(|space| space.name.as_str()));
             let note = if stored.is_encrypted() {
@@ -99,7 +107,7 @@ pub fn list(
         }
         rows.push(
             [
-                &[id.to_string()][..],
+                &[id.to_string(), finished][..],
                 &cells,
                 &[thousands(bytes), thousands(new)],
             ]
@@ -114,7 +122,7 @@ pub fn list(
     let mut followed = String::new();
     if let Some([first, last]) = span {
         value["followed"] = json!({ "first_millis": first, "last_millis": last });
-        let [first, last] = [first, last].map(|it| engram_types::time::format(it as i64));
+        let [first, last] = [first, last].map(time_text);
         followed = format!(
             "\n\nfollowed from {first} to {last}; engram restore PLACE --as-of TIME chooses a moment"
         );
@@ -126,6 +134,7 @@ pub fn list(
         }
         let headings = [
             "ID",
+            "FINISHED",
             "SPACES",
             ">MEMORIES",
             ">ASSOCIATIONS",
@@ -260,15 +269,16 @@ pub fn verify(
     });
     let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
-        let (count, all) = (thousands(files.len() as u64), thousands(bytes));
+        let chunks = counted(files.len() as u64, "chunk", "chunks");
+        let all = thousands(bytes);
         let verdict = if damage.is_empty() {
             "intact"
         } else {
             "DAMAGED"
         };
         let mut lines = vec![format!(
-            "{} backups, {count} chunks, {all} bytes: {verdict}",
-            found.len()
+            "{}, {chunks}, {all} bytes: {verdict}",
+            counted(found.len() as u64, "backup", "backups")
         )];
         lines.extend(damage.iter().map(|(what, why)| format!("{what}: {why}")));
         if !not_decrypted.is_empty() {

@@ -6,7 +6,7 @@ use engram_backup::{LineEntry, Omission, SpaceEntry, SystemEntry};
 use engram_types::state::{OnBackup, StateKind};
 use serde_json::{Map, Value, json};
 
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::counted;
 
 #[derive(Default)]
 pub struct Inventory {
@@ -78,6 +78,19 @@ fn source(kind: StateKind) -> Source {
     }
 }
 
+fn count_text(kind: StateKind, count: u64) -> String {
+    let many = kind.name();
+    let one = match kind {
+        StateKind::Memory => "memory",
+        StateKind::Branch => "branch",
+        StateKind::SpaceSettings => {
+            return format!("the settings of {}", counted(count, "space", "spaces"));
+        }
+        _ => many.strip_suffix('s').unwrap_or(many),
+    };
+    counted(count, one, many)
+}
+
 impl Inventory {
     pub fn of<'a>(spaces: impl Iterator<Item = &'a SpaceEntry>, system: &SystemEntry) -> Self {
         let spaces = Vec::from_iter(spaces);
@@ -136,8 +149,7 @@ impl Inventory {
 
     pub fn text(&self, verb: &str) -> String {
         let counts = self.counts.iter().filter(|(_, count)| **count > 0);
-        let mut counts =
-            Vec::from_iter(counts.map(|(kind, it)| format!("{} {}", thousands(*it), kind.name())));
+        let mut counts = Vec::from_iter(counts.map(|(kind, it)| count_text(*kind, *it)));
         if counts.is_empty() {
             counts.push("nothing".to_owned());
         }

@@ -33,7 +33,7 @@ pub(super) use system::part_args;
 use self::session::with_credentials;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{counted, thousands};
 use engram_backup::{
     Backup, BackupId, ChunkEntry, Manifest, Place, Repository, RepositoryError, SpaceEntry, Stored,
 };
@@ -203,7 +203,11 @@ fn history_note(spaces: &[SpaceEntry]) -> String {
     let of_branches: usize = branches.clone().map(|branch| branch.tags.len()).sum();
     match (own + of_branches, branches.count()) {
         (0, 0) => String::new(),
-        (tags, branches) => format!(" ({tags} tags, {branches} branches)"),
+        (tags, branches) => format!(
+            " ({}, {})",
+            counted(tags as u64, "tag", "tags"),
+            counted(branches as u64, "branch", "branches")
+        ),
     }
 }
 
@@ -336,7 +340,10 @@ fn remove(
     let value = json!({ "removed": id.as_str(), "chunks_removed": removed });
     let value = with_credentials(value, repository);
     client_args.output.print(&value, || {
-        format!("removed backup {id} and {} chunks", thousands(removed))
+        format!(
+            "removed backup {id} and {}",
+            counted(removed, "chunk", "chunks")
+        )
     })?;
     Ok(Exit::Ok)
 }

@@ -19,7 +19,7 @@ use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::layout::{Settings, UnknownSetting};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
-use crate::terminal::progress::{Progress, rate, thousands};
+use crate::terminal::progress::{Progress, count_associations, count_memories, rate, thousands};
 use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, SystemEntry};
 use engram_seams::Seams;
 use engram_types::scope::Scope;
@@ -557,10 +557,10 @@ impl Restored {
         let mut lines = Vec::new();
         let time = std::time::Duration::from_secs_f64(self.seconds);
         lines.push(format!(
-            "{}: {} memories and {} associations in {:.1} s ({})",
+            "{}: {} and {} in {:.1} s ({})",
             self.name,
-            thousands(self.memories),
-            thousands(self.edges),
+            count_memories(self.memories),
+            count_associations(self.edges),
             self.seconds,
             rate(self.memories + self.edges, time),
         ));

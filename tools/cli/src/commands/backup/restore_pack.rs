@@ -12,7 +12,7 @@ use super::restore::{RestoreArgs, Restored, duplicates_of, interrupted};
 use super::system::Parts;
 use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{Progress, thousands};
+use crate::terminal::progress::{Progress, count_associations, count_memories};
 
 /// The one space of a pack.
 struct Source {
@@ -75,11 +75,9 @@ async fn restore(
         let (memories, edges) = (source.about.memories, source.about.edges);
         let value =
             json!({ "would_restore": [{ "space": name, "memories": memories, "edges": edges }] });
-        let (memories, edges) = (thousands(memories), thousands(edges));
+        let (memories, edges) = (count_memories(memories), count_associations(edges));
         let text = || {
-            format!(
-                "the records of the pack are intact; {name} would get {memories} memories and {edges} associations"
-            )
+            format!("the records of the pack are intact; {name} would get {memories} and {edges}")
         };
         return client_args.output.print(&value, text).map(|()| Exit::Ok);
     }

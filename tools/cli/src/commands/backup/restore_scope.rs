@@ -10,7 +10,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::history::delta::{read, source_of};
 use super::restore::{RestoreArgs, Restored, interrupted};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::Progress;
+use crate::terminal::progress::{Progress, count_memories};
 use crate::terminal::text::shell_word;
 
 /// The newest state of the space, with only the chunks that hold records of the scope, and only those counted.
@@ -61,8 +61,8 @@ pub async fn restore(
     match client.describe_space(&scoped).await {
         Ok(present) if present.memories > 0 && !args.resume => {
             let message = format!(
-                "{scoped} has {} memories; nothing was restored",
-                present.memories
+                "{scoped} has {}; nothing was restored",
+                count_memories(present.memories)
             );
             let next = format!(
                 "--as NEW-NAME; --id ID --resume to add only what is missing; or engram forget {name} --scope {} --whole-scope --yes",

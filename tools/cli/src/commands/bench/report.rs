@@ -10,7 +10,7 @@ use super::drive::Measurement;
 use super::tally::Tally;
 use crate::terminal::failure::Exit;
 use crate::terminal::output::{brief, space_json, table};
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{counted, thousands};
 
 const QUANTILES: [(&str, f64); 5] = [
     ("p50", 0.5),
@@ -110,14 +110,14 @@ impl Report<'_> {
             None => "closed loop with".to_owned(),
         };
         format!(
-            "{} memories of dimension {}, {} associations, {} partitions x {} replicas\n\
+            "{} memories of dimension {}, {} associations, {} x {}\n\
              loaded in {:.1} s and indexed {:.1} s later; index: {:.1} MiB of memory on all replicas\n\
              {pace} {} clients for {:.1} s; latencies of successes in ms",
             thousands(self.loaded.memories),
             space.dimension,
             thousands(self.loaded.edges),
-            space.partitions,
-            space.replicas,
+            counted(space.partitions.into(), "partition", "partitions"),
+            counted(space.replicas.into(), "replica", "replicas"),
             self.load_time.as_secs_f64(),
             self.index_time.as_secs_f64(),
             self.loaded.index_bytes as f64 / f64::from(1 << 20),

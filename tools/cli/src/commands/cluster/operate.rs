@@ -12,6 +12,7 @@ use super::{MoveArgs, NodeArgs};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::table;
+use crate::terminal::progress::counted;
 use engram_seams::Seams;
 use engram_seams::signals;
 
@@ -182,9 +183,9 @@ impl Operator<'_> {
             })
             .await?;
         let done = format!(
-            "{} replicas moved, {} primaries transferred",
-            answer.started,
-            answer.transfers.len()
+            "{} moved, {} transferred",
+            counted(answer.started.into(), "replica", "replicas"),
+            counted(answer.transfers.len() as u64, "primary", "primaries")
         );
         let mut undo = Undo::moves(groups);
         if waited == Waited::ToCancel {
@@ -321,7 +322,10 @@ impl Operator<'_> {
                 Ok((is_planned && !moves.iter().any(ours)).then_some(Waited::Done))
             })
             .await?;
-        let done = format!("{name} has {replicas} replicas");
+        let done = format!(
+            "{name} has {}",
+            counted(replicas.into(), "replica", "replicas")
+        );
         let groups = answer.moves.iter().map(|it| it.group).collect();
         let before = Before::Replicas(name.to_owned(), before);
         self.end(waited, wait.no_wait, &done, Undo { before, groups })

@@ -10,6 +10,9 @@ use crate::terminal::output::{hex, partition_json, table};
 use crate::terminal::progress::thousands;
 use crate::terminal::text::escape;
 
+/// What the cluster map holds for a node in local mode, which listens on no port.
+const NO_ADDRESS: &str = "127.0.0.1:1";
+
 pub async fn partitions(
     client: &Client,
     args: &ClientArgs,
@@ -182,7 +185,18 @@ pub fn state_name(state: v1::NodeState) -> &'static str {
 }
 
 pub async fn nodes(client: &Client, args: &ClientArgs) -> Result<Exit, Failure> {
-    let nodes = client.nodes().await?;
+    let mut nodes = client.nodes().await?;
+    for node in &mut nodes {
+        for address in [
+            &mut node.client_address,
+            &mut node.peer_address,
+            &mut node.http_address,
+        ] {
+            if *address == NO_ADDRESS {
+                address.clear();
+            }
+        }
+    }
     let list = nodes.iter().map(|node| {
         json!({
             "id": node.id,
@@ -213,14 +227,15 @@ pub async fn nodes(client: &Client, args: &ClientArgs) -> Result<Exit, Failure> 
             "VOTES",
             "VERSION",
         ];
+        let cell = |address: &str| if address.is_empty() { "-" } else { address }.to_owned();
         let rows = nodes.iter().map(|node| {
             vec![
                 node.id.to_string(),
                 liveness_name(node.liveness()).to_owned(),
                 state_name(node.state()).to_owned(),
-                node.client_address.clone(),
-                node.peer_address.clone(),
-                node.http_address.clone(),
+                cell(&node.client_address),
+                cell(&node.peer_address),
+                cell(&node.http_address),
                 node.zone.clone(),
                 node.replicas.to_string(),
                 node.primaries.to_string(),

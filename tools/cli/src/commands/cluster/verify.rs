@@ -104,9 +104,13 @@ pub fn verify_text(space: &str, answer: &v1::VerifyResponse) -> String {
     let mut text = table(&headings, rows);
     if answer.equal {
         let replicas: usize = answer.partitions.iter().map(|p| p.replicas.len()).sum();
-        text.push_str(&format!(
-            "\n\nEqual: all {replicas} replicas of {space} hold the same log, memories, edges and index."
-        ));
+        let verdict = match replicas {
+            1 => format!("{space} has only 1 replica, and no other to compare it with"),
+            _ => format!(
+                "all {replicas} replicas of {space} hold the same log, memories, edges and index"
+            ),
+        };
+        text.push_str(&format!("\n\nEqual: {verdict}."));
         return text;
     }
     text.push_str("\n\nNOT equal:");

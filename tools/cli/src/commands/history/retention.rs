@@ -10,7 +10,7 @@ use super::pins::{branch_json, tag_json};
 use crate::context::ClientArgs;
 use crate::options::period;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::counted;
 use crate::terminal::text::escape;
 
 /// How the API writes `forever`.
@@ -91,8 +91,8 @@ fn history_json(history: &v1::DescribeHistoryResponse) -> Value {
 fn details(history: &v1::DescribeHistoryResponse) -> String {
     let time = |millis: i64| timestamp(millis.unsigned_abs());
     let mut text = format!(
-        "; {} changes, {:.1} MiB on each replica",
-        thousands(history.changes),
+        "; {}, {:.1} MiB on each replica",
+        counted(history.changes, "change", "changes"),
         history.bytes as f64 / f64::from(1 << 20),
     );
     if history.oldest_millis > 0 {

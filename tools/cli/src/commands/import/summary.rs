@@ -11,7 +11,7 @@ use crate::bulk::repeats::Repeats;
 use crate::context::ClientArgs;
 use crate::terminal::failure::Failure;
 use crate::terminal::output::Output;
-use crate::terminal::progress::{counted, rate, thousands};
+use crate::terminal::progress::{count_associations, count_memories, counted, rate, thousands};
 use crate::terminal::text::escape;
 
 /// Printed as they arise, and listed in the JSON of the summary.
@@ -118,9 +118,9 @@ impl Counts {
                 "reading_seconds": filled.reading_time.as_secs_f64(),
             }),
             lines: vec![format!(
-                "{} memories and {} associations in {:.1} s ({})",
-                thousands(filled.memories),
-                thousands(filled.edges),
+                "{} and {} in {:.1} s ({})",
+                count_memories(filled.memories),
+                count_associations(filled.edges),
                 filled.time.as_secs_f64(),
                 rate(stored, filled.time),
             )],

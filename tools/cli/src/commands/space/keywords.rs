@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::commands::cluster::watch::WaitArgs;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::progress::{Progress, thousands};
+use crate::terminal::progress::{Progress, count_memories, thousands};
 use crate::terminal::text::shell_word;
 
 const POLL: Duration = Duration::from_millis(100);
@@ -40,7 +40,7 @@ pub(crate) async fn alter(
     let value = json!({ "space": name, "keywords": true, "pending": pending });
     client_args.output.print(&value, || match pending {
         0 => format!("space {name} has a keyword index"),
-        _ => format!("indexing {} memories of space {name}", thousands(pending)),
+        _ => format!("indexing {} of space {name}", count_memories(pending)),
     })?;
     Ok(Exit::Ok)
 }

@@ -26,7 +26,7 @@ use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{
     Output, line, metric_name, partition_json, quantization_name, space_json, table,
 };
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::{escape, shell_word};
 use engram_seams::Seams;
 
@@ -396,8 +396,9 @@ fn summary(space: &v1::Space) -> String {
         millis => format!("refractory period {}, ", shown(millis)),
     };
     format!(
-        "{embeddings}, {text}{quantization}{refractory}{} partitions x {} replicas",
-        space.partitions, space.replicas
+        "{embeddings}, {text}{quantization}{refractory}{} x {}",
+        counted(space.partitions.into(), "partition", "partitions"),
+        counted(space.replicas.into(), "replica", "replicas")
     )
 }
 
@@ -506,8 +507,8 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         "partitions": answer.partitions.iter().map(partition_json).collect::<Vec<_>>(),
     });
     args.output.print(&value, || {
-        let memories = thousands(answer.memories);
-        let edges = thousands(answer.edges);
+        let memories = count_memories(answer.memories);
+        let edges = count_associations(answer.edges);
         let index = format!(
             "index: {:.1} MiB of memory on all replicas{}{}",
             answer.index_bytes as f64 / f64::from(1 << 20),
@@ -515,7 +516,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
             purging(&answer.purging)
         );
         format!(
-            "{} ({})\n{memories} memories, {edges} associations\n{index}\n{history_text}\n\n{}",
+            "{} ({})\n{memories}, {edges}\n{index}\n{history_text}\n\n{}",
             space.name,
             summary(&space),
             super::cluster::partition_table(&answer.partitions)

@@ -12,6 +12,7 @@ use engram_types::time;
 use super::rounds::IDLE_SEGMENT_MILLIS;
 use super::{is_base, patches};
 use crate::commands::backup::{RestoreArgs, backup_id};
+use crate::options::point::parse_millis;
 use crate::terminal::failure::{Exit, Failure};
 
 const AS_OF: &str = "as_of";
@@ -21,14 +22,13 @@ pub fn as_of_arg() -> Arg {
     Arg::new(AS_OF)
         .long("as-of")
         .value_name("TIME")
-        .value_parser(time::parse)
+        .value_parser(parse_millis)
         .conflicts_with("id")
-        .help("Restore the last consistent moment before this time, such as 2026-05-01T12:00:00Z")
+        .help("Restore the last consistent moment before this time: 2026-05-01T12:00:00Z, a date, or an age such as \"2h ago\"")
 }
 
 pub fn as_of_in(matches: Option<&ArgMatches>) -> Option<u64> {
-    let millis: &i64 = matches?.try_get_one(AS_OF).ok()??;
-    Some(u64::try_from(*millis).unwrap_or(0))
+    matches?.try_get_one::<u64>(AS_OF).ok()?.copied()
 }
 
 /// The times of the first and the last moment that can be restored.

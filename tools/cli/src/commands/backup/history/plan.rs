@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use super::delta::Delta;
 use crate::terminal::failure::Failure;
-use crate::terminal::progress::thousands;
+use crate::terminal::progress::{counted, thousands};
 
 /// Bytes of a base's name that are left for its suffix.
 const BASE_SUFFIX_BYTES: usize = 16;
@@ -254,9 +254,9 @@ impl<'a> Plan<'a> {
         let count = |key: &str| value[key].as_array().map_or(0, Vec::len);
         let mut lines = vec![
             format!(
-                "with {} tags and {} branches",
-                count("tags"),
-                count("branches")
+                "with {} and {}",
+                counted(count("tags") as u64, "tag", "tags"),
+                counted(count("branches") as u64, "branch", "branches")
             ),
             "not kept: the changes between these states, and their writers".to_owned(),
         ];
