@@ -246,6 +246,41 @@ fn a_write_with_a_request_id_applies_once_and_one_without_each_time() {
 }
 
 #[test]
+fn a_ticket_admits_one_request_also_across_a_restart() {
+    let ticket = |node: &Node| {
+        let issued = node.call("Tickets/Issue", "{}").ok();
+        format!("engram-ticket: {}", issued["ticket"].as_str().unwrap())
+    };
+    let create = |node: &Node, ticket: &str| {
+        let body = r#"{"space":"s","text":"CREATE ()"}"#;
+        node.post("Cypher/Query", body, &["-H", JSON, "-H", ticket])
+    };
+    let assert_unknown = |reply: Reply| {
+        assert_eq!(reply.status, 409, "{reply:?}");
+        let error = serde_json::from_str::<Value>(&reply.body).unwrap()["error"].take();
+        assert_eq!(error["code"], "TICKET_REFUSED");
+        assert_eq!(error["outcome"], "unknown");
+    };
+    let mut node = Node::start("");
+    let first = ticket(&node);
+    create(&node, &first).ok();
+    assert_unknown(create(&node, &first));
+    assert_unknown(create(&node, "engram-ticket: 999-1-1-1"));
+    create(&node, "engram-ticket: mine").refused(400, "INVALID_REQUEST");
+
+    node.process.kill().unwrap();
+    node.process.wait().unwrap();
+    let directory = std::mem::replace(&mut node.directory, tempfile::tempdir().unwrap());
+    fs::remove_file(directory.path().join("data/addresses.json")).unwrap();
+    let node = Node::start_in(directory, "http", "");
+    let second = ticket(&node);
+    assert_unknown(create(&node, &first));
+    create(&node, &second).ok();
+    let counted = node.call("Lookup/Count", r#"{"space":"s"}"#);
+    assert_eq!(counted.ok()["count"], 2);
+}
+
+#[test]
 fn the_console_is_served_whole_under_a_strict_policy() {
     let node = Node::start("");
     let get = |path: &str| node.curl(&["-i", &node.url(path)]);

@@ -21,6 +21,7 @@ mod peers;
 pub(crate) mod query;
 mod services;
 mod text;
+pub(crate) mod tickets;
 
 use std::pin::Pin;
 use std::time::Duration;

@@ -23,6 +23,7 @@ use super::base::access::StewardService;
 use super::graph::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
 use super::query::bolt_routes::BoltAddressService;
 use super::query::{NodeActivityService, QueryRoom};
+use super::tickets::TicketService;
 
 /// The methods that are also called over a stream.
 struct Streamed {
@@ -100,6 +101,7 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .add_service(activity)
         .add_service(BoltAddressService(QueryRoom::clone(services)))
         .add_service(StewardService(Base::clone(services)))
+        .add_service(TicketService(services.clone()))
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)

@@ -29,6 +29,7 @@ use super::memories::released_clients::is_client_of_0_3;
 use super::pack::PackRoom;
 use super::query::QueryRoom;
 use super::text::TextRoom;
+use super::tickets::Tickets;
 use super::{Access, stands_on};
 use crate::embedding::Embedders;
 
@@ -48,6 +49,7 @@ pub(super) struct ForPeers {
     pub clocks: Arc<dyn Clocks>,
     /// What bulk transfers to other nodes keep to.
     pub pace: Pace,
+    pub tickets: Tickets,
 }
 
 /// The parts of a node that the services are made of.
@@ -141,6 +143,7 @@ impl Services {
                 spreads,
                 clocks,
                 pace,
+                tickets: Tickets::default(),
             }),
         }
     }

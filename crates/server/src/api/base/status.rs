@@ -55,6 +55,16 @@ pub(crate) fn request_timed_out(limit: Duration) -> Status {
     encode(&verdict, message, None)
 }
 
+/// The status of a request that may be the second copy of one that has run.
+pub(in crate::api) fn ticket_refused(cause: &str) -> Status {
+    let verdict = Verdict {
+        outcome: Outcome::Unknown,
+        ..refused(Code::Aborted, "TICKET_REFUSED", "read before writing again")
+    };
+    let message = format!("an earlier copy of this request may have been applied: {cause}");
+    encode(&verdict, message, None)
+}
+
 /// The status of calls on a pipeline that were not started because its connection is closing.
 pub(crate) fn connection_closing() -> Status {
     let code = engram_proto::errors::CONNECTION_CLOSING;

@@ -15,6 +15,7 @@ use http::header::{CONTENT_ENCODING, CONTENT_LENGTH, CONTENT_TYPE, EXPECT};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method};
 use prost_reflect::{MessageDescriptor, MethodDescriptor};
+use serde_json::json;
 use tokio::sync::Semaphore;
 use tonic::body::Body;
 use tower::Service;
@@ -25,10 +26,14 @@ use super::errors::{HttpError, Refusal, quoted};
 use super::frames::{self, Messages};
 use super::{GRPC, JSON, JSON_LINES, Request, Response, TIMEOUT_HEADER};
 use super::{body, catalog, openapi, reply, request, response};
+use crate::api::tickets::Ticket;
 use crate::api::{Services, request_timed_out};
 use crate::doors::grpc::guard::remote_address;
 
 const OPENAPI_PATH: &str = "/openapi.json";
+/// It looks like the path of a call, so a proxy that passes on the calls needs no further rule.
+const TICKET_PATH: &str = "/engram.v1.Tickets/Issue";
+const TICKET_HEADER: &str = "engram-ticket";
 const GRPC_TIMEOUT: &str = "grpc-timeout";
 /// `grpc-timeout` has at most eight digits.
 const TIMEOUT_MILLIS_MAX: u64 = 99_999_999;
@@ -53,6 +58,7 @@ pub struct Gateway {
 /// What the headers of a request ask for.
 enum Route {
     OpenApi,
+    Ticket,
     Console(Box<Response>),
     Call(Call),
 }
@@ -86,6 +92,12 @@ impl Gateway {
         let route = self.route(&mut head).await;
         let answer = match route {
             Ok(Route::OpenApi) => Ok(response(JSON, openapi())),
+            Ok(Route::Ticket) => {
+                // An unread body would close the connection.
+                let _ = self.seams.timeout(DISCARD_TIME, body::discard(body)).await;
+                let reply = json!({ "ticket": self.services.issue_ticket().to_string() });
+                Ok(response(JSON, format!("{reply}\n")))
+            }
             Ok(Route::Console(file)) => Ok(*file),
             Ok(Route::Call(call)) => self.call(grpc, call, head, body).await,
             Err(error) => {
@@ -111,6 +123,12 @@ impl Gateway {
                 false => Err(wrong_method("GET, HEAD")),
             };
         }
+        if path == TICKET_PATH {
+            return match head.method == Method::POST {
+                true => Ok(Route::Ticket),
+                false => Err(wrong_method("POST")),
+            };
+        }
         let method = catalog::CALLS.get(path).ok_or_else(|| {
             Refusal::UnknownPath.because(format!(
                 "HTTP/JSON has no call {}; paths look like /engram.v1.Memories/Recall, and streams of \
@@ -120,6 +138,10 @@ impl Gateway {
         })?;
         if head.method != Method::POST {
             return Err(wrong_method("POST"));
+        }
+        // Before authentication, or a rate limit would answer "not applied" to the copy of an applied request.
+        if let Some(ticket) = ticket(&head.headers)? {
+            self.services.redeem_ticket(ticket).await?;
         }
         // Here and not on the gRPC route, so that the body of a refused call is not parsed.
         let address = remote_address(&head.extensions);
@@ -254,6 +276,18 @@ fn check_media_type(headers: &HeaderMap) -> Result<(), HttpError> {
         return Err(Refusal::MediaType.because("compressed bodies are not supported"));
     }
     Ok(())
+}
+
+fn ticket(headers: &HeaderMap) -> Result<Option<Ticket>, HttpError> {
+    let Some(given) = headers.get(TICKET_HEADER) else {
+        return Ok(None);
+    };
+    match given.to_str().ok().and_then(Ticket::parse) {
+        Some(ticket) => Ok(Some(ticket)),
+        None => Err(Refusal::Request.because(format!(
+            "the header {TICKET_HEADER} must be a ticket from POST {TICKET_PATH}"
+        ))),
+    }
 }
 
 fn timeout(headers: &HeaderMap) -> Result<Option<Duration>, HttpError> {
