@@ -139,6 +139,28 @@ test("many calls at once take turns, and one that gets none is not applied", asy
   assert.equal((await counts).length, 300);
 });
 
+test("no attempt begins just before the deadline, also after a wait that ended late", async (t) => {
+  let [now, attempts] = [0, 0];
+  t.mock.method(performance, "now", () => now);
+  const unsent = { cause: { syscall: "connect", code: "ECONNREFUSED" } };
+  const nearDeadline = () => {
+    now += 60_000 - 80;
+  };
+  for (const pass of [nearDeadline, () => setTimeout(nearDeadline, 0)]) {
+    attempts = 0;
+    const fetch = async (url) => {
+      if (url.endsWith("ListNodes")) return Response.json({ nodes: [] });
+      // A second attempt would run out of time, and make the outcome unknown.
+      if (++attempts > 1) return new Promise(() => {});
+      pass();
+      throw new TypeError("fetch failed", unsent);
+    };
+    const space = (await connect("127.0.0.1:1", { fetch, timeout: 60_000 })).space("s");
+    await refused(space.remember({}), "CONNECTION_REFUSED");
+    assert.equal(attempts, 1);
+  }
+});
+
 test("only advertised addresses that lead to the cluster are learned", () => {
   const endpoints = new Endpoints([parseEndpoint("https://a.invalid:7400/")]);
   const advertised = ["a.invalid:7400", "127.0.0.1:7400", "b.invalid:7400", "c.invalid:7400", "", "x/y:1"];
