@@ -8,6 +8,11 @@ const WRITES_ITEM = "engram.writes";
 const EXACT_REPLIES = ["Cypher/Query", "Memories/Get"];
 /** The longest that a node allows. Without a deadline it ends a statement after 10 seconds. */
 const STATEMENT_MILLIS = 60_000;
+/** The calls that change something, unless the request has `read_only` or `dry_run`. */
+const WRITES = [
+  "Activity/TerminateTransactions", "Cypher/Query", "Edits/Update", "History/Merge",
+  "Memories/Forget", "Memories/Remember", "Sync/WriteDevice", "Text/Add",
+];
 
 /** A failed call, as docs/guides/http.md describes it. Status 0 means that no reply arrived. */
 export class ApiError extends Error {
@@ -68,8 +73,24 @@ export async function keyMayWrite(signal) {
  * @returns {Promise<Replies[M]>}
  */
 export async function call(method, request, signal) {
-  const response = await post(method, request, signal);
+  const { read_only, dry_run } = /** @type {{read_only?: boolean, dry_run?: boolean}} */ (request);
+  const ticket = WRITES.includes(method) && !read_only && !dry_run ? await getTicket(signal) : undefined;
+  const response = await post(method, request, signal, ticket);
   return parse(await received(response.text(), signal), EXACT_REPLIES.includes(method));
+}
+
+/**
+ * A browser sends a request again if its connection breaks. A ticket admits only the first copy.
+ * @param {AbortSignal} signal
+ * @returns {Promise<string>}
+ */
+async function getTicket(signal) {
+  try {
+    return (await call("Tickets/Issue", {}, signal)).ticket;
+  } catch (error) {
+    if (error instanceof ApiError) error.outcome = "not_applied";
+    throw error;
+  }
 }
 
 /**
@@ -107,10 +128,12 @@ export async function* stream(method, request, signal) {
  * @param {string} method
  * @param {object} request
  * @param {AbortSignal} signal
+ * @param {string} [ticket]
  */
-async function post(method, request, signal) {
+async function post(method, request, signal, ticket) {
   const headers = new Headers({ "content-type": "application/json" });
   if (session.key) headers.set("authorization", `Bearer ${session.key}`);
+  if (ticket) headers.set("engram-ticket", ticket);
   if (method === "Cypher/Query") headers.set("engram-timeout-millis", String(STATEMENT_MILLIS));
   const body = json(request);
   const sent = fetch(`../engram.v1.${method}`, { method: "POST", headers, body, signal });

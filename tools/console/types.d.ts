@@ -254,6 +254,7 @@ interface Replies {
   "Spaces/ListSpaces": { spaces: Space[] };
   "Spaces/DescribeSpace": { edges: number };
   "Usage/GetUsage": { parts: { name: string; bytes: number }[] };
+  "Tickets/Issue": { ticket: string };
   "Cypher/Query": QueryResult;
   "Text/Add": { documents: { id: string; done: boolean; unchanged: boolean; chunks: number }[] };
   "Memories/Remember": { id: string };

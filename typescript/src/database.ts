@@ -2,6 +2,7 @@ import type * as api from "./api.js";
 import { type CallOptions, Client, type RequestOf, type ResponseOf } from "./client/client.js";
 import { Endpoints, isExposed, parseEndpoint } from "./client/endpoints.js";
 import type { Fetch, Transport } from "./client/exchange.js";
+import { fetchMayRepeat } from "./client/tickets.js";
 import { checkOptions, checkText, EngramError, protocolError } from "./errors.js";
 import { Space } from "./space.js";
 
@@ -16,9 +17,12 @@ export interface ConnectOptions extends CallOptions {
   exactFloats?: boolean | undefined;
   /** Used in place of the global `fetch`, for example to add headers or a client certificate. */
   fetch?: Fetch | undefined;
+  /** Get a ticket for each write, so that `fetch` cannot apply it twice. Default: true, but not under Node. */
+  tickets?: boolean | undefined;
 }
 
-const OPTIONS = "timeout consistency signal token allowPlaintextToken discover exactFloats fetch".split(" ");
+const OPTIONS =
+  "timeout consistency signal token allowPlaintextToken discover exactFloats fetch tickets".split(" ");
 
 /** Makes one call, so it fails if no node answers or the token is wrong. */
 export async function connect(
@@ -26,7 +30,15 @@ export async function connect(
   options: ConnectOptions = {},
 ): Promise<Database> {
   checkOptions(options, OPTIONS);
-  const { token, allowPlaintextToken, discover, exactFloats = false, fetch, ...callOptions } = options;
+  const {
+    token,
+    allowPlaintextToken,
+    discover,
+    exactFloats = false,
+    fetch,
+    tickets,
+    ...callOptions
+  } = options;
   const given = (Array.isArray(target) ? target : checkText("the endpoint", target).split(",")).map(
     parseEndpoint,
   );
@@ -44,6 +56,7 @@ export async function connect(
     fetch: fetch ?? ((url, init) => globalThis.fetch(url, init)),
     headers: token === undefined ? {} : { authorization: `Bearer ${checkedToken(token)}` },
     exactFloats,
+    tickets: tickets ?? fetchMayRepeat(),
   };
   const client = Client.create(transport, new Endpoints(given)).with(callOptions);
   const { nodes } = await client.call("Cluster/ListNodes", {});

@@ -65,7 +65,10 @@ test("in Chromium", { timeout: 240_000 }, async (t) => {
     const space = (await connect(node.url, PATIENT)).space("lost");
     assert.equal(found.created, true);
     assert.equal((await space.call("Memories/Neighbors", { id: "a" })).edges[0].evidence, 1);
-    assert.match(found.commit, /^(COMMIT_UNKNOWN|CONNECTION) unknown$/);
-    assert.equal(await space.count('label = "Committed"'), 1);
+    for (const label of ["Committed", "Alone", "Within"])
+      assert.equal(await space.count(`label = "${label}"`), 1, label);
+    // Chromium repeats a request only on a connection that it has used before.
+    for (const failure of [found.commit, found.statement])
+      assert.match(failure, /^(TICKET_REFUSED|CONNECTION) unknown$/);
   });
 });

@@ -3,9 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { connect } from "engram-graph";
-import { eventually, range } from "./cases/check.js";
+import { eventually, range, refused } from "./cases/check.js";
 import { CASES, runCases } from "./cases/run.js";
-import { PATIENT, report, startCluster } from "./nodes.mjs";
+import { PATIENT, repeating, report, startCluster } from "./nodes.mjs";
 
 const nodes = await startCluster();
 
@@ -19,6 +19,18 @@ test("a session reads its own writes at any replica", async () => {
   const rotating = (url, init) => fetch(url.replace(nodes[0].url, nodes[turn++ % 3].url), init);
   const db = await connect(nodes[0].url, { ...PATIENT, discover: false, fetch: rotating });
   await CASES.a_session_reads_its_own_writes({ db, name: "session", layout: { partitions: 1, replicas: 3 } });
+});
+
+test("behind a load balancer, a ticket admits one copy of a statement", async () => {
+  const options = { ...PATIENT, discover: false, tickets: true };
+  const direct = await (await connect(nodes[0].url, PATIENT)).createSpace("balanced", { replicas: 3 });
+  const at = (index) => (url) => url.replace(nodes[0].url, nodes[index].url);
+  const elsewhere = (url, init) => fetch(url.endsWith("Cypher/Query") ? at(1)(url) : url, init);
+  await (await connect(nodes[0].url, { ...options, fetch: elsewhere })).space("balanced").query("CREATE ()");
+  const twice = repeating(new Set(["Cypher/Query"]), at(2));
+  const space = (await connect(nodes[0].url, { ...options, fetch: twice })).space("balanced");
+  await refused(space.query("CREATE ()"), "TICKET_REFUSED", "unknown");
+  assert.equal(await direct.count(), 2);
 });
 
 test("writers, a transaction and a watch lose and double nothing when their node dies", async () => {

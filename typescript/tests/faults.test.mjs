@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { describe, test } from "node:test";
 import { connect } from "engram-graph";
 import { all, eventually, range, refused } from "./cases/check.js";
-import { engram, loseAnswer, Node, PATIENT, scratch, serve, startRelay } from "./nodes.mjs";
+import { engram, loseAnswer, Node, PATIENT, repeating, scratch, serve, startRelay } from "./nodes.mjs";
 
 const node = await Node.start();
 const direct = await connect(node.url, PATIENT);
@@ -104,6 +104,53 @@ describe("faults", { concurrency: true }, () => {
     assert.deepEqual([runs, await outside.count(), await outside.count("property.run = 2")], [2, 3, 1]);
     relay.fail("Spaces/DropSpace", loseAnswer);
     await refused(db.dropSpace(space.name), "CONNECTION", "unknown");
+  });
+
+  test("a write that fetch repeats applies once, and its outcome is not denied", async (t) => {
+    const { outside } = await behindRelay(t);
+    const twice = new Set();
+    const db = await connect(node.url, { ...PATIENT, tickets: true, fetch: repeating(twice) });
+    const space = db.space(outside.name);
+    twice.add("Cypher/Query");
+    assert.equal((await refused(space.query("CREATE ()"), "TICKET_REFUSED", "unknown")).retryable, false);
+    twice.add("CypherStreams/StreamQuery");
+    const streamed = space.stream("CypherStreams/StreamQuery", { text: "CREATE ()" });
+    await refused(all(streamed), "TICKET_REFUSED", "unknown");
+    assert.equal(await outside.count(), 2);
+
+    let runs = 0;
+    twice.add("Cypher/Query").add("Cypher/Commit");
+    const work = (tx) => tx.query("CREATE ({run: $run})", { run: ++runs });
+    await refused(space.transact(work), "TICKET_REFUSED", "unknown");
+    assert.deepEqual([runs, await outside.count(), await outside.count("property.run = 2")], [2, 3, 1]);
+
+    twice.add("Memories/Remember").add("Memories/Strengthen").add("Conversations/AddMessages");
+    assert.equal((await space.remember({ id: "a" }, { expected_version: 0 })).created, true);
+    await space.call("Memories/Strengthen", { edge: { from: "a", to: "b", relation: "r" } });
+    await space.addMessages([{ text: "hello" }], { append: true });
+    twice.add("Memories/Spread");
+    await space.remember({ id: "b" });
+    await space.spread({ seeds: [{ id: "a" }], reinforcement: { confidence: 1 } });
+    const { edges } = await space.call("Memories/Neighbors", { id: "a" });
+    assert.deepEqual([edges[0].evidence, (await space.messages()).length], [2, 1]);
+
+    twice.add("Spaces/DropSpace");
+    await refused(db.dropSpace(space.name), "TICKET_REFUSED", "unknown");
+    assert.equal(twice.size, 0);
+  });
+
+  test("a write is not sent without its ticket, and a read needs none", async (t) => {
+    const { relay, outside } = await behindRelay(t);
+    const space = (await connect(relay.endpoint, { ...PATIENT, tickets: true })).space(outside.name);
+    relay.fail("Tickets/Issue", loseAnswer, answerWith(502, {}, ""));
+    await space.query("CREATE ()");
+    relay.fail("Tickets/Issue", refuse(404, { code: "UNKNOWN_PATH" }));
+    await refused(space.query("CREATE ()"), "UPGRADE_PENDING");
+    relay.fail("Tickets/Issue", ...range(10).map(() => silence));
+    await refused(space.with({ timeout: 300 }).query("CREATE ()"), "DEADLINE_EXCEEDED");
+    relay.taken();
+    assert.equal((await space.query("MATCH (n) RETURN n")).rows.length, 1);
+    assert.deepEqual(relay.taken("Tickets/Issue"), []);
   });
 
   test("an error says whether any attempt may have been applied", async (t) => {
@@ -285,6 +332,15 @@ describe("faults", { concurrency: true }, () => {
     await Promise.all(range(4).map(() => tenant.scope("ann").query("CREATE ()")));
     assert.equal(await space.count(), 16);
     assert.ok(limited > 0 && limited < 40, `${limited} calls were refused`);
+
+    // The first copy takes the key's last call, so the rate limit would refuse the second as not applied.
+    const slow = { name: "slow", role: "write", spaces: ["notes"], rate: 1 };
+    const options = { ...PATIENT, tickets: true, fetch: repeating(new Set(["Cypher/Query"])) };
+    const { secret: slowKey } = await root.call("Tenancy/CreateKey", slow);
+    const page = (await connect(guarded.url, { ...options, token: slowKey })).space("notes");
+    await new Promise((wake) => setTimeout(wake, 1000));
+    await refused(page.query("CREATE ()"), "TICKET_REFUSED", "unknown");
+    assert.equal(await space.count(), 17);
 
     // The pause is longer than the timeout.
     await space.with({ timeout: 3000 }).add("a limited text", { id: "late" });

@@ -88,6 +88,15 @@ export const loseAnswer = async (reply, forward) => {
   reply.destroy();
 };
 
+/** A `fetch` that acts as a browser after a broken connection: it sends the next call of each method in the set twice. */
+export const repeating =
+  (methods, secondUrl = (url) => url) =>
+  async (url, init) => {
+    if (!methods.delete(url.split("/engram.v1.")[1])) return fetch(url, init);
+    await (await fetch(url, init)).text();
+    return fetch(await secondUrl(url), init);
+  };
+
 /**
  * Passes calls below /engram to a node, and records them in `calls`. `fail(method, ...faults)` gives the next calls of
  * a method to the faults, which get the reply and a function that asks the node. Other paths go to `otherwise`.

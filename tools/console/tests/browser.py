@@ -177,6 +177,17 @@ class Page:
         """
         self.run(script, method)
 
+    def repeat_requests(self, method):
+        """From now on the node gets these calls twice, as after a broken connection."""
+        script = """
+            const [original, method] = [fetch, arguments[0]];
+            window.fetch = async (url, options) => {
+              if (url.endsWith(method)) await (await original(url, options)).text();
+              return original(url, options);
+            };
+        """
+        self.run(script, method)
+
     def drawn(self):
         """The texts and the fill colours of one frame of the settled canvas, and its triangles."""
         self.settled_canvas()

@@ -135,6 +135,15 @@ def test_a_statement_writes_several_partitions(page, node):
     page.shows("nodes created: 20")
 
 
+def test_a_statement_that_the_browser_repeats_applies_once(page, node, space):
+    page.open(node, "query", space=space)
+    page.repeat_requests("Cypher/Query")
+    run(page, "CREATE ()")
+    page.answer("Run and write")
+    page.shows("The outcome is unknown", "[role=alert]")
+    assert call(node, "Lookup/Count", space=space)["count"] == 1
+
+
 def test_a_cancelled_read_changed_nothing_and_a_cancelled_write_is_unknown(page, node, space):
     page.open(node, "query", space=space, q=f"{ENDLESS} RETURN a")
     page.click_on("#cancel")

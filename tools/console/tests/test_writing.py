@@ -181,6 +181,15 @@ def test_a_lost_answer_is_an_unknown_outcome(page, node, space):
     assert page.find("#content").get_property("value") == "new"
 
 
+def test_an_edit_that_the_browser_repeats_is_not_taken_for_a_conflict(page, node, space):
+    edit(page, node, space, content="old")
+    page.repeat_requests("Edits/Update")
+    page.enter("#content", "new")
+    page.click("Save")
+    page.shows("The outcome is unknown", "[role=alert]")
+    assert stored(node, space, "m")["content"] == "new"
+
+
 def test_forgetting_asks_first_and_spares_a_version_that_was_not_shown(page, node, space):
     call(node, "Memories/Remember", space=space, memory={"id": "m", "content": "old"})
     page.open(node, "memories", space=space, id="m")

@@ -18,6 +18,7 @@ import { RequestIds } from "./ids.js";
 import { type Attempt, type Plan, withRetries } from "./retries.js";
 import { ruleOf } from "./rules.js";
 import { Session } from "./session.js";
+import { getTicket } from "./tickets.js";
 import { Turns } from "./turns.js";
 
 export interface CallOptions {
@@ -160,11 +161,19 @@ export class Client {
       const rule = ruleOf(method, request);
       const timeout = this.options.timeout ?? (rule.isLong ? LONG_TIMEOUT_MILLIS : TIMEOUT_MILLIS);
       const plan = { ...rule, timeout, signal, pinned: this.#pinned };
+      // A second Begin only leaves an empty transaction to expire.
+      const needsTicket = transport.tickets && rule.safety !== "read" && method !== "Cypher/Begin";
       return await withRetries(this.#shared, plan, async (attempt) => {
-        const exchange = new Exchange(transport, attempt.endpoint, signal);
+        const [began, headers] = [performance.now(), { ...transport.headers }];
+        if (needsTicket) {
+          // The write needs time too.
+          headers["engram-ticket"] = await getTicket(transport, attempt.endpoint, attempt.millis / 2, signal);
+        }
+        const millis = attempt.millis - (performance.now() - began);
+        const exchange = new Exchange({ ...transport, headers }, attempt.endpoint, signal);
         const sent =
           id && attempt.isRetry ? body.replace(`"request":${id[0]}`, () => `"request":${id[1]}`) : body;
-        return exchange.within(attempt.millis, () => run(exchange, sent, attempt, plan));
+        return exchange.within(millis, () => run(exchange, sent, { ...attempt, millis }, plan));
       });
     } finally {
       if (issued) ids.release(issued);

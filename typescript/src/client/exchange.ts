@@ -14,6 +14,8 @@ export interface Transport {
   fetch: Fetch;
   headers: Record<string, string>;
   exactFloats: boolean;
+  /** Whether each attempt of a write gets a ticket first. */
+  tickets: boolean;
 }
 
 export class Exchange {

@@ -26,7 +26,8 @@ export function errorIn(message: unknown, status: number): EngramError | undefin
   const hasExpired = error.code === "CANCELLED";
   return new EngramError(hasExpired ? "DEADLINE_EXCEEDED" : error.code, text("message"), {
     outcome: ["not_applied", "applied"].includes(error.outcome) ? (error.outcome as Outcome) : "unknown",
-    retryable: error.retryable === true || hasExpired,
+    // Each attempt has a new ticket, so a refused one is like a lost answer.
+    retryable: error.retryable === true || hasExpired || error.code === "TICKET_REFUSED",
     hint: text("hint"),
     field: text("field"),
     leaderHint: text("leader_hint"),

@@ -26,9 +26,6 @@ export interface Transaction {
   rollback(): Promise<void>;
 }
 
-/** A browser sends a request again by itself if its connection breaks, and a second commit gets these answers. */
-const ANSWERS_TO_A_SECOND_COMMIT = ["UNKNOWN_TRANSACTION", "TRANSACTION_IN_USE"];
-
 function ended(reason: string): EngramError {
   return new EngramError("TRANSACTION_ENDED", `the transaction has ended: ${reason}`, {
     hint: "a new transaction",
@@ -79,20 +76,7 @@ class OpenTransaction implements Transaction {
 
   commit(): Promise<void> {
     return this.#inTurn(async () => {
-      try {
-        await this.#client.call("Cypher/Commit", this.#names);
-      } catch (error) {
-        if (
-          globalThis.location &&
-          error instanceof EngramError &&
-          ANSWERS_TO_A_SECOND_COMMIT.includes(error.code)
-        ) {
-          const message = `the commit may have been sent twice: ${error.message}`;
-          const hint = "read before you write again";
-          throw new EngramError("COMMIT_UNKNOWN", message, { outcome: "unknown", hint, cause: error });
-        }
-        throw error;
-      }
+      await this.#client.call("Cypher/Commit", this.#names);
       [this.endedBy, this.isFinished] = [ended("it has been committed"), true];
     });
   }
@@ -143,7 +127,7 @@ function settled<T>(compute: () => T): () => T {
 function notCommitted(error: unknown): never {
   if (error instanceof EngramError && error.outcome !== "not_applied") {
     error.outcome = "not_applied";
-    error.retryable ||= error.code === "CONNECTION" || error.code === "DEADLINE_EXCEEDED";
+    error.retryable ||= ["CONNECTION", "DEADLINE_EXCEEDED", "TICKET_REFUSED"].includes(error.code);
   }
   throw error;
 }

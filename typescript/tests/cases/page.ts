@@ -20,10 +20,14 @@ async function findings() {
   const { created } = await space.remember({ id: "a" }, { expected_version: 0 });
   await space.associate("a", "b", "r");
   const commit = await failure(space.transact((tx) => tx.query("CREATE (:Committed)")));
+  await tell("/lose", ["Cypher/Query"]);
+  const statement = await failure(space.query("CREATE (:Alone)"));
+  await tell("/lose", ["Cypher/Query"]);
+  await space.transact((tx) => tx.query("CREATE (:Within)"));
 
   const node = new URLSearchParams(location.search).get("node") ?? "";
   const otherOrigin = await failure(connect(node, { timeout: 2_000 }));
-  return { outcomes, next: Temporal ? rows[0].next : "2024-02-29", created, commit, otherOrigin };
+  return { outcomes, next: Temporal ? rows[0].next : "2024-02-29", created, commit, statement, otherOrigin };
 }
 
 await tell("/done", await findings().catch((error) => ({ error: error.stack })));
