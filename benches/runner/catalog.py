@@ -86,17 +86,23 @@ BENCHMARKS = {
         (WORDNET,),
         variables={"NODES": "3"},
     ),
-    "etcd": driver("peer", "replicated writes beside etcd's", ETCD),
+    "etcd": Benchmark(
+        "replicated writes beside etcd's",
+        "{python} benches/beside_etcd.py {bin}",
+        server_and("peer"),
+        (ETCD,),
+    ),
     "baseline": Benchmark(
         "recall, search, spreads and replicated writes beside another binary",
         "env OPENBLAS_NUM_THREADS=1 {python} -m baseline {bin}/engram {BASELINE}",
         needs=(
             BASELINE,
-            WORDNET.only_for("recall", "search", "spread"),
+            WORDNET.only_for("recall", "search", "conversation", "spread"),
             RETRIEVAL.only_for("search"),
+            CONVERSATIONS.only_for("conversation"),
             GRPC_AND_NUMPY,
         ),
-        parts=("recall", "search", "spread", "writes"),
+        parts=("recall", "search", "conversation", "spread", "writes"),
         variables={"BASELINE": ""},
     ),
     "transactions": Benchmark(

@@ -147,6 +147,19 @@ class Runs(InCheckout):
         Path("new").touch()
         self.assertTrue(self.measure("").dirty)
 
+    def test_each_load_beside_etcd_is_one_row(self) -> None:
+        rounds = [{"engram_per_second": it, "etcd_per_second": 500} for it in (3000, 1000, 1500)]
+        report = {"clients": 64, "partitions": 1, "rounds": rounds, "ratios": [6, 2, 3]}
+        report |= {"engram": {"p99_ms": 7}, "etcd": {"p99_ms": 9}}
+        script("peer", f"echo \"$2\" >>loads; echo '{json.dumps(report)}'")
+        command = [sys.executable, "-B", f"{ROOT}/benches/beside_etcd.py", str(Path.cwd())]
+        row = ["64", "1", "1,500 (1,000–3,000)", "500 (500–500)", "3.00 (2.00–6.00)", "7.0", "9.0"]
+        for options, count in ([], 3), (["--clients=2"], 1):
+            output = subprocess.check_output([*command, *options], encoding="utf-8")
+            self.assertEqual(tables.parse(output)[0]["rows"], [row] * count)
+        loads = ["", "--partitions=3", "--clients=1", "--clients=2"]
+        self.assertEqual(Path("loads").read_text().splitlines(), loads)
+
     def test_a_prebuilt_server_is_identified_and_not_built(self) -> None:
         benchmark = Benchmark("", "{bin}/engram", BENCHMARKS["query"].programs)
         result = run("fake", benchmark, [], "release", script("old", "echo engram 9"))
