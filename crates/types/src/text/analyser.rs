@@ -8,6 +8,7 @@ use std::borrow::Cow;
 use rust_stemmers::{Algorithm, Stemmer};
 use unicode_segmentation::UnicodeSegmentation as _;
 
+use super::Term;
 use super::batch::WordCache;
 use super::characters::{fold, is_unspaced};
 use super::stop_words::is_stop_word;
@@ -78,6 +79,21 @@ pub(super) fn analyse<T: Clone>(
         }));
     }
     all
+}
+
+/// Visits what [`tokens`] makes its terms of, except in the scripts without spaces.
+pub(super) fn for_each_word(text: &str, mut visit: impl FnMut(&str)) {
+    for word in fold(text).split(is_unspaced).flat_map(words) {
+        spellings(without_clitic(word), &mut visit);
+    }
+}
+
+/// The term of one of those words. A stop word has none.
+pub(super) fn term(word: &str) -> Option<Term> {
+    match token(word, Term::of)? {
+        Token::Word(term) => Some(term),
+        Token::StopWord(_) => None,
+    }
 }
 
 /// Visits a word, and the parts of an identifier.

@@ -20,7 +20,7 @@ const CACHED_WORD_BYTES_MAX: usize = 128;
 #[derive(Default)]
 pub struct BatchAnalyser {
     terms: TokenCaches<Term>,
-    forms: WordCache<Term>,
+    forms: forms::FormCaches,
 }
 
 impl BatchAnalyser {
@@ -153,7 +153,7 @@ mod tests {
     proptest! {
         #[test]
         fn no_result_depends_on_earlier_texts(
-            texts in prop::collection::vec("((the|The|WHO|aB|a_b|x|1|é|東)[ .\n+]){0,30}", 1..8),
+            texts in prop::collection::vec("((the|The|WHO|aB|a_b|x|1|é|ё|ά|東)[ .\n+]){0,30}", 1..8),
         ) {
             let mut batch = BatchAnalyser::default();
             for text in texts {

@@ -37,6 +37,13 @@ impl Statistics {
             *sum += frequency;
         }
     }
+
+    /// The weight of a term that so many memories have.
+    pub(super) fn idf(&self, frequency: u64) -> f64 {
+        let (documents, frequency) = (self.documents as f64, frequency as f64);
+        let idf = ((documents - frequency + 0.5) / (frequency + 0.5)).ln_1p();
+        (idf * WEIGHT_SCALE).round().max(1.0) / WEIGHT_SCALE
+    }
 }
 
 /// A query whose terms have their weights.
@@ -61,10 +68,7 @@ impl KeywordQuery {
     pub fn weighted(terms: &Terms, statistics: &Statistics) -> Self {
         let documents = statistics.documents as f64;
         let weighted = |((term, _), frequency): ((Term, u16), &u64)| {
-            let frequency = *frequency as f64;
-            let idf = ((documents - frequency + 0.5) / (frequency + 0.5)).ln_1p();
-            let idf = (idf * WEIGHT_SCALE).round().max(1.0) / WEIGHT_SCALE;
-            (frequency > 0.0).then_some((term, idf))
+            (*frequency > 0).then(|| (term, statistics.idf(*frequency)))
         };
         let terms = terms.iter().zip(&statistics.frequencies);
         Self::new(

@@ -7,6 +7,8 @@ use std::collections::{BTreeSet, HashMap};
 
 use unicode_segmentation::UnicodeSegmentation as _;
 
+use super::accents::spellings_of_question;
+use super::forms::accented;
 use super::stop_words::is_stop_word;
 use super::{Term, forms, tokens};
 
@@ -194,7 +196,9 @@ fn terms(text: &str) -> BTreeSet<Term> {
 
 /// The terms of the question in each piece. Analysis is most of the cost, so a word is analysed once.
 fn matching_terms(pieces: &[&str], question: &str) -> Vec<Vec<Term>> {
-    let asked = terms(question);
+    let mut asked = terms(question);
+    let spellings = spellings_of_question(question).into_iter();
+    asked.extend(spellings.flat_map(|it| [it.plain, accented(it.plain)]));
     if asked.is_empty() {
         return vec![Vec::new(); pieces.len()];
     }
@@ -290,6 +294,13 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_match_ignores_accents() {
+        for (text, question) in [("Αθήνα", "αθηνα"), ("שלום", "שָׁלוֹם")] {
+            assert!(Excerpts::new(text, question).has_match(), "{question}");
+        }
+    }
 
     fn entity(last: &str) -> String {
         let lines = (0..200).map(|day| format!("- Walked the dog on day {day}\n"));

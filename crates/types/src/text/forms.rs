@@ -32,10 +32,13 @@ pub(super) struct Compound<'a> {
 #[must_use]
 #[doc(hidden)]
 pub fn forms(text: &str) -> Terms {
-    forms_with(text, &mut WordCache::default())
+    forms_with(text, &mut FormCaches::default())
 }
 
-pub(super) fn forms_with(text: &str, cache: &mut WordCache<Term>) -> Terms {
+/// The forms of compounds, and those of words with accents.
+pub(super) type FormCaches = [WordCache<Term>; 2];
+
+pub(super) fn forms_with(text: &str, [cache, accent_cache]: &mut FormCaches) -> Terms {
     let mut forms = Vec::with_capacity(USUAL_TOKENS);
     for_each_run(text, |run| {
         cache.extend(&mut forms, run, |forms| {
@@ -46,7 +49,16 @@ pub(super) fn forms_with(text: &str, cache: &mut WordCache<Term>) -> Terms {
         });
     });
     forms.extend(super::languages::stems_of_text(text));
+    // These come last, so that a text with too many forms keeps those that release 0.3 asks for.
+    super::accents::add_forms(text, accent_cache, &mut forms);
     Terms::counted(forms)
+}
+
+/// The form of all words that have this term once their accents are removed.
+pub(super) fn accented(plain: Term) -> Term {
+    let mut bytes = [b'`'; 9];
+    bytes[1..].copy_from_slice(&plain.0.to_le_bytes());
+    Term(Term::of_bytes(&bytes).0 | FORM_BITS)
 }
 
 /// The whole forms of the names that add plus signs to this word, as "Notepad++" does.

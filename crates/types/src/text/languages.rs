@@ -105,6 +105,25 @@ fn by_script(word: &str) -> Option<(usize, Algorithm)> {
     }
 }
 
+fn stem(word: &str, (number, algorithm): (usize, Algorithm)) -> Term {
+    // This runs on committed entries, so a fault of the library must not stop every replica.
+    let stem = std::panic::catch_unwind(|| Stemmer::create(algorithm).stem(word).into_owned());
+    let stem = stem.unwrap_or_else(|_| word.to_string());
+    form('^', &format!("{number} {}", fold(&stem)))
+}
+
+/// The words whose script says their language, in lower case.
+pub(super) fn words_with_own_script(text: &str) -> impl Iterator<Item = Cow<'_, str>> {
+    let words = words(text).filter(|word| by_script(word).is_some());
+    words.map(lower_case)
+}
+
+/// The stem of such a word. A single letter has none.
+pub(super) fn stem_by_script(word: &str) -> Option<Term> {
+    let language = by_script(word).filter(|_| word.len() > 2)?;
+    Some(stem(word, language))
+}
+
 fn stems(text: &str, latin: &[usize]) -> Vec<Term> {
     let mut stems = Vec::new();
     if latin.is_empty() && text.is_ascii() {
@@ -114,13 +133,7 @@ fn stems(text: &str, latin: &[usize]) -> Vec<Term> {
         .filter(|word| !latin.is_empty() || !word.is_ascii())
         .map(lower_case);
     for word in candidates.filter(|word| word.len() > 2 && !MARKERS.contains_key(&**word)) {
-        let mut add = |(number, algorithm): (usize, Algorithm)| {
-            // This runs on committed entries, so a fault of the library must not stop every replica.
-            let stem =
-                std::panic::catch_unwind(|| Stemmer::create(algorithm).stem(&word).into_owned());
-            let stem = stem.unwrap_or_else(|_| word.to_string());
-            stems.push(form('^', &format!("{number} {}", fold(&stem))));
-        };
+        let mut add = |language| stems.push(stem(&word, language));
         match by_script(&word) {
             Some(language) => add(language),
             None if word.starts_with(|it| it < '\u{250}') => {
@@ -142,10 +155,13 @@ pub(super) fn stems_of_text(text: &str) -> Vec<Term> {
     )
 }
 
+pub(super) fn is_plainly_english(question: &str) -> bool {
+    count_english(question) > count_markers(question).1
+}
+
 pub(super) fn stems_of_question(text: &str) -> Vec<Term> {
-    let ((_, count), english) = (count_markers(text), count_english(text));
     let all: [usize; LANGUAGES.len()] = std::array::from_fn(|place| place);
-    stems(text, if english > count { &[] } else { &all })
+    stems(text, if is_plainly_english(text) { &[] } else { &all })
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Text as search sees it: the terms of the keyword index, and the names that link texts.
 
+mod accents;
 mod analyser;
 mod batch;
 mod bm25;

@@ -1,5 +1,6 @@
 //! `add`, `search` and `context` with the real binary. The tests of `model` use the built-in model.
 
+mod accents;
 mod changing;
 mod contents;
 mod context;
