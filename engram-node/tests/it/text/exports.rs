@@ -1,6 +1,7 @@
 //! `add --messages` with the exports of chat programs, and with messages of an unknown shape.
 
 use std::io::Write as _;
+use std::ops::Range;
 
 use serde_json::{Value, json};
 
@@ -31,6 +32,34 @@ impl Project {
 
     fn refusal(&self, words: &[&str]) -> String {
         self.error(&[&["add", "s", "--messages"], words].concat(), 2)
+    }
+
+    /// The messages of a session, in the order in which Engram reads them.
+    fn spoken(&self, name: &str) -> Vec<String> {
+        let messages = list(&self.json(&["messages", "s", name, "--all"])["messages"]);
+        let shown = |it: &Value| {
+            ["speaker", "text"]
+                .map(|key| it[key].as_str().expect("a text"))
+                .join(": ")
+        };
+        messages.iter().map(shown).collect()
+    }
+
+    /// Writes these messages of a WhatsApp chat, which has five in each minute.
+    fn write_chat(&self, name: &str, numbers: Range<u32>) {
+        let line = |it: u32| {
+            format!(
+                "13/05/2023, {:02}:{:02} - Ann: m{it}\n",
+                it / 300,
+                it / 5 % 60
+            )
+        };
+        self.write(name, String::from_iter(numbers.map(line)));
+    }
+
+    fn add_chat(&self, numbers: Range<u32>) -> [u64; 3] {
+        self.write_chat("a.txt", numbers);
+        self.import(&["a.txt"])
     }
 
     /// Each message of a session as its minutes after `MAY_8`, its role and its content.
@@ -242,10 +271,7 @@ fn whatsapp_reads_alike_from_every_phone_and_in_every_encoding() {
 #[test]
 fn an_unclear_order_of_day_and_month_is_not_guessed() {
     let project = Project::new();
-    project.write(
-        "a.txt",
-        "05/08/2023, 03:00 - Ann changed the subject to \"a: b\"\n",
-    );
+    project.write("a.txt", "05/08/2023, 03:00 - Ann: Hi\n");
     let refusal = project.refusal(&["a.txt"]);
     assert!(
         refusal.contains("line 1") && refusal.contains("--date-order dmy or --date-order mdy"),
@@ -257,10 +283,7 @@ fn an_unclear_order_of_day_and_month_is_not_guessed() {
             .contains("is no date")
     );
     project.import(&["a.txt", "--date-order", "mdy", "--timezone", "Europe/Oslo"]);
-    assert_eq!(
-        project.session("whatsapp/a"),
-        ["60 system Ann changed the subject to \"a: b\""]
-    );
+    assert_eq!(project.session("whatsapp/a"), ["60 - Ann: Hi"]);
 }
 
 #[test]
@@ -348,7 +371,17 @@ fn the_same_words_of_another_speaker_are_another_message() {
     project.write("a.txt", ann + &cleo);
     assert_eq!(project.import(&["a.txt"]), [2, 0, 0]);
     project.write("a.txt", cleo);
-    assert_eq!(project.import(&["a.txt"]), [0, 0, 1]);
+    assert_eq!(project.import(&["a.txt"])[0], 0);
+    assert_eq!(project.spoken("whatsapp/a"), ["Ann: ok", "Cleo: ok"]);
+
+    // Cleo is no new name of Ann, who still speaks.
+    project.write("b.txt", "13/05/2023, 09:15 - Ann: ok");
+    project.import(&["b.txt"]);
+    project.write(
+        "b.txt",
+        "13/05/2023, 09:15 - Cleo: ok\n13/05/2023, 09:16 - Ann: Hi",
+    );
+    assert_eq!(project.import(&["b.txt"]), [2, 0, 0]);
 }
 
 #[test]
@@ -359,15 +392,171 @@ fn a_transcript_is_read_although_it_resembles_an_export() {
     assert_eq!(project.import(&["chats"]), [2, 0, 0]);
 }
 
+fn numbered(numbers: impl Iterator<Item = u32>) -> Vec<String> {
+    numbers.map(|it| format!("Ann: m{it}")).collect()
+}
+
 #[test]
-fn a_long_history_before_the_stored_messages_is_reported_as_out_of_order() {
+fn messages_that_cannot_be_put_before_the_stored_ones_are_refused() {
     let project = Project::new();
-    let chat = |from: u32| {
-        let line = |it| format!("13/05/2023, {:02}:{:02} - Ann: m{it}\n", it / 60, it % 60);
-        project.write("a.txt", String::from_iter((from..160).map(line)));
-        project.add(&["--messages", "a.txt"])["warnings"].to_string()
+    project.add_chat(300..310);
+    project.add_chat(400..410);
+    // Too many before a stored message, none that is stored, a gap that is not closed, and none stored before them.
+    for numbers in [0..420, 0..10, 305..350, 390..410] {
+        project.write_chat("a.txt", numbers);
+        let error = project.error(&["add", "s", "--messages", "a.txt"], 4);
+        assert!(
+            error.contains("\"whatsapp/a\" would be out of order"),
+            "{error}"
+        );
+    }
+    assert_eq!(
+        project.spoken("whatsapp/a"),
+        numbered((300..310).chain(400..410))
+    );
+
+    project.write_chat("new/b.txt", 200..210);
+    project.write_chat("old/b.txt", 0..205);
+    project.error(&["add", "s", "--messages", "new", "--messages", "old"], 4);
+    assert_eq!(project.import(&["old", "--messages", "new"]), [210, 0, 5]);
+    assert_eq!(project.spoken("whatsapp/b"), numbered(0..210));
+}
+
+#[test]
+fn a_long_history_before_a_transcript_with_times_is_refused() {
+    let project = Project::new();
+    let write = |from: i64| {
+        let line = |it| {
+            format!(
+                "{}\n",
+                json!({"time": MAY_8 + 1 + it, "text": format!("m{it}")})
+            )
+        };
+        project.write("t.jsonl", String::from_iter((from..160).map(line)));
     };
-    assert!(!chat(155).contains("out of order"));
-    assert!(!chat(150).contains("out of order"));
-    assert!(chat(0).contains("out of order"));
+    write(150);
+    project.import(&["t.jsonl"]);
+    write(0);
+    project.error(&["add", "s", "--messages", "t.jsonl"], 4);
+    assert_eq!(project.session("t").len(), 10);
+}
+
+#[test]
+fn earlier_messages_are_read_in_order_wherever_a_request_would_end() {
+    let project = Project::new();
+    project.add_chat(127..200);
+    project.add_chat(300..310);
+    assert_eq!(project.add_chat(0..320)[0], 237);
+    assert_eq!(project.spoken("whatsapp/a"), numbered(0..320));
+    assert_eq!(project.add_chat(0..320), [0, 0, 320]);
+}
+
+#[test]
+fn forgotten_messages_are_not_taken_for_earlier_ones() {
+    let project = Project::new();
+    project.add_chat(0..220);
+    let filter = "property.engram.position < 200";
+    project.json(&["forget", "s", "--filter", filter, "--yes"]);
+    assert_eq!(project.add_chat(0..225), [5, 0, 20]);
+    assert_eq!(project.spoken("whatsapp/a"), numbered(200..225));
+}
+
+#[test]
+fn notices_and_placeholders_of_whatsapp_are_no_messages() {
+    let project = Project::new();
+    let chat = |stamp: &str, said: &[&str]| {
+        let line = |it: &&str| match it.strip_prefix('^') {
+            Some(it) => format!("^{stamp}{it}\n"),
+            None => format!("{stamp}{it}\n"),
+        };
+        String::from_iter(said.iter().map(line)).replace('^', "\u{200e}")
+    };
+    let android = [
+        "Messages and calls are end-to-end encrypted. Tap to learn more.",
+        "Ann changed the subject to \"a: b\"",
+        "Ann: <Media omitted>",
+        "Ann: <Medien ausgeschlossen>\nAt the pier",
+        "Ann: <メディアなし>",
+        "Ann: IMG-20230513-WA0001.jpg (arquivo anexado)",
+        "Ann: This message was deleted",
+        "Ann: Noon <This message was edited>",
+        "Ann: ^pasted <3",
+        "Bob 6'2\": <grin>",
+    ];
+    project.write("a.txt", chat("13/05/2023, 09:15 - ", &android));
+    assert_eq!(project.add(&["--messages", "a.txt"])["skipped"], 6);
+    assert_eq!(
+        project.spoken("whatsapp/a"),
+        [
+            "Ann: At the pier",
+            "Ann: Noon",
+            "Ann: pasted <3",
+            "Bob 6'2\": <grin>"
+        ]
+    );
+    let ios = [
+        "Crew: ^Nachrichten und Anrufe sind Ende-zu-Ende-verschlüsselt.",
+        "^Ann: ^Bild weggelassen",
+        "^Ann: ^<Anhang: 00000012-PHOTO.jpg>",
+        "^Ann: The mast ^image omitted",
+        "Ann: Noon ^<Diese Nachricht wurde bearbeitet.>",
+        "Ann: ^Standort: https://maps.example/?q=1,2",
+    ];
+    project.write("Crew/_chat.txt", chat("[13.05.23, 09:15:00] ", &ios));
+    assert_eq!(project.add(&["--messages", "Crew"])["skipped"], 3);
+    assert_eq!(
+        project.spoken("whatsapp/Crew"),
+        [
+            "Ann: The mast",
+            "Ann: Noon",
+            "Ann: Standort: https://maps.example/?q=1,2"
+        ]
+    );
+}
+
+#[test]
+fn a_renamed_contact_keeps_the_stored_messages_and_the_session() {
+    let project = Project::new();
+    let export = |name: &str, count: usize| {
+        let said = [
+            ("Ann", "Hi"),
+            (name, "Hi"),
+            (name, "ok"),
+            (name, "ok"),
+            ("Ann", "Noon?"),
+            (name, "Yes"),
+        ];
+        let lines = said[..count]
+            .iter()
+            .map(|(who, text)| format!("13/05/2023, 09:15 - {who}: {text}\n"));
+        let file = format!("WhatsApp Chat with {name}.txt");
+        project.write(&file, String::from_iter(lines));
+        file
+    };
+    assert_eq!(project.import(&[&export("Bob", 5)]), [5, 0, 0]);
+    let renamed = export("Robert", 6);
+    assert_eq!(project.import(&[&renamed]), [1, 3, 2]);
+    assert_eq!(project.import(&[&renamed]), [0, 0, 6]);
+    assert_eq!(
+        project.import(&[&renamed, "--timezone", "Europe/Oslo"]),
+        [0, 6, 0]
+    );
+    assert_eq!(
+        project.import(&[&renamed, "--session", "whatsapp/Bob"]),
+        [0, 6, 0]
+    );
+    assert_eq!(
+        project.spoken("whatsapp/Bob"),
+        [
+            "Ann: Hi",
+            "Robert: Hi",
+            "Robert: ok",
+            "Robert: ok",
+            "Ann: Noon?",
+            "Robert: Yes"
+        ]
+    );
+    // Another chat may begin alike.
+    assert_eq!(project.import(&[&export("Cleo", 3)]), [3, 0, 0]);
+    assert_eq!(project.spoken("whatsapp/Cleo").len(), 3);
 }

@@ -70,6 +70,7 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
             role: string(&message["author"]["role"]),
             text: said(&message),
             properties: [("title".to_owned(), chat.title.clone().unwrap_or_default())].into(),
+            ..Turn::default()
         };
         outbox.push_turn(&session, &turn)?;
     }

@@ -5,10 +5,13 @@
 
 mod chatgpt;
 mod claude;
+mod compare;
 mod files;
 mod json;
 mod keys;
+mod notices;
 mod outbox;
+mod renamed;
 mod send;
 mod slack;
 mod stamp;
@@ -24,6 +27,7 @@ use indicatif::ProgressBar;
 use jiff::tz::{TimeZone, TimeZoneDatabase};
 use serde_json::{Value, json};
 
+use self::compare::Plan;
 use self::files::{File, Files};
 use self::json::{Piece, Pieces};
 use self::keys::Mapping;
@@ -65,17 +69,24 @@ pub(super) async fn run(
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let began = seams.clock.monotonic();
-    let (spool, warnings) = read_all(args, properties)?;
+    let (mut spool, warnings) = read_all(args, properties)?;
     let (client, mut summary) = (client_args.connect()?, Summary::default());
     summary.warnings = warnings;
     prepare_space(args, &client, seams, &mut summary).await?;
     if spool.messages == 0 {
         summary.warnings.push("no messages were found".to_owned());
     }
+    let space = client.space(&args.space);
+    let plan = match args.append {
+        true => Plan::default(),
+        false => Box::pin(compare::plan(&mut spool, &space, args.session.is_none())).await?,
+    };
+    summary.warnings.extend(plan.sessions.iter().map(|(name, stored)| {
+        format!("the chat {name:?} has the messages of the session {stored:?}, and is added to that; pass --session to keep them apart")
+    }));
     let bar = Progress::Shown.bar("add", Some(spool.messages));
     bar.enable_steady_tick(BAR_TICK);
-    let space = client.space(&args.space);
-    let sent = Box::pin(send::all(spool, &space, args.append, &bar)).await;
+    let sent = Box::pin(send::all((spool, &plan), &space, args.append, &bar)).await;
     bar.finish_and_clear();
     let (sent, output) = (sent?, client_args.output);
     summary.warnings.extend(sent.order.broken.iter().map(|session| {
@@ -171,6 +182,7 @@ impl Reading<'_> {
     }
 
     fn file(&mut self, file: File<'_>) -> Result<(), Problem> {
+        self.outbox.begin_part();
         if whatsapp::is_chat(file)? {
             return whatsapp::read(file, self.args, &mut self.outbox);
         }

@@ -1,14 +1,15 @@
 //! Sends the messages that wait, some thousands at a time.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::io::{self, BufRead as _};
+use std::io::{self, BufRead as _, Seek as _};
 
 use engram_client::types::{self as v1, MessageOutcome};
 use engram_client::{Outcome, SpaceClient};
 use indicatif::ProgressBar;
 use serde_json::Value;
 
-use super::outbox::Spool;
+use super::compare::Plan;
+use super::outbox::{ID_DIGITS, Spool};
 use crate::terminal::failure::Failure;
 
 /// Messages and bytes that are in memory at a time. The client cuts them into requests.
@@ -28,7 +29,7 @@ pub(super) struct Sent {
     pub order: Order,
 }
 
-/// The server puts a new message before a stored one only if both are in one request. Otherwise it appends it.
+/// Notices the disorder that [`super::compare`] cannot foresee, as in a transcript without ids and times.
 #[derive(Default)]
 pub(super) struct Order {
     appended: HashSet<String>,
@@ -62,32 +63,44 @@ struct Round {
 }
 
 pub(super) async fn all(
-    spool: Spool,
+    (mut spool, plan): (Spool, &Plan),
     space: &SpaceClient,
     append: bool,
     bar: &ProgressBar,
 ) -> Result<Sent, Failure> {
     let (mut sent, mut round) = (Sent::default(), Round::default());
+    let mut offset = 0;
+    spool.lines.rewind()?;
     for line in spool.lines.lines() {
         let line = line?;
-        let message: Value = serde_json::from_str(&line).map_err(io::Error::other)?;
+        let mut message: Value = serde_json::from_str(&line).map_err(io::Error::other)?;
+        let session = message["session"].as_str().unwrap_or_default();
+        let stored = plan.sessions.get(session);
+        let session = stored.map_or(session, String::as_str).to_owned();
+        message["session"] = session.as_str().into();
+        if let Some(id) = plan.ids.get(&offset) {
+            message["id"] = format!("{id:0ID_DIGITS$x}").into();
+        }
+        let is_cut = plan.cuts.contains(&offset);
+        offset += line.len() as u64 + 1;
         let has_id = |id: &&str| !append && !id.is_empty() && message["text"] != "";
         let id = message["id"].as_str().filter(has_id).map(str::to_owned);
         // Two exports may have the same turn, but one request may not.
         let is_repeated = id.as_ref().is_some_and(|it| round.ids.contains(it));
-        if is_repeated || round.messages.len() == ROUND_MESSAGES || round.bytes >= ROUND_BYTES {
+        let is_full = round.messages.len() == ROUND_MESSAGES || round.bytes >= ROUND_BYTES;
+        if is_repeated || is_cut || is_full {
             Box::pin(sent.send(std::mem::take(&mut round), space, append, bar)).await?;
         }
-        if is_repeated {
+        if is_repeated || is_cut {
             sent.order.appended.clear();
         }
-        let session = message["session"].as_str().unwrap_or_default();
-        round.sessions.push(session.to_owned());
+        round.sessions.push(session);
         round.ids.extend(id);
         round.bytes += line.len();
         round.messages.push(message.into());
     }
     Box::pin(sent.send(round, space, append, bar)).await?;
+    sent.skipped += spool.empty;
     Ok(sent)
 }
 

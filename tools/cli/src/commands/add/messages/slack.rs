@@ -14,7 +14,7 @@ use tempfile::SpooledTempFile;
 use super::super::input::Problem;
 use super::files::File;
 use super::json::{Fields, Piece, Pieces, has, without_place};
-use super::outbox::{Outbox, Turn, no_room, temporary_file};
+use super::outbox::{Kind, Outbox, Turn, no_room, temporary_file};
 
 const USER_FILES: [&str; 2] = ["org_users.json", "users.json"];
 /// Nobody says anything in these, and they would outnumber the talk of a large channel.
@@ -112,6 +112,7 @@ impl Slack {
         let thread = stamp("thread_ts").filter(|it| *it != time);
         let named = thread.and(message["thread_ts"].as_str());
         let turn = Turn {
+            kind: Kind::Slack,
             key: time.to_string(),
             millis: Some(time / 1_000),
             speaker: self.speaker(&message, outbox),
@@ -177,6 +178,7 @@ impl Slack {
         let Some(mut channel) = self.channel.take() else {
             return Ok(());
         };
+        outbox.begin_part();
         for (start, length) in channel.places.into_values() {
             let mut bytes = vec![0; length];
             channel.turns.seek(SeekFrom::Start(start))?;

@@ -12,7 +12,8 @@ use memchr::memchr2;
 use super::super::AddArgs;
 use super::super::input::{Problem, place};
 use super::files::File;
-use super::outbox::{Outbox, Turn};
+use super::notices::{Form, NOTICE_MARK, written};
+use super::outbox::{Kind, Outbox, Turn};
 use super::stamp::{DateOrder, Stamp, is_invisible};
 use crate::terminal::progress::counted;
 
@@ -24,8 +25,8 @@ const NAME_CHARACTERS: usize = 100;
 const REMEMBERED_MESSAGES: usize = 65_536;
 const FILE_PREFIXES: [&str; 2] = ["WhatsApp Chat with ", "WhatsApp Chat - "];
 const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
-/// iOS begins what the app says with this mark.
-const NOTICE_MARK: char = '\u{200e}';
+/// Begins the names of its sessions.
+pub(super) const PRODUCT: &str = "whatsapp";
 
 fn first_line(head: &str) -> &str {
     let mut lines = head.split(['\r', '\n']);
@@ -41,20 +42,25 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
     let order = file.preview(|text| order_of(text, args.chat.date_order))?;
     let session = match &args.session {
         Some(session) => session.clone(),
-        None => outbox.session("whatsapp", &name_of(file)?),
+        None => outbox.session(PRODUCT, &name_of(file)?),
     };
     let zone = args.chat.timezone.clone().unwrap_or(TimeZone::UTC);
     let (mut text, mut repeats) = (file.text()?, Repeats::default());
-    let mut store = |time: DateTime, said: &str| {
-        let (speaker, text) = speaker_and_text(said);
+    let mut store = |(time, form, said): (DateTime, Form, String)| {
+        let (speaker, text) = speaker_and_text(&said);
+        let text = written(text, !speaker.is_empty(), form).replace(is_invisible, "");
+        let text = text.trim().to_owned();
         let instant = zone.to_timestamp(time);
+        let millis = instant
+            .map_err(|it| Problem::new(None, it))?
+            .as_millisecond();
+        let (day, hour, minute) = (time.date(), time.hour(), time.minute());
+        let key = format!("{day} {hour}:{minute}\n{text}");
         let turn = Turn {
-            key: repeats.key(time, &speaker, &text),
-            millis: Some(
-                instant
-                    .map_err(|it| Problem::new(None, it))?
-                    .as_millisecond(),
-            ),
+            kind: Kind::WhatsApp,
+            variant: format!("{speaker} {}", repeats.count(&key, &speaker)),
+            key,
+            millis: Some(millis + repeats.delay(time, &speaker)),
             role: if speaker.is_empty() { "system" } else { "" }.to_owned(),
             speaker,
             text,
@@ -62,17 +68,17 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
         };
         Ok::<_, Problem>(outbox.push_turn(&session, &turn)?)
     };
-    let (mut lines, mut open) = (Lines::new(&mut text), None::<(DateTime, String)>);
+    let (mut lines, mut open) = (Lines::new(&mut text), None::<(DateTime, Form, String)>);
     while let Some(line) = lines.next()? {
         if let Some(time) = line.stamp.and_then(|it| it.read(order)) {
-            let ended = open.replace((time, line.rest.to_owned()));
-            ended.map_or(Ok(()), |(time, said)| store(time, &said))?;
-        } else if let Some((_, said)) = &mut open {
+            let ended = open.replace((time, line.form, line.rest.to_owned()));
+            ended.map_or(Ok(()), &mut store)?;
+        } else if let Some((_, _, said)) = &mut open {
             check_length(said.len() + line.rest.len(), line.number)?;
             said.extend(["\n", line.rest]);
         }
     }
-    open.map_or(Ok(()), |(time, said)| store(time, &said))?;
+    open.map_or(Ok(()), store)?;
     if let Some((first, count)) = lines.doubtful {
         let (place, count) = (
             place(&file.path(), Some(first)),
@@ -114,11 +120,12 @@ fn name_of(file: File<'_>) -> Result<String, Problem> {
 }
 
 /// A notice of Android has no speaker, but may quote a colon.
-fn speaker_and_text(said: &str) -> (String, String) {
-    let is_name = |name: &str| {
-        let quotes = name.matches(['"', '“', '”', '„', '«', '»']).count();
-        quotes.is_multiple_of(2) && !name.contains('\n') && name.chars().count() <= NAME_CHARACTERS
+fn speaker_and_text(said: &str) -> (String, &str) {
+    let is_paired = |text: &str| {
+        let quotes = text.matches(['"', '“', '”', '„', '«', '»']).count();
+        quotes.is_multiple_of(2)
     };
+    let is_name = |name: &str| !name.contains('\n') && name.chars().count() <= NAME_CHARACTERS;
     let colons = said
         .match_indices(':')
         .map(|(at, _)| (&said[..at], &said[at + 1..]));
@@ -126,39 +133,47 @@ fn speaker_and_text(said: &str) -> (String, String) {
         colons.filter(|(_, text)| text.is_empty() || text.starts_with(char::is_whitespace));
     let (name, text) = colons
         .next()
-        .filter(|(name, _)| is_name(name))
+        .filter(|(name, text)| is_name(name) && (is_paired(name) || is_paired(text)))
         .unwrap_or(("", said));
     let name = name
         .replace(is_invisible, "")
         .replace(['\u{a0}', '\u{202f}'], " ");
     // A tilde marks somebody who is not among the contacts.
     let name = name.trim_start_matches('~').trim();
-    (
-        name.to_owned(),
-        text.replace(is_invisible, "").trim().to_owned(),
-    )
+    (name.to_owned(), text)
 }
 
-/// Messages have no ids. A key has the speaker, although a contact can be renamed: without it, one person's "ok" could
-/// replace another's.
+/// Messages have no ids, and many have the same time.
 #[derive(Default)]
 struct Repeats {
     recent: HashMap<blake3::Hash, u32>,
     earlier: HashMap<blake3::Hash, u32>,
+    /// The time of the last message, and its delay.
+    last: Option<(DateTime, i64)>,
 }
 
 impl Repeats {
-    fn key(&mut self, time: DateTime, speaker: &str, text: &str) -> String {
+    /// How often the speaker has said this, with this time.
+    fn count(&mut self, key: &str, speaker: &str) -> u32 {
         if self.recent.len() == REMEMBERED_MESSAGES {
             self.earlier = std::mem::take(&mut self.recent);
         }
-        let (day, hour, minute) = (time.date(), time.hour(), time.minute());
-        let said = format!("{day} {hour}:{minute} {speaker}\n{text}");
-        let digest = blake3::hash(said.as_bytes());
+        let digest = blake3::hash(format!("{speaker}\n{key}").as_bytes());
         let before = self.earlier.get(&digest).copied().unwrap_or(0);
         let count = self.recent.entry(digest).or_insert(before);
         *count += 1;
-        format!("{digest} {count}")
+        *count
+    }
+
+    /// A millisecond for each message before it with the same time. Inserted messages are ordered by their times.
+    fn delay(&mut self, time: DateTime, speaker: &str) -> i64 {
+        let same = self.last.filter(|it| it.0 == time);
+        let delay = same.map_or(0, |it| (it.1 + 1).min(999));
+        // Notices differ between exports.
+        if !speaker.is_empty() {
+            self.last = Some((time, delay));
+        }
+        delay
     }
 }
 
@@ -263,6 +278,7 @@ struct Line<'a> {
     number: u64,
     /// Present if the line begins a message.
     stamp: Option<Stamp<'a>>,
+    form: Form,
     rest: &'a str,
 }
 
@@ -296,6 +312,10 @@ impl<'a> Lines<'a> {
         let rest = str::from_utf8(&self.bytes).map_err(|it| Problem::new(Some(number), it))?;
         // DOS programs end a file with Ctrl-Z.
         let rest = rest.trim_end_matches('\u{1a}');
+        let form = Form {
+            is_ios: rest.trim_start_matches(is_invisible).starts_with('['),
+            is_marked: rest.starts_with(NOTICE_MARK),
+        };
         if let Some((stamp, said)) = Stamp::split(rest) {
             if self.style.is_none() && stamp.time.is_none() {
                 let reason = format!(
@@ -309,6 +329,7 @@ impl<'a> Lines<'a> {
                 return Ok(Some(Line {
                     number,
                     stamp: Some(stamp),
+                    form,
                     rest: said,
                 }));
             }
@@ -317,6 +338,7 @@ impl<'a> Lines<'a> {
         Ok(Some(Line {
             number,
             stamp: None,
+            form,
             rest,
         }))
     }
