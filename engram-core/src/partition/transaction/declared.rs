@@ -191,4 +191,11 @@ impl GraphView {
     pub fn has_scopes(&self) -> bool {
         self.attributes.has_scopes()
     }
+
+    /// The first `limit` scopes from the name `first` on, ascending. Expired memories count until they are removed.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scope_names_from(&self, first: &str, limit: usize) -> Vec<std::sync::Arc<str>> {
+        self.attributes.scope_names_from(first, limit)
+    }
 }

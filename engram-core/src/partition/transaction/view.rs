@@ -63,7 +63,9 @@ impl Partition {
     }
 
     /// The whole partition as its records have it. Commands read this view, so that they never wait for columns.
-    pub(in crate::partition) fn record_view(&self) -> GraphView {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn record_view(&self) -> GraphView {
         self.graph_view_of(&self.published.read(), PinnedColumns::default(), None)
     }
 

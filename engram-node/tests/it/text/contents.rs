@@ -125,6 +125,39 @@ async fn sessions_of_any_length_are_counted_and_paged_alike_on_any_layout() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn scopes_are_paged_by_name_from_any_prefix() {
+    on_both_layouts(async |_, space| {
+        let names = ["a", "b", "b1", "b2", "b3", "b4", "c"];
+        for (turns, name) in (1..).zip(names) {
+            say(&space.scope(name), "chat", 0..turns).await;
+        }
+        let mut all_tokens = Vec::new();
+        for (prefix, limit) in [
+            ("", 1),
+            ("", 3),
+            ("b", 2),
+            ("b", 5),
+            ("b4", 1),
+            ("bb", 1),
+            ("d", 1),
+        ] {
+            let request = v1::ListScopesRequest {
+                prefix: prefix.to_owned(),
+                limit,
+                ..Default::default()
+            };
+            let (found, tokens) = pages!(space, list_scopes, request, scopes);
+            let found = Vec::from_iter(found.iter().map(|it| (it.messages, it.name.as_str())));
+            let expected = (1..).zip(names).filter(|it| it.1.starts_with(prefix));
+            assert_eq!(found, Vec::from_iter(expected), "{prefix} {limit}");
+            all_tokens.push(tokens);
+        }
+        all_tokens
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn forgotten_and_expired_turns_leave_a_session_but_not_its_branch() {
     on_both_layouts(async |client, space| {
         say(&space, "chat", 0..200).await;

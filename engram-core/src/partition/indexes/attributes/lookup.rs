@@ -89,6 +89,10 @@ impl Attributes {
         self.scopes.distinct_keys()
     }
 
+    pub fn scope_names_from(&self, first: &str, limit: usize) -> Vec<std::sync::Arc<str>> {
+        (self.scopes).distinct_keys_from(self.scopes.before(first), limit)
+    }
+
     pub fn has_scopes(&self) -> bool {
         self.scopes.len() > 0
     }

@@ -51,11 +51,19 @@ impl<K: Key> Sorted<K> {
     }
 
     pub fn distinct_keys(&self) -> Vec<K> {
+        self.distinct_keys_from(Place::default(), usize::MAX)
+    }
+
+    /// The first `limit` keys behind a place.
+    pub fn distinct_keys_from(&self, Place(number, mut first): Place, limit: usize) -> Vec<K> {
         let mut keys: Vec<K> = Vec::new();
-        for chunk in self.chunks.iter() {
+        for chunk in self.chunks.iter().skip(number) {
+            if keys.len() >= limit {
+                break;
+            }
             if keys.last() != Some(&chunk.last_key) {
                 let pairs = chunk.pairs();
-                for at in 0..pairs.rows.len() {
+                for at in std::mem::take(&mut first)..pairs.rows.len() {
                     if keys
                         .last()
                         .is_none_or(|it| pairs.keys.compare(at, it.query()).is_ne())
@@ -65,6 +73,7 @@ impl<K: Key> Sorted<K> {
                 }
             }
         }
+        keys.truncate(limit);
         keys
     }
 

@@ -1,9 +1,8 @@
-//! The scopes of a partition, from the ids in its attribute index. No record is read.
+//! The scopes of a partition, from its attribute index. No record is read.
 
 use engram_cluster::routing::Refusal;
 use engram_core::conversation::MESSAGE_LABEL;
 use engram_core::partition::{GraphView, Partition, ReadError};
-use engram_core::scope::Scope;
 use engram_core::text::NAME_LABEL;
 use engram_core::text::document::PROPERTY;
 use engram_core::transaction::{Lookup, ValueTest};
@@ -14,12 +13,9 @@ use super::scan::Least;
 use super::slice::{Key, Slice, Span};
 use crate::api::memories::documents::document::POSITION;
 
-/// Memories whose hashes are held at once.
-const IDS_PER_BATCH: usize = 65_536;
-
 pub(super) fn slice(partition: &Partition, span: &Span) -> Result<Slice, Refusal> {
-    let view = partition.graph_view(None);
-    let least = names(&view, span)?;
+    let view = partition.record_view();
+    let least = names(&view, span);
     let counted = |key: Key| summary(&view, &key.name).map(|it| (key, it));
     let has_more = least.bound.is_some();
     let slice = Slice::of(span, least.entries.into_keys().map(counted), has_more)?;
@@ -27,8 +23,7 @@ pub(super) fn slice(partition: &Partition, span: &Span) -> Result<Slice, Refusal
     Ok(slice)
 }
 
-/// The engine has no read of its scopes in order, so without a scope this goes through all ids.
-fn names(view: &GraphView, span: &Span) -> Result<Least<()>, ReadError> {
+fn names(view: &GraphView, span: &Span) -> Least<()> {
     let mut least = Least::new();
     let mut offer = |name: &str| {
         if name.starts_with(&span.prefix) {
@@ -37,20 +32,15 @@ fn names(view: &GraphView, span: &Span) -> Result<Least<()>, ReadError> {
     };
     if let Some(name) = &span.scope {
         offer(name);
-    } else if view.has_scopes() {
-        let mut after = None;
-        loop {
-            let batch = view.find_page(&Lookup::default(), after, IDS_PER_BATCH)?;
-            let ids = batch.iter().filter_map(|hash| view.id(*hash));
-            let scopes = ids.filter_map(|id| Scope::of_id(id.as_str()));
-            scopes.for_each(|scope| offer(scope.name()));
-            after = batch.last().copied();
-            if batch.len() < IDS_PER_BATCH {
-                break;
-            }
+    } else {
+        let after = span.after.as_ref().map_or("", |it| it.name.as_str());
+        // The first name may have ended the page before, and the last shows whether more follow.
+        let wanted = span.limit as usize + 2;
+        for name in view.scope_names_from(after.max(span.prefix.as_str()), wanted) {
+            offer(&name);
         }
     }
-    Ok(least)
+    least
 }
 
 /// `None` if the scope has no memory but the names that texts link to.
