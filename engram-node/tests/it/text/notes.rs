@@ -235,3 +235,61 @@ fn a_watch_keeps_a_folder_current_until_it_is_interrupted() {
     });
     assert_eq!(project.documents(), ["v/A.md", "v/Kept.md"]);
 }
+
+#[test]
+fn a_run_of_a_watch_touches_only_the_changed_files_and_the_notes_that_name_them() {
+    let project = vault(&[
+        ("A.md", "[[B]] [[Later]]"),
+        ("C.md", "[[A]]"),
+        ("far/away/B.md", "far"),
+        ("Gone.md", "gone"),
+        ("Old.md~", "a backup"),
+    ]);
+    let mut command = project.command(&["add", "s", "v", "--watch", "--embedder", "none"]);
+    let mut watch = Watch(command.spawn().expect("it starts"));
+    let lines = BufReader::new(watch.0.stdout.take().expect("a pipe")).lines();
+    let (sender, runs) = mpsc::channel::<Value>();
+    std::thread::scope(|scope| {
+        let _watch = watch;
+        scope.spawn(move || {
+            for line in lines.map_while(Result::ok) {
+                drop(sender.send(serde_json::from_str(&line).expect("JSON")));
+            }
+        });
+        let next = || runs.recv_timeout(Duration::from_secs(120)).expect("a run");
+        let save = |name: &str, text: &str| {
+            project.write("saved", text);
+            fs::rename(project.at("saved"), project.at(name)).unwrap();
+            let run = next();
+            (counts(&run), links(&run))
+        };
+        assert_eq!(counts(&next()), [4, 0, 0, 1]);
+        // The second run may still walk the new directories.
+        save("v/Gone.md", "still here");
+
+        // A run that listed the folder would report the backup, and one that listed the space would restore this link.
+        project.json(&[
+            "dissociate",
+            "s",
+            "v/C.md",
+            "v/A.md",
+            "--relation",
+            "links_to",
+        ]);
+        assert_eq!(save("v/Gone.md", "[[C]]"), ([1, 0, 0, 0], [3, 1, 0, 1]));
+        assert_eq!(save("v/later.md", "new"), ([1, 0, 0, 0], [4, 1, 0, 0]));
+        assert_eq!(save("v/far/B.md", "near"), ([1, 0, 0, 0], [4, 1, 1, 0]));
+        assert_eq!(targets(&project, "v/A.md"), ["v/far/B.md", "v/later.md"]);
+        fs::remove_file(project.at("v/far/B.md")).unwrap();
+        assert_eq!(counts(&next()), [0, 0, 1, 0]);
+        assert_eq!(
+            targets(&project, "v/A.md"),
+            ["v/far/away/B.md", "v/later.md"]
+        );
+        assert!(targets(&project, "v/C.md").is_empty());
+
+        // A rule for other files makes it compare everything.
+        assert_eq!(save("v/.ignore", "Gone.md").0, [0, 0, 1, 1]);
+        assert_eq!(targets(&project, "v/C.md"), ["v/A.md"]);
+    });
+}

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Component, Path, PathBuf};
+use std::sync::Arc;
 
 use engram_platform::files::with_slashes;
 use ignore::{DirEntry, WalkBuilder};
@@ -36,6 +37,8 @@ pub(super) struct Found {
     pub directories: BTreeSet<PathBuf>,
     /// The origins of the files that are neither read nor removed.
     set_aside: BTreeSet<String>,
+    /// The origins of the changed and the missing files, if all others are known to be stored as they are.
+    pub touched: Option<BTreeSet<String>>,
 }
 
 impl Found {
@@ -58,6 +61,7 @@ pub(super) struct Finder<'a> {
     database: Option<PathBuf>,
     format: Option<Format>,
     summary: &'a mut Summary,
+    only: Option<Arc<BTreeSet<PathBuf>>>,
     found: Found,
 }
 
@@ -72,8 +76,17 @@ impl<'a> Finder<'a> {
             database: database.map(Path::canonicalize).transpose()?,
             format,
             summary,
+            only: None,
             found: Found::default(),
         })
+    }
+
+    /// Of the directories, it then finds only these absolute paths and what is beneath them.
+    pub fn only(self, paths: Option<Arc<BTreeSet<PathBuf>>>) -> Self {
+        Self {
+            only: paths,
+            ..self
+        }
     }
 
     pub fn find(mut self, paths: &[PathBuf]) -> Result<Found, Failure> {
@@ -197,7 +210,7 @@ impl<'a> Finder<'a> {
     }
 
     fn walker(&self, directory: &Path) -> ignore::Walk {
-        let database = self.database.clone();
+        let (database, only) = (self.database.clone(), self.only.clone());
         // Inside a repository, the rules of the directories above it do not apply.
         let in_repository = directory.ancestors().any(|it| it.join(".git").exists());
         WalkBuilder::new(directory)
@@ -205,7 +218,10 @@ impl<'a> Finder<'a> {
             .git_global(false)
             .sort_by_file_name(Ord::cmp)
             .filter_entry(move |entry| {
-                Some(entry.path()) != database.as_deref() && !is_obsidian_data(entry.path())
+                let path = entry.path();
+                Some(path) != database.as_deref()
+                    && !is_obsidian_data(path)
+                    && (only.as_ref()).is_none_or(|it| is_within(path, it) || leads_to(path, it))
             })
             .build()
     }
@@ -235,6 +251,16 @@ impl<'a> Finder<'a> {
             ..input
         })
     }
+}
+
+/// Whether the path is one of these, or beneath one.
+pub(super) fn is_within(path: &Path, paths: &BTreeSet<PathBuf>) -> bool {
+    path.ancestors().any(|it| paths.contains(it))
+}
+
+fn leads_to(directory: &Path, paths: &BTreeSet<PathBuf>) -> bool {
+    let next = paths.range(directory.to_owned()..).next();
+    next.is_some_and(|it| it.starts_with(directory))
 }
 
 fn text_of(path: &Path) -> Result<String, Problem> {

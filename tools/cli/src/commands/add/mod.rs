@@ -174,6 +174,7 @@ async fn store(
     }
     let stored = compare(&space, &mut found, &checked, summary).await?;
     linker.cover(&found);
+    let touched = found.touched.take();
     let bar = Progress::Shown.bar("add", Some(checked.documents));
     bar.enable_steady_tick(BAR_TICK);
     let adding = Adding {
@@ -194,7 +195,7 @@ async fn store(
         let linked = space.supersede(request).await;
         linked.map_err(|error| summary.interrupted(error.into()))?;
     }
-    let linked = Box::pin(linker.update(&space, &removed, summary)).await;
+    let linked = Box::pin(linker.update(&space, touched.as_ref(), &removed, summary)).await;
     linked.map_err(|error| summary.interrupted(Failure::of_steps(error)))
 }
 
@@ -321,7 +322,7 @@ async fn compare(
     checked: &Checked,
     summary: &mut Summary,
 ) -> Result<Stored, Failure> {
-    let stored = Stored::list(space, &found.roots).await?;
+    let stored = Stored::list(space, found).await?;
     stored.recognise(found);
     let moved = stored.avoid_taken_ids(space, &mut found.inputs).await?;
     if moved > 0 {

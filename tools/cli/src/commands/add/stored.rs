@@ -29,16 +29,20 @@ struct StoredDocument {
     beginning: String,
 }
 
-/// The documents whose origin is one of the roots or beneath one, by id.
+/// The documents whose origin is one of the roots or beneath one, or only those of [`Found::touched`], by id.
 #[derive(Default)]
 pub(super) struct Stored(BTreeMap<String, StoredDocument>);
 
 impl Stored {
     /// Lists every chunk, because an interrupted removal may have left only the later ones.
-    pub async fn list(space: &SpaceClient, roots: &[Root]) -> Result<Self, Error> {
+    pub async fn list(space: &SpaceClient, found: &Found) -> Result<Self, Error> {
+        let filters = match &found.touched {
+            Some(origins) => Vec::from_iter(origins.iter().map(|it| filter_of_path(it, false))),
+            None => found.roots.iter().map(filter_of).collect(),
+        };
         let mut documents = BTreeMap::new();
-        for root in roots {
-            let mut pages = space.list_pages(filter_of(root), LIST_LIMIT_MAX as u32);
+        for filter in filters {
+            let mut pages = space.list_pages(filter, LIST_LIMIT_MAX as u32);
             while let Some(page) = pages.next().await? {
                 documents.extend(page.iter().filter_map(document_of));
             }

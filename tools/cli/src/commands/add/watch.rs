@@ -1,7 +1,7 @@
 //! `engram add --watch`: adds directories again whenever they change.
 //!
-//! An event says only that something may have changed. A walk then finds out what, so renames, editors' temporary
-//! files and lost events need no rules of their own.
+//! An event says only that something may have changed at a path. A walk to that path then finds out what, so renames
+//! and editors' temporary files need no rules of their own. After a failure or lost events, a run compares everything.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,14 +10,14 @@ use std::time::Duration;
 
 use engram_client::Client;
 use engram_code::index::{Directories, FileEvent};
-use engram_platform::files::{Version, version};
+use engram_platform::files::{Version, version, with_slashes};
 use engram_seams::{Seams, signals};
 use parking_lot::Mutex;
 use serde_json::Value;
 use tokio::sync::Notify;
 
 use super::check::Checked;
-use super::find::{Finder, Found};
+use super::find::{Finder, Found, is_within};
 use super::notes::Linker;
 use super::summary::Summary;
 use super::{AddArgs, store};
@@ -34,6 +34,15 @@ const FIRST_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const WATCH_RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
 /// Changed paths that `add --watch` keeps between two runs. With more, it reads every file again.
 const WATCHED_CHANGES_MAX: usize = 65_536;
+/// With more changed paths, it is cheaper to list all that is stored than to ask for each.
+const SINGLY_COMPARED_PATHS: usize = 256;
+/// These decide which other files are read, or how.
+const RULES: [&str; 4] = [".gitignore", ".ignore", ".git", ".obsidian"];
+
+/// The files by origin. A changed one has no version.
+type Files = BTreeMap<String, Option<Version>>;
+/// The paths to which a run is limited, with what is beneath them.
+type Only = Option<Arc<BTreeSet<PathBuf>>>;
 
 /// What has happened since the last run.
 #[derive(Default)]
@@ -58,8 +67,13 @@ struct Watch<'a> {
     seams: &'a Seams,
     inbox: Arc<Inbox>,
     directories: Directories,
-    /// The files as the last successful run found them, by origin. A changed one has no version.
-    files: Option<BTreeMap<String, Option<Version>>>,
+    /// The origins of the named directories, and all directories that the walks have entered.
+    roots: Vec<String>,
+    entered: BTreeSet<PathBuf>,
+    /// As the last successful run left them.
+    files: Option<Files>,
+    /// Only the paths of the pending events can differ from `files`.
+    is_current: bool,
     linker: Linker,
 }
 
@@ -88,7 +102,10 @@ pub(super) async fn run(
         seams,
         inbox,
         directories: directories.map_err(unwatchable)?,
+        roots: Vec::new(),
+        entered: BTreeSet::new(),
         files: None,
+        is_current: false,
         linker: Linker::default(),
     };
     tokio::select! {
@@ -154,22 +171,34 @@ impl Watch<'_> {
 
     async fn add_changes(&mut self) -> Result<Summary, Failure> {
         let mut summary = Summary::default();
-        let mut found = self.walk(&mut summary)?;
+        let only = self.take_changes();
+        let (mut found, only) = self.walk(only, &mut summary)?;
         let versions = found.inputs.iter().map(|input| {
             let metadata = Path::new(&input.origin).symlink_metadata();
             (input.origin.clone(), metadata.ok().map(|it| version(&it)))
         });
-        let files = BTreeMap::from_iter(versions);
-        if let Some(known) = &self.files {
-            if *known == files {
+        let files = Files::from_iter(versions);
+        let mut missing = Vec::new();
+        if let Some(known) = &mut self.files {
+            found.set_aside(|origin| known.get(origin) == files.get(origin));
+            let is_missing = |origin: &&String| !files.contains_key(*origin);
+            match &only {
+                Some(paths) => {
+                    let within = paths.iter().flat_map(|it| origins_within(known, it));
+                    missing.extend(within.filter(is_missing).cloned());
+                }
+                None => missing.extend(known.keys().filter(is_missing).cloned()),
+            }
+            if found.inputs.is_empty() && missing.is_empty() {
+                self.is_current = true;
                 return Ok(Summary::default());
             }
-            found.set_aside(|origin| known.get(origin) == files.get(origin));
+            let changed = found.inputs.iter().map(|it| &it.origin);
+            let touched = BTreeSet::from_iter(changed.chain(&missing).cloned());
+            // After a failure, what is stored of these files is unknown.
+            known.extend(touched.iter().map(|it| (it.clone(), None)));
+            found.touched = only.is_some().then_some(touched);
         }
-        // After a failure, what is stored of these files is unknown.
-        let known = self.files.as_mut();
-        let changed = found.inputs.iter().map(|it| (it.origin.clone(), None));
-        let is_partial = known.map(|known| known.extend(changed)).is_some();
         let checked = Checked::of(&mut found.inputs, &mut summary)?;
         let (inputs, target) = ((found, checked), (&self.client, self.seams));
         let (args, properties, linker) = (self.args, self.properties, &mut self.linker);
@@ -182,37 +211,75 @@ impl Watch<'_> {
             &mut summary,
         ))
         .await;
-        if summary.created && is_partial {
+        if summary.created && self.files.is_some() {
             // The space was dropped, and lacks the files that have not changed.
             (self.files, self.linker) = (None, Linker::default());
             self.inbox.arrived.notify_one();
         } else if stored.is_ok() {
-            self.files = Some(files);
+            let known = self.files.get_or_insert_default();
+            for origin in &missing {
+                known.remove(origin);
+            }
+            known.extend(files);
+            self.is_current = true;
         }
         stored.map(|()| summary)
     }
 
-    /// Finds the files, and watches their directories.
-    fn walk(&mut self, summary: &mut Summary) -> Result<Found, Failure> {
+    /// The paths at which something has happened, or `None` if all have to be compared.
+    fn take_changes(&mut self) -> Only {
         let pending = std::mem::take(&mut *self.inbox.pending.lock());
         self.directories.forget(&pending.entries);
         if pending.has_lost_events {
             self.directories.forget_all();
         }
         // Two writes within one tick of the file system's clock leave the same version.
-        for (origin, version) in self.files.iter_mut().flatten() {
-            if pending.has_lost_events || pending.paths.contains(Path::new(origin)) {
-                *version = None;
+        if let Some(files) = &mut self.files {
+            for path in &pending.paths {
+                let origin = with_slashes(path).into_owned();
+                files.entry(origin).and_modify(|it| *it = None);
+            }
+            if pending.has_lost_events {
+                files.values_mut().for_each(|it| *it = None);
             }
         }
-        let database = self.client_args.local.as_deref();
-        let found = Finder::new(database, self.args.format, summary)?.find(&self.args.paths)?;
+        let is_rule = |path: &PathBuf| RULES.iter().any(|it| path.ends_with(it));
+        let is_enough = std::mem::take(&mut self.is_current)
+            && !pending.has_lost_events
+            && pending.paths.len() <= SINGLY_COMPARED_PATHS
+            && !pending.paths.iter().any(is_rule);
+        is_enough.then(|| Arc::new(pending.paths))
+    }
+
+    /// Finds the files, and watches their directories. Returns the paths to which the walk was limited.
+    fn walk(&mut self, only: Only, summary: &mut Summary) -> Result<(Found, Only), Failure> {
+        let finder = Finder::new(self.client_args.local.as_deref(), self.args.format, summary)?;
+        let mut found = finder.only(only.clone()).find(&self.args.paths)?;
+        let roots = Vec::from_iter(found.roots.iter().map(|it| it.origin.clone()));
+        // A named link may lead elsewhere by now.
+        if std::mem::replace(&mut self.roots, roots) != self.roots && only.is_some() {
+            return self.walk(None, summary);
+        }
+        let is_kept = |it: &PathBuf| only.as_ref().is_some_and(|paths| !is_within(it, paths));
+        self.entered.retain(is_kept);
+        let walked = std::mem::take(&mut found.directories);
+        let walked = Vec::from_iter(walked.into_iter().filter(|it| !self.entered.contains(it)));
+        self.entered.extend(walked.iter().cloned());
         // Files may have changed in a directory before it was watched.
-        if (self.directories.watch(&found.directories)).map_err(unwatchable)? {
+        if (self.directories.watch(&self.entered)).map_err(unwatchable)? {
+            self.inbox.pending.lock().paths.extend(walked);
             self.inbox.arrived.notify_one();
         }
-        Ok(found)
+        Ok((found, only))
     }
+}
+
+/// The files at a path or beneath it.
+fn origins_within<'a>(files: &'a Files, path: &Path) -> impl Iterator<Item = &'a String> + use<'a> {
+    let origin = with_slashes(path).into_owned();
+    // '0' is the character after '/'.
+    let beneath = files.range(format!("{origin}/")..format!("{origin}0"));
+    (files.get_key_value(&origin).into_iter().chain(beneath)).map(|it| it.0)
 }
 
 impl Pending {

@@ -1,7 +1,8 @@
 //! Makes the associations between the stored notes agree with the links in their files.
 //!
 //! It runs after the documents are stored, and on whole vaults, because a note that comes or goes changes where
-//! the links of others lead. It compares with what is stored, so any repetition finishes the work.
+//! the links of others lead. It compares with what is stored, so any repetition finishes the work. A watch lists the
+//! vaults once, and then asks only for the files that have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,7 +14,7 @@ use engram_types::text::document::{PROPERTY, SCOPED, SINGLE_HIT};
 use futures::{StreamExt as _, stream};
 use serde::Serialize;
 
-use super::resolve::{Source, Targets, parent, paths};
+use super::resolve::{Source, Targets, file_names, parent, paths};
 use super::scan::{Link, Marks};
 use super::{is_written_as_title, name_of, vault_of};
 use crate::commands::add::find::Found;
@@ -52,9 +53,13 @@ struct StoredFile {
 struct Linked {
     /// Of its first chunk, which every change of the document rewrites.
     version: u64,
+    origin: String,
+    base: String,
+    is_in_vault: bool,
     links: BTreeSet<Link>,
     /// What it is known to be associated with.
     targets: Option<BTreeSet<String>>,
+    unresolved: u64,
 }
 
 /// A watch keeps it, and so reads each note once for each change.
@@ -62,6 +67,11 @@ struct Linked {
 pub(in crate::commands::add) struct Linker {
     /// The vaults, and the directories with Markdown files outside of vaults.
     bases: BTreeSet<String>,
+    /// The last update has listed all bases and has succeeded, so the other fields agree with the space.
+    is_current: bool,
+    /// The ids of the documents that links may lead to, by origin.
+    documents: BTreeMap<String, Vec<String>>,
+    targets: Targets,
     notes: BTreeMap<String, Linked>,
 }
 
@@ -70,66 +80,55 @@ impl Linker {
     pub fn cover(&mut self, found: &Found) {
         let vaults = found.roots.iter().map(|root| Path::new(&root.origin));
         let vaults = vaults.filter_map(vault_of).map(with_slashes);
-        self.bases.extend(vaults.map(String::from));
+        let mut bases = Vec::from_iter(vaults.map(String::from));
         for input in &found.inputs {
             if input.format == Some(Format::Markdown) && !input.origin.is_empty() {
-                let (base, _) = base_of(&input.origin, input.stored_directory.as_deref());
-                self.bases.insert(base);
+                bases.push(base_of(&input.origin, input.stored_directory.as_deref()).0);
             }
         }
+        self.is_current &= bases.iter().all(|it| self.covers(it));
+        self.bases.extend(bases);
     }
 
-    /// `removed` has the documents that this run has removed.
+    /// `touched` is that of [`Found`], and `removed` has the documents that this run has removed.
     pub async fn update(
         &mut self,
         space: &SpaceClient,
+        touched: Option<&BTreeSet<String>>,
         removed: &[String],
         summary: &mut Summary,
     ) -> Result<(), Error> {
-        let (files, associated) = self.list(space).await?;
-        let removed = if associated.is_empty() { &[] } else { removed };
-        let dangling = linking_to(space, removed).await?;
-        let mut earlier = std::mem::take(&mut self.notes);
-        let mut sources = Vec::new();
-        for file in files.iter().filter(|file| file.is_markdown) {
-            let (base, is_in_vault) = base_of(&file.origin, file.directory.as_deref());
-            let known = earlier.remove(&file.id);
-            let known = known.filter(|note| note.version == file.version);
-            // A note keeps its associations if its file cannot be read, or its targets were not listed.
-            if self.covers(&base)
-                && let Some(note) = known.or_else(|| read(file, is_in_vault))
-            {
-                sources.push((file, base, is_in_vault, note));
+        let is_current = std::mem::take(&mut self.is_current);
+        let (mut affected, associated) = match touched.filter(|_| is_current) {
+            Some(origins) => (self.refresh(space, origins).await?, None),
+            None => {
+                let associated = self.reload(space).await?;
+                (self.notes.keys().cloned().collect(), Some(associated))
             }
-        }
-        let (mut targets, mut outside) = (Targets::default(), BTreeSet::new());
-        for (file, base, is_in_vault, note) in &sources {
-            let source = file.source(base, *is_in_vault);
-            let paths = note.links.iter().flat_map(|link| paths(link, source));
-            outside.extend(paths.filter(|path| !self.covers(path)));
-        }
-        for path in outside.iter().filter(|path| Path::new(path).is_file()) {
-            for file in first_chunks(space, filter_of_path(path, false)).await? {
-                targets.insert(&file.origin, &file.id);
-            }
-        }
-        (files.iter()).for_each(|file| targets.insert(&file.origin, &file.id));
+        };
+        let has_none = (associated.as_ref()).map_or(self.notes.is_empty(), BTreeSet::is_empty);
+        let dangling = linking_to(space, if has_none { &[] } else { removed }).await?;
+        affected.extend(dangling.iter().cloned());
+        self.add_outside_targets(space, &affected).await?;
 
         let mut changes = Vec::new();
-        for (file, base, is_in_vault, mut note) in sources {
-            let source = file.source(&base, is_in_vault);
-            let wanted = resolve(file, (&note.links, source), &mut targets, summary);
-            let has_any = associated.contains(&file.id);
+        for id in affected {
+            let Some(note) = self.notes.get_mut(&id) else {
+                continue;
+            };
+            let wanted = note.resolve(&id, &mut self.targets, summary);
+            let has_any = associated.as_ref().is_none_or(|it| it.contains(&id));
             let is_settled = match has_any {
                 true => note.targets.as_ref() == Some(&wanted),
                 false => wanted.is_empty(),
             };
-            let is_dangling = dangling.contains(&file.id);
+            let is_dangling = dangling.contains(&id);
             if is_dangling || !is_settled {
                 note.targets = None;
-                changes.push((file.id.clone(), wanted, (has_any, is_dangling)));
+                changes.push((id, wanted, (has_any, is_dangling)));
+            } else {
+                note.targets = Some(wanted);
             }
-            self.notes.insert(file.id.clone(), note);
         }
         let calls = stream::iter(changes).map(|(id, wanted, state)| async move {
             let (added, removed) = Box::pin(replace(space, &id, &wanted, state)).await?;
@@ -141,6 +140,102 @@ impl Linker {
             summary.links.links_added += added;
             summary.links.links_removed += removed;
             (self.notes.entry(id)).and_modify(|note| note.targets = Some(wanted));
+        }
+        for note in self.notes.values() {
+            summary.links.links += note.targets.as_ref().map_or(0, BTreeSet::len) as u64;
+            summary.links.links_unresolved += note.unresolved;
+        }
+        self.is_current = true;
+        Ok(())
+    }
+
+    /// Lists all files. Returns the ids of those that link to any.
+    async fn reload(&mut self, space: &SpaceClient) -> Result<BTreeSet<String>, Error> {
+        let (files, associated) = self.list(space).await?;
+        let mut earlier = std::mem::take(&mut self.notes);
+        (self.documents, self.targets) = Default::default();
+        for file in files {
+            self.add_note(&file, earlier.remove(&file.id));
+            self.add_target(file);
+        }
+        Ok(associated)
+    }
+
+    /// Reads these files again. Returns the notes among them, and those with a link to the name of one that has come or gone.
+    async fn refresh(
+        &mut self,
+        space: &SpaceClient,
+        origins: &BTreeSet<String>,
+    ) -> Result<BTreeSet<String>, Error> {
+        let (mut files, mut names, mut has_lost) = (Vec::new(), BTreeSet::new(), false);
+        let mut earlier = BTreeMap::new();
+        for origin in origins {
+            let stored = first_chunks(space, filter_of_path(origin, false)).await?;
+            let ids = self.documents.remove(origin).unwrap_or_default();
+            if !stored.iter().map(|it| &it.id).eq(&ids) {
+                names.extend(file_names(origin));
+                has_lost |= !ids.is_empty();
+            }
+            earlier.extend(ids.iter().filter_map(|id| self.notes.remove_entry(id)));
+            files.extend(stored);
+        }
+        if has_lost {
+            self.targets = Targets::default();
+            for (origin, ids) in &self.documents {
+                ids.iter().for_each(|id| self.targets.insert(origin, id));
+            }
+        }
+        let mut affected = BTreeSet::from_iter(files.iter().map(|it| it.id.clone()));
+        for file in files {
+            self.add_note(&file, earlier.remove(&file.id));
+            self.add_target(file);
+        }
+        if !names.is_empty() {
+            let is_named = |link: &Link| file_names(&link.target).any(|it| names.contains(&it));
+            let linking = self
+                .notes
+                .iter()
+                .filter(|it| it.1.links.iter().any(is_named));
+            affected.extend(linking.map(|it| it.0.clone()));
+        }
+        Ok(affected)
+    }
+
+    /// A note keeps its associations if its file cannot be read, or its targets were not listed.
+    fn add_note(&mut self, file: &StoredFile, earlier: Option<Linked>) {
+        if !file.is_markdown {
+            return;
+        }
+        let (base, is_in_vault) = base_of(&file.origin, file.directory.as_deref());
+        if self.covers(&base) {
+            let known = earlier.filter(|it| {
+                (it.version, &it.base, it.is_in_vault) == (file.version, &base, is_in_vault)
+            });
+            let note = known.or_else(|| read(file, base, is_in_vault));
+            self.notes.extend(note.map(|it| (file.id.clone(), it)));
+        }
+    }
+
+    fn add_target(&mut self, file: StoredFile) {
+        self.targets.insert(&file.origin, &file.id);
+        self.documents.entry(file.origin).or_default().push(file.id);
+    }
+
+    /// Looks up the files beyond the bases whose paths these notes spell out.
+    async fn add_outside_targets(
+        &mut self,
+        space: &SpaceClient,
+        ids: &BTreeSet<String>,
+    ) -> Result<(), Error> {
+        let mut outside = BTreeSet::new();
+        for note in ids.iter().filter_map(|id| self.notes.get(id)) {
+            let paths = note.links.iter().flat_map(|it| paths(it, note.source()));
+            outside.extend(paths.filter(|it| !self.covers(it) && !self.documents.contains_key(it)));
+        }
+        for path in outside.iter().filter(|path| Path::new(path).is_file()) {
+            for file in first_chunks(space, filter_of_path(path, false)).await? {
+                self.add_target(file);
+            }
         }
         Ok(())
     }
@@ -183,13 +278,40 @@ impl StoredFile {
             is_markdown: Format::of_extension(Path::new(origin)) == Some(Format::Markdown),
         })
     }
+}
 
-    fn source<'a>(&'a self, base: &'a str, is_in_vault: bool) -> Source<'a> {
+impl Linked {
+    fn source(&self) -> Source<'_> {
         Source {
             origin: &self.origin,
-            base,
-            is_in_vault,
+            base: &self.base,
+            is_in_vault: self.is_in_vault,
         }
+    }
+
+    /// The ids of the other documents that its links lead to.
+    fn resolve(
+        &mut self,
+        own: &str,
+        targets: &mut Targets,
+        summary: &mut Summary,
+    ) -> BTreeSet<String> {
+        let (mut wanted, mut unresolved) = (BTreeSet::new(), 0);
+        for link in &self.links {
+            match targets.find(link, self.source()) {
+                Some(id) => wanted.extend(Some(id).filter(|id| id != own)),
+                None => unresolved += u64::from(names_note(link)),
+            }
+        }
+        self.unresolved = unresolved;
+        if wanted.len() > EDGES_PER_REPLACE_MAX {
+            summary.warnings.push(format!(
+                "{own} links to {} documents, and is associated with only {EDGES_PER_REPLACE_MAX}; split it",
+                wanted.len()
+            ));
+            wanted = wanted.into_iter().take(EDGES_PER_REPLACE_MAX).collect();
+        }
+        wanted
     }
 }
 
@@ -235,7 +357,7 @@ fn base_of(origin: &str, directory: Option<&str>) -> (String, bool) {
     }
 }
 
-fn read(file: &StoredFile, is_in_vault: bool) -> Option<Linked> {
+fn read(file: &StoredFile, base: String, is_in_vault: bool) -> Option<Linked> {
     let mut links = BTreeSet::new();
     if file.has_links {
         let path = Some(Path::new(&file.origin)).filter(|path| path.is_file())?;
@@ -245,35 +367,13 @@ fn read(file: &StoredFile, is_in_vault: bool) -> Option<Linked> {
     }
     Some(Linked {
         version: file.version,
+        origin: file.origin.clone(),
+        base,
+        is_in_vault,
         links,
         targets: None,
+        unresolved: 0,
     })
-}
-
-/// The ids of the other documents that the links lead to.
-fn resolve(
-    file: &StoredFile,
-    (links, source): (&BTreeSet<Link>, Source<'_>),
-    targets: &mut Targets,
-    summary: &mut Summary,
-) -> BTreeSet<String> {
-    let mut wanted = BTreeSet::new();
-    for link in links {
-        match targets.find(link, source) {
-            Some(id) => wanted.extend(Some(id).filter(|id| *id != file.id)),
-            None => summary.links.links_unresolved += u64::from(names_note(link)),
-        }
-    }
-    if wanted.len() > EDGES_PER_REPLACE_MAX {
-        summary.warnings.push(format!(
-            "{} links to {} documents, and is associated with only {EDGES_PER_REPLACE_MAX}; split it",
-            file.id,
-            wanted.len()
-        ));
-        wanted = wanted.into_iter().take(EDGES_PER_REPLACE_MAX).collect();
-    }
-    summary.links.links += wanted.len() as u64;
-    wanted
 }
 
 /// False for an image or another attachment, which nobody expects to be stored.

@@ -34,7 +34,13 @@ impl Targets {
             let paths = self.ends.entry(path[at + 1..].to_owned()).or_default();
             paths.insert(path.clone());
         }
-        self.spelled.insert(origin.to_owned(), id.to_owned());
+        if self
+            .spelled
+            .insert(origin.to_owned(), id.to_owned())
+            .is_none()
+        {
+            self.shortest.clear();
+        }
         self.ids.entry(path).or_insert_with(|| id.to_owned());
     }
 
@@ -87,6 +93,12 @@ pub(super) fn paths(link: &Link, source: Source<'_>) -> Vec<String> {
     let targets = spellings(&link.target);
     let beneath = |directory| targets.iter().map(move |target| joined(directory, target));
     directories.into_iter().flat_map(beneath).collect()
+}
+
+/// A link can lead to a file only if they share one of these names.
+pub(super) fn file_names(path: &str) -> impl Iterator<Item = String> + use<> {
+    let name = path.split('/').rfind(|it| !matches!(*it, "" | "."));
+    spellings(&folded(name.unwrap_or_default())).into_iter()
 }
 
 /// A note's extension may be left out, and its name may have a dot of its own.
