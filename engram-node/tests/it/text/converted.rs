@@ -122,6 +122,27 @@ fn every_chunk_of_a_long_table_names_its_columns() {
 }
 
 #[test]
+fn a_csv_file_that_is_too_long_with_the_names_of_its_columns_is_added_as_text() {
+    let project = Project::new();
+    let names = Vec::from_iter((0..40).map(|at| format!("{} {at}", "Column".repeat(16))));
+    let rows = format!("{}\n", ["1"; 40].join(",")).repeat(2_200);
+    project.write(
+        "wide.csv",
+        format!("{}\n{rows}tortoise,2\n", names.join(",")),
+    );
+    let summary = project.add(&["wide.csv"]);
+    assert_eq!(counts(&summary), [1, 0, 0, 0]);
+    let warnings = summary["warnings"].to_string();
+    assert!(
+        warnings.contains("wide.csv: it is added as plain text"),
+        "{warnings}"
+    );
+    let hits = project.hits("s", "tortoise", &[]);
+    let content = hits[0]["memory"]["content"].as_str().unwrap();
+    assert!(content.contains("tortoise,2"), "{content}");
+}
+
+#[test]
 fn a_bad_file_is_named_and_does_not_stop_a_directory() {
     let project = Project::new();
     project.write("docs/cut.docx", b"PK\x03\x04");

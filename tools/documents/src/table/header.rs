@@ -3,7 +3,7 @@
 //! A row of data that is taken for the header would put a wrong name before every value, so an
 //! unmarked header must look like one, and differ from the rows beneath it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use super::{Cell, Header, Row};
@@ -15,6 +15,11 @@ const HEADER_ROWS: usize = 5;
 const NAME_BYTES: usize = 150;
 /// A table with so many rows beneath its first holds data, and does not lay out a page.
 const DATA_ROWS: usize = 5;
+/// What people write where a number is missing, in lower case and with only its letters.
+const NO_VALUE: [&str; 16] = [
+    "", "na", "nan", "nil", "no", "none", "null", "unknown", "missing", "pending", "tba", "tbc",
+    "tbd", "free", "x", "ka",
+];
 
 /// Whether the text is a number, an amount or a date in figures.
 pub(crate) fn is_value(text: &str) -> bool {
@@ -59,6 +64,39 @@ pub(super) fn find(rows: &[Row], likelihood: Option<Header>) -> Option<Range<usi
         }
     };
     is_header.then_some(start..end)
+}
+
+/// Whether the first of `rows` names the columns of a new table, although it has the shape of the data `above`. It must
+/// repeat one of the `labels` in its column, or have names in all the columns of numbers, above or beneath it.
+pub(super) fn begins_table(above: &[Row], rows: &[Row], labels: &BTreeMap<usize, String>) -> bool {
+    let above = &above[above.len().saturating_sub(SAMPLED_ROWS)..];
+    let body = rows[1..].iter().take(SAMPLED_ROWS);
+    let body = &rows[1..=body.take_while(|it| !it.follows_gap).count()];
+    let label_of = |cell: &Cell| labels.get(&cell.columns.start).map_or("", String::as_str);
+    let is_lower = |text: &str| text.starts_with(char::is_lowercase);
+    let is_name = |cell: &Cell| {
+        let letters = cell
+            .text
+            .to_lowercase()
+            .replace(|it: char| !it.is_alphabetic(), "");
+        (is_year(&cell.text) || !NO_VALUE.contains(&letters.as_str()))
+            && (is_lower(label_of(cell)) || !is_lower(&cell.text))
+    };
+    let cells = &rows[0].cells;
+    let is_data = |cell: &Cell| beneath(cell, above).any(|it| it.text == cell.text);
+    let is_numeric = |cell: &&Cell| has_values(cell, above) || has_values(cell, body);
+    let mut numeric = cells.iter().filter(is_numeric).peekable();
+    !cells.iter().any(is_data)
+        && (cells.iter().any(|it| *it.text == *label_of(it))
+            || numeric.peek().is_some() && numeric.all(is_name))
+}
+
+/// Whether the rows have numbers in the cell's column.
+fn has_values(cell: &Cell, rows: &[Row]) -> bool {
+    let (values, all) = beneath(cell, rows).fold((0, 0), |(values, all), it| {
+        (values + usize::from(is_value(&it.text)), all + 1)
+    });
+    values >= 2 && 10 * values >= 9 * all
 }
 
 /// A single cell in the first column is a title.
@@ -132,13 +170,7 @@ fn stands_out(row: &Row, body: &[Row], likelihood: Option<Header>) -> bool {
     let Some(first) = body.first() else {
         return false;
     };
-    let names_values = |name: &Cell| {
-        let (values, all) = beneath(name, body).fold((0, 0), |(values, all), it| {
-            (values + usize::from(is_value(&it.text)), all + 1)
-        });
-        values >= 2 && 10 * values >= 9 * all
-    };
-    let has_values = row.cells.iter().any(names_values);
+    let has_values = row.cells.iter().any(|it| has_values(it, body));
     let is_bold = is_bold(row) && !is_bold(first);
     let distinct = BTreeSet::from_iter(row.cells.iter().map(|it| &it.text)).len();
     match likelihood {

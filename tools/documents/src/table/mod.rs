@@ -229,12 +229,20 @@ impl Table {
             if at >= header.end && has_labels && self.header_rows.contains(&texts(row)) {
                 continue;
             }
-            // An empty row among the data is more common than a second table of the same width.
+            // An empty row among the data is more common than a second table of the same width, so that needs proof.
             let is_as_wide = |names: &Vec<_>| names.len() == row.cells.len();
             let goes_on =
                 has_labels && self.header_rows.iter().any(is_as_wide) && !header::is_bold(row);
-            if at >= header.end && (at == 0 || row.follows_gap && !goes_on || row.is_marked) {
-                let likelihood = (!has_labels).then_some(likelihood);
+            let is_second = at >= header.end
+                && row.follows_gap
+                && goes_on
+                && header::begins_table(&rows[header.end..at], &rows[at..], &self.labels);
+            let may_begin = at == 0 || row.follows_gap && !goes_on || row.is_marked;
+            if at >= header.end && may_begin || is_second {
+                let likelihood = match is_second {
+                    true => Some(Header::Expected),
+                    false => (!has_labels).then_some(likelihood),
+                };
                 if let Some(found) = header::find(&rows[at..], likelihood) {
                     header = at + found.start..at + found.end;
                     self.name_columns(&rows[header.clone()]);

@@ -147,6 +147,46 @@ fn a_slip_in_a_csv_file_moves_no_value_to_another_column() {
 }
 
 #[test]
+fn a_second_table_of_the_same_width_has_its_own_header() {
+    let last = |text: String| rows(text, Format::Csv).pop().unwrap();
+    let after_gap = |rows| last(format!("Name,City,Age\nAnn,Oslo,31\nBob,Rome,40\n\n{rows}"));
+    for (rows, expected) in [
+        (
+            "Item,Shop,Price\nTea,Mill,3\nJam,Farm,4",
+            "Item: Jam | Shop: Farm | Price: 4",
+        ),
+        (
+            "Pet,Kind,Owner\nRex,dog,Ann",
+            "Pet: Rex | Kind: dog | Owner: Ann",
+        ),
+        (
+            "Name,Team,role\nCleo,Red,cook",
+            "Name: Cleo | Team: Red | role: cook",
+        ),
+        (
+            "Cleo,Bern,N/A\nDan,Riga,43\nEve,Graz,9",
+            "Name: Eve | City: Graz | Age: 9",
+        ),
+        (
+            "Cleo,Bern,adult\nDan,Riga,43\nEve,Graz,9",
+            "Name: Eve | City: Graz | Age: 9",
+        ),
+        (
+            "Cleo,Oslo,Adult\nDan,Riga,43\nEve,Graz,9",
+            "Name: Eve | City: Graz | Age: 9",
+        ),
+        (
+            "Cleo,Bern,2001\nDan,Riga,43\nEve,Graz,9",
+            "Name: Eve | City: Graz | Age: 9",
+        ),
+    ] {
+        assert_eq!(after_gap(rows), expected);
+    }
+    let narrow = "Name,Age\nAnn,31\nBob,40\n\nItem,Price\nTea,3\nJam,4";
+    assert_eq!(last(narrow.to_owned()), "Item: Jam | Price: 4");
+}
+
+#[test]
 fn a_long_markdown_table_stays_a_table_with_the_same_lines() {
     let head = "| **Ship** | Debit | Credit |\n| --- | --- | --- |\n";
     let table = |row: &str, count| head.to_owned() + &row.repeat(count);
