@@ -15,8 +15,6 @@ const SPEAKER: &str = "speaker";
 const ROLE: &str = "role";
 const TIME: &str = "time";
 pub const USER: &str = "user";
-/// Characters that are embedded of a turn of an assistant, a tool or the system. Keywords cover all of it.
-const EMBEDDED_CHARACTERS_MAX: usize = 300;
 /// Digits of a position in a [`TurnKey`].
 const POSITION_DIGITS: usize = 10;
 
@@ -124,15 +122,6 @@ impl MessageMarks {
     pub fn text<'a>(&self, content: &'a str) -> &'a str {
         let rest = self.name().and_then(|name| content.strip_prefix(name));
         rest.and_then(|it| it.strip_prefix(": ")).unwrap_or(content)
-    }
-
-    /// The part of the content that is embedded.
-    #[must_use]
-    pub fn embedded<'a>(&self, content: &'a str) -> &'a str {
-        match content.char_indices().nth(EMBEDDED_CHARACTERS_MAX) {
-            Some((end, _)) if !self.is_human() => &content[..end],
-            _ => content,
-        }
     }
 }
 

@@ -244,10 +244,17 @@ impl Pack {
             self.distances(vector, &rows),
             self.contributions(query, &rows)
         )?;
+        let mut embeddings = match vector.is_empty() {
+            true => Vec::new().into_iter(),
+            false => self.embeddings(&rows).await?.into_iter(),
+        };
         let each = memories.into_iter().zip(distances).zip(terms);
-        Ok(each
-            .map(|(((memory, _), distance), terms)| Scored::new(memory, distance, terms))
-            .collect())
+        let scored = |(((memory, _), distance), terms)| {
+            let mut scored = Scored::new(memory, distance, terms);
+            scored.embedding = embeddings.next().flatten();
+            scored
+        };
+        Ok(each.map(scored).collect())
     }
 
     /// For each row, what each term adds to its score.

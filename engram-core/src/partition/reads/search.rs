@@ -23,6 +23,9 @@ pub struct Scored {
     pub distance: Option<f32>,
     /// What each term of the question adds to its BM25 score.
     pub terms: Vec<f64>,
+    /// The vector that was compared.
+    #[doc(hidden)]
+    pub embedding: Option<Vec<f32>>,
 }
 
 impl Scored {
@@ -33,6 +36,7 @@ impl Scored {
             memory,
             distance,
             terms,
+            embedding: None,
         }
     }
 }
@@ -174,6 +178,7 @@ impl Partition {
                 distance: found.embedding.as_deref().map(&distance),
                 terms: terms.clone(),
                 memory: found.memory,
+                embedding: found.embedding,
             });
         }
         self.health.check()?;

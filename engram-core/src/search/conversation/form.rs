@@ -7,6 +7,12 @@ const TIME_WORDS: [&str; 24] = [
     "month", "months", "year", "years", "days",
     "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
 ];
+/// First words of a turn that answers the one before, and seldom brings up something new.
+#[rustfmt::skip]
+const ACKNOWLEDGING: [&str; 26] = [
+    "thanks", "thank", "sure", "yes", "yeah", "yep", "ok", "okay", "hmm", "great", "sounds", "that", "got", "no",
+    "alright", "perfect", "awesome", "cool", "right", "absolutely", "exactly", "wow", "oh", "ah", "haha", "nice",
+];
 const ASKING_WHEN: [&str; 6] = [
     "how long",
     "what year",
@@ -25,6 +31,8 @@ impl Form {
     pub(super) const ENDS_IN_QUESTION: u64 = 2;
     pub(super) const FIRST_PERSON: u64 = 4;
     pub(super) const HAS_TIME_WORD: u64 = 8;
+    pub(super) const ACKNOWLEDGES: u64 = 16;
+    pub(super) const HAS_NUMBER: u64 = 32;
     const FLAG_BITS: u32 = 8;
 
     /// Time words are looked for only if the question [asks when](asks_when).
@@ -39,6 +47,10 @@ impl Form {
         flags |= u64::from(with_time_words && has_any(text, &TIME_WORDS)) * Self::HAS_TIME_WORD;
         flags |= u64::from(text.contains('?')) * Self::ASKS;
         flags |= u64::from(text.trim_end().ends_with('?')) * Self::ENDS_IN_QUESTION;
+        let first_word = text.split_ascii_whitespace().next().unwrap_or_default();
+        flags |= u64::from(has_any(first_word, &ACKNOWLEDGING)) * Self::ACKNOWLEDGES;
+        let has_digit = (text.bytes()).fold(false, |found, it| found | it.is_ascii_digit());
+        flags |= u64::from(has_digit) * Self::HAS_NUMBER;
         Self(words << Self::FLAG_BITS | flags)
     }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::text::{PLACES, Project, QUESTION, counts, ids, list, sections};
+use crate::text::{PLACES, Project, QUESTION, counts, ids, list, scores, sections};
 
 #[test]
 fn only_the_graph_finds_the_second_passage() {
@@ -101,4 +101,80 @@ fn a_date_that_a_memory_answers_by_its_time_does_not_lower_its_relevance() {
     );
     assert!(relevance("Where did I live in May 2023?") > 0.25);
     assert!(relevance("Which compiler crashed in May 2023?") < 0.25);
+}
+
+#[test]
+fn an_answer_after_a_long_preamble_is_found_also_after_a_change_of_model() {
+    let project = Project::new();
+    let preamble = "That is a very good question, and there are many things to consider here. \
+                    Let me go through the background first, so that the advice makes sense. ";
+    let answer = "Keep the tortoise under a heat lamp, and feed it dandelion leaves and clover.";
+    let long = preamble.repeat(8) + answer;
+    let short = [
+        "I need to renew my passport before June",
+        "My sister is moving to Porto",
+        "I started running in the mornings",
+        "Our team ships the new parser on Friday",
+        "I have a dentist's appointment next week",
+        "My laptop's battery is weak",
+        "I am learning the cello",
+        "We painted the kitchen",
+    ];
+    let mut turns = Vec::from_iter(short.map(|it| json!({"role": "user", "content": it})));
+    turns.push(json!({"id": "long", "role": "assistant", "content": long}));
+    project.write("chat.json", json!(turns).to_string());
+    let create = ["--embedder", "builtin:int8", "--partitions", "3"];
+    project.json(&[&["space", "create", "wide"][..], &create].concat());
+    for space in ["s", "wide"] {
+        project.json(&["add", space, "--messages", "chat.json"]);
+    }
+    // No word of this question is in the turn.
+    let first = |space, mode| {
+        let hits = project.hits(space, "What does a pet reptile eat?", &["--mode", mode]);
+        ids(&hits).remove(0)
+    };
+    for (space, mode) in [("s", "graph"), ("s", "vector"), ("wide", "graph")] {
+        assert_eq!(first(space, mode), "long", "{space}, {mode}");
+    }
+    project.json(&["space", "reembed", "wide", "--embedder", "builtin"]);
+    let similarity = |space| {
+        let hits = project.hits(space, answer, &["--mode", "vector", "--explain"]);
+        hits[0]["explanation"]["vector"].as_f64().expect("a cosine")
+    };
+    assert!((similarity("wide") - similarity("s")).abs() < 0.05);
+    assert_eq!(first("wide", "graph"), "long");
+}
+
+#[test]
+fn a_chat_between_people_is_ranked_alike_on_any_layout_and_in_a_pack() {
+    let project = Project::new();
+    let texts = [
+        "Hi Bob!",
+        "Hi Ann! What is new?",
+        "I got a tortoise, and named him Bruno",
+        "Lovely. I took up the cello",
+        "Thanks, Bob!",
+        "Bye, Ann",
+    ];
+    let turn = |at: usize| {
+        let (speaker, text) = (["Ann", "Bob"][at % 2], texts[at % texts.len()]);
+        json!({"id": at, "session": at / 4, "time": "2023-05-08", "speaker": speaker, "text": text})
+    };
+    project.write(
+        "chat.json",
+        json!(Vec::from_iter((0..8).map(turn))).to_string(),
+    );
+    let create = ["--embedder", "builtin:int8", "--partitions", "3"];
+    project.json(&[&["space", "create", "wide"][..], &create].concat());
+    for space in ["s", "wide"] {
+        project.json(&["add", space, "--messages", "chat.json"]);
+    }
+    let question = "Which animal does Ann keep?";
+    let hits = project.hits("s", question, &["--explain"]);
+    assert_eq!(hits[0]["id"], "2", "{hits}");
+    assert!(hits.to_string().contains("like the best turns"), "{hits}");
+    assert_eq!(scores(&project.hits("wide", question, &[])), scores(&hits));
+    project.json(&["pack", "s", "chat.pack"]);
+    let packed = project.hits("s", question, &["--pack", "chat.pack"]);
+    assert_eq!(scores(&packed), scores(&hits));
 }

@@ -12,6 +12,7 @@ mod options;
 mod order;
 mod turns;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
@@ -106,13 +107,10 @@ impl TextRoom {
         if options.bounds_time() {
             self.require_nodes_of(Release::THIRD, "a search with since or until")?;
         }
-        let (vector, truncated) = self
-            .question_vector(&space, &request, mode, deadline)
-            .await?;
         let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
-        let survey = self.first_round(&reading, (&request, mode), &mut positions);
-        let survey = survey.await?;
+        let (survey, (vector, truncated)) =
+            Box::pin(self.analyse(&reading, (&request, mode), &mut positions)).await?;
         options.narrow(&mut request.filter, survey.has_validity);
         let states_times = survey.has_messages || survey.has_validity;
         let wanted = options.candidates(limit, states_times, survey.has_validity);
@@ -153,6 +151,28 @@ impl TextRoom {
             truncated,
             token: Some(positions.token()),
         })
+    }
+
+    /// The first round, and the question's vector. Among messages, a request for an overview is looked up by its topic.
+    async fn analyse(
+        &self,
+        reading: &Reading<'_>,
+        (request, mode): (&v1::RetrievalRequest, Mode),
+        positions: &mut Positions,
+    ) -> Result<(Survey, (Vec<f32>, bool)), Failure> {
+        let mut survey = self
+            .first_round(reading, (request, mode), positions)
+            .await?;
+        let mut asked = Cow::Borrowed(request);
+        if survey.has_messages
+            && mode == Mode::Graph
+            && let Some(topic) = conversation::overview_topic(&request.query)
+        {
+            asked.to_mut().query = topic;
+            survey = self.first_round(reading, (&asked, mode), positions).await?;
+        }
+        let vector = self.question_vector(reading.space, &asked, mode, reading.deadline);
+        Ok((survey, vector.await?))
     }
 
     /// Empty if the search compares no vectors. Also says whether the question was truncated.

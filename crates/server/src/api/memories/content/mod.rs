@@ -1,5 +1,6 @@
 //! What is made from a memory's text: terms, a vector, and links to names.
 
+pub(in crate::api) mod long_turns;
 pub(in crate::api) mod names;
 pub(in crate::api) mod text_answers;
 mod text_reads;

@@ -9,6 +9,7 @@ use engram_core::text::document::PROPERTY;
 use engram_core::text::{BatchAnalyser, NAME_LABEL};
 use engram_core::time::normalise_validity;
 
+use super::long_turns::Content;
 use super::vectors::Embedder;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -58,16 +59,16 @@ impl MemoriesRoom {
         if let Some(embedder) = Embedder::of(space) {
             let wanted = ops.iter().enumerate();
             let wanted = wanted.filter_map(|(place, op)| Some((place, text_to_embed(op)?)));
-            let (places, texts): (Vec<usize>, Vec<&str>) = wanted.unzip();
-            let vectors = self.vectors(embedder, &texts, deadline).await?;
+            let (places, contents): (Vec<usize>, Vec<Content>) = wanted.unzip();
+            let vectors = Box::pin(self.content_vectors(embedder, &contents, deadline)).await?;
             for (place, found) in places.into_iter().zip(vectors) {
                 truncated[place] |= found.truncated;
                 prepared.cache_hits += u64::from(found.is_cached);
                 prepared.embedded += u64::from(!found.is_cached);
                 let embedding = input::embedding(&space.config, found.vector, embedder.identity)?;
-                // A key stands for the vector of a whole content.
-                let key =
-                    Some(found.key).filter(|_| text_to_embed(&ops[place]) == content(&ops[place]));
+                // A key stands for the vector that the model gives to a whole content.
+                let has_parts = text_to_embed(&ops[place]).is_some_and(Content::has_parts);
+                let key = Some(found.key).filter(|_| !has_parts);
                 let (model, text) = match &mut ops[place] {
                     Op::RememberText(memory, text) => {
                         memory.embedding = Some(embedding);
@@ -158,7 +159,7 @@ fn content(op: &Op) -> Option<&str> {
     }
 }
 
-fn text_to_embed(op: &Op) -> Option<&str> {
+fn text_to_embed(op: &Op) -> Option<Content<'_>> {
     let properties = match op {
         Op::RememberText(memory, _) if memory.embedding.is_none() && !is_name(memory) => {
             &memory.values
@@ -166,8 +167,10 @@ fn text_to_embed(op: &Op) -> Option<&str> {
         Op::Update(update) if update.embedding.is_none() => &update.set_properties,
         _ => return None,
     };
-    let (content, message) = (content(op)?, MessageMarks::of(properties.get(PROPERTY)));
-    Some(message.map_or(content, |it| it.embedded(content))).filter(|it| !it.trim().is_empty())
+    Some(Content {
+        text: content(op).filter(|it| !it.trim().is_empty())?,
+        is_turn: MessageMarks::of(properties.get(PROPERTY)).is_some(),
+    })
 }
 
 /// A content that became blank must not keep the vector of the text before.

@@ -17,7 +17,9 @@ use futures::future::join_all;
 use super::{Tally, check};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
-use crate::api::base::reads::unfit;
+use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::token::Freshness;
+use crate::api::memories::content::long_turns::{Content, TURN_PART_BYTES_MAX};
 use crate::api::memories::content::vectors::Embedder;
 use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
@@ -204,15 +206,25 @@ impl Round<'_> {
             ReembedPhase::Sealed => STEP_WAIT,
             _ => EMBED_WAIT,
         })?;
-        let texts = Vec::from_iter(contents.iter().map(|it| it.content.as_str()));
-        let vectors = self.services.vectors(embedder, &texts, deadline).await?;
+        let hash = |it: &UnstagedContent| fixed("a hash", &it.memory).map(MemoryHash);
+        let hashes: Result<Vec<_>, _> = contents.iter().map(hash).collect();
+        let hashes = hashes.map_err(|_| unfit("a content's hash"))?;
+        let texts = || (contents.iter().map(|it| it.content.as_str())).zip(hashes.iter().copied());
+        let long = texts().filter(|(text, _)| text.len() > TURN_PART_BYTES_MAX);
+        let long = Vec::from_iter(long.map(|(_, hash)| hash));
+        let reading = Reading::new(self.space, &Freshness::Linearizable, deadline);
+        let turns = Box::pin(self.services.messages_among(&reading, &long)).await?;
+        let texts = Vec::from_iter(texts().map(|(text, hash)| Content {
+            text,
+            is_turn: turns.contains(&hash),
+        }));
+        let vectors = Box::pin(self.services.content_vectors(embedder, &texts, deadline)).await?;
         let truncated = vectors.iter().filter(|found| found.truncated).count();
         let (config, mut command) = (target.config(&self.space.config), self.command());
-        for (content, found) in contents.iter().zip(vectors) {
-            let hash = fixed("a hash", &content.memory).map_err(|_| unfit("a content's hash"))?;
+        for (hash, found) in hashes.into_iter().zip(vectors) {
             let embedding = input::embedding(&config, found.vector, &target.model)?;
             let vector = StagedVector::new(found.key, embedding);
-            command.vectors.insert(MemoryHash(hash), vector);
+            command.vectors.insert(hash, vector);
         }
         // Also if the round has ended meanwhile: the next one would pay for these vectors again.
         let router = self.services.router();

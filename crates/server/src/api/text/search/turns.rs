@@ -7,7 +7,7 @@ use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::conversation::{MessageMarks, TurnKey};
 use engram_core::partition::Partition;
 use engram_core::search::conversation::{
-    self, Form, Question, REPORTED_WITHIN_MILLIS, Turn, Turns, asks_when,
+    self, Form, Question, REPORTED_WITHIN_MILLIS, Turn, Turns, asks_when, is_by_person, sketch,
 };
 use engram_core::search::{Scored, score};
 use engram_core::text::document::PROPERTY;
@@ -20,7 +20,7 @@ use super::Rounds;
 use super::options::both;
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::{FanOut, Part, PartitionRead};
-use crate::api::base::reads::unfit;
+use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Positions;
 use crate::api::memories::content::text_answers::{hashes, question};
 use crate::api::memories::content::text_source::{TextSource, blocking};
@@ -33,6 +33,7 @@ impl Rounds<'_> {
     pub(super) fn conversation_question(&self) -> Question<'_> {
         Question {
             text: &self.request.query,
+            vector: &self.question.vector,
             terms: self.survey.keywords.terms.iter().map(|it| it.0).collect(),
             period: self.options.period,
         }
@@ -82,13 +83,33 @@ impl TextRoom {
         self.read_turns(rounds, query.clone(), &mut turns, positions)
             .await?;
         let has_others = turns.len() < candidates.len() || turns.is_empty();
-        let bounds = conversation::neighbourhoods(&candidates, &turns).into_iter();
+        let question = rounds.conversation_question();
+        let bounds = question.neighbourhoods(&candidates, &turns).into_iter();
         query.bounds = bounds.flat_map(|(low, high)| [low, high]).collect();
         if !query.bounds.is_empty() {
             self.read_turns(rounds, query, &mut turns, positions)
                 .await?;
         }
         Ok((turns, has_others))
+    }
+
+    /// Those of the memories that are messages.
+    pub(in crate::api::text) async fn messages_among(
+        &self,
+        reading: &Reading<'_>,
+        memories: &[MemoryHash],
+    ) -> Result<BTreeSet<MemoryHash>, Failure> {
+        if memories.is_empty() || self.require_nodes_of(Release::THIRD, "a message").is_err() {
+            return Ok(BTreeSet::new());
+        }
+        let query = TurnsQuery {
+            question: Some(peer::Question::default()),
+            memories: hashes_to_peer(memories),
+            ..Default::default()
+        };
+        let mut positions = Positions::default();
+        let read = self.gather(reading, query, &mut positions).await?;
+        read.iter().map(ReadTurn::hash).collect()
     }
 
     async fn read_turns(
@@ -100,7 +121,7 @@ impl TextRoom {
     ) -> Result<(), Failure> {
         let metric = rounds.reading.space.config.metric;
         for read in self.gather(&rounds.reading, query, positions).await? {
-            let memory = fixed("a hash", &read.memory).map_err(|_| unfit("a search"))?;
+            let memory = read.hash()?;
             let marks = MessageMarks {
                 turn: TurnKey::parse(&read.turn).ok_or_else(|| unfit("a search"))?,
                 session: String::new(),
@@ -113,8 +134,9 @@ impl TextRoom {
                 form: Form(read.form),
                 vector: read.distance.map(|it| score(metric, it)),
                 terms: read.terms,
+                sketch: read.sketch,
             };
-            turns.insert(MemoryHash(memory), turn);
+            turns.insert(memory, turn);
         }
         Ok(())
     }
@@ -160,6 +182,15 @@ pub(in crate::api) struct ReadTurn {
     distance: Option<f32>,
     #[prost(double, repeated, tag = "8")]
     terms: Vec<f64>,
+    #[prost(bytes = "vec", tag = "9")]
+    sketch: Vec<u8>,
+}
+
+impl ReadTurn {
+    fn hash(&self) -> Result<MemoryHash, Failure> {
+        let hash = fixed("a hash", &self.memory).map_err(|_| unfit("a search"))?;
+        Ok(MemoryHash(hash))
+    }
 }
 
 impl TurnsQuery {
@@ -191,7 +222,9 @@ impl TurnsQuery {
     fn turns(&self, scored: Vec<engram_core::partition::Scored>) -> TurnsAnswer {
         let turns = scored.into_iter().filter_map(|scored| {
             let marks = MessageMarks::of(scored.memory.values.get(PROPERTY))?;
+            let embedding = scored.embedding.filter(|_| is_by_person(&marks));
             Some(ReadTurn {
+                sketch: embedding.as_deref().map(sketch).unwrap_or_default(),
                 memory: scored.memory.id.hash().0.to_vec(),
                 turn: marks.turn.at(marks.turn.position),
                 form: Form::of(marks.text(&scored.memory.content), self.with_time_words).0,

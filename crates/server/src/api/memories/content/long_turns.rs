@@ -1,0 +1,154 @@
+//! The vector of a long turn: the mean of the vectors of its parts, so that all of the turn can be found (ADR 0049).
+
+use engram_cluster::routing::Deadline;
+use engram_core::text::VectorKey;
+
+use super::vectors::{Embedder, TextVector};
+use crate::api::base::failure::Failure;
+use crate::api::memories::MemoriesRoom;
+
+/// A longer turn is embedded in parts of at most this size, which small models read whole.
+pub(in crate::api) const TURN_PART_BYTES_MAX: usize = 600;
+/// Parts that are embedded of one turn. Those of a longer turn are chosen evenly, and keywords cover all of it.
+const TURN_PARTS_MAX: usize = 64;
+/// Parts that are embedded between two looks at the deadline.
+const PARTS_PER_STEP: usize = 64;
+
+/// A text to embed.
+#[derive(Clone, Copy)]
+pub(in crate::api) struct Content<'a> {
+    pub text: &'a str,
+    pub is_turn: bool,
+}
+
+impl<'a> Content<'a> {
+    pub fn has_parts(self) -> bool {
+        self.is_turn && self.text.len() > TURN_PART_BYTES_MAX
+    }
+
+    /// At least one. Also says whether some are left out.
+    fn parts(self) -> (Vec<&'a str>, bool) {
+        if !self.has_parts() {
+            return (vec![self.text], false);
+        }
+        let (mut parts, mut rest) = (Vec::new(), self.text.trim());
+        while rest.len() > TURN_PART_BYTES_MAX {
+            let (part, after) = rest.split_at(end_of_first_part(rest));
+            parts.push(part.trim_end());
+            rest = after.trim_start();
+        }
+        parts.push(rest);
+        let (all, kept) = (parts.len(), parts.len().min(TURN_PARTS_MAX));
+        let chosen = (0..kept).map(|at| parts[at * (all - 1) / (kept - 1).max(1)]);
+        (chosen.collect(), kept < all)
+    }
+}
+
+/// Parts have about equal sizes, and end with a line, a sentence or a word if they can.
+fn end_of_first_part(text: &str) -> usize {
+    let even = text.len() / text.len().div_ceil(TURN_PART_BYTES_MAX);
+    let size = (even + TURN_PART_BYTES_MAX / 8).min(TURN_PART_BYTES_MAX);
+    let head = &text[..text.floor_char_boundary(size)];
+    let sentence = head.rfind('\n').max(head.rfind(". ").map(|at| at + 1));
+    let mut ends = [sentence, head.rfind(' ')].into_iter().flatten();
+    ends.find(|end| *end >= size / 2).unwrap_or(head.len())
+}
+
+impl MemoriesRoom {
+    /// One vector for each content. Half of the deadline stays for the write: with a model that is too slow for
+    /// that, the last turns are represented by their first parts, and count as truncated.
+    pub(in crate::api) async fn content_vectors(
+        &self,
+        embedder: Embedder<'_>,
+        contents: &[Content<'_>],
+        deadline: Deadline,
+    ) -> Result<Vec<TextVector>, Failure> {
+        let seams = self.router().seams();
+        let reserve = deadline.left(seams) / 2;
+        let parts = Vec::from_iter(contents.iter().map(|it| it.parts()));
+        let firsts = Vec::from_iter(parts.iter().map(|(parts, _)| parts[0]));
+        let mut vectors = self.vectors(embedder, &firsts, deadline).await?;
+
+        let mut later = Vec::new();
+        for (place, (parts, is_truncated)) in parts.iter().enumerate() {
+            later.extend(parts[1..].iter().map(|part| (place, *part)));
+            vectors[place].truncated |= is_truncated;
+        }
+        let mut left = &later[..];
+        while !left.is_empty() && deadline.left(seams) > reserve {
+            let (step, rest) = left.split_at(left.len().min(PARTS_PER_STEP));
+            let texts = Vec::from_iter(step.iter().map(|(_, part)| *part));
+            let found = self.vectors(embedder, &texts, deadline).await?;
+            for ((place, _), part) in step.iter().zip(found) {
+                vectors[*place].absorb(&part);
+            }
+            left = rest;
+        }
+        if !left.is_empty() {
+            let (space, parts) = (&embedder.space.config.name, left.len());
+            tracing::warn!(
+                space,
+                parts,
+                "the embedder was too slow for some parts of long turns, which only keywords will find; \
+                 send fewer messages in a call"
+            );
+            (left.iter()).for_each(|(place, _)| vectors[*place].truncated = true);
+        }
+        for (found, content) in vectors.iter_mut().zip(contents) {
+            if content.has_parts() {
+                found.key = VectorKey::of(embedder.identity, content.text);
+                normalise(&mut found.vector);
+            }
+        }
+        Ok(vectors)
+    }
+}
+
+impl TextVector {
+    fn absorb(&mut self, part: &Self) {
+        for (sum, it) in self.vector.iter_mut().zip(&part.vector) {
+            *sum += it;
+        }
+        self.truncated |= part.truncated;
+        self.is_cached &= part.is_cached;
+    }
+}
+
+fn normalise(vector: &mut [f32]) {
+    let length = vector.iter().map(|it| it * it).sum::<f32>().sqrt();
+    if length.is_normal() {
+        vector.iter_mut().for_each(|it| *it /= length);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parts(text: &str) -> (Vec<&str>, bool) {
+        let is_turn = true;
+        Content { text, is_turn }.parts()
+    }
+
+    #[test]
+    fn parts_cover_the_turn_in_any_script() {
+        for unit in ["One sentence. ", "word ", "語", "x", "a\n\n", "é  "] {
+            for count in [1, 43, 200, 601, 2_000] {
+                let text = unit.repeat(count);
+                let (parts, is_truncated) = parts(&text);
+                let letters = |text: &str| text.replace(char::is_whitespace, "");
+                assert_eq!(letters(&parts.concat()), letters(&text));
+                let fits = |it: &&str| (1..=TURN_PART_BYTES_MAX).contains(&it.len());
+                assert!(parts.iter().all(fits) && !is_truncated, "{unit} {count}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_very_long_turn_keeps_its_beginning_and_its_end() {
+        let text = format!("First. {} Last.", "More words. ".repeat(20_000));
+        let (parts, is_truncated) = parts(&text);
+        assert_eq!((parts.len(), is_truncated), (TURN_PARTS_MAX, true));
+        assert!(parts[0].starts_with("First") && parts[TURN_PARTS_MAX - 1].ends_with("Last."));
+    }
+}
