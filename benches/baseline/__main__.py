@@ -13,7 +13,7 @@ from runner.results import identify
 from . import reads, writes
 from .comparison import COLUMNS, Comparison
 
-PARTS = ("recall", "search", "spread", "writes")
+PARTS = ("recall", "search", "conversation", "spread", "writes")
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -46,6 +46,8 @@ def main() -> int:
         reads.recall(comparison)
     if "search" in parts:
         reads.search(comparison, options.passages)
+    if "conversation" in parts:
+        reads.conversation(comparison)
     if "spread" in parts:
         reads.spread(comparison, nodes=1)
         reads.spread(comparison, nodes=3)

@@ -1,16 +1,18 @@
-"""Recall and spreads on WordNet, and search in generated passages."""
+"""Recall and spreads on WordNet, and search in generated passages and in conversations."""
 
 import json
 import random
 import statistics
 import tempfile
 import time
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any
 
 import numpy as np
+from conversations import SETS, long_conversation, questions
 from corpora import MULTI_HOP, read
 from live_graph.engine import BUSY_SECONDS_MAX, await_idle
 from passages import passages, provider
@@ -30,6 +32,9 @@ FILTERS = {
     "Recall, 1.4 % pass": {"$label": "verb.body"},
 }
 MODES = ("keyword", "fused", "graph")
+TURNS = 10_000
+# Of a turn between people.
+TURN_CHARACTERS = 200
 # The calls in a turn, and their options.
 SPREADS: dict[str, tuple[int, dict[str, Any]]] = {
     "Small spread": (CALLS_PER_TURN, {"hops": 3}),
@@ -86,6 +91,26 @@ def recall(comparison: Comparison) -> None:
             compare(comparison, both, name, partial(call, filter), APPROXIMATE_EQUAL_MIN)
 
 
+@contextmanager
+def added(
+    comparison: Comparison, records: list[dict[str, Any]], *options: str
+) -> Iterator[list[Cluster]]:
+    """One node of each binary, with the records and their generated vectors."""
+    with tempfile.TemporaryDirectory() as scratch, provider() as url:
+        config, file = Path(scratch, "engram.toml"), Path(scratch, "records.jsonl")
+        config.write_text(f'[embedders.mixed]\nurl = "{url}"\nmodel = "mixed"\n')
+        file.write_text("".join(json.dumps(it) + "\n" for it in records))
+
+        def load(cluster: Cluster) -> None:
+            cluster.run("add", SPACE, *options, str(file), "--embedder=mixed")
+            # The first search starts the build of the graph's arrays.
+            cluster.database.space(SPACE).search(records[0]["text"], vector=query_vectors()[0])
+            settle(cluster)
+
+        with comparison.clusters(1, load, f"--config={config}") as both:
+            yield both
+
+
 def search(comparison: Comparison, size: int) -> None:
     vectors, texts = (
         query_vectors(),
@@ -97,21 +122,30 @@ def search(comparison: Comparison, size: int) -> None:
         hits = space.search(text, mode=mode, vector=vector)
         return {(it.id, it.memory.content, it.score if mode == "keyword" else 0) for it in hits}
 
-    with tempfile.TemporaryDirectory() as scratch, provider() as url:
-        config, file = Path(scratch, "engram.toml"), Path(scratch, "passages.jsonl")
-        config.write_text(f'[embedders.mixed]\nurl = "{url}"\nmodel = "mixed"\n')
-        file.write_text("".join(json.dumps(it) + "\n" for it in passages(size)))
+    with added(comparison, passages(size)) as both:
+        for mode in MODES:
+            equal_min = 1 if mode == "keyword" else APPROXIMATE_EQUAL_MIN
+            compare(comparison, both, f"Search, {mode}", partial(call, mode), equal_min)
 
-        def load(cluster: Cluster) -> None:
-            cluster.run("add", SPACE, str(file), "--embedder=mixed")
-            # The first search starts the build of the graph's arrays.
-            call("graph", cluster.database.space(SPACE), 0)
-            settle(cluster)
 
-        with comparison.clusters(1, load, f"--config={config}") as both:
-            for mode in MODES:
-                equal_min = 1 if mode == "keyword" else APPROXIMATE_EQUAL_MIN
-                compare(comparison, both, f"Search, {mode}", partial(call, mode), equal_min)
+def conversation(comparison: Comparison) -> None:
+    """Releases rank turns differently, so any answers pass."""
+    vectors, turns = query_vectors(), long_conversation(TURNS)
+
+    def call(texts: list[str], space: Any, number: int) -> set[Hashable]:
+        hits = space.search(texts[number % len(texts)], vector=vectors[number % len(vectors)])
+        return {it.id for it in hits}
+
+    def by_person(turn: dict[str, Any]) -> dict[str, Any]:
+        speaker = "Ann" if turn["role"] == "user" else "Bob"
+        kept = {key: turn[key] for key in ("id", "session", "time")}
+        return kept | {"speaker": speaker, "text": turn["text"][:TURN_CHARACTERS]}
+
+    for chat, records in (("with an assistant", turns), ("of people", list(map(by_person, turns)))):
+        with added(comparison, records, "--messages") as both:
+            for name in SETS:
+                asked = partial(call, [it["text"] for it in questions(name)])
+                compare(comparison, both, f"Search, chat {chat}, questions of {name}", asked, 0)
 
 
 def spread(comparison: Comparison, nodes: int) -> None:

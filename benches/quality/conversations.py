@@ -11,6 +11,7 @@ from node import Node
 from runner.report import print_header, print_row
 
 SETS = ("beam", "realmem")
+TITLES = {"beam": "BEAM (sample)", "realmem": "RealMem (sample)"}
 THRESHOLD = 0.25
 FOREIGN_QUESTIONS = 100
 
@@ -24,6 +25,18 @@ def lines(name: str, part: str) -> list[Record]:
 
 def questions(name: str) -> list[Record]:
     return lines(name, "queries") if name in SETS else read(name, "queries")
+
+
+def long_conversation(size: int) -> list[Record]:
+    """The turns of all conversations as one, repeated up to the size."""
+    turns = [turn for name in SETS for turn in lines(name, "turns")]
+
+    def copy(at: int) -> Record:
+        turn = turns[at % len(turns)]
+        session = f"{at // len(turns)}/{turn['session']}"
+        return turn | {"id": str(at), "session": session, "text": f"{at} {turn['text']}"}
+
+    return [copy(at) for at in range(size)]
 
 
 def load(node: Node, name: str) -> list[str]:
@@ -56,13 +69,15 @@ def recall(answered: list[tuple[Record, list[Record]]]) -> str:
 
 
 def report_recall(node: Node) -> None:
-    print_header("Conversations", "recall@5 / @10, %", "fused", "graph", "graph, held-out half")
+    modes = ("`fused`", "`graph`", "`graph`, held-out half")
+    print_header("Conversations", "Set", *modes, "The same, several turns of evidence")
     for name in SETS:
         # The weights were fitted on the first, third, fifth... conversation.
         held_out = load(node, name)[1::2]
         fused, graph = (list(answers(node, name, mode)) for mode in ("fused", "graph"))
         others = [it for it in graph if it[0]["conversation"] in held_out]
-        print_row(name, recall(fused), recall(graph), recall(others))
+        several = [it for it in others if len(it[0]["gold"]) > 1]
+        print_row(TITLES[name], *map(recall, (fused, graph, others, several)))
 
 
 def report_relevance(node: Node, spaces: list[str], sources: list[str]) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 import numpy as np
-from conversations import SETS, lines, questions
+from conversations import SETS, long_conversation, questions
 from corpora import MULTI_HOP, data_directory, read
 from node import MODES, Node, running
 from passages import passages, provider, real_passages
@@ -93,16 +93,8 @@ def latency(node: Node, sizes: list[int]) -> None:
 
 
 def conversation(node: Node) -> None:
-    """The turns of all conversations as one, repeated up to the size, and the same texts as passages."""
-    turns = [turn for name in SETS for turn in lines(name, "turns")]
-    turns = [
-        turns[at % len(turns)]
-        | {"id": str(at), "session": f"{at // len(turns)}/{turns[at % len(turns)]['session']}"}
-        for at in range(TURNS)
-    ]
-    for turn in turns:
-        turn["text"] = f"{turn['id']} {turn['text']}"
-    node.add_messages("turns", turns, "--embedder=mixed")
+    """One long conversation, and as many passages."""
+    node.add_messages("turns", long_conversation(TURNS), "--embedder=mixed")
     node.add(f"passages-{TURNS}", passages(TURNS), "--embedder=mixed")
     for space in ("turns", f"passages-{TURNS}"):
         wait_for_index(node, space)
