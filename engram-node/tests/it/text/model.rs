@@ -107,9 +107,15 @@ fn a_date_that_a_memory_answers_by_its_time_does_not_lower_its_relevance() {
 fn an_answer_after_a_long_preamble_is_found_also_after_a_change_of_model() {
     let project = Project::new();
     let preamble = "That is a very good question, and there are many things to consider here. \
-                    Let me go through the background first, so that the advice makes sense. ";
-    let answer = "Keep the tortoise under a heat lamp, and feed it dandelion leaves and clover.";
-    let long = preamble.repeat(8) + answer;
+        Let me go through the background first, so that the advice makes sense. \
+        People differ in what they can afford, and in how much time they have each week. \
+        I cannot see your situation, so please treat what follows as a starting point. \
+        It is always wise to ask a specialist nearby before you change anything important. \
+        Opinions have also shifted over the years, and older books often contradict newer ones. \
+        With all of those caveats out of the way, here is what I would do in your place. ";
+    let answer =
+        "Feed the tortoise dandelion leaves, clover and plantain, and give it fruit only rarely.";
+    let long = format!("{preamble}{answer}");
     let short = [
         "I need to renew my passport before June",
         "My sister is moving to Porto",
