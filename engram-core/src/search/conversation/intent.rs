@@ -135,7 +135,10 @@ pub fn overview_topic(question: &str) -> Option<String> {
     let words = words.map(|word| word.trim_matches([',', '.', '?', '!', ';', ':']));
     let is_topical = |word: &&str| {
         let letters = letters(word);
-        !is_among(&letters, REQUEST_WORDS) && !tokens(&letters).is_empty()
+        // The analyser keeps a stop word that stands alone.
+        let is_stop_word = tokens(&format!("{letters} word")).len() == 1;
+        let is_acronym = letters.len() > 1 && !word.contains(char::is_lowercase);
+        is_acronym || !is_stop_word && !is_among(&letters, REQUEST_WORDS)
     };
     let topic = Vec::from_iter(words.filter(is_topical)).join(" ");
     (!topic.is_empty()).then_some(topic)
@@ -174,6 +177,7 @@ mod tests {
                 Some("built C++ parser"),
             ),
             ("We moved to Oslo. Recap that.", Some("moved Oslo")),
+            ("Recap the WHO report", Some("WHO report")),
             ("Summarize our conversations", None),
             ("Who built the parser?", None),
         ] {

@@ -5,6 +5,7 @@
 
 mod form;
 mod intent;
+mod names;
 mod signals;
 mod sketch;
 #[cfg(test)]
@@ -15,10 +16,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub use self::form::{Form, asks_when};
 pub use self::intent::{Intent, overview_topic};
+pub use self::names::names;
 use self::signals::{relative, vector_signal};
 use self::sketch::Centred;
 pub use self::sketch::sketch;
-use self::weights::{Chat, DIVERSITY, FEEDBACK, SIGNALS};
+use self::weights::{Chat, DIVERSITY, FEEDBACK, SHARED_NAMES, SIGNALS};
 use super::fusion::{self, DEPTH};
 use super::{Hit, Scored, rounded};
 use crate::conversation::MessageMarks;
@@ -46,6 +48,8 @@ pub struct Turn {
     pub terms: Vec<f64>,
     /// The [`sketch`] of its vector, if a [named person](is_by_person) said it. A node of release 0.3 sends none.
     pub sketch: Vec<u8>,
+    /// Its [`names`], unless a named person said it.
+    pub names: Vec<u32>,
 }
 
 /// Whether a person said the turn, under a name.
@@ -135,12 +139,17 @@ impl Question<'_> {
                 add(hit, signal, value);
             }
         }
-        if let Some(centred) = centred {
-            let top = hits.iter().map(|it| it.score).fold(f64::MIN, f64::max);
-            let shares = Vec::from_iter(hits.iter().map(|it| rounded((it.score - top).exp())));
-            for (hit, value) in hits.iter_mut().zip(relative(centred.feedback(&shares))) {
-                add(hit, FEEDBACK, value);
+        let top = hits.iter().map(|it| it.score).fold(f64::MIN, f64::max);
+        let shares = Vec::from_iter(hits.iter().map(|it| rounded((it.score - top).exp())));
+        let (signal, received) = match centred {
+            Some(centred) => (FEEDBACK, centred.feedback(&shares)),
+            None => {
+                let names = Vec::from_iter(read.iter().map(|it| &it.names[..]));
+                (SHARED_NAMES, names::activation(&names, &shares))
             }
+        };
+        for (hit, value) in hits.iter_mut().zip(relative(received)) {
+            add(hit, signal, value);
         }
         let by_score = |one: &Hit, other: &Hit| other.score.total_cmp(&one.score);
         hits.sort_by(by_score);

@@ -138,7 +138,7 @@ impl Question<'_> {
                 f64::from(position == 0),
                 f64::from(is_user),
                 f64::from(is_user && is_own),
-                f64::from(form.has(Form::ACKNOWLEDGES)),
+                f64::from(is_user && form.has(Form::ACKNOWLEDGES)),
                 f64::from(is_user && form.has(Form::HAS_NUMBER)),
                 rounded(f64::from(position).ln_1p()),
                 days.progress(turn),

@@ -24,7 +24,7 @@ fn first(question: &str, sessions: &[&[(&str, &str, f64)]]) -> String {
                     form,
                     vector,
                     terms,
-                    sketch: Vec::new(),
+                    ..Default::default()
                 },
             );
             texts.insert(memory, *text);

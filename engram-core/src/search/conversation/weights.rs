@@ -22,17 +22,18 @@ pub(super) const SIGNALS: [(&str, [f64; 5]); 24] = [
     ("question",           [-0.5, -0.1, -0.1, -0.3, -0.1]),
     ("first person",       [ 0.4,  0.8,  0.4,  0.0,  0.9]),
     ("opening",            [ 1.0,  0.7,  0.0,  0.0,  1.6]),
-    ("role",               [ 0.0,  0.4, -0.7,  0.7,  0.4]),
+    ("role",               [ 0.0,  0.6, -0.4,  0.7,  0.4]),
     ("own words",          [ 0.0,  0.0,  0.0,  1.9,  0.0]),
     ("acknowledgement",    [ 0.0, -0.4,  0.0,  0.0,  0.0]),
     ("number",             [ 0.0,  0.4,  0.0,  0.4,  0.0]),
-    ("late in session",    [ 0.0,  0.0,  0.0, -0.4,  0.0]),
+    ("late in session",    [ 0.0,  0.0,  0.0, -0.6,  0.0]),
     ("recent day",         [ 0.0,  0.0,  0.0,  0.0,  0.4]),
     ("latest match",       [ 0.0,  0.0,  0.0,  0.0,  0.4]),
 ];
 
-// These two follow from the sum of the signals before them.
+// These follow from the sum of the signals before them.
 pub(super) const FEEDBACK: (&str, [f64; 5]) = ("like the best turns", [0.7, 0.0, 0.0, 0.0, 0.0]);
+pub(super) const SHARED_NAMES: (&str, [f64; 5]) = ("shared names", [0.0, 0.7, 0.7, 0.7, 0.0]);
 pub(super) const DIVERSITY: (&str, [f64; 5]) = ("same session", [-0.3, 0.0, 0.0, -1.0, 0.0]);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

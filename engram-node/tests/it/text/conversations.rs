@@ -192,3 +192,18 @@ fn a_file_with_the_name_and_the_ids_of_another_is_refused() {
     assert!(refusal.contains("an unknown origin"), "{refusal}");
     assert_eq!(named("bob/chat.jsonl")["changed"], 1);
 }
+
+#[test]
+fn an_overview_is_looked_up_by_its_topic_unless_a_document_has_its_words() {
+    let project = Project::new();
+    let texts = ["Give me the order of the aspects", "My garden has beans"];
+    let turn = |(at, text)| json!({"id": at, "session": at, "role": "user", "content": text});
+    project.add_messages("s", &Vec::from_iter((0..).zip(texts).map(turn)), &[]);
+    let question = "Give me the order in which I mentioned aspects of my garden";
+    assert_eq!(ids(&project.hits("s", question, &[])), ["1"]);
+
+    project.write("api.md", "The API lists sessions in the order of time.");
+    project.add(&["api.md"]);
+    let found = project.hits("s", "In which order are the sessions of gardens?", &[]);
+    assert_eq!(found[0]["id"], "api.md", "{found}");
+}

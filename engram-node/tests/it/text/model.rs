@@ -149,6 +149,9 @@ fn an_answer_after_a_long_preamble_is_found_also_after_a_change_of_model() {
     };
     assert!((similarity("wide") - similarity("s")).abs() < 0.05);
     assert_eq!(first("wide", "graph"), "long");
+    let before = similarity("s");
+    project.json(&["update", "s", "long", "--content", &format!("{long} ")]);
+    assert!((similarity("s") - before).abs() < 1e-4);
 }
 
 #[test]

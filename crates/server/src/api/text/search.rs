@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
-use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY};
+use engram_core::conversation::{HAS_MESSAGES, HAS_VALIDITY, MESSAGE_LABEL};
 pub(in crate::api) use engram_core::limits::SEARCH_LIMIT_MAX;
 use engram_core::limits::{QUESTION_BYTES_MAX, SEARCH_CHUNKS_MAX};
 use engram_core::partition::VertexKind;
@@ -31,7 +31,7 @@ use engram_proto::peer::text_query::Query;
 use engram_proto::peer::{self, ScoredMemory};
 use engram_proto::v1;
 
-use self::options::Options;
+use self::options::{Options, both};
 pub(in crate::api) use self::turns::{TurnsAnswer, TurnsQuery};
 use super::TextRoom;
 use crate::api::base::failure::{Failure, InputError};
@@ -153,7 +153,8 @@ impl TextRoom {
         })
     }
 
-    /// The first round, and the question's vector. Among messages, a request for an overview is looked up by its topic.
+    /// The first round, and the question's vector. A request for an overview is looked up by its topic, unless its
+    /// words also match other memories than messages. In a document, "order" or "session" may be the topic.
     async fn analyse(
         &self,
         reading: &Reading<'_>,
@@ -168,8 +169,16 @@ impl TextRoom {
             && mode == Mode::Graph
             && let Some(topic) = conversation::overview_topic(&request.query)
         {
-            asked.to_mut().query = topic;
-            survey = self.first_round(reading, (&asked, mode), positions).await?;
+            let others = both(&request.filter, &format!("not label = {MESSAGE_LABEL:?}"));
+            let query = Query::Candidates(peer::CandidatesQuery {
+                question: Some(question_to_peer(Vec::new(), &survey.keywords)),
+                limit: 1,
+            });
+            let answers = self.ask_text(reading, &others, query, positions).await?;
+            if answers.iter().all(|it| it.matching.is_empty()) {
+                asked.to_mut().query = topic;
+                survey = self.first_round(reading, (&asked, mode), positions).await?;
+            }
         }
         let vector = self.question_vector(reading.space, &asked, mode, reading.deadline);
         Ok((survey, vector.await?))

@@ -1,10 +1,17 @@
 //! The vector of a long turn: the mean of the vectors of its parts, so that all of the turn can be found (ADR 0049).
 
+use std::collections::BTreeSet;
+
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
+use engram_core::command::Op;
+use engram_core::conversation::MESSAGE_LABEL;
 use engram_core::text::VectorKey;
 
 use super::vectors::{Embedder, TextVector};
 use crate::api::base::failure::Failure;
+use crate::api::base::reads::Reading;
+use crate::api::base::token::{Freshness, Positions};
 use crate::api::memories::MemoriesRoom;
 
 /// A longer turn is embedded in parts of at most this size, which small models read whole.
@@ -55,8 +62,34 @@ fn end_of_first_part(text: &str) -> usize {
 }
 
 impl MemoriesRoom {
-    /// One vector for each content. Half of the deadline stays for the write: with a model that is too slow for
-    /// that, the last turns are represented by their first parts, and count as truncated.
+    /// The ids of the messages to which the operations give a long content. An update does not say what it changes.
+    pub(super) async fn updated_long_turns(
+        &self,
+        space: &SpaceRecord,
+        ops: &[Op],
+        deadline: Deadline,
+    ) -> Result<BTreeSet<String>, Failure> {
+        let is_long = |content: &String| content.len() > TURN_PART_BYTES_MAX;
+        let ids = Vec::from_iter(ops.iter().filter_map(|op| match op {
+            Op::Update(update)
+                if update.embedding.is_none() && update.content.as_ref().is_some_and(is_long) =>
+            {
+                Some(update.id.as_str().to_owned())
+            }
+            _ => None,
+        }));
+        if ids.is_empty() {
+            return Ok(BTreeSet::new());
+        }
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let mut positions = Positions::default();
+        let mut stored = self.stored(&reading, &ids, false, &mut positions).await?;
+        stored.retain(|_, it| it.labels.iter().any(|label| label == MESSAGE_LABEL));
+        Ok(stored.into_keys().collect())
+    }
+
+    /// One vector for each content. A quarter of the deadline stays for the write: with a model that is too slow
+    /// for that, the last turns are represented by their first parts, and count as truncated.
     pub(in crate::api) async fn content_vectors(
         &self,
         embedder: Embedder<'_>,
@@ -64,7 +97,7 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<Vec<TextVector>, Failure> {
         let seams = self.router().seams();
-        let reserve = deadline.left(seams) / 2;
+        let reserve = deadline.left(seams) / 4;
         let parts = Vec::from_iter(contents.iter().map(|it| it.parts()));
         let firsts = Vec::from_iter(parts.iter().map(|(parts, _)| parts[0]));
         let mut vectors = self.vectors(embedder, &firsts, deadline).await?;
@@ -74,15 +107,16 @@ impl MemoriesRoom {
             later.extend(parts[1..].iter().map(|part| (place, *part)));
             vectors[place].truncated |= is_truncated;
         }
-        let mut left = &later[..];
-        while !left.is_empty() && deadline.left(seams) > reserve {
+        let (mut left, mut step_time) = (&later[..], reserve / 2);
+        while !left.is_empty() && deadline.left(seams) > reserve + 2 * step_time {
+            let before = deadline.left(seams);
             let (step, rest) = left.split_at(left.len().min(PARTS_PER_STEP));
             let texts = Vec::from_iter(step.iter().map(|(_, part)| *part));
             let found = self.vectors(embedder, &texts, deadline).await?;
             for ((place, _), part) in step.iter().zip(found) {
                 vectors[*place].absorb(&part);
             }
-            left = rest;
+            (left, step_time) = (rest, before.saturating_sub(deadline.left(seams)));
         }
         if !left.is_empty() {
             let (space, parts) = (&embedder.space.config.name, left.len());
@@ -90,7 +124,7 @@ impl MemoriesRoom {
                 space,
                 parts,
                 "the embedder was too slow for some parts of long turns, which only keywords will find; \
-                 send fewer messages in a call"
+                 send fewer messages in a call, or allow it more time"
             );
             (left.iter()).for_each(|(place, _)| vectors[*place].truncated = true);
         }

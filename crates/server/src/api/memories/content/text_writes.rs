@@ -59,15 +59,20 @@ impl MemoriesRoom {
         if let Some(embedder) = Embedder::of(space) {
             let wanted = ops.iter().enumerate();
             let wanted = wanted.filter_map(|(place, op)| Some((place, text_to_embed(op)?)));
-            let (places, contents): (Vec<usize>, Vec<Content>) = wanted.unzip();
+            let (places, mut contents): (Vec<usize>, Vec<Content>) = wanted.unzip();
+            let turns = Box::pin(self.updated_long_turns(space, &ops, deadline)).await?;
+            for (place, content) in places.iter().zip(&mut contents) {
+                content.is_turn |=
+                    matches!(&ops[*place], Op::Update(it) if turns.contains(it.id.as_str()));
+            }
+            let have_parts = Vec::from_iter(contents.iter().map(|it| it.has_parts()));
             let vectors = Box::pin(self.content_vectors(embedder, &contents, deadline)).await?;
-            for (place, found) in places.into_iter().zip(vectors) {
+            for ((place, found), has_parts) in places.into_iter().zip(vectors).zip(have_parts) {
                 truncated[place] |= found.truncated;
                 prepared.cache_hits += u64::from(found.is_cached);
                 prepared.embedded += u64::from(!found.is_cached);
                 let embedding = input::embedding(&space.config, found.vector, embedder.identity)?;
                 // A key stands for the vector that the model gives to a whole content.
-                let has_parts = text_to_embed(&ops[place]).is_some_and(Content::has_parts);
                 let key = Some(found.key).filter(|_| !has_parts);
                 let (model, text) = match &mut ops[place] {
                     Op::RememberText(memory, text) => {

@@ -7,7 +7,8 @@ use engram_cluster::routing::{Refusal, parse_filter};
 use engram_core::conversation::{MessageMarks, TurnKey};
 use engram_core::partition::Partition;
 use engram_core::search::conversation::{
-    self, Form, Question, REPORTED_WITHIN_MILLIS, Turn, Turns, asks_when, is_by_person, sketch,
+    self, Form, Question, REPORTED_WITHIN_MILLIS, Turn, Turns, asks_when, is_by_person, names,
+    sketch,
 };
 use engram_core::search::{Scored, score};
 use engram_core::text::document::PROPERTY;
@@ -135,6 +136,7 @@ impl TextRoom {
                 vector: read.distance.map(|it| score(metric, it)),
                 terms: read.terms,
                 sketch: read.sketch,
+                names: read.names,
             };
             turns.insert(memory, turn);
         }
@@ -184,6 +186,8 @@ pub(in crate::api) struct ReadTurn {
     terms: Vec<f64>,
     #[prost(bytes = "vec", tag = "9")]
     sketch: Vec<u8>,
+    #[prost(fixed32, repeated, tag = "10")]
+    names: Vec<u32>,
 }
 
 impl ReadTurn {
@@ -222,12 +226,17 @@ impl TurnsQuery {
     fn turns(&self, scored: Vec<engram_core::partition::Scored>) -> TurnsAnswer {
         let turns = scored.into_iter().filter_map(|scored| {
             let marks = MessageMarks::of(scored.memory.values.get(PROPERTY))?;
-            let embedding = scored.embedding.filter(|_| is_by_person(&marks));
+            let text = marks.text(&scored.memory.content);
+            let (sketch, names) = match is_by_person(&marks) {
+                true => (sketch(&scored.embedding.unwrap_or_default()), Vec::new()),
+                false => (Vec::new(), names(text)),
+            };
             Some(ReadTurn {
-                sketch: embedding.as_deref().map(sketch).unwrap_or_default(),
+                sketch,
+                names,
                 memory: scored.memory.id.hash().0.to_vec(),
                 turn: marks.turn.at(marks.turn.position),
-                form: Form::of(marks.text(&scored.memory.content), self.with_time_words).0,
+                form: Form::of(text, self.with_time_words).0,
                 speaker: marks.speaker,
                 role: marks.role,
                 millis: marks.millis,
