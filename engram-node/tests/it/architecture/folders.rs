@@ -38,7 +38,7 @@ const ROOMS: &[(&str, &str, &str)] = &[
     (
         "crates/server",
         "api",
-        "base graph memories text history admin query pack services+Services compat peers",
+        "base graph memories text history admin query pack services+Services+tickets compat peers",
     ),
     (
         "engram-core",
