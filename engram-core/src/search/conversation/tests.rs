@@ -65,7 +65,7 @@ fn a_date_or_a_time_word_decides_between_equal_turns() {
 fn with_an_assistant_the_question_decides_whose_turn_comes_first() {
     let long = "A pet needs care. ".repeat(4);
     let chat = [
-        (USER, "I have a pet", 0.8),
+        (USER, "I have a pet", 0.5),
         ("assistant", long.as_str(), 1.0),
     ];
     assert_eq!(first("Which pet is my own?", &[&chat]), chat[0].1);
