@@ -30,8 +30,6 @@ use crate::types::MemoryHash;
 
 /// The least results of each leg.
 pub const LEG_DEPTH: usize = 48;
-/// The best candidates, whose neighbours are read.
-const SEEDS: usize = 24;
 /// The constant of the reciprocal ranks by which seeds are chosen.
 const RANK_OFFSET: f64 = 10.0;
 /// People report events afterwards, so this long after a period counts as inside. It is also how fast the signal fades.
@@ -102,8 +100,8 @@ impl Question<'_> {
         turns: &Turns,
     ) -> BTreeSet<(String, String)> {
         let (chat, mut bounds) = (self.chat(turns), BTreeSet::new());
-        let seeds = candidates.iter().filter_map(|it| turns.get(it)).take(SEEDS);
-        for key in seeds.map(|it| &it.marks.turn) {
+        let seeds = candidates.iter().filter_map(|it| turns.get(it));
+        for key in seeds.take(chat.seeds()).map(|it| &it.marks.turn) {
             let first = key.position.saturating_sub(chat.reach());
             let last = key.position.saturating_add(chat.reach());
             bounds.insert((key.at(first), key.at(last)));

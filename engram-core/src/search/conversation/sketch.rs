@@ -11,6 +11,8 @@ const COMPONENTS: usize = 384;
 const PRIOR_TURNS: f32 = 4.0;
 /// Separate sums, so that a product is vectorised and still has one order of additions.
 const LANES: usize = 16;
+/// After adding this to a small number, the lowest bits hold the nearest integer.
+const ROUNDING: f32 = 12_582_912.0;
 
 type Vector = [f32; COMPONENTS];
 
@@ -18,15 +20,16 @@ type Vector = [f32; COMPONENTS];
 #[must_use]
 pub fn sketch(vector: &[f32]) -> Vec<u8> {
     let folded = folded(vector);
-    let top = folded.iter().fold(0.0, |top, it| it.abs().max(top));
+    // Magnitudes are ordered like their bits. Unlike `max` and `as`, this and the rounding below are vectorised.
+    let magnitudes = folded.iter().map(|it| it.abs().to_bits());
+    let top = f32::from_bits(magnitudes.fold(0, u32::max));
     if !top.is_normal() {
         return Vec::new();
     }
     let scale = 127.0 / top;
-    let bytes = folded.iter().take(vector.len());
-    bytes
-        .map(|it| ((it * scale) as i8).cast_unsigned())
-        .collect()
+    let kept = &folded[..vector.len().min(COMPONENTS)];
+    let byte = |it: &f32| (it * scale + ROUNDING).to_bits() as u8;
+    kept.iter().map(byte).collect()
 }
 
 fn folded(vector: &[f32]) -> Vector {
@@ -128,7 +131,7 @@ mod tests {
     fn a_sketch_keeps_the_direction_of_any_vector() {
         assert_eq!(
             sketch(&[2.0, -1.0, 0.0]),
-            [127, (-63_i8).cast_unsigned(), 0]
+            [127, (-64_i8).cast_unsigned(), 0]
         );
         assert_eq!(sketch(&[1.0; 1_536]), [127; COMPONENTS]);
         assert!(sketch(&[]).is_empty() && sketch(&[0.0; 3]).is_empty());

@@ -50,6 +50,14 @@ impl Chat {
         }
     }
 
+    /// The best candidates, whose neighbours are read.
+    pub fn seeds(self) -> usize {
+        match self {
+            Self::BetweenPeople => 16,
+            Self::WithAssistant(_) => 24,
+        }
+    }
+
     /// Turns on each side that count as neighbours.
     pub fn reach(self) -> u32 {
         match self {
