@@ -196,8 +196,8 @@ def measure_load(
         anonymous = machine.anonymous_mebibytes(server.process.pid)
         report("Anonymous memory after the load, MiB", round(anonymous))
         directories = filter(Path.exists, (server.data, shard))
-        report("Disk, MiB", *(round(machine.disk_mebibytes(it)) for it in directories))
-        report("Of that, checkpoints", round(machine.disk_mebibytes(server.data / "cache")))
+        report("Disk after the load, MiB", *map(round, map(machine.disk_mebibytes, directories)))
+        report("Checkpoints on disk, MiB", round(machine.disk_mebibytes(server.data / "cache")))
 
 
 def measure_queries(server: Server, workload: Workload, shard: Path, cases: Cases) -> None:
@@ -223,7 +223,7 @@ def measure_under_limit(server: Server, workload: Workload, shard: Path, cases: 
         server.running(before=before_ours),
         qdrant_edge(shard, before_theirs) as peers,
     ):
-        what = "Recall p50 / processor in half the vectors' size, ms (recall@10)"
+        what = "Recall under the limit, p50 / processor, ms (recall@10)"
         compare(what, Client(server, workload), peers, cases)
 
 

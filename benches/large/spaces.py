@@ -58,14 +58,15 @@ def measure_start(server: Server, workload: Workload, count: int, empty: float, 
 
         recall(count - 1)
         print_row(f"First answer after {after}, s", f"{time.perf_counter() - began:.2f}")
-        print_row("Then, anonymous KiB per space", f"{(kibibytes(server) - empty) / count:.1f}")
-        print_row("Open partitions", round(metric(server, "engram_partitions_open")))
+        each = (kibibytes(server) - empty) / count
+        print_row(f"Anonymous KiB per space after {after}", f"{each:.1f}")
+        print_row(f"Open partitions after {after}", round(metric(server, "engram_partitions_open")))
         # The last ones may still be open.
         numbers = random.sample(range(count // 2), QUERIES)
         timer = Timer(server.clock)
         timer.run(partial(recall, it) for it in numbers)
         shown = ", ".join(milliseconds(timer.wall, timer.p99, timer.processor))
-        print_row("First recall of a closed space p50, p99, processor, ms", shown)
+        print_row(f"First recall of a closed space after {after}: p50, p99, processor, ms", shown)
 
 
 def main() -> None:
@@ -87,7 +88,7 @@ def main() -> None:
                 before = processor_seconds(server.process.pid)
                 fill(server, workload, part.tolist())
                 used = 1_000 * (processor_seconds(server.process.pid) - before) / len(part)
-                print_row(f"Processor ms per space, up to {part[-1] + 1}", f"{used:.1f}")
+                print_row(f"Processor ms per new space, up to {part[-1] + 1:,} spaces", f"{used:.1f}")
             each = (kibibytes(server) - empty) / count
             print_row("Anonymous KiB per space after the load", f"{each:.1f}")
             server.process.kill()

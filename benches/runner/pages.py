@@ -9,6 +9,7 @@ from .tables import Table
 
 PUBLISHED = PAGES / "results"
 # The selection is `RESULT`, `RESULT | TABLE` or `RESULT | TABLE | COLUMN | COLUMN…`.
+# `RESULT | caption` names the run of figures that the prose gives.
 BLOCK = re.compile(
     r"^<!-- figures: (?P<selection>.+) -->\n(?:(?!<!--).*\n)*<!-- end -->$", re.MULTILINE
 )
@@ -51,7 +52,10 @@ def render(text: str, results: dict[str, Result]) -> str:
         if name not in results and len(match[0].splitlines()) == 2:
             return match[0]
         position("result", name, list(results))
-        shown = [select(results[name], *choice)] if choice else results[name].tables
+        if choice == ["caption"]:
+            shown = []
+        else:
+            shown = [select(results[name], *choice)] if choice else results[name].tables
         lines = [f"<!-- figures: {match['selection']} -->"]
         for table in shown:
             lines += [f"**{table['title']}**"] if len(shown) > 1 else []

@@ -217,6 +217,12 @@ class Pages(InCheckout):
         (pages.PUBLISHED / "later.json").unlink()
         self.assertRaisesRegex(Refusal, "no result is named 'later'", pages.check)
 
+    def test_a_caption_can_stand_alone(self) -> None:
+        self.page.write_text("<!-- figures: fake | caption -->\n<!-- end -->\n")
+        pages.publish(["fake"])
+        _, caption, _ = self.page.read_text().split("\n\n")
+        self.assertIn("(results/fake.json) by `make bench NAME=fake`", caption)
+
     def test_a_wrong_page_publishes_nothing(self) -> None:
         cases = {
             "<!-- figures: fake | Writes -->\n<!-- end -->": "there are 'Reads'",
