@@ -276,6 +276,8 @@ check: bootstrap ## read-only: formatting, lints, licences and sources of depend
 	@scripts/check-console.sh
 	@scripts/check-typescript.sh
 	@scripts/check_dependencies.py
+	@# This peer of `make bench NAME=index` is outside the workspace, so no other build notices a stale lock file.
+	@$(CARGO) update --quiet --workspace --locked --manifest-path benches/hnsw_rs/Cargo.toml
 	@scripts/deny.sh
 
 fix: bootstrap ## formatting, and lints that can be fixed by themselves
