@@ -68,8 +68,9 @@ class Node:
         self.process.wait()
 
 
-WAYS = {"log": [], "bulk": ["--bulk"]}
-NAMES = {"log": "import", "bulk": "import --bulk"}
+# Without an option that rules it out, a first import of this size bypasses the log.
+WAYS = {"log": ["--on-error", "stop"], "direct": [], "bulk": ["--bulk"]}
+NAMES = {way: " ".join(["import", *options]) for way, options in WAYS.items()}
 # Strongest out-edges that a spread follows; 0: all.
 FANS = (0, 16)
 
@@ -181,7 +182,7 @@ def text(about, results):
         "# Import of a graph without embeddings",
         "",
         "Made by `make bench-import`; do not edit. One node, one partition, one replica, one client; JSONL on disk to",
-        "readable and fsynced: through the log (`import`), each batch after an fsync, and past it (`import --bulk`).",
+        "readable and fsynced: through the log (`--on-error stop`), each batch after an fsync, and past it (the others).",
         "",
         about,
         "",
@@ -204,6 +205,8 @@ def text(about, results):
         "The first spread over 3 hops after the import reads the store, while the arrays are built. After the restart,",
         "the same spread is sent with the default deadline until it is answered.",
         "",
+        "## First spreads",
+        "",
         "| way | memories + associations | first spread after the import | shutdown | from the process's start to the first answer | failed before it |",
         "| --- | --- | --- | --- | --- | --- |",
     ]
@@ -216,6 +219,8 @@ def text(about, results):
         "",
         "Spreads over 3 hops afterwards, one after the other, each from the source of an association of the file. One that",
         "activates more memories than a spread may is refused; the others make up the mean.",
+        "",
+        "## Later spreads",
         "",
         "| way | memories + associations | associations followed | memories activated, mean | refused | p50 | p99 |",
         "| --- | --- | --- | --- | --- | --- | --- |",
