@@ -80,7 +80,7 @@ pub async fn measure(args: &Args, wordnet: &WordNet, seams: &Seams) -> anyhow::R
         for (name, cost, result) in [("Spread", spread, activated), ("Recall", recall, found)] {
             let Percentiles { p50_ms, p99_ms, .. } = cost.latency;
             figures.push(Figure::new(
-                format!("{name} on {count}: processor time, ms"),
+                format!("{name}, cluster of {count}: processor time, ms"),
                 cost.millis,
                 format!("p50 {p50_ms:.2} ms, p99 {p99_ms:.2} ms, {result}"),
             ));

@@ -35,6 +35,17 @@ enum Call {
 }
 
 impl Call {
+    fn name(self) -> &'static str {
+        match self {
+            Self::ScopedSearch => "Search in a scope",
+            Self::ScopedSpread => "Spread in a scope",
+            Self::ScopedWrite => "Write in a scope",
+            Self::ReplicatedRecall => "Recall with read replicas",
+            Self::ReplicatedSpread => "Spread with read replicas",
+            Self::LargeSpread => "Memories activated by large spreads",
+        }
+    }
+
     /// Returns 1, or the memories that a large spread has activated.
     async fn make(
         self,
@@ -86,6 +97,14 @@ impl Work {
 
     fn per_busiest_second(&self) -> f64 {
         self.done as f64 / self.used.iter().copied().fold(0.0, f64::max)
+    }
+
+    /// The least and the most that a node has used, in percent of `share` of a core.
+    fn percent_of(&self, share: f64) -> (f64, f64) {
+        let percents = self.used.iter().map(|it| 100.0 * it / self.seconds / share);
+        percents.fold((f64::INFINITY, 0.0), |(least, most), it| {
+            (least.min(it), most.max(it))
+        })
     }
 
     fn micros_per_call(&self) -> f64 {
@@ -206,16 +225,18 @@ pub async fn measure(
             false => ("a second", Work::per_second),
             true => ("a second of the busiest node", Work::per_busiest_second),
         };
+        let (least, most) = five.percent_of(args.share);
         let basis = format!(
-            "{:.0} / {:.0} {how}; {:.0} / {:.0} µs of all nodes for a call that counts {}",
+            "{:.0} / {:.0} {how}; {:.0} / {:.0} µs of processor time per call; \
+             the five use {least:.0} to {most:.0} % of their shares",
             rate(&five),
             rate(&one),
             five.micros_per_call(),
             one.micros_per_call(),
-            five.done / five.calls,
         );
         let ratio = rate(&five) / rate(&one);
-        figures.push(Figure::new(format!("{call:?}: 5 nodes / 1"), ratio, basis).at_least(3.5));
+        let name = format!("{}: 5 nodes / 1", call.name());
+        figures.push(Figure::new(name, ratio, basis).at_least(3.5));
     }
     clusters
         .into_iter()
