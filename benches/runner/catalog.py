@@ -129,7 +129,7 @@ BENCHMARKS = {
     "gossip": Benchmark(
         "3 to 300 nodes in virtual time: convergence after a split, bytes of gossip",
         "{bin}/gossip --svg target/benchmarks/gossip.svg",
-        (Program("gossip", "-p engram-simulation"),),
+        (Program("gossip"),),
     ),
     # Graphs
     "query": Benchmark(
