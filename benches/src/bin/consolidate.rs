@@ -10,6 +10,7 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::Parser;
+use engram_benches::report::{self, Figure};
 use engram_core::consolidate::{Episode, Member, Plan, Rules, plan};
 use engram_core::kernel::{Kernel, Row};
 use engram_core::types::{MemoryId, Unit};
@@ -43,8 +44,7 @@ fn main() -> Result<()> {
         synsets.len(),
         Kernel::detect().name()
     );
-    println!("| Similarity | A tenth | All | Ratio |\n| --- | --- | --- | --- |");
-    let mut growth = 0.0_f64;
+    let mut figures = Vec::new();
     for similarity in SIMILARITIES {
         let [tenth, all] = [10, 1].map(|step| {
             let part = Vec::from_iter(synsets.iter().step_by(step));
@@ -52,21 +52,17 @@ fn main() -> Result<()> {
             seconds.sort_by(f64::total_cmp);
             seconds[REPETITIONS / 2]
         });
-        println!(
-            "| {similarity} | {tenth:.3} s | {all:.3} s | {:.1} |",
-            all / tenth
-        );
-        growth = growth.max(all / tenth);
+        let name = format!("Similarity {similarity}: time for all / for a tenth");
+        figures.push(Figure::time_ratio(name, all * 1e3, tenth * 1e3).at_most(GROWTH_MAX));
     }
-    println!("\n| Similarity | Grouped | Groups | Purity | k-means | Shuffled | k-means took |");
+    println!("## Growth\n");
+    report::print(&figures)?;
+    println!("\n## Purity\n");
+    println!("| Similarity | Grouped | Groups | Purity | k-means | Shuffled | k-means took |");
     println!("| --- | --- | --- | --- | --- | --- | --- |");
     for similarity in SIMILARITIES {
         compare(&synsets, similarity);
     }
-    ensure!(
-        growth <= GROWTH_MAX,
-        "ten times the episodes took {growth:.1} times as long"
-    );
     Ok(())
 }
 
