@@ -20,8 +20,6 @@ FIGURE = re.compile(r"[*+−-]*\d\S*( \S+){0,3}")
 def caption(name: str, result: Result) -> str:
     link = f"(results/{name}.json)"
     machine = f"{result.machine['processor']}, {result.machine['cores']} cores"
-    if result.transcribed:
-        return f"*[Transcribed]{link} from a run of {result.transcribed['release']}; {machine}.*"
     code = f"commit {result.commit:.8}" if result.commit else "an unknown commit"
     code += " with uncommitted changes" if result.dirty else ""
     build = (

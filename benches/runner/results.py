@@ -24,8 +24,6 @@ class Result:
     """A field is None where its value is not known."""
 
     command: str
-    # Present if the figures were copied from a page and not recorded by the runner.
-    transcribed: dict[str, str] | None = None
     commit: str | None = None
     dirty: bool | None = None
     profile: str | None = None
