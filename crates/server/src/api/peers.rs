@@ -19,11 +19,12 @@ use tonic::{Request, Status};
 use super::Services;
 use super::admin::disk::NodeDiskService;
 use super::base::Base;
-use super::base::access::StewardService;
+use super::base::access::TellSteward;
+use super::base::peer_method::PeerService;
 use super::graph::spread::{SPREAD_MESSAGE_BYTES_MAX, SpreadService};
-use super::query::bolt_routes::BoltAddressService;
+use super::query::bolt_routes::GetBoltAddress;
 use super::query::{NodeActivityService, QueryRoom};
-use super::tickets::TicketService;
+use super::tickets::RedeemTicket;
 
 /// The methods that are also called over a stream.
 struct Streamed {
@@ -99,9 +100,9 @@ pub fn peer_services(routes: Routes, services: &Services) -> Routes {
         .add_service(VolatileServer::from_arc(Arc::clone(volatile)))
         .add_service(disk)
         .add_service(activity)
-        .add_service(BoltAddressService(QueryRoom::clone(services)))
-        .add_service(StewardService(Base::clone(services)))
-        .add_service(TicketService(services.clone()))
+        .add_service(PeerService(GetBoltAddress(QueryRoom::clone(services))))
+        .add_service(PeerService(TellSteward(Base::clone(services))))
+        .add_service(PeerService(RedeemTicket(services.clone())))
         .add_service(forward)
         .add_service(tables)
         .add_service(overlay)

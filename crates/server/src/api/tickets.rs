@@ -6,29 +6,23 @@
 //! What must hold: a ticket is redeemed at most once. A node that is not sure refuses it.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
 use std::fmt;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use engram_cluster::seams::BoxFuture;
 use engram_core::types::NodeId;
 use futures::future::ready;
-use http::uri::PathAndQuery;
 use parking_lot::Mutex;
-use tonic::body::Body;
-use tonic::{Request, Response, Status};
-use tonic_prost::ProstCodec;
+use tonic::Status;
 
 use super::Services;
+use super::base::peer_method::{PeerMethod, call_peer};
 use super::base::status::ticket_refused;
 
 /// Used tickets that a node remembers. It refuses a ticket that was issued before all of them.
 const USED_TICKETS_MAX: usize = 65_536;
 /// How long another node may take to redeem its ticket.
 const REDEEM_WAIT_MAX: Duration = Duration::from_secs(2);
-/// It takes a `google.protobuf.StringValue`, and returns a `google.protobuf.BoolValue`.
-const METHOD: &str = "/engram.peer.v1.Tickets/Redeem";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Ticket {
@@ -116,50 +110,26 @@ impl Services {
     }
 
     async fn ask_issuer(&self, ticket: Ticket) -> Option<bool> {
-        let mut client = tonic::client::Grpc::new(self.inner.links.channel(ticket.node)?);
-        let asked = Box::pin(async {
-            client.ready().await.ok()?;
-            let (path, codec) = (PathAndQuery::from_static(METHOD), ProstCodec::default());
-            let request = Request::new(ticket.to_string());
-            let answer: Response<bool> = client.unary(request, path, codec).await.ok()?;
-            Some(answer.into_inner())
-        });
+        let channel = self.inner.links.channel(ticket.node)?;
+        let asked = Box::pin(call_peer::<RedeemTicket>(channel, ticket.to_string()));
         let answer = self.router().seams().timeout(REDEEM_WAIT_MAX, asked).await;
         answer.ok().flatten()
     }
 }
 
-/// Answers [`METHOD`] on the peer port.
+/// It takes a `google.protobuf.StringValue`, and returns a `google.protobuf.BoolValue`.
 #[derive(Clone)]
-pub(super) struct TicketService(pub Services);
+pub(super) struct RedeemTicket(pub Services);
 
-impl tonic::server::NamedService for TicketService {
-    const NAME: &'static str = "engram.peer.v1.Tickets";
-}
+impl PeerMethod for RedeemTicket {
+    const SERVICE: &'static str = "engram.peer.v1.Tickets";
+    const PATH: &'static str = "/engram.peer.v1.Tickets/Redeem";
+    type Request = String;
+    type Response = bool;
 
-impl tower::Service<http::Request<Body>> for TicketService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let services = self.0.clone();
-        Box::pin(async move {
-            if request.uri().path() != METHOD {
-                return Ok(Status::unimplemented("").into_http());
-            }
-            let answer = move |request: Request<String>| {
-                let ticket = Ticket::parse(request.get_ref());
-                let is_first = ticket.is_some_and(|it| services.for_peers.tickets.redeem(it));
-                ready(Ok(Response::new(is_first)))
-            };
-            let mut server = tonic::server::Grpc::new(ProstCodec::<bool, String>::default());
-            Ok(server.unary(tower::service_fn(answer), request).await)
-        })
+    fn answer(self, ticket: String) -> BoxFuture<Result<bool, Status>> {
+        let is_first = Ticket::parse(&ticket).is_some_and(|it| self.0.for_peers.tickets.redeem(it));
+        Box::pin(ready(Ok(is_first)))
     }
 }
 

@@ -20,6 +20,7 @@ pub(super) mod nearest;
 pub(super) mod packed;
 pub(super) mod partition_read;
 pub(super) mod past;
+pub(super) mod peer_method;
 pub(super) mod reads;
 pub(super) mod releases;
 pub(crate) mod replies;

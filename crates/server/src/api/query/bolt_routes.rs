@@ -1,8 +1,6 @@
 //! Which nodes a Bolt client should use. The cluster map has no Bolt addresses, so the nodes are asked for theirs.
 
 use std::collections::BTreeSet;
-use std::convert::Infallible;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::root_space;
@@ -10,20 +8,16 @@ use engram_cluster::seams::BoxFuture;
 use engram_core::scope::{Scope, split_space};
 use engram_core::types::NodeId;
 use futures::future::{join_all, ready};
-use http::uri::PathAndQuery;
-use tonic::body::Body;
-use tonic::{Request, Response, Status};
-use tonic_prost::ProstCodec;
+use tonic::Status;
 
 use super::QueryRoom;
 use crate::api::base::access::Principal;
+use crate::api::base::peer_method::{PeerMethod, call_peer};
 
 /// The nodes in one routing table.
 const ROUTED_NODES_MAX: usize = 64;
 /// A node that takes longer to tell its address is left out.
 const ADDRESS_WAIT: Duration = Duration::from_secs(1);
-/// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port.
-const METHOD: &str = "/engram.peer.v1.Bolt/GetAddress";
 
 /// Every node forwards what it cannot answer, so none of these can be wrong.
 pub(crate) struct BoltRoutes {
@@ -116,45 +110,24 @@ impl QueryRoom {
         if node == self.router().local() {
             return self.own_bolt_address();
         }
-        let mut client = tonic::client::Grpc::new(self.inner.links.channel(node)?);
-        let asked = Box::pin(async {
-            client.ready().await.ok()?;
-            let (path, codec) = (PathAndQuery::from_static(METHOD), ProstCodec::default());
-            let answer: Response<String> =
-                client.unary(Request::new(()), path, codec).await.ok()?;
-            Some(answer.into_inner())
-        });
+        let channel = self.inner.links.channel(node)?;
+        let asked = Box::pin(call_peer::<GetBoltAddress>(channel, ()));
         let address = self.router().seams().timeout(ADDRESS_WAIT, asked).await;
         address.ok().flatten().filter(|it| !it.is_empty())
     }
 }
 
-/// Answers [`METHOD`] on the peer port.
+/// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port.
 #[derive(Clone)]
-pub(in crate::api) struct BoltAddressService(pub QueryRoom);
+pub(in crate::api) struct GetBoltAddress(pub QueryRoom);
 
-impl tonic::server::NamedService for BoltAddressService {
-    const NAME: &'static str = "engram.peer.v1.Bolt";
-}
+impl PeerMethod for GetBoltAddress {
+    const SERVICE: &'static str = "engram.peer.v1.Bolt";
+    const PATH: &'static str = "/engram.peer.v1.Bolt/GetAddress";
+    type Request = ();
+    type Response = String;
 
-impl tower::Service<http::Request<Body>> for BoltAddressService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let address = self.0.own_bolt_address().unwrap_or_default();
-        Box::pin(async move {
-            if request.uri().path() != METHOD {
-                return Ok(Status::unimplemented("").into_http());
-            }
-            let answer = move |_: Request<()>| ready(Ok(Response::new(address.clone())));
-            let mut server = tonic::server::Grpc::new(ProstCodec::<String, ()>::default());
-            Ok(server.unary(tower::service_fn(answer), request).await)
-        })
+    fn answer(self, (): ()) -> BoxFuture<Result<String, Status>> {
+        Box::pin(ready(Ok(self.0.own_bolt_address().unwrap_or_default())))
     }
 }

@@ -45,7 +45,7 @@ use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
 pub(in crate::api) use self::scope_quotas::ScopeUsage;
 use self::steward::Loans;
-pub(crate) use self::steward::{Reservation, StewardService};
+pub(crate) use self::steward::{Reservation, TellSteward};
 use self::tenants::RecentTenants;
 pub(crate) use self::tenants::Tenant;
 use super::Base;

@@ -7,8 +7,6 @@
 //! What must hold: room is returned only to a steward whose cluster map shows what the write has changed in it.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
-use std::task::{Context, Poll};
 use std::time::Duration;
 
 use engram_cluster::control::tenancy::Quota;
@@ -17,19 +15,15 @@ use engram_cluster::seams::BoxFuture;
 use engram_core::planted;
 use engram_core::types::{MemoryHash, NodeId, Release};
 use engram_proto::convert::{decode_record, encode_record};
-use http::uri::PathAndQuery;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
-use tonic::body::Body;
-use tonic::{Request, Response, Status};
-use tonic_prost::ProstCodec;
+use tonic::Status;
 
 use super::meter::{Amount, Estimate, Room, Verdict};
 use crate::api::base::Base;
+use crate::api::base::peer_method::{PeerMethod, call_peer};
 use crate::jobs::Job;
 
-/// It takes a record of [`Message`] and returns one of [`Verdict`], each as a `google.protobuf.BytesValue`.
-const METHOD: &str = "/engram.peer.v1.Quota/Tell";
 /// How long a steward waits for its cluster map to be as new as the sender's.
 const STEWARD_MAP_WAIT: Duration = Duration::from_secs(1);
 /// How long it may take to answer. That covers the waits for its map and for its meter.
@@ -200,13 +194,10 @@ impl Base {
 
     async fn tell_node(&self, node: NodeId, message: &Message) -> Result<Verdict, Silence> {
         let channel = self.inner.links.channel(node);
-        let mut client = tonic::client::Grpc::new(channel.ok_or(Silence::Unreachable)?);
-        let request = Request::new(encode_record(message).to_vec());
+        let channel = channel.ok_or(Silence::Unreachable)?;
+        let request = encode_record(message).to_vec();
         let asked = Box::pin(async {
-            client.ready().await.ok()?;
-            let (path, codec) = (PathAndQuery::from_static(METHOD), ProstCodec::default());
-            let answer: Response<Vec<u8>> = client.unary(request, path, codec).await.ok()?;
-            decode_record::<Verdict>(answer.get_ref()).ok()
+            decode_record::<Verdict>(&call_peer::<TellSteward>(channel, request).await?).ok()
         });
         let answer = self.router().seams().timeout(STEWARD_WAIT, asked).await;
         answer
@@ -255,44 +246,22 @@ impl Base {
     }
 }
 
-/// Answers [`METHOD`] on the peer port.
+/// It takes a record of [`Message`] and returns one of [`Verdict`], each as a `google.protobuf.BytesValue`.
 #[derive(Clone)]
-pub(crate) struct StewardService(pub Base);
+pub(crate) struct TellSteward(pub Base);
 
-impl tonic::server::NamedService for StewardService {
-    const NAME: &'static str = "engram.peer.v1.Quota";
-}
+impl PeerMethod for TellSteward {
+    const SERVICE: &'static str = "engram.peer.v1.Quota";
+    const PATH: &'static str = "/engram.peer.v1.Quota/Tell";
+    type Request = Vec<u8>;
+    type Response = Vec<u8>;
 
-impl tower::Service<http::Request<Body>> for StewardService {
-    type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Result<Self::Response, Infallible>>;
-
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        Poll::Ready(Ok(()))
-    }
-
-    fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let services = self.0.clone();
+    fn answer(self, request: Vec<u8>) -> BoxFuture<Result<Vec<u8>, Status>> {
         Box::pin(async move {
-            if request.uri().path() != METHOD {
-                return Ok(Status::unimplemented("").into_http());
-            }
-            let answer = tower::service_fn(move |it| answer(services.clone(), it));
-            let mut server = tonic::server::Grpc::new(ProstCodec::<Vec<u8>, Vec<u8>>::default());
-            Ok(server.unary(answer, request).await)
+            let message = decode_record::<Message>(&request);
+            let message = message.map_err(|error| Status::invalid_argument(error.to_string()))?;
+            let verdict = self.0.hear_loan(message).await;
+            Ok(encode_record(&verdict).to_vec())
         })
     }
-}
-
-fn answer(
-    services: Base,
-    request: Request<Vec<u8>>,
-) -> BoxFuture<Result<Response<Vec<u8>>, Status>> {
-    Box::pin(async move {
-        let message = decode_record::<Message>(request.get_ref());
-        let message = message.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let verdict = services.hear_loan(message).await;
-        Ok(Response::new(encode_record(&verdict).to_vec()))
-    })
 }
