@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use engram_client::types::Memory;
+use engram_client::types::{CreateSpaceRequest, Memory};
 use engram_simulation::plan::{
     DiskPlan, Fault, FaultEvent, Host, NetworkPlan, NodePlan, Plan, SpacePlan,
 };
@@ -192,6 +192,43 @@ fn a_cluster_comes_up_and_takes_writes() {
     let outcome = run(&plan(1, Vec::new()), 20);
     assert_eq!(outcome.acknowledged, 40);
     assert_eq!(outcome.faults, 0);
+}
+
+#[test]
+fn every_node_knows_at_once_whether_a_space_exists() {
+    engram_simulation::run::warm_up();
+    let mut plan = plan(3, Vec::new());
+    plan.network.loss = 0.0;
+    on_own_thread(plan.seed, move || {
+        let mut world = World::new(&plan);
+        world.start().expect("the cluster comes up");
+        let clock = world.client(0).clock;
+        let clients = [0, 1, 2].map(|node| world.pinned_client(0, Host(node), LIMIT));
+        world.spawn_client(0, async move {
+            for (number, creator) in clients.iter().enumerate() {
+                let name = format!("new-{number}");
+                let began = clock.now();
+                let unknown = creator.describe_space(&name).await.unwrap_err();
+                assert_eq!(unknown.code, "UNKNOWN_SPACE");
+                // Simulated time, in which a node that waits for the space takes 500 ms.
+                assert!(clock.now() - began < Duration::from_millis(250));
+                let request = CreateSpaceRequest {
+                    name: name.clone(),
+                    dimension: DIMENSION,
+                    ..Default::default()
+                };
+                creator.create_space(request).await.unwrap();
+                for client in &clients {
+                    client.describe_space(&name).await.unwrap();
+                }
+            }
+        });
+        while world.client_tasks() > 0 {
+            assert!(world.safety_elapsed() < LIMIT, "the client hangs");
+            world.step();
+        }
+        assert!(world.panics().is_empty(), "{:?}", world.panics());
+    });
 }
 
 #[test]

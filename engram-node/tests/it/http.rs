@@ -647,8 +647,9 @@ fn slow_calls_are_logged_with_their_trace_and_without_content() {
     assert!(written["request_bytes"].as_u64() > Some(8_000), "{written}");
     assert!(written["local_writes"].as_u64() > Some(0), "{written}");
 
-    // The node waits for a space that it does not know.
-    let refused = slow("Memories/Get", r#"{"space":"private","ids":["private"]}"#);
+    // Decoding such a vector makes the call slow.
+    let request = json!({ "space": "private", "vector": { "components": vec![1; 200_000] } });
+    let refused = slow("Memories/Recall", &request.to_string());
     assert_eq!(refused["outcome"], "UNKNOWN_SPACE");
     assert!(!format!("{written}{refused}").contains("private"));
 }

@@ -1,6 +1,7 @@
 //! What every call passes first: a place among the calls under way, a deadline, its space, and for
 //! mutations a request id.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use engram_cluster::control::{ClusterMap, PartitionRecord, SpaceRecord};
@@ -10,7 +11,7 @@ use engram_cluster::telemetry;
 use engram_core::scope::{Scope, split_space};
 use engram_core::types::ClientId;
 use engram_proto::v1;
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, pending, select};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::{Request, Status};
@@ -28,7 +29,7 @@ use crate::api::{REQUESTS_IN_FLIGHT_MAX, WAIT_DEFAULT, WAIT_MAX};
 /// What a server keeps of a call's time, so that its answer arrives before the caller gives up.
 const RETURN_TRIP: Duration = Duration::from_millis(50);
 
-/// How long a node waits for its map to show a space that it does not know: another node may have
+/// Longest wait for a node's map to show a space that it does not know: another node may have
 /// created it a moment ago.
 const SPACE_WAIT: Duration = Duration::from_millis(500);
 
@@ -221,22 +222,29 @@ impl Base {
         if name.contains(POINT_SEPARATOR) {
             return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
         }
-        let seams = self.router().seams();
-        let mut map = self.router().watch_map();
         // No space is on its way to a pack.
-        let wait = self
-            .pack()
-            .map_or(deadline.left(seams).min(SPACE_WAIT), |_| Duration::ZERO);
-        let found = map.wait_for(|map| map.space(name).is_some());
-        if let Ok(Ok(map)) = seams.timeout(wait, found).await
-            && let Some(space) = map.space(name)
-        {
-            telemetry::note_space(name);
-            return Ok(space.clone().narrowed_to(scope.as_ref()));
+        if self.pack().is_none() {
+            Box::pin(self.catch_up_for(name, deadline)).await;
         }
-        Err(Failure::UnknownSpace {
+        let map = self.router().map();
+        let space = map.space(name).ok_or_else(|| Failure::UnknownSpace {
             name: name.to_owned(),
-        })
+        })?;
+        telemetry::note_space(name);
+        Ok(space.clone().narrowed_to(scope.as_ref()))
+    }
+
+    /// Waits until this node's map shows the space or is confirmed as current, but at most [`SPACE_WAIT`].
+    async fn catch_up_for(&self, name: &str, deadline: Deadline) {
+        let router = self.router();
+        let wait = deadline.left(router.seams()).min(SPACE_WAIT);
+        let shown = self.wait_for_map(router.deadline(wait), |map| map.space(name).is_some());
+        let confirmed = async {
+            if !router.confirm_map(wait).await {
+                pending::<()>().await;
+            }
+        };
+        select(pin!(shown), pin!(confirmed)).await;
     }
 
     /// As [`Self::space`], for a read, which may name a point in the past. A session that has seen a partition which this node's map does
