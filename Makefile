@@ -4,7 +4,7 @@
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: help bootstrap build demo test test-compat golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism demo-data image compose-test
+.PHONY: help bootstrap build demo test golden references test-s3 test-http test-long test-model test-neon test-split check fix deny simulate simulate-mutants simulate-determinism demo-data image compose-test
 
 CARGO ?= cargo
 TARGET_DIR := $(or $(CARGO_TARGET_DIR),target)
@@ -21,7 +21,7 @@ RELEASE := $(TARGET_DIR)/release
 BUILD_RELEASE := scripts/with-source-rocksdb.sh $(CARGO) build $(SELECT) --release
 TAG ?= latest
 
-MAIN := demo build release tuning test test-all test-compat check fix simulate bench references docs dist help-all
+MAIN := demo build release tuning test test-all check fix simulate bench references docs dist help-all
 LIST := sed -E 's/:.*\#\# /\t/' | expand -t 24
 
 .PHONY: help-all
@@ -85,7 +85,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 	@$(CARGO) test $(SELECT) --test it -- --test-threads=1 $(ARGS)
 
 .PHONY: test-all test-planted test-install
-ALL := test-clients test-compat test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
+ALL := test-clients test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
   test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
   test-wine test-wasm check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
@@ -133,36 +133,14 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 	  fragments_follow_scopes_expiry_branches_and_tags
 
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
-golden: build ## keep data and interfaces of this release for the tests of later ones; once, before it is published
+golden: build ## keep the data of this release for the tests of later ones; once, before it is published
 	@scripts/freeze_release.py $(TARGET_DIR)/debug/engram $(GOLDEN)
-	@CARGO=$(CARGO) scripts/check_api.py --freeze $(GOLDEN)/interfaces/rust.txt.xz
 	@$(CARGO) test $(SELECT) --test it -- --ignored freeze_this_release
-
-.PHONY: check-api
-check-api: bootstrap ## the public Rust API against that of each release since 0.2
-	@CARGO=$(CARGO) scripts/test_check_api.py
-	@CARGO=$(CARGO) scripts/check_api.py
 
 references: bootstrap ## regenerate docs/reference from the code
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test $(SELECT) --test it -- contract::reference::the_
 	@ENGRAM_WRITE_REFERENCES=1 $(CARGO) test --locked -p engram-cypher --lib -- functions::tests::reference
 	@$(MAKE) --no-print-directory typescript-types
-
-# Two tests of 0.2 expect what has changed on purpose: main's callers in a checkout of another branch, which was a wrong
-# result, and exactly seven code tools. python/tests has their successors.
-SUPERSEDED := $(addprefix --deselect=tests/test_mcp_code.py::,test_the_code_tools_answer_as_the_commands_do \
-  test_they_are_listed_only_on_request_and_fit_a_page)
-# Their tests of the exact list of MCP tools learn of the later ones.
-LATER_TOOLS := -o pythonpath=$(CURDIR)/scripts -p later_mcp_tools
-# One of 0.3 expects that a date in a question hides what is valid now, which was a wrong result too.
-SUPERSEDED_0_3 := --deselect=tests/test_conversations.py::test_a_search_answers_for_the_time_that_is_asked
-test-compat: build ## each release against this version: its command line, its libraries, a rolling upgrade, its Python package
-	@CARGO=$(CARGO) scripts/test-compat.sh $(CARGO) test $(SELECT) --test it -- \
-	  --include-ignored --test-threads=1 released_binary:: $(ARGS)
-	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
-	  '"$$ENGRAM_RELEASES/0.2.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED) $(LATER_TOOLS)'
-	@CARGO=$(CARGO) scripts/test-compat.sh $(SHELL) -c \
-	  '"$$ENGRAM_RELEASES/0.3.0/source/scripts/test-python.sh" $(TARGET_DIR)/debug/engram $(SUPERSEDED_0_3) $(LATER_TOOLS)'
 
 test-s3: bootstrap ## backups and source trees in a bucket of a local server (moto, from PyPI) that speaks S3's protocol
 	@scripts/test-s3.sh $(CARGO) test $(SELECT) --test it -- --ignored backup:: code::sources::
@@ -232,7 +210,7 @@ jepsen: build-all ## real clusters under eight kinds of faults, with checkers: j
 jepsen-long: JEPSEN_JOBS ?= 3
 jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)
 	@$(BUILD_RELEASE) --bin engram-jepsen
-	@CARGO=$(CARGO) scripts/test-compat.sh $(RELEASE)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
+	@$(RELEASE)/engram-jepsen run --nemesis all --nodes 3,5 --vary \
 	  --time 60 --jobs $(JEPSEN_JOBS) --output $(JEPSEN_OUTPUT) $(ARGS)
 
 soak: build-all $(if $(BINARY),,release) ## five nodes for an hour under load and faults: nothing is lost, and memory, descriptors and disk stay flat

@@ -83,7 +83,7 @@ from engram_graph.types import (
     Written,
 )
 
-__version__ = "0.4.0"
+__version__ = "0.5.0"
 
 __all__ = [
     "Activated",

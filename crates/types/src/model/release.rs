@@ -18,6 +18,8 @@ impl Release {
     pub const THIRD: Self = Self::new(0, 3);
     /// 0.4
     pub const FOURTH: Self = Self::new(0, 4);
+    /// 0.5
+    pub const FIFTH: Self = Self::new(0, 5);
 
     #[must_use]
     pub const fn new(major: u16, minor: u16) -> Self {

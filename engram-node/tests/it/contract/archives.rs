@@ -7,8 +7,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 
+use crate::contract::changes::{self, Recorded};
 use crate::contract::command_line::{CommandLine, cluster_of, difference};
-use crate::contract::{CURRENT_BINARY, copy, frozen, read};
+use crate::contract::{copy, frozen, read};
 
 const MEMORIES: usize = 24;
 /// An export of 0.1 does not record the settings of its space.
@@ -17,18 +18,9 @@ const CREATE_KEPT: &str = "space create kept --dimension 4 --metric l2 --partiti
 const CREATE_FADING: &str = "space create fading --dimension 8 --metric dot --replicas 1 --half-life 24h \
      --quantization int8 --m 8 --ef-construction 50 --refuse-local-fallback";
 
-/// Creates the spaces `kept` and `fading` with the data that every release's answers are about.
-pub fn fill(engram: &CommandLine) {
-    let inputs = frozen::release("0.2.0").join("inputs");
-    copy(&inputs, &engram.directory.join("inputs"));
-    for line in read(&inputs.join("fill.txt")).lines() {
-        engram.run(line);
-    }
-}
-
 /// Whether a copy keeps the times at which its records were written.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Times {
+enum Times {
     Kept,
     New,
 }
@@ -53,7 +45,7 @@ fn round_to_stored(answer: &mut Value) {
 }
 
 /// Asserts that `engram` answers as `release` did.
-pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
+fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
     let varies = |key: &str| {
         // A copy has its own log, index and history.
         [
@@ -70,8 +62,15 @@ pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
     assert!(recorded.lines().count() > MEMORIES);
     for record in recorded.lines() {
         let mut record: Value = serde_json::from_str(record).expect("JSON");
-        let mut old = record["answer"].take();
+        let answer = record["answer"].take();
         let line = record["command"].as_str().expect("a command");
+        let expected = changes::expected(Recorded {
+            release: frozen::version(release),
+            words: line.split_whitespace().map(str::to_owned).collect(),
+            exit: 0,
+            answer,
+        });
+        let mut old = expected.answer;
         if line.starts_with("space describe") {
             // Ids and placement belong to the cluster, not to the data.
             old.as_object_mut().expect("an object").remove("partitions");
@@ -80,7 +79,7 @@ pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
                 .expect("an object")
                 .remove("id");
         }
-        let mut new = engram.run(line);
+        let mut new = engram.expect_words(expected.exit, &expected.words);
         [&mut old, &mut new].into_iter().for_each(round_to_stored);
         if let Some(difference) = difference(&old, &new, &varies) {
             panic!("{}: `engram {line}`: {difference}", release.display());
@@ -91,8 +90,8 @@ pub fn assert_answers(engram: &CommandLine, release: &Path, times: Times) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn released_backups_restore_whole() {
     for release in frozen::releases() {
-        let rig = cluster_of(CURRENT_BINARY.as_ref(), 1).await;
-        let engram = CommandLine::new(CURRENT_BINARY, &rig);
+        let rig = cluster_of(1).await;
+        let engram = CommandLine::new(&rig);
         copy(&release.join("backup"), &engram.directory.join("backup"));
         engram.run("backup verify backup");
         engram.run("restore backup");
@@ -106,8 +105,8 @@ async fn released_backups_restore_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn released_exports_import_whole() {
     for release in frozen::releases() {
-        let rig = cluster_of(CURRENT_BINARY.as_ref(), 1).await;
-        let engram = CommandLine::new(CURRENT_BINARY, &rig);
+        let rig = cluster_of(1).await;
+        let engram = CommandLine::new(&rig);
         copy(&release.join("export"), &engram.directory.join("export"));
         for line in [
             CREATE_KEPT,

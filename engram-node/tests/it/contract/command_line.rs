@@ -1,4 +1,4 @@
-//! Runs an `engram` binary of any release against a cluster, and compares its JSON answers.
+//! Runs the `engram` binary against a cluster, and compares its JSON answers.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -8,46 +8,40 @@ use engram_node::harness::processes::{Fate, LocalCluster};
 use engram_node::seams::os;
 use serde_json::Value;
 
+use crate::contract::CURRENT_BINARY;
 use crate::rig::{self, Rig};
 
-/// Starts `nodes` processes of `binary`, with a space that has a replica on each.
-pub async fn cluster_of(binary: &Path, nodes: u32) -> Rig {
+/// Starts `nodes` processes, with a space that has a replica on each.
+pub async fn cluster_of(nodes: u32) -> Rig {
     let directory = tempfile::tempdir().expect("a directory");
     let seams = os::seams(RocksOptions::default());
     let clock = seams.clock.clone();
+    let binary = CURRENT_BINARY.as_ref();
     let cluster = LocalCluster::new(binary, directory.path(), nodes as usize, Fate::Bound, clock);
     Box::pin(rig::start(cluster, directory, seams, nodes)).await
 }
 
 pub struct CommandLine {
-    binary: PathBuf,
     endpoints: String,
     /// The working directory of the commands.
     pub directory: PathBuf,
 }
 
 impl CommandLine {
-    pub fn new(binary: impl Into<PathBuf>, rig: &Rig) -> Self {
-        Self::at(binary, &rig.cluster, rig.directory.path())
+    pub fn new(rig: &Rig) -> Self {
+        Self::at(&rig.cluster, rig.directory.path())
     }
 
-    pub fn at(binary: impl Into<PathBuf>, cluster: &LocalCluster, directory: &Path) -> Self {
+    pub fn at(cluster: &LocalCluster, directory: &Path) -> Self {
         Self {
-            binary: binary.into(),
             endpoints: cluster.endpoints().join(","),
             directory: directory.to_owned(),
         }
     }
 
-    /// Runs `line`, split at spaces, and returns its answer or else its error.
-    pub fn expect(&self, exit: i32, line: &str) -> Value {
-        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        self.expect_words(exit, &words)
-    }
-
     /// Sends the token in `admin.token`, if there is that file and `words` name no other.
     pub fn expect_words(&self, exit: i32, words: &[String]) -> Value {
-        let mut command = Command::new(&self.binary);
+        let mut command = Command::new(CURRENT_BINARY);
         for (name, _) in std::env::vars_os() {
             if name.to_string_lossy().starts_with("ENGRAM_") {
                 command.env_remove(name);
@@ -70,7 +64,7 @@ impl CommandLine {
         let line = words.join(" ");
         let [answer, errors] =
             [&output.stdout, &output.stderr].map(|it| String::from_utf8_lossy(it));
-        let context = format!("{} {line}\n{answer}{errors}", self.binary.display());
+        let context = format!("engram {line}\n{answer}{errors}");
         assert_eq!(output.status.code(), Some(exit), "{context}");
         let json = match answer.trim() {
             "" => errors.lines().last().unwrap_or_default(),
@@ -82,8 +76,10 @@ impl CommandLine {
         value.unwrap_or_else(|error: serde_json::Error| panic!("{error}: {context}"))
     }
 
+    /// Runs `line`, split at spaces, and returns its answer.
     pub fn run(&self, line: &str) -> Value {
-        self.expect(0, line)
+        let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        self.expect_words(0, &words)
     }
 }
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use engram_core::types::Release;
 
-use crate::contract::{VERSION, copy, files_below, interfaces, read, workspace};
+use crate::contract::{VERSION, copy, files_below, read, workspace};
 
 const GOLDEN: &str = "engram-node/tests/golden";
 const CHECKSUMS: &str = "engram-node/tests/golden/checksums";
@@ -16,6 +16,11 @@ const PARTITION: &str = "engram-core/tests/golden/partition-0.1.txt";
 
 pub fn release(version: &str) -> PathBuf {
     workspace().join(GOLDEN).join(version)
+}
+
+/// The version whose files are in the directory `release`.
+pub fn version(release: &Path) -> String {
+    release.file_name().expect("a name").display().to_string()
 }
 
 /// The directories of all releases.
@@ -99,7 +104,6 @@ fn freeze_this_release() {
     let mut changed = changed(workspace());
     changed.retain(|path| !path.starts_with(&format!("{GOLDEN}/{VERSION}/")));
     assert!(changed.is_empty(), "released files changed: {changed:#?}");
-    interfaces::write(&release(VERSION));
     let mut lines: Vec<String> = checksums(workspace()).into_iter().collect();
     lines.sort_by_key(|line| line.split_once("  ").map(|(_, path)| path.to_owned()));
     fs::write(workspace().join(CHECKSUMS), lines.join("\n") + "\n").expect("written");

@@ -1,20 +1,14 @@
-//! What users rely on: compatibility with released versions (docs/reference/compatibility.md), and
+//! What users rely on: the stored data of every release (docs/reference/compatibility.md), and
 //! reference pages that match the code (docs/reference).
 
 mod archives;
+mod changes;
 mod command_line;
 mod data_directory;
 mod frozen;
-mod interfaces;
 mod reference;
-mod released_binary;
 mod sessions;
 mod surface;
-
-mod program {
-    pub mod client;
-    pub mod embedded;
-}
 
 use std::fs;
 use std::path::{Path, PathBuf};

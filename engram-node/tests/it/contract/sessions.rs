@@ -12,6 +12,7 @@ use engram_node::seams::os;
 use serde::Deserialize;
 use serde_json::Value;
 
+use crate::contract::changes::{self, Recorded};
 use crate::contract::command_line::{CommandLine, difference};
 use crate::contract::{CURRENT_BINARY, VERSION, copy, frozen, read};
 
@@ -23,7 +24,7 @@ struct Step {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Session {
+enum Session {
     /// Reads each kind of space in `node`. Then it adds text, merges the branch, syncs `device`,
     /// splits again, indexes more code and consolidates.
     Node,
@@ -37,13 +38,13 @@ pub enum Session {
 
 /// Whether `engram cluster upgrade` runs before the session.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Upgrade {
+enum Upgrade {
     Pending,
     Finished,
 }
 
-/// Repeats a session with the command line of `binary`, against a node of the current version.
-pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: &Path) {
+/// Repeats a session with the current version.
+async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
     let (name, files) = match session {
         Session::Node => ("node", release.to_owned()),
         Session::Tenants => ("tenants", release.join("tenants")),
@@ -66,7 +67,7 @@ pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: 
     }
     cluster.start().await.expect("the node starts");
 
-    let engram = CommandLine::at(binary, &cluster, directory);
+    let engram = CommandLine::at(&cluster, directory);
     engram.run("cluster health --wait");
     if upgrade == Upgrade::Finished {
         finish_upgrade(&engram, "cluster upgrade");
@@ -77,14 +78,17 @@ pub async fn repeat(release: &Path, session: Session, upgrade: Upgrade, binary: 
     let steps = read(&release.join(format!("sessions/{name}.jsonl")));
     assert!(!steps.is_empty());
     for step in steps.lines() {
-        let mut step: Step = serde_json::from_str(step).expect("a step");
+        let step: Step = serde_json::from_str(step).expect("a step");
+        let mut step = changes::expected(Recorded {
+            release: frozen::version(release),
+            words: step.words,
+            exit: step.exit,
+            answer: step.answer,
+        });
         let mut answer = engram.expect_words(step.exit, &step.words);
         if step.words[0] == "diff" {
             sort_each_kind(&mut step.answer);
             sort_each_kind(&mut answer);
-        }
-        if step.words[0] == "quota" && release == frozen::release("0.2.0") {
-            without_history_and_indexes(&mut answer["bytes"], &step.answer["bytes"]["used"]);
         }
         if let Some(difference) = difference(&step.answer, &answer, &|_| false) {
             let line = step.words.join(" ");
@@ -111,13 +115,6 @@ fn a_diff_is_sorted_within_its_kinds_only() {
     assert_eq!(diff, sorted);
 }
 
-/// Release 0.2 counted only the memories of this space, and the changelog says that more counts now. Its command
-/// line does not show the parts.
-fn without_history_and_indexes(bytes: &mut Value, recorded: &Value) {
-    assert!(bytes["used"].as_u64() > recorded.as_u64(), "{bytes}");
-    bytes["used"] = bytes.pointer("/parts/memories").unwrap_or(recorded).clone();
-}
-
 /// Repeats `line` until it succeeds: a node registers its new version after it has started.
 fn finish_upgrade(engram: &CommandLine, line: &str) {
     let current = Release::of(VERSION).expect("a version").to_string();
@@ -133,7 +130,7 @@ fn releases() -> Vec<PathBuf> {
 
 async fn repeat_for_all_releases(session: Session, upgrade: Upgrade) {
     for release in releases() {
-        Box::pin(repeat(&release, session, upgrade, CURRENT_BINARY.as_ref())).await;
+        Box::pin(repeat(&release, session, upgrade)).await;
     }
 }
 
@@ -168,7 +165,7 @@ async fn statements_write_several_partitions_only_after_the_upgrade() {
     );
     copy(&frozen::release("0.3.0").join("node"), cluster.data_dir(0));
     cluster.start().await.expect("the node starts");
-    let engram = CommandLine::at(CURRENT_BINARY, &cluster, scratch.path());
+    let engram = CommandLine::at(&cluster, scratch.path());
     engram.run("cluster health --wait");
     engram.run("space create spanned --keywords --partitions 2");
     let query = |exit, text: &str| {

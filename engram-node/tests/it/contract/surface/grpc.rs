@@ -1,7 +1,5 @@
 //! The `engram.v1` API, from the descriptors that the server serves.
 
-use std::collections::BTreeSet;
-
 use prost::Message as _;
 use prost_types::field_descriptor_proto::Label;
 use prost_types::{
@@ -138,37 +136,4 @@ pub fn modifier(message: &DescriptorProto, field: &FieldDescriptorProto) -> Stri
 
 pub fn stream(is_stream: bool) -> &'static str {
     if is_stream { "stream " } else { "" }
-}
-
-pub fn facts(file: &FileDescriptorProto) -> BTreeSet<String> {
-    let mut facts = BTreeSet::new();
-    for service in &file.service {
-        for method in &service.method {
-            facts.insert(format!(
-                "rpc {}.{}({}{}) returns ({}{})",
-                service.name(),
-                method.name(),
-                stream(method.client_streaming()),
-                short_name(method.input_type()),
-                stream(method.server_streaming()),
-                short_name(method.output_type()),
-            ));
-        }
-    }
-    for Declared { name, item, .. } in messages(file) {
-        for field in &item.field {
-            let kind = modifier(item, field) + &type_name(field);
-            facts.insert(format!(
-                "field {name}.{} = {}: {kind}",
-                field.name(),
-                field.number()
-            ));
-        }
-        facts.insert(format!("message {name}"));
-    }
-    for Declared { name, item, .. } in enums(file) {
-        let values = item.value.iter();
-        facts.extend(values.map(|it| format!("enum {name}.{} = {}", it.name(), it.number())));
-    }
-    facts
 }

@@ -49,16 +49,3 @@ fn up_to_closing_parenthesis(text: &str) -> &str {
     });
     &text[..end.expect("balanced parentheses")]
 }
-
-pub fn facts(sources: &[SourceFile]) -> BTreeSet<String> {
-    let mut facts = BTreeSet::new();
-    for (name, Metric { kind, labels }) in all(sources) {
-        facts.insert(format!("{name} is a {kind}"));
-        facts.extend(
-            labels
-                .iter()
-                .map(|label| format!("{name} has the label {label}")),
-        );
-    }
-    facts
-}

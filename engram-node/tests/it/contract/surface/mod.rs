@@ -1,4 +1,4 @@
-//! Reads the public interfaces from the current code, for the compatibility checks and the references.
+//! Reads the public interfaces from the current code, for the references.
 
 pub mod commands;
 pub mod configuration;
