@@ -34,7 +34,7 @@ const ENTITIES_MAX: usize = 256;
 pub(in crate::api) const COPIED_PROPERTIES_BYTES_MAX: usize = 16 << 20;
 /// Chunks of a document that are linked to its title and its entities. With more, a long document would
 /// turn those names into hubs, which a search does not follow.
-const TITLED_CHUNKS_MAX: usize = 8;
+pub(super) const TITLED_CHUNKS_MAX: usize = 8;
 
 /// The `source` of the associations that `add` writes, and replaces.
 const LINK_SOURCE: &str = "engram.add";
@@ -216,6 +216,18 @@ pub(super) fn replace_links(from: &MemoryId, edges: &[OutEdge]) -> Op {
         source: LINK_SOURCE.into(),
         edges: edges.collect(),
     })
+}
+
+/// An association as [`replace_links`] takes it, if `add` has written it.
+pub(super) fn link_of(edge: v1::Edge) -> Option<Result<OutEdge, InputError>> {
+    let is_link = edge.properties.get(SOURCE)?.to_json() == LINK_SOURCE;
+    let link = v1::OutEdge {
+        to: edge.to,
+        relation: edge.relation,
+        weight: Some(edge.weight),
+        confidence: Some(edge.evidence.min(1.0)),
+    };
+    is_link.then(|| input::out_edge(&link))
 }
 
 /// Makes an association one that [`replace_links`] replaces.

@@ -6,11 +6,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::command::{Expected, Op};
+use engram_core::derivation::is_name_id;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::MemoryHash;
 use engram_proto::v1;
 
-use super::document::{claim_link, document_of, is_first_chunk, is_part_of_document, marks_of};
+use super::document::{
+    Links, TITLED_CHUNKS_MAX, claim_link, document_of, is_first_chunk, is_part_of_document,
+    link_of, marks_of, position, replace_links,
+};
 use super::relink::{MEMORIES_PER_READ, has_found_links};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
@@ -72,9 +76,7 @@ impl MemoriesRoom {
     ) -> Result<(), Failure> {
         let sides = merged.sides;
         for document in merged.documents {
-            if document.is_chunked {
-                Box::pin(self.keep_winner(target, sides, document, positions)).await?;
-            }
+            Box::pin(self.keep_winner(target, sides, document, positions)).await?;
             Box::pin(self.reclaim_links(target, sides[0], &document.id, positions)).await?;
             stale.insert(document.id.clone());
         }
@@ -151,12 +153,47 @@ impl MemoriesRoom {
         for side in sides {
             let mut read = Positions::default();
             let first = self.stored(side, ids, false, &mut read).await?;
-            if document.is_won_by(first.get(id), merged.get(id)) {
-                let chunks = self.all_chunks(side, id, true, &mut read).await?;
-                return Box::pin(self.set_chunks(target, id, chunks, positions)).await;
+            if !document.is_won_by(first.get(id), merged.get(id)) {
+                continue;
             }
+            if document.is_chunked {
+                let chunks = self.all_chunks(side, id, true, &mut read).await?;
+                Box::pin(self.set_chunks(target, id, chunks, positions)).await?;
+            }
+            if merged.get(id).map(Links::of) == Some(Links::Given) {
+                Box::pin(self.copy_links(target, (side, sides), id, positions)).await?;
+            }
+            break;
         }
         Ok(())
+    }
+
+    /// Listed names cannot be found in the text again, so the chunks that have them on either side get the winner's links.
+    async fn copy_links(
+        &self,
+        target: &Reading<'_>,
+        (winner, sides): (&Reading<'_>, [&Reading<'_>; 2]),
+        document: &str,
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let (mut ids, mut read) = (BTreeSet::new(), Positions::default());
+        for side in sides {
+            let mut chunks = self.all_chunks(side, document, false, &mut read).await?;
+            chunks.retain(|it| position(it) < TITLED_CHUNKS_MAX as i128);
+            ids.extend(chunks.into_iter().map(|it| it.id));
+        }
+        let (mut names, mut ops) = (BTreeSet::new(), Vec::new());
+        for id in ids {
+            let mut edges = Box::pin(self.associations_of(winner, &id)).await?;
+            edges.retain(|it| it.from == id);
+            let links = edges.into_iter().filter_map(link_of);
+            let links = links.collect::<Result<Vec<_>, _>>()?;
+            names.extend(links.iter().map(|it| it.to.clone()));
+            ops.push(replace_links(&input::memory_id("id", &id)?, &links));
+        }
+        names.retain(|id| is_name_id(id.as_str()));
+        self.create_names(target, names, positions).await?;
+        self.write_or_fail(target, ops, positions).await
     }
 
     /// The first chunk keeps the labels and properties that the merge gave it.
