@@ -234,6 +234,21 @@ async fn a_change_survives_its_client_the_nodes_and_the_provider() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_long_history_goes_only_when_that_is_confirmed() {
+    let (rig, _large, _config) = filled(1).await;
+    let space = space(&rig);
+    space.set_retention(-1).await.expect("kept for ever");
+    let then = space.as_of(&space.cursor().await.expect("a cursor"));
+    space.remember(note(0, 99)).await.expect("remembered");
+    let refused = error(&reembed(&rig, &["--embedder", "large"]).await, 4);
+    assert_eq!(refused["code"], "HISTORY_WOULD_BE_LOST");
+    assert_eq!(answer(&reembed(&rig, &[]).await)["state"], "idle");
+    assert_eq!(stored(&then).await["m0"].content, "note 0");
+    let changed = answer(&reembed(&rig, &["--embedder", "large", "--drop-history"]).await);
+    assert_eq!(changed["embedder"], "large");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_vector_is_lost_or_mixed_in_unasked() {
     let (rig, large, _config) = filled(1).await;
     let space = space(&rig);
@@ -278,6 +293,23 @@ async fn no_vector_is_lost_or_mixed_in_unasked() {
         .remember(bare(LARGE, model))
         .await
         .expect("remembered");
+    for (model, code) in [
+        ("", Some("WRONG_MODEL")),
+        ("old", Some("WRONG_MODEL")),
+        (model, None),
+    ] {
+        let request = v1::RetrievalRequest {
+            mode: v1::SearchMode::Vector.into(),
+            vector: vec![1.0; LARGE],
+            options: Some(v1::SearchOptions {
+                embedding_model: model.into(),
+                ..Default::default()
+            }),
+            ..Default::default()
+        };
+        let refusal = Box::pin(space.retrieve(request)).await.err();
+        assert_eq!(refusal.as_ref().map(|it| it.code.as_str()), code);
+    }
     rig.equal(1).await;
 }
 

@@ -153,6 +153,7 @@ class Text(SpaceBase):
         filter: Filter = None,
         mode: SearchMode = "graph",
         vector: Vector | None = None,
+        embedding_model: str = "",
         explain: bool = False,
         with_content: bool = True,
         valid_at: Time | None = None,
@@ -173,6 +174,8 @@ class Text(SpaceBase):
             limit=positive("limit", limit), explain=explain, with_content=with_content
         )
         _put_question(request, query, filter, mode, vector)
+        if embedding_model:
+            request.options.embedding_model = embedding_model
         _put_options(
             request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
         )
@@ -186,6 +189,7 @@ class Text(SpaceBase):
         filter: Filter = None,
         mode: SearchMode = "graph",
         vector: Vector | None = None,
+        embedding_model: str = "",
         valid_at: Time | None = None,
         since: Time | None = None,
         until: Time | None = None,
@@ -206,6 +210,8 @@ class Text(SpaceBase):
             request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
         )
         _put_question(request, query, filter, mode, vector)
+        if embedding_model:
+            request.options.embedding_model = embedding_model
         answer = await self._ask(_CONTEXT, _PLAIN_CONTEXT, request)
         passages = [Passage(it.id, it.score, it.truncated) for it in answer.passages]
         return Context(answer.text, answer.tokens, passages)
@@ -231,16 +237,19 @@ class Text(SpaceBase):
         embedder: str = "",
         *,
         drop_vectors_without_content: bool = False,
+        drop_history: bool = False,
         cancel: bool = False,
         wait: bool = False,
     ) -> Reembedding:
         """Starts or cancels a change of the space's embedder, and reports its progress.
 
+        The history starts again. If it is kept for over 24 hours, `drop_history` must confirm that.
         `wait` returns when the change has ended, or when it reports a `failure`.
         """
         request = pb.ReembedRequest(
             embedder=embedder,
             drop_vectors_without_content=drop_vectors_without_content,
+            drop_history=drop_history,
             cancel=cancel,
         )
         answer = await self._write(_REEMBED, request, least_timeout=ADD_SECONDS if embedder else 0)

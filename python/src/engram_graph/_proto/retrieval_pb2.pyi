@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class SearchOptions(_message.Message):
-    __slots__ = ("valid_at", "since", "until", "now", "half_life_millis", "min_relevance", "rerank")
+    __slots__ = ("valid_at", "since", "until", "now", "half_life_millis", "min_relevance", "rerank", "embedding_model")
     VALID_AT_FIELD_NUMBER: _ClassVar[int]
     SINCE_FIELD_NUMBER: _ClassVar[int]
     UNTIL_FIELD_NUMBER: _ClassVar[int]
@@ -17,6 +17,7 @@ class SearchOptions(_message.Message):
     HALF_LIFE_MILLIS_FIELD_NUMBER: _ClassVar[int]
     MIN_RELEVANCE_FIELD_NUMBER: _ClassVar[int]
     RERANK_FIELD_NUMBER: _ClassVar[int]
+    EMBEDDING_MODEL_FIELD_NUMBER: _ClassVar[int]
     valid_at: str
     since: str
     until: str
@@ -24,7 +25,8 @@ class SearchOptions(_message.Message):
     half_life_millis: int
     min_relevance: float
     rerank: bool
-    def __init__(self, valid_at: _Optional[str] = ..., since: _Optional[str] = ..., until: _Optional[str] = ..., now: _Optional[str] = ..., half_life_millis: _Optional[int] = ..., min_relevance: _Optional[float] = ..., rerank: _Optional[bool] = ...) -> None: ...
+    embedding_model: str
+    def __init__(self, valid_at: _Optional[str] = ..., since: _Optional[str] = ..., until: _Optional[str] = ..., now: _Optional[str] = ..., half_life_millis: _Optional[int] = ..., min_relevance: _Optional[float] = ..., rerank: _Optional[bool] = ..., embedding_model: _Optional[str] = ...) -> None: ...
 
 class RetrievalRequest(_message.Message):
     __slots__ = ("space", "query", "mode", "limit", "filter", "explain", "with_content", "vector", "consistency", "token", "options")

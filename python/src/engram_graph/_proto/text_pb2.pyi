@@ -246,18 +246,20 @@ class IndexKeywordsResponse(_message.Message):
     def __init__(self, pending: _Optional[int] = ...) -> None: ...
 
 class ReembedRequest(_message.Message):
-    __slots__ = ("space", "embedder", "drop_vectors_without_content", "cancel", "revision")
+    __slots__ = ("space", "embedder", "drop_vectors_without_content", "cancel", "revision", "drop_history")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     EMBEDDER_FIELD_NUMBER: _ClassVar[int]
     DROP_VECTORS_WITHOUT_CONTENT_FIELD_NUMBER: _ClassVar[int]
     CANCEL_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
+    DROP_HISTORY_FIELD_NUMBER: _ClassVar[int]
     space: str
     embedder: str
     drop_vectors_without_content: bool
     cancel: bool
     revision: int
-    def __init__(self, space: _Optional[str] = ..., embedder: _Optional[str] = ..., drop_vectors_without_content: _Optional[bool] = ..., cancel: _Optional[bool] = ..., revision: _Optional[int] = ...) -> None: ...
+    drop_history: bool
+    def __init__(self, space: _Optional[str] = ..., embedder: _Optional[str] = ..., drop_vectors_without_content: _Optional[bool] = ..., cancel: _Optional[bool] = ..., revision: _Optional[int] = ..., drop_history: _Optional[bool] = ...) -> None: ...
 
 class ReembedResponse(_message.Message):
     __slots__ = ("state", "embedder", "embedding_model", "dimension", "target", "embedded", "total", "failure", "revision")

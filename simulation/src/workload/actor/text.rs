@@ -69,6 +69,7 @@ async fn send(to: &SpaceClient, call: &TextCall, clock: &ClientClock) -> Result<
         TextCall::Reembed { embedder } => {
             to.reembed(v1::ReembedRequest {
                 embedder,
+                drop_history: true,
                 ..Default::default()
             })
             .await?;

@@ -65,6 +65,9 @@ struct QuestionArgs {
     /// of numbers, or a .npy file with one row
     #[arg(long, value_name = "FILE")]
     vector_file: Option<VectorFile>,
+    /// The model that made that embedding; required once the space has changed its model
+    #[arg(long, value_name = "MODEL", requires = "vector_file")]
+    embedding_model: Option<String>,
     /// Find what was valid at this time, or with "any" also what is superseded [default: now, and in
     /// the period that the question names]
     #[arg(long, value_name = "TIME")]
@@ -129,6 +132,7 @@ impl QuestionArgs {
             half_life_millis: self.half_life.unwrap_or_default(),
             min_relevance: self.min_relevance.unwrap_or_default(),
             rerank: self.rerank,
+            embedding_model: text(&self.embedding_model),
         }
     }
 

@@ -16,6 +16,8 @@ use super::survey::status_query;
 /// How long the creation of a space waits for its partitions to have primaries.
 const READY_WAIT: Duration = Duration::from_secs(8);
 
+/// Retention of a new space that names none, in milliseconds: 24 hours.
+pub(in crate::api) const RETENTION_DEFAULT_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 /// How the API writes a retention without end.
 pub(in crate::api) const API_FOREVER: i64 = -1;
 

@@ -438,6 +438,11 @@ fn judge_history(failure: &HistoryFailure) -> Verdict {
             "MERGE_TOO_LARGE",
             "merge an earlier point of the source first",
         ),
+        HistoryFailure::WouldBeLost { .. } => refused(
+            Code::FailedPrecondition,
+            "HISTORY_WOULD_BE_LOST",
+            "back the space up if you need its past, and pass --drop-history",
+        ),
         HistoryFailure::Stopping => passing(
             Code::Unavailable,
             "WATCH_INTERRUPTED",

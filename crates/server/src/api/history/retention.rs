@@ -12,10 +12,10 @@ use futures::future::try_join_all;
 use super::HistoryRoom;
 use super::pins::api_tag;
 use crate::api::base::failure::{Failure, InputError};
-use crate::api::base::spaces::{API_FOREVER, retention_in, retention_to_api};
+use crate::api::base::spaces::{
+    API_FOREVER, RETENTION_DEFAULT_MILLIS, retention_in, retention_to_api,
+};
 
-/// Retention of a new space that names none, in milliseconds: 24 hours.
-const RETENTION_DEFAULT_MILLIS: u64 = 24 * 60 * 60 * 1_000;
 const RETENTION_MILLIS_MIN: i64 = 1_000;
 
 impl HistoryRoom {

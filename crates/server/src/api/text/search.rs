@@ -36,6 +36,7 @@ pub(in crate::api) use self::turns::{TurnsAnswer, TurnsQuery};
 use super::TextRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
+use crate::api::base::nearest::compared_with;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::memories::content::vectors::Embedder;
@@ -194,7 +195,14 @@ impl TextRoom {
     ) -> Result<(Vec<f32>, bool), Failure> {
         let (vector, truncated) = match Embedder::of(space) {
             _ if !mode.has_vector_leg() => return Ok((Vec::new(), false)),
-            _ if !request.vector.is_empty() => (request.vector.clone(), false),
+            _ if !request.vector.is_empty() => {
+                let components = request.vector.clone();
+                let model = (request.options.as_ref()).map_or("", |it| &it.embedding_model);
+                return Ok((
+                    compared_with(space, v1::Vector { components }, model)?,
+                    false,
+                ));
+            }
             Some(embedder) => {
                 let texts = vec![request.query.clone()];
                 let embedded = self

@@ -30,6 +30,9 @@ pub struct ReembedArgs {
     /// Let memories that have a vector but no content lose their vector
     #[arg(long, requires = "embedder")]
     pub drop_vectors_without_content: bool,
+    /// Confirm that the history starts again; required if the space keeps it for more than 24 hours
+    #[arg(long, requires = "embedder")]
+    pub drop_history: bool,
     /// Stop the running change and remove its vectors
     #[arg(long, conflicts_with = "embedder")]
     pub cancel: bool,
@@ -47,6 +50,7 @@ pub async fn run(
     let request = ReembedRequest {
         embedder: args.embedder.clone().unwrap_or_default(),
         drop_vectors_without_content: args.drop_vectors_without_content,
+        drop_history: args.drop_history,
         cancel: args.cancel,
         ..Default::default()
     };

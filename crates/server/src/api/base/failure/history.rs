@@ -27,6 +27,10 @@ pub enum HistoryFailure {
     InvalidRule(String),
     #[error("the merge has more than {} changes", MERGE_CHANGES_MAX)]
     TooManyChanges,
+    #[error(
+        "a change of model starts the history again, and the space would lose {changes} kept changes"
+    )]
+    WouldBeLost { changes: u64 },
     #[error("the node is stopping")]
     Stopping,
 }

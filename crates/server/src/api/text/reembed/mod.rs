@@ -14,9 +14,10 @@ use engram_proto::v1;
 use futures::future::{join_all, try_join_all};
 
 use super::TextRoom;
-use crate::api::base::failure::{Failure, InputError};
+use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input::in_range;
 use crate::api::base::reads::{Reading, unfit};
+use crate::api::base::spaces::{RETENTION_DEFAULT_MILLIS, retention_in};
 use crate::api::base::token::Freshness;
 use crate::api::memories::update::set_and_unset;
 
@@ -131,11 +132,31 @@ impl TextRoom {
         if space.reembedding().is_none() && space.has_embedder(&target.embedder, &target.model) {
             return Ok(target);
         }
+        if space.reembedding().is_none() && !request.drop_history {
+            self.check_history_may_go(space, deadline).await?;
+        }
         let counts = space.partitions.iter();
         let tallies = try_join_all(counts.map(|place| self.tally(space, *place, deadline))).await?;
         check(&tallies, &target, self.router().map().release)?;
         target.total = tallies.iter().map(|tally| tally.embeddable).sum();
         Ok(target)
+    }
+
+    /// The switch starts the history again. Whoever has asked for more than the default retention must confirm that.
+    async fn check_history_may_go(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let space = self.confirmed_space(space, deadline).await?;
+        if retention_in(&space).is_none_or(|it| it <= RETENTION_DEFAULT_MILLIS) {
+            return Ok(());
+        }
+        let statuses = self.history_statuses(&space, deadline).await?;
+        match statuses.iter().map(|it| it.changes).sum::<u64>() {
+            0 => Ok(()),
+            changes => Err(HistoryFailure::WouldBeLost { changes }.into()),
+        }
     }
 
     async fn tally(
