@@ -1,6 +1,6 @@
 //! A device's open conflicts, and their resolution.
 
-use engram_proto::convert::{memory_to_api, policy_from_api};
+use engram_proto::convert::{edge_conflict_to_api, memory_to_api, policy_from_api};
 use engram_proto::v1;
 use engram_types::device_sync::{
     Conflict, ConflictsAfter, DeviceId, DeviceRead, MemoryState, SyncCommand, SyncOutcome,
@@ -12,10 +12,11 @@ use super::link::Linked;
 use super::round::{CONTESTED_MAX, settle};
 use crate::error::{Error, ErrorKind};
 
-/// Two versions of a memory that do not combine. Until it is resolved, each side keeps its own.
+/// Two versions of a memory or an association that do not combine. Until it is resolved, each side keeps its own.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct SyncConflict {
+    /// Of the memory, or `FROM -RELATION-> TO` for an association.
     pub id: String,
     /// The fields in conflict, as rules name them; `*` if only a whole version can be chosen.
     pub fields: Vec<String>,
@@ -30,6 +31,8 @@ pub struct SyncConflict {
 pub struct ConflictSide {
     /// Without its embedding. `None` if it was forgotten.
     pub memory: Option<v1::Memory>,
+    /// In a conflict over an association, instead of `memory`. `None` if it was removed.
+    pub edge: Option<v1::Edge>,
     /// The device that wrote it, as [`crate::SpaceClient::devices`] lists it. `None`: it was written
     /// on the hub.
     pub device: Option<String>,
@@ -37,17 +40,24 @@ pub struct ConflictSide {
     pub millis: u64,
 }
 
-fn side(state: MemoryState) -> ConflictSide {
+fn side(state: MemoryState, edge: Option<v1::Edge>) -> ConflictSide {
     let device = Some(state.version.device).filter(|device| *device != DeviceId::HUB);
     ConflictSide {
         memory: (state.image).map(|image| memory_to_api(&image.into_memory().memory, None)),
+        edge,
         device: device.map(|device| device.to_string()),
         millis: state.version.millis,
     }
 }
 
 fn shown(conflict: Conflict) -> SyncConflict {
-    let (ours, theirs) = (side(conflict.ours), side(conflict.theirs));
+    let edge = conflict
+        .edge
+        .as_ref()
+        .map(edge_conflict_to_api)
+        .unwrap_or_default();
+    let ours = side(conflict.ours, edge.ours_edge);
+    let theirs = side(conflict.theirs, edge.theirs_edge);
     let id = ours
         .memory
         .iter()
@@ -55,7 +65,7 @@ fn shown(conflict: Conflict) -> SyncConflict {
         .next()
         .map(|it| it.id.clone());
     SyncConflict {
-        id: id.unwrap_or_default(),
+        id: id.unwrap_or(edge.id),
         fields: conflict.fields,
         ours,
         theirs,

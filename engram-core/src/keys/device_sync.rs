@@ -9,6 +9,7 @@
 //! p 0f 0(16) h(to) tick           device: this pending operation waits for a decision on its target
 //! p 10 stream(16)                 hub: the last applied tick of a stream
 //! p 11 h                          device: the hub's side of a conflict
+//! p 11 edge(16) 01                device: what is in conflict of an edge
 //! p 12 device(16)                 hub: a registered device
 //! p 13                            device: its registration
 //! ```
@@ -72,11 +73,7 @@ pub fn queue_after(partition: PartitionId, tick: Tick) -> KeyRange {
 }
 
 fn edge_ops_prefix(partition: PartitionId, key: &EdgeKey) -> Vec<u8> {
-    edges(
-        partition,
-        EDGE_OP,
-        &[&MemoryHash::of_bytes(&edge_name(key)).0],
-    )
+    edges(partition, EDGE_OP, &[&edge_hash(key).0])
 }
 
 pub fn edge_op(partition: PartitionId, key: &EdgeKey, tick: Tick) -> Vec<u8> {
@@ -118,10 +115,23 @@ pub fn conflict(partition: PartitionId, hash: MemoryHash) -> Vec<u8> {
     edges(partition, CONFLICT, &[&hash.0])
 }
 
+/// Orders the conflict of an edge among those of memories.
+pub fn edge_hash(key: &EdgeKey) -> MemoryHash {
+    MemoryHash::of_bytes(&edge_name(key))
+}
+
+pub fn edge_conflict(partition: PartitionId, edge: MemoryHash) -> Vec<u8> {
+    edges(partition, CONFLICT, &[&edge.0, &[1]])
+}
+
+pub fn is_edge_conflict(key: &[u8]) -> bool {
+    key.len() > conflict(PartitionId(0), MemoryHash([0; 16])).len()
+}
+
 pub fn conflicts_after(partition: PartitionId, after: Option<MemoryHash>) -> KeyRange {
     let all = tagged(partition, CONFLICT);
     match after {
-        Some(hash) => all.after(&conflict(partition, hash)),
+        Some(hash) => all.after(&edge_conflict(partition, hash)),
         None => all,
     }
 }

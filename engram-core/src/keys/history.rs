@@ -40,6 +40,11 @@ pub fn totals(partition: PartitionId) -> Vec<u8> {
     metadata(partition, TOTALS, &[])
 }
 
+/// It shares the section of the totals: a split copies both, and neither is in a digest.
+pub fn delays(partition: PartitionId) -> Vec<u8> {
+    metadata(partition, TOTALS, &[&[1]])
+}
+
 pub fn all(partition: PartitionId) -> KeyRange {
     KeyRange {
         start: edges(partition, LOG, &[]),

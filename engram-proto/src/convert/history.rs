@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use engram_types::history::{
-    Change, Choice, Difference, EdgeImage, Event, MemoryConflict, MemoryImage, Origin, Policy,
-    check_field_pattern,
+    Change, Choice, Difference, EdgeConflict, EdgeImage, Event, MemoryConflict, MemoryImage,
+    Origin, Policy, check_field_pattern,
 };
 use engram_types::model::{ClientId, Decay, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId};
 use engram_types::record;
@@ -168,6 +168,26 @@ pub fn conflict_to_api(conflict: MemoryConflict) -> api::MergeConflict {
         theirs: image_to_api(conflict.theirs.image, false),
         ours_writer: writer(conflict.ours.writer),
         theirs_writer: writer(conflict.theirs.writer),
+        ..api::MergeConflict::default()
+    }
+}
+
+#[must_use]
+pub fn edge_conflict_to_api(conflict: &EdgeConflict) -> api::MergeConflict {
+    let shown = |image: &EdgeImage| edge_to_api(&conflict.key, conflict.from.as_ref(), image);
+    let [base_edge, ours_edge, theirs_edge] =
+        conflict.sides.each_ref().map(|it| it.as_ref().map(shown));
+    let [ours_writer, theirs_writer] = conflict.writers.map(writer);
+    api::MergeConflict {
+        id: conflict.name(),
+        fields: conflict.fields.clone(),
+        resolved: conflict.is_resolved,
+        ours_writer,
+        theirs_writer,
+        base_edge,
+        ours_edge,
+        theirs_edge,
+        ..api::MergeConflict::default()
     }
 }
 

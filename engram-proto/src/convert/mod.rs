@@ -25,7 +25,7 @@ pub use backup::{ChunkBuilder, decode_chunk};
 pub use consolidation::is_as_consolidated;
 pub use history::{
     change_to_api, choice_from_api, conflict_to_api, decode_record, difference_to_api,
-    encode_record, policy_from_api,
+    edge_conflict_to_api, encode_record, policy_from_api,
 };
 pub use log::{
     decode_applied, decode_group_command, encode_applied, encode_group_command, release_of,

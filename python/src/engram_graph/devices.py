@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 
 from engram_graph.errors import EngramError
-from engram_graph.types import Memory
+from engram_graph.types import Edge, Memory
 
 
 @dataclass(slots=True)
@@ -74,11 +74,13 @@ class ConflictSide:
     device: str | None
     """The id of the device that wrote it. None: it was written on the cluster."""
     millis: int
+    edge: Edge | None = None
+    """In a conflict over an association, instead of `memory`. None if it was removed."""
 
 
 @dataclass(slots=True)
 class SyncConflict:
-    """Two versions of a memory that do not combine. The device's is `ours`."""
+    """Two versions of a memory or an association that do not combine. The device's is `ours`."""
 
     id: str
     fields: list[str]

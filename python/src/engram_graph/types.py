@@ -407,7 +407,7 @@ class Difference:
 
 @dataclass(slots=True)
 class MergeConflict:
-    """A memory that both sides changed. None on a side that lacks it."""
+    """A memory or an association that both sides changed. None on a side that lacks it."""
 
     id: str
     fields: list[str]
@@ -417,6 +417,9 @@ class MergeConflict:
     theirs: Memory | None
     ours_writer: str
     theirs_writer: str
+    base_edge: Edge | None = None
+    ours_edge: Edge | None = None
+    theirs_edge: Edge | None = None
 
 
 @dataclass(slots=True)

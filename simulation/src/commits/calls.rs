@@ -6,6 +6,7 @@ use engram_backup::{Chunks as _, Pull, PullError};
 use engram_client::{Client, Error, Query, SpaceClient, plain_json, types as v1};
 use engram_cluster::routing::CHUNK_RECORDS_MAX;
 use engram_cluster::seams::Seams;
+use engram_cluster::seams::time::timestamp;
 use engram_core::command::Op as LogOp;
 use engram_core::limits::HASH_SLOTS;
 use engram_core::scope::split_id;
@@ -288,6 +289,7 @@ impl Caller {
                 };
                 return space.remember(memory).await.map(|_| Answer::new());
             }
+            Op::DividedTotals => return Box::pin(self.divided_totals()).await,
             Op::Export => return self.export().await,
             Op::Backup => return self.back_up().await,
             Op::Tag => {
@@ -315,6 +317,37 @@ impl Caller {
             ..Default::default()
         };
         self.space().remember(memory).await.map(|_| vec![value])
+    }
+
+    /// Only transfers may have changed the cells since their setup.
+    async fn divided_totals(&self) -> Result<Answer, Error> {
+        let (space, mut totals) = (self.space(), Answer::new());
+        let total: i64 = rows(&space.query(self.statement(Op::Scan)).await?)
+            .iter()
+            .sum();
+        for cell in [0, 1] {
+            let request = v1::ListVersionsRequest {
+                id: self.id(cell),
+                ..Default::default()
+            };
+            let changes = match space.versions(request).await {
+                Err(it) if it.code == "NO_HISTORY" => return Ok(totals),
+                versions => versions?.changes,
+            };
+            for millis in changes.iter().map(|it| it.millis.unsigned_abs()) {
+                let time = timestamp(millis).replace('Z', &format!(".{:03}Z", millis % 1_000));
+                let values = match space.as_of(&time).query(self.statement(Op::Scan)).await {
+                    // A clock has jumped.
+                    Err(it) if ["INVALID_REVISION", "CURSOR_EXPIRED"].contains(&&*it.code) => {
+                        continue;
+                    }
+                    answer => rows(&answer?),
+                };
+                totals.extend((values.len() == 2).then(|| values.iter().sum::<i64>()));
+            }
+        }
+        totals.retain(|it| *it != total);
+        Ok(totals)
     }
 
     async fn export(&self) -> Result<Answer, Error> {

@@ -346,6 +346,12 @@ pub const AIMED: &[Case] = &[
         millis: 400,
         ..LISTED
     },
+    Case {
+        bugs: &["late-part-not-noted"],
+        audit: &[DividedTotals],
+        millis: 3_000,
+        ..TRANSFER
+    },
 ];
 
 /// Further rivals, which fit every race.

@@ -56,6 +56,8 @@ pub enum Op {
     /// An unrelated write with many conflict keys, in the partition of the cell.
     Noise(Cell),
     Tag,
+    /// The totals of the first two cells at those past times at which they differ from the present one.
+    DividedTotals,
     Export,
     /// All values, and then the number of stored edges, with those that dangle.
     Backup,
@@ -143,6 +145,7 @@ impl State {
             | Op::Link(..)
             | Op::Detach(_)
             | Op::SetExpiry
+            | Op::DividedTotals
             | Op::Noise(_) => {}
         }
         Answer::new()

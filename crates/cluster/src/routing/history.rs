@@ -2,11 +2,12 @@
 
 use engram_core::derivation::is_name_id;
 use engram_core::filter::Filter;
-use engram_core::history::{HistoryError, MergeSpec, Position, Revision};
+use engram_core::history::{HistoryError, MergeSpec, Position, Revision, Window};
 use engram_core::partition::{ChangePage, ChangeQuery, DiffPlace, Partition, PlanPage};
 use engram_core::types::{Memory, MemoryHash, MemoryId, Sequence};
 use engram_proto::convert::{
-    change_to_api, conflict_to_api, decode_record, difference_to_api, encode_record,
+    change_to_api, conflict_to_api, decode_record, difference_to_api, edge_conflict_to_api,
+    encode_record,
 };
 use engram_proto::peer::{HistoryAnswer, HistoryQuery};
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,10 @@ pub enum HistoryQuestion {
     HasSchema,
     /// `Vec<Duplicate>`, now or after the merge.
     Duplicates(Option<MergeSpec>),
+    /// `Option<Surroundings>`.
+    Surroundings(Sequence),
+    /// `Vec<LoggedCommand>`, and the `Option<Sequence>` behind which the next page begins.
+    Commands(Window, Option<Sequence>),
 }
 
 impl HistoryQuestion {
@@ -123,6 +128,7 @@ fn plan(page: PlanPage) -> HistoryAnswer {
     answer
         .conflicts
         .extend(page.conflicts.into_iter().map(conflict_to_api));
+    (answer.conflicts).extend(page.edge_conflicts.iter().map(edge_conflict_to_api));
     answer
 }
 
@@ -138,6 +144,8 @@ pub(super) fn answer(
     Ok(match question {
         HistoryQuestion::Status => record(&partition.history_status()),
         HistoryQuestion::SequenceAt { millis } => record(&partition.sequence_at(millis)?),
+        HistoryQuestion::Surroundings(at) => record(&partition.history_around(at)?),
+        HistoryQuestion::Commands(window, after) => record(&partition.commands_in(&window, after)?),
         HistoryQuestion::Anchors(positions) => {
             let anchors = positions.into_iter().map(|it| partition.anchor(it));
             let anchors: Result<Vec<_>, _> = anchors.collect();

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::memory::ITEM_BYTES;
-use super::{InvalidChange, TICK_MAX, Tick, invalid, require};
+use super::{EdgeBase, InvalidChange, TICK_MAX, Tick, invalid, require};
 use crate::edges::{EvidenceSums, check_properties};
 use crate::history::{EdgeImage, OwnEvidence};
 use crate::limits::HASH_SLOTS;
@@ -127,7 +127,7 @@ pub struct Addition {
 }
 
 /// One change of an association: a removal, an addition, or both in this order.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq)]
 #[cfg_attr(doc, non_exhaustive)]
 pub struct EdgeOp {
     pub key: EdgeKey,
@@ -136,6 +136,46 @@ pub struct EdgeOp {
     pub id: OpId,
     pub removal: Option<Seen>,
     pub addition: Option<Addition>,
+    /// Without one, the operation conflicts with nothing.
+    pub base: Option<EdgeBase>,
+}
+
+/// An operation's removal and base. The first two variants have the bytes of the `Option` that releases before 0.5 wrote.
+#[derive(Serialize, Deserialize)]
+enum Premises<S, B> {
+    None,
+    Removal(S),
+    Based(Option<S>, B),
+}
+
+impl Serialize for EdgeOp {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let premises = match (self.removal.as_ref(), self.base.as_ref()) {
+            (None, None) => Premises::None,
+            (Some(seen), None) => Premises::Removal(seen),
+            (removal, Some(base)) => Premises::Based(removal, base),
+        };
+        (&self.key, self.slot, self.id, premises, &self.addition).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for EdgeOp {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let (key, slot, id, premises, addition) = Deserialize::deserialize(deserializer)?;
+        let (removal, base) = match premises {
+            Premises::None => (None, None),
+            Premises::Removal(seen) => (Some(seen), None),
+            Premises::Based(removal, base) => (removal, Some(base)),
+        };
+        Ok(Self {
+            key,
+            slot,
+            id,
+            removal,
+            addition,
+            base,
+        })
+    }
 }
 
 impl Addition {
@@ -207,7 +247,8 @@ impl EdgeOp {
     pub fn bytes(&self) -> usize {
         let removal = self.removal.as_ref().map_or(0, |seen| seen.own.len() * 40);
         let addition = |it: &Addition| ids_bytes(&it.from, &it.to) + values_bytes(&it.properties);
-        ITEM_BYTES + removal + self.addition.as_ref().map_or(0, addition)
+        let base = self.base.as_ref().map_or(0, EdgeBase::bytes);
+        ITEM_BYTES + removal + base + self.addition.as_ref().map_or(0, addition)
     }
 }
 
@@ -411,7 +452,7 @@ impl SharedEdge {
         parts.fold(None, OwnEvidence::sum)
     }
 
-    fn values(&self) -> Values {
+    pub(super) fn values(&self) -> Values {
         let values = self.properties.iter();
         values
             .map(|(key, (_, value))| (key.clone(), value.clone()))
@@ -491,8 +532,11 @@ mod tests {
             },
             removal: Some(seen),
             addition: Addition::between((None, Some(&rest)), false, None).1,
+            base: None,
         };
         op.check().unwrap();
+        let released = (&op.key, op.slot, op.id, &op.removal, &op.addition);
+        assert_eq!(crate::record::encode(&op), crate::record::encode(&released));
         for apply in [SharedEdge::apply, SharedEdge::apply_whole] {
             let mut hub = shared.clone();
             apply(&mut hub, &op, 3);

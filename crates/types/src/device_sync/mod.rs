@@ -6,6 +6,7 @@
 mod call;
 mod command;
 mod edge;
+mod edge_base;
 mod incoming;
 mod memory;
 mod question;
@@ -20,6 +21,7 @@ pub use command::{
     SyncOutcome, SyncRefusal,
 };
 pub use edge::{Addition, EdgeOp, OpId, Seen, SharedEdge, Stream};
+pub use edge_base::{Contested, EdgeBase};
 #[doc(hidden)]
 pub use incoming::{Fate, Fates, Ruling, Undecided};
 pub use memory::{Image, MemoryState};

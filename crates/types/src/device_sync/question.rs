@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{DeviceId, EdgeOp, MemoryState, PushedMemory, SharedEdge, Tick};
+use crate::history::EdgeConflict;
 use crate::model::{EdgeKey, HashSlot, MemoryHash, MemoryId};
 
 /// A subject, and the hash slot that routes to its partition.
@@ -129,6 +130,8 @@ pub struct Conflict {
     pub fields: Vec<String>,
     pub ours: MemoryState,
     pub theirs: MemoryState,
+    /// Set if it is about an association. The two states then have only their authors and times.
+    pub edge: Option<EdgeConflict>,
 }
 
 /// A purge that another side reports.

@@ -71,6 +71,7 @@ impl SharedEdge {
             },
             removal: None,
             addition: None,
+            base: None,
         };
         let mut replacing = op("engram resent state");
         let is_usable = !self.is_outside && !how.yields && !self.is_mixed_into(hub);

@@ -7,6 +7,7 @@ mod cursor;
 mod evidence;
 mod schemas;
 mod three_way;
+mod whole;
 
 pub use change::{Change, Difference, EdgeImage, Event, MemoryImage, Origin, Subject};
 pub use command::{
@@ -17,9 +18,10 @@ pub use cursor::{Anchor, Anchored};
 pub use cursor::{CURSOR_PREFIX, Cursor, Position};
 #[doc(hidden)]
 pub use evidence::OwnEvidence;
-pub use three_way::{Choice, MemoryConflict, Policy, Side, check_field_pattern};
+pub use three_way::{Choice, EdgeConflict, MemoryConflict, Policy, Side, check_field_pattern};
 #[doc(hidden)]
 pub use three_way::{merge_edge_properties, merge_memory};
+pub use whole::{Delays, LoggedCommand, Surroundings, Window};
 
 use crate::storage::StorageError;
 

@@ -1,17 +1,19 @@
-//! The three-way merge of one memory, field by field. A pure function of three images and a policy.
+//! The three-way merge of one memory or association, field by field. A pure function of three images and a policy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::{MemoryImage, schemas};
+use super::{EdgeImage, MemoryImage, schemas};
+use crate::edges::check_properties;
 use crate::model::{
-    ClientId, Memory, MemoryHash, Value, Values, check_parts_with_values, set_property,
+    ClientId, EdgeKey, Memory, MemoryHash, MemoryId, Relation, Value, Values,
+    check_parts_with_values, set_property, values_bytes,
 };
 use crate::scope::Scope;
 use crate::transaction::{DEFINITIONS_PROPERTY, is_schema};
 
-/// One side forgot the memory and the other changed it.
+/// One side removed the memory or association, and the other changed it.
 const EXISTENCE: &str = "existence";
 const CONTENT: &str = "content";
 const CONFIDENCE: &str = "confidence";
@@ -41,6 +43,7 @@ pub enum Choice {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(doc, non_exhaustive)]
 pub struct Policy {
+    /// By the hash of a memory's id, or of an association's [name](EdgeConflict::name).
     pub by_memory: BTreeMap<MemoryHash, Choice>,
     pub rules: Vec<(String, Choice)>,
 }
@@ -65,6 +68,74 @@ pub struct MemoryConflict {
     pub base: Option<MemoryImage>,
     pub ours: Side,
     pub theirs: Side,
+}
+
+/// An association that both sides changed in ways that do not combine.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EdgeConflict {
+    pub key: EdgeKey,
+    pub from: Option<MemoryId>,
+    pub fields: Vec<String>,
+    pub is_resolved: bool,
+    /// The base, ours and theirs.
+    pub sides: [Option<EdgeImage>; 3],
+    /// Who last changed ours and theirs.
+    pub writers: [Option<ClientId>; 2],
+}
+
+impl EdgeConflict {
+    /// What a resolution calls it, as in `ann -paid-> bob`.
+    #[must_use]
+    pub fn name(&self) -> String {
+        let from = self.from.as_ref().map_or("", MemoryId::as_str);
+        let mut sides = self.sides.iter().flatten();
+        let to = sides.next().map_or("", |it| it.to.as_str());
+        let relation = self.key.relation.as_str();
+        match Relation::position_of(relation) {
+            Some(at) => format!("{from} -{} #{}-> {to}", Relation::type_of(relation), at + 1),
+            None => format!("{from} -{relation}-> {to}"),
+        }
+    }
+
+    /// Whether [`Self::name`] can give this text. A memory may have it as its id too.
+    #[must_use]
+    pub fn may_be_named(text: &str) -> bool {
+        text.contains("-> ")
+    }
+
+    /// Merges the properties, and notes the conflicts. Without `has_base`, every difference is one.
+    ///
+    /// Where only one side has the association and nothing conflicts, it returns that side's properties: the evidence
+    /// decides whether the association stays.
+    pub fn merge(
+        &mut self,
+        has_base: bool,
+        theirs_is_newer: bool,
+        policy: &Policy,
+    ) -> Option<Values> {
+        let mut resolver = Resolver::new(policy, MemoryHash::of(&self.name()), theirs_is_newer);
+        let [base, ours, theirs] = (self.sides.each_ref()).map(|it| Some(&it.as_ref()?.properties));
+        let merged = match (ours, theirs) {
+            (Some(one), Some(two)) => {
+                let none = Values::new();
+                let base = has_base.then_some(base.unwrap_or(&none));
+                let merged = resolver.properties(base, one, two);
+                Some(match check_properties(&merged) {
+                    Ok(()) => merged,
+                    Err(_) => resolver.resolve(SIZE, [one, two], values_bytes).clone(),
+                })
+            }
+            (Some(kept), None) | (None, Some(kept))
+                if !has_base || base.is_some_and(|it| it != kept) =>
+            {
+                let length = |side: Option<&Values>| usize::from(side.is_some());
+                resolver.resolve(EXISTENCE, [ours, theirs], length).cloned()
+            }
+            _ => ours.or(theirs).cloned(),
+        };
+        (self.fields, self.is_resolved) = (resolver.conflicts, resolver.is_resolved);
+        merged
+    }
 }
 
 pub struct Merged {
@@ -152,7 +223,17 @@ struct Resolver<'a> {
     is_resolved: bool,
 }
 
-impl Resolver<'_> {
+impl<'a> Resolver<'a> {
+    fn new(policy: &'a Policy, memory: MemoryHash, theirs_is_newer: bool) -> Self {
+        Self {
+            policy,
+            memory,
+            theirs_is_newer,
+            conflicts: Vec::new(),
+            is_resolved: true,
+        }
+    }
+
     fn resolve<T: Copy>(
         &mut self,
         field: &str,
@@ -177,6 +258,17 @@ impl Resolver<'_> {
         length: impl Fn(T) -> usize,
     ) -> T {
         combined(base, ours, theirs).unwrap_or_else(|| self.resolve(field, [ours, theirs], length))
+    }
+
+    fn properties(&mut self, base: Option<&Values>, ours: &Values, theirs: &Values) -> Values {
+        let merged = |key: &String| {
+            let sides = (base.map(|it| it.get(key)), ours.get(key), theirs.get(key));
+            let length = |value: Option<&Value>| value.map_or(0, Value::bytes);
+            let value = self.field(&format!("{PROPERTY}{key}"), sides, length)?;
+            Some((key.clone(), value.clone()))
+        };
+        let keys = BTreeSet::from_iter(ours.keys().chain(theirs.keys()));
+        keys.into_iter().filter_map(merged).collect()
     }
 
     /// A side without a record has no definitions. Only two different changes of one name conflict.
@@ -236,17 +328,8 @@ impl Resolver<'_> {
 
         let [old, one, two] = [old, Some(one), Some(two)].map(properties_of);
         (memory.properties, memory.values) = Default::default();
-        for key in BTreeSet::from_iter(one.keys().chain(two.keys())) {
-            let sides = (Some(old.get(key)), one.get(key), two.get(key));
-            let length = |value: Option<&Value>| value.map_or(0, Value::bytes);
-            if let Some(value) = self.field(&format!("{PROPERTY}{key}"), sides, length) {
-                set_property(
-                    &mut memory.properties,
-                    &mut memory.values,
-                    key.clone(),
-                    value.clone(),
-                );
-            }
+        for (key, value) in self.properties(Some(&old), &one, &two) {
+            set_property(&mut memory.properties, &mut memory.values, key, value);
         }
         let (labels, values) = (&memory.labels, &memory.values);
         if check_parts_with_values(&memory.content, labels, &memory.properties, values).is_err() {
@@ -273,13 +356,7 @@ pub fn merge_memory(
     (ours, theirs): (&Side, &Side),
     policy: &Policy,
 ) -> Merged {
-    let mut resolver = Resolver {
-        policy,
-        memory,
-        theirs_is_newer: theirs.millis > ours.millis,
-        conflicts: Vec::new(),
-        is_resolved: true,
-    };
+    let mut resolver = Resolver::new(policy, memory, theirs.millis > ours.millis);
     let image = match (ours.image.as_ref(), theirs.image.as_ref()) {
         (one, two) if MemoryImage::are_same(base, two) || MemoryImage::are_same(one, two) => {
             one.cloned()
@@ -304,7 +381,7 @@ pub fn merge_memory(
     }
 }
 
-/// The properties of an association never conflict: of two values for one key, the later stays.
+/// How log entries before release 0.5 merge an association: of two values for one key, the later stays.
 pub fn merge_edge_properties([base, ours, theirs]: [&Values; 3], theirs_is_newer: bool) -> Values {
     let merged = |key: &String| {
         let (one, two) = (ours.get(key), theirs.get(key));

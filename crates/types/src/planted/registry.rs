@@ -388,6 +388,11 @@ pub const REGISTRY: &[Bug] = &[
         "edges: a removal takes evidence that was acknowledged after it",
     ),
     bug(
+        "late-part-not-noted",
+        "a partition does not note that it has applied its part of a transaction long after the start",
+        "transactions: a read of a past time holds half of a transfer",
+    ),
+    bug(
         "leaving-replica-forgotten",
         "a node that went down while a replica left it does not know of that replica when it is back",
         "liveness: remains on a node's disk",

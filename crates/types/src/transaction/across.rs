@@ -43,7 +43,12 @@ impl TransactionId {
     /// The number of parts, if this is the text of a UUID from [`Self::as_writer`].
     #[must_use]
     pub fn parts_of_writer(writer: &str) -> Option<u16> {
-        let bytes = uuid::Uuid::try_parse(writer).ok()?.into_bytes();
+        Self::parts_of(ClientId(uuid::Uuid::try_parse(writer).ok()?.into_bytes()))
+    }
+
+    /// The number of parts, if this writer is from [`Self::as_writer`].
+    #[must_use]
+    pub fn parts_of(ClientId(bytes): ClientId) -> Option<u16> {
         let is_transaction = bytes.starts_with(&WRITER_PREFIX) && bytes[6] >> 4 == 8;
         is_transaction.then_some(u16::from_be_bytes([bytes[4], bytes[5]]))
     }

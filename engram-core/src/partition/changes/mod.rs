@@ -49,8 +49,8 @@ pub struct ChangeSet {
     pub origin: Origin,
     /// The command commits a transaction.
     pub is_commit: bool,
-    /// The writer that the change feed shows for a transaction across partitions.
-    pub transaction: Option<ClientId>,
+    /// The writer that the change feed shows for a transaction across partitions, and when the transaction began.
+    pub transaction: Option<(ClientId, u64)>,
     pub announces_id_properties: bool,
     /// The directory of unique values, if the command has changed it.
     pub directory: Option<Arc<Directory>>,

@@ -120,7 +120,7 @@ impl Syncing<'_, '_> {
                 pulled,
                 ..Seen::default()
             };
-            self.append_op(&mut record, stream, (Some(removal), Some(copy)))?;
+            self.append_op(&mut record, stream, (Some(removal), Some(copy)), None)?;
             if stream == Stream::INCOMING {
                 self.index_by_target(&shown.to, false);
             }
@@ -181,6 +181,6 @@ impl Syncing<'_, '_> {
             self.dequeue_op(record, replaced.id.tick)?;
         }
         let stream = self.own_stream();
-        self.append_op(record, stream, (op.removal, op.addition))
+        self.append_op(record, stream, (op.removal, op.addition), op.base)
     }
 }

@@ -87,8 +87,19 @@ impl Pager<'_> {
         Ok(source)
     }
 
-    /// `None` for an edge that has no record and whose source is no memory.
+    /// Without the contents of an edge outside the filter.
     fn edge(
+        &mut self,
+        key: &EdgeKey,
+        record: Option<EdgeRecord>,
+    ) -> Result<Option<SharedEdge>, StorageError> {
+        let mut edge = self.whole_edge(key, record)?;
+        (edge.iter_mut().filter(|it| it.is_outside)).for_each(SharedEdge::clear);
+        Ok(edge)
+    }
+
+    /// `None` for an edge that has no record and whose source is no memory.
+    fn whole_edge(
         &mut self,
         key: &EdgeKey,
         record: Option<EdgeRecord>,
@@ -109,10 +120,7 @@ impl Pager<'_> {
             }
             (None, None) => return Ok(None),
         };
-        if is_outside {
-            shared.is_outside = true;
-            shared.clear();
-        }
+        shared.is_outside |= is_outside;
         Ok(Some(shared))
     }
 
@@ -306,7 +314,8 @@ impl Partition {
                 pager.page.rest.edges.push((key, slot));
                 continue;
             }
-            let edge = pager.edge(&key, pager.edge_record(&key)?)?;
+            // The device compares it with what it has pushed.
+            let edge = pager.whole_edge(&key, pager.edge_record(&key)?)?;
             pager.add_edge(edge.unwrap_or_else(|| SharedEdge::new(key, slot)));
         }
         for ((from, after), slot) in asked.sources {

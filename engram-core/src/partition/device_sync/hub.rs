@@ -132,9 +132,10 @@ impl Syncing<'_, '_> {
             }
         };
         let (before, tick) = (record.shared.tick, self.tick());
-        match self.step.release < Release::THIRD {
-            true => record.shared.apply_whole(op, tick),
-            false => record.shared.apply(op, tick),
+        if self.step.release < Release::THIRD {
+            record.shared.apply_whole(op, tick);
+        } else if !record.shared.accept(op, tick) {
+            return Ok(());
         }
         record.push = push;
         self.write_edge(&record.shared)?;

@@ -2,6 +2,7 @@
 //!
 //! `tracking` records ordinary writes in the command's own batch. `hub` applies pushes and `feed`
 //! answers pulls. On a device, `queue` holds what is to be pushed and `receive` applies what comes back.
+//! `edge_conflicts` keeps the device's side of an association that the hub has changed too.
 //! `deferred` and `incoming` hold back what depends on a conflict, and `rejoin` follows a restore of the hub.
 //!
 //! What must hold: the hub's version of a memory only grows; each operation on an association is
@@ -10,6 +11,7 @@
 
 mod commands;
 mod deferred;
+mod edge_conflicts;
 mod feed;
 mod hub;
 mod incoming;

@@ -1,6 +1,7 @@
 //! A device's changes that the hub has not acknowledged, and what it reports about them.
 
 use super::deferred::{defers, is_deferred};
+use super::edge_conflicts::listed_edge_conflict;
 use super::records::{
     ConflictRecord, EdgeRecord, LinkRecord, Queued, Role, Room, Settings, VersionRecord, decode,
     memory_image, missing, stored, subjects_after, tick_of,
@@ -8,8 +9,8 @@ use super::records::{
 use super::syncing::Syncing;
 use super::tracking::unsent;
 use crate::device_sync::{
-    Addition, Conflict, DeviceStatus, EdgeOp, Image, OpId, Pending, Place, PushedMemory, Seen,
-    Stream, Tick,
+    Addition, Conflict, DeviceStatus, EdgeBase, EdgeOp, Image, OpId, Pending, Place, PushedMemory,
+    Seen, Stream, Tick,
 };
 use crate::history::{EdgeImage, Subject};
 use crate::keys::device_sync as keys;
@@ -76,21 +77,26 @@ impl Syncing<'_, '_> {
         record: &mut EdgeRecord,
         stream: Stream,
         (is_reset, addition): (bool, Option<Addition>),
+        mut base: Option<EdgeBase>,
     ) -> Result<(), StorageError> {
         let (waits, mut removal) = (defers(stream), None);
         if is_reset {
             let seen = removal.insert(pulled(record));
-            for op in self.pending_ops(record)? {
-                seen.include(&op);
-                if !waits || is_deferred(&op) {
-                    self.dequeue_op(record, op.id.tick)?;
+            let ops = self.pending_ops(record)?;
+            for op in &ops {
+                seen.include(op);
+            }
+            for op in ops.iter().rev().filter(|op| !waits || is_deferred(op)) {
+                self.dequeue_op(record, op.id.tick)?;
+                if let Some(base) = &mut base {
+                    base.precede_with(op);
                 }
             }
             if !waits {
                 record.shared.clear();
             }
         }
-        self.append_op(record, stream, (removal, addition))
+        self.append_op(record, stream, (removal, addition), base)
     }
 
     /// Queues the removal of the properties that an edge had beyond the `rest`.
@@ -99,6 +105,7 @@ impl Syncing<'_, '_> {
         record: &mut EdgeRecord,
         stream: Stream,
         (from, rest): (Option<MemoryId>, &EdgeImage),
+        base: Option<EdgeBase>,
     ) -> Result<(), StorageError> {
         let mut seen = pulled(record);
         for op in self.pending_ops(record)? {
@@ -108,7 +115,7 @@ impl Syncing<'_, '_> {
         }
         seen.limit_to_properties();
         let (_, whole) = Addition::between((None, Some(rest)), false, from);
-        self.append_op(record, stream, (Some(seen), whole))
+        self.append_op(record, stream, (Some(seen), whole), base)
     }
 
     pub fn append_op(
@@ -116,6 +123,7 @@ impl Syncing<'_, '_> {
         record: &mut EdgeRecord,
         stream: Stream,
         (removal, addition): (Option<Seen>, Option<Addition>),
+        base: Option<EdgeBase>,
     ) -> Result<(), StorageError> {
         let (key, tick) = (record.shared.key.clone(), self.tick());
         self.insert(keys::edge_op(self.partition, &key, tick), &());
@@ -125,6 +133,7 @@ impl Syncing<'_, '_> {
             id: OpId { stream, tick },
             removal,
             addition,
+            base,
         };
         self.insert(
             keys::queued(self.partition, tick),
@@ -225,8 +234,8 @@ impl Syncing<'_, '_> {
             return Ok(());
         };
         addition.is_initial = true;
-        let stream = self.own_stream();
-        self.queue_edge(record, stream, (false, Some(addition)))
+        let (stream, base) = (self.own_stream(), self.base_of(record, (None, held), false));
+        self.queue_edge(record, stream, (false, Some(addition)), base)
     }
 }
 
@@ -308,10 +317,15 @@ impl Partition {
             Family::Edges,
             &keys::conflicts_after(self.id, after),
         ) {
-            let ConflictRecord { fields, theirs } = decode(&entry?.1)?;
+            let (key, value) = entry?;
             if room.is_full() {
                 return Ok((page, true));
             }
+            if keys::is_edge_conflict(&key) {
+                page.push(listed_edge_conflict(reader, self.id, &value, &mut room)?);
+                continue;
+            }
+            let ConflictRecord { fields, theirs } = decode(&value)?;
             let record: Option<VersionRecord> =
                 stored(reader, &keys::memory(self.id, theirs.hash))?;
             let record = record.ok_or_else(|| missing("the version of a conflict"))?;
@@ -322,6 +336,7 @@ impl Partition {
                 fields,
                 ours,
                 theirs,
+                edge: None,
             });
         }
         Ok((page, false))

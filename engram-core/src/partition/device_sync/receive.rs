@@ -3,12 +3,14 @@
 use std::borrow::Cow;
 
 use super::deferred::is_deferred;
-use super::records::{ConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing};
+use super::records::{
+    ConflictRecord, EdgeConflictRecord, EdgeRecord, Room, Unsynced, VersionRecord, decode, missing,
+};
 use super::syncing::Syncing;
 use super::tracking::{derivation, has_same_body};
 use crate::derivation::Derivation;
 use crate::device_sync::{
-    Ancestor, Image, MemoryState, Receive, Received, Reconciled, SharedEdge, Tick, Verdict,
+    Ancestor, EdgeOp, Image, MemoryState, Receive, Received, Reconciled, SharedEdge, Tick, Verdict,
     Version, VersionVector, judge, reconcile,
 };
 use crate::history::{MemoryImage, Policy};
@@ -45,7 +47,11 @@ impl Syncing<'_, '_> {
             self.receive_memory(state, &receive.policy, &mut received)?;
         }
         for (shared, acknowledged) in &receive.edges {
-            received.edges += u64::from(self.receive_edge(shared, *acknowledged)?);
+            self.find_edge_conflict(shared, *acknowledged)?;
+            let has_changed = self.receive_edge(shared, *acknowledged)?;
+            let resolved = self.resolve_edge(&shared.key, &receive.policy)?;
+            received.edges += u64::from(has_changed || resolved == Some(true));
+            received.resolved += u64::from(resolved.is_some());
         }
         self.skip_acknowledged()?;
         Ok(received)
@@ -357,7 +363,15 @@ impl Syncing<'_, '_> {
             if room.is_full() {
                 return Ok((open - self.settings.conflicts, last));
             }
-            let state = decode::<ConflictRecord>(&entry?.1)?.theirs;
+            let (key, value) = entry?;
+            if keys::is_edge_conflict(&key) {
+                let edge = decode::<EdgeConflictRecord>(&value)?.key;
+                self.resolve_edge(&edge, policy)?;
+                room.take(value.len());
+                last = Some(keys::edge_hash(&edge));
+                continue;
+            }
+            let state = decode::<ConflictRecord>(&value)?.theirs;
             room.take(state.bytes());
             last = Some(state.hash);
             if policy.rules.is_empty() && !policy.by_memory.contains_key(&state.hash) {
@@ -403,7 +417,10 @@ impl Syncing<'_, '_> {
         for op in ops.extract_if(.., |op| op.id.tick <= acknowledged && !is_deferred(op)) {
             self.dequeue_op(&mut record, op.id.tick)?;
         }
-        if shared.tick >= record.shared.tick {
+        // A conflict keeps the hub's side, also outside the filter.
+        let conflict = self.edge_conflict(&shared.key)?;
+        let is_hidden = conflict.is_some() && shared.is_outside && shared.image().is_none();
+        if shared.tick >= record.shared.tick && !is_hidden {
             record.shared = shared.clone();
             // The same state again must not bring back the ids that a pending removal has erased.
             let decided = ops.iter().filter(|op| !is_deferred(op));
@@ -411,24 +428,16 @@ impl Syncing<'_, '_> {
                 record.shared.change(Some(seen), None, (shared.tick, None));
             }
         }
+        record.shared.is_outside &= conflict.is_none();
         if record.shared.is_outside {
             record.shared.clear();
         }
-        let mut view = record.shared.clone();
-        for op in &mut ops {
-            if let Some(seen) = op.evidence_removal() {
-                view.change(Some(seen), None, (Tick::MAX, None));
-            }
-            // The hub may hold an unacknowledged observation as another device's copy.
-            if view.has_evidence_of(op)
-                && let Some(addition) = &mut op.addition
-            {
-                addition.evidence = None;
-            }
-            view.apply(op, Tick::MAX);
-        }
         self.put(key, &record)?;
-        self.write_edge(&view)
+        let view = replayed(record.shared, ops);
+        match conflict {
+            Some(conflict) => self.show_contested(view, conflict),
+            None => self.write_edge(&view),
+        }
     }
 
     /// Brings back the out-edges that an expiry has removed here. If the hub has removed them too, it says so.
@@ -460,6 +469,23 @@ impl Syncing<'_, '_> {
         }
         Ok(())
     }
+}
+
+/// The hub's state of an edge with a device's pending operations.
+pub fn replayed(mut view: SharedEdge, ops: Vec<EdgeOp>) -> SharedEdge {
+    for mut op in ops {
+        if let Some(seen) = op.evidence_removal() {
+            view.change(Some(seen), None, (Tick::MAX, None));
+        }
+        // The hub may hold an unacknowledged observation as another device's copy.
+        if view.has_evidence_of(&op)
+            && let Some(addition) = &mut op.addition
+        {
+            addition.evidence = None;
+        }
+        view.apply(&op, Tick::MAX);
+    }
+    view
 }
 
 /// The base of a change that includes the hub's version. What the change has purged is not kept.

@@ -4,14 +4,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::device_sync::{
-    DeviceId, EdgeOp, Image, MemoryState, Place, SharedEdge, Tick, Version, VersionVector,
+    Contested, DeviceId, EdgeOp, Image, MemoryState, Place, SharedEdge, Tick, Version,
+    VersionVector,
 };
 use crate::history::{MemoryImage, Subject};
 use crate::keys;
 use crate::limits::{SYNC_PAGE_BYTES, sync_page_items_max};
 use crate::partition::records::read;
 use crate::storage::{Family, Reader, StorageError};
-use crate::types::{HashSlot, MemoryHash, PartitionId};
+use crate::types::{EdgeKey, HashSlot, MemoryHash, MemoryId, PartitionId};
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
@@ -93,6 +94,16 @@ pub enum Queued {
 pub struct ConflictRecord {
     pub fields: Vec<String>,
     pub theirs: MemoryState,
+}
+
+/// The device's side is the edge that it shows, and the hub's side is in the [`EdgeRecord`].
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct EdgeConflictRecord {
+    pub key: EdgeKey,
+    pub from: Option<MemoryId>,
+    pub contested: Contested,
+    /// Of the device's last change.
+    pub tick: Tick,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -64,8 +64,10 @@ impl Step<'_> {
                 sync.track_edge(&key, change, own_writer.unwrap_or(writer))?;
             }
         }
+        let mut erased = detached_by(command, true);
         for hash in memories {
             if sync.step.changes.purges(hash) {
+                erased.insert(hash);
                 sync.release_deferred(hash)?;
                 sync.follow_lost_source(hash)?;
             }
@@ -76,6 +78,7 @@ impl Step<'_> {
         for target in detached_by(command, true) {
             sync.follow_purged_target(target)?;
         }
+        sync.purge_edge_conflicts(&erased)?;
         sync.finish();
         Ok(())
     }
@@ -228,7 +231,7 @@ impl Syncing<'_, '_> {
         Ok(id.or_else(|| Some(self.step.changes.memory_before(hash)?.memory.id.clone())))
     }
 
-    fn track_edge(
+    pub fn track_edge(
         &mut self,
         key: &EdgeKey,
         mut change: ChangedEdge,
@@ -251,6 +254,9 @@ impl Syncing<'_, '_> {
             change.before.take_if(|_| change.after.is_none());
             self.queue_held_edge(&mut record, change.before.as_ref(), from.clone())?;
         }
+        let images = (change.before.as_ref(), change.after.as_ref());
+        let base = self.base_of(&record, images, change.has_lost_evidence);
+        let is_new = change.before.is_none();
         // Lost properties are a change of their own. Two sides that each added the evidence again would double it.
         let has_lost_keys = self.step.release >= Release::THIRD && change.drop_lost_keys();
         let images = (change.before.as_ref(), change.after.as_ref());
@@ -262,6 +268,9 @@ impl Syncing<'_, '_> {
             return Ok(());
         }
         if let Role::Device { lineage, .. } = self.settings.role {
+            if is_reset || is_new {
+                self.close_edge_conflict(key)?;
+            }
             let is_removal = is_reset && addition.is_none();
             let detached = (change.before).filter(|it| is_removal && self.is_detached(key, &it.to));
             let stream = if addition.is_none() && self.defers_removals(key.from)? {
@@ -272,13 +281,13 @@ impl Syncing<'_, '_> {
                 Stream::of(lineage, self.partition, writer)
             };
             if is_changed {
-                self.queue_edge(&mut record, stream, (is_reset, addition))?;
+                self.queue_edge(&mut record, stream, (is_reset, addition), base.clone())?;
             }
             if let Some(edge) = detached.filter(|_| stream == Stream::INCOMING) {
                 self.index_by_target(&edge.to, true);
             }
             return match rest {
-                Some(rest) => self.queue_lost_properties(&mut record, stream, (from, &rest)),
+                Some(rest) => self.queue_lost_properties(&mut record, stream, (from, &rest), base),
                 None => Ok(()),
             };
         }

@@ -137,10 +137,13 @@ impl Step<'_> {
                 }
             }
             // It is merged like any other, and removed once the whole merge has held.
-            Subject::Edge(key) => match merger.edge(key)? {
-                EdgeDecision::Keep => {}
-                EdgeDecision::Wait => return Ok(0),
-                EdgeDecision::Write(write) => {
+            Subject::Edge(key) => match merger.edge_with_conflict(key)? {
+                (EdgeDecision::Keep, _) => {}
+                (EdgeDecision::Wait, conflict) => {
+                    progress.open_conflicts += u64::from(conflict.is_some());
+                    return Ok(0);
+                }
+                (EdgeDecision::Write(write), _) => {
                     self.write_merged_edge(key, write)?;
                     progress.edges += u64::from(!merger.spec.dropped.contains(key));
                 }

@@ -6,7 +6,7 @@ use super::feed::PAGE_BYTES;
 use super::merger::{EdgeDecision, Merger};
 use super::timeline::Timeline;
 use crate::history::{
-    HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Side, Subject,
+    EdgeConflict, HistoryError, MemoryConflict, MemoryImage, MergeSpec, Position, Side, Subject,
 };
 use crate::partition::Partition;
 use crate::partition::records::history::Entry;
@@ -37,6 +37,8 @@ pub struct PlanPage {
     pub added_edges: Vec<AddedEdge>,
     #[serde(skip)]
     pub conflicts: Vec<MemoryConflict>,
+    #[serde(skip)]
+    pub edge_conflicts: Vec<EdgeConflict>,
     pub next: Option<Position>,
 }
 
@@ -138,7 +140,11 @@ impl Partition {
                     }
                 }
                 Some(Subject::Edge(key)) => {
-                    if let EdgeDecision::Write(write) = merger.edge(key)? {
+                    let (decision, conflict) = merger.edge_with_conflict(key)?;
+                    let sides = conflict.iter().flat_map(|it| &it.sides).flatten();
+                    bytes += sides.map(|it| values_bytes(&it.properties)).sum::<usize>();
+                    page.edge_conflicts.extend(conflict);
+                    if let EdgeDecision::Write(write) = decision {
                         page.changed_edges += 1;
                         page.added_edges.extend(write.is_theirs.then(|| AddedEdge {
                             key: key.clone(),
@@ -205,8 +211,8 @@ impl Partition {
         Ok(page)
     }
 
-    /// The memories that this partition has forgotten since the fork, and the evidence that it has
-    /// added and the source has not seen.
+    /// The memories that this partition has forgotten since the fork, and the associations that it has
+    /// given other properties, or evidence that the source has not seen.
     ///
     /// # Errors
     /// As [`Self::plan_merge`].
@@ -233,7 +239,10 @@ impl Partition {
                 Subject::Memory(hash) if ours.record(*hash, ours.sequence)?.is_none() => {
                     page.forgotten.push(*hash);
                 }
-                Subject::Edge(key) if merger.our_evidence(fork, key)?.added.is_some() => {
+                Subject::Edge(key)
+                    if merger.our_evidence(fork, key)?.added.is_some()
+                        || has_new_properties(ours, key, fork.at)? =>
+                {
                     let from = ours.source_id(key, fork.at)?;
                     let edge = ours.edge(key, ours.sequence)?;
                     let key = key.clone();
@@ -248,6 +257,15 @@ impl Partition {
         }
         Ok(page)
     }
+}
+
+fn has_new_properties(
+    side: &Timeline,
+    key: &EdgeKey,
+    since: Sequence,
+) -> Result<bool, StorageError> {
+    let both = side.edge(key, since)?.zip(side.edge(key, side.sequence)?);
+    Ok(both.is_some_and(|(then, now)| then.properties != now.properties))
 }
 
 /// Whether the memory had the content of the `other` side at any point from `since` to `at`. True if

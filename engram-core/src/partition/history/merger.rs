@@ -8,8 +8,8 @@ use super::timeline::{Logged, Timeline};
 use crate::command::EvidenceSums;
 use crate::edges::check_properties;
 use crate::history::{
-    EdgeImage, Fork, HistoryError, MemoryConflict, MemoryImage, MergeKind, MergeSpec, Origin,
-    OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
+    EdgeConflict, EdgeImage, Fork, HistoryError, MemoryConflict, MemoryImage, MergeKind, MergeSpec,
+    Origin, OwnEvidence, Position, Side, Subject, merge_edge_properties, merge_memory,
 };
 use crate::keys;
 use crate::partition::records::history::MergedMark;
@@ -18,7 +18,9 @@ use crate::planted;
 use crate::scope::Scope;
 use crate::storage::{Family, Reader, StorageError};
 use crate::transaction::is_schema;
-use crate::types::{EdgeKey, MemoryHash, MemoryId, PartitionId, Release, Sequence, Values};
+use crate::types::{
+    ClientId, EdgeKey, MemoryHash, MemoryId, PartitionId, Release, Sequence, Values,
+};
 
 pub struct Merger<'a> {
     pub spec: &'a MergeSpec,
@@ -112,7 +114,7 @@ impl<'a> Merger<'a> {
             after,
             until,
             fork,
-            release: Release::THIRD,
+            release: Release::FIFTH,
             scope: spec.policy.scope(),
         })
     }
@@ -323,19 +325,80 @@ impl<'a> Merger<'a> {
     }
 
     pub fn edge(&self, key: &EdgeKey) -> Result<EdgeDecision, StorageError> {
+        Ok(self.edge_with_conflict(key)?.0)
+    }
+
+    pub fn edge_with_conflict(
+        &self,
+        key: &EdgeKey,
+    ) -> Result<(EdgeDecision, Option<EdgeConflict>), StorageError> {
         let ours = self.ours.edge(key, self.ours.sequence)?;
         let from = self.theirs.source_id(key, self.after)?;
         let Some(fork) = self.fork else {
-            return Ok(reverted(
-                from,
-                ours.as_ref(),
-                self.ours.edge(key, self.after)?,
-            ));
+            let then = self.ours.edge(key, self.after)?;
+            return Ok((reverted(from, ours.as_ref(), then), None));
         };
         let marks = self.marks(fork, &Subject::Edge(key.clone()))?;
         let merged = marks
             .into_ours
             .map_or(self.theirs.common_point(fork), |mark| mark.source);
+        let (side, at) = self.base(fork, &marks);
+        let mut edge = EdgeConflict {
+            key: key.clone(),
+            from,
+            fields: Vec::new(),
+            is_resolved: true,
+            sides: [
+                side.edge(key, at)?,
+                ours,
+                self.theirs.edge(key, self.until)?,
+            ],
+            writers: [None; 2],
+        };
+        let decision = self.by_evidence(fork, &edge, merged)?;
+        if self.release < Release::FIFTH
+            || merged >= self.until
+            || matches!(decision, EdgeDecision::Wait)
+            || self.follows_source(&edge, merged)?
+        {
+            return Ok((decision, None));
+        }
+        let mut properties = edge.merge(true, false, &self.spec.policy);
+        if !edge.fields.is_empty() {
+            let ours = last_write(&self.ours, key, self.ours.sequence)?;
+            let theirs = last_write(&self.theirs, key, self.until)?;
+            edge.writers = [ours, theirs].map(|it| Some(it?.1));
+            let is_newer = theirs.map(|it| it.0) > ours.map(|it| it.0);
+            properties = edge.merge(true, is_newer, &self.spec.policy);
+        }
+        // Their change may have won against our removal in the other direction.
+        let is_back = marks.into_theirs.is_some() && matches!(edge.sides, [None, None, _]);
+        let decision = with_properties(decision, &edge, properties, is_back);
+        Ok((decision, (!edge.fields.is_empty()).then_some(edge)))
+    }
+
+    /// Whether one side has forgotten the edge's source, and the merge of that memory decides the edge.
+    fn follows_source(&self, edge: &EdgeConflict, merged: Sequence) -> Result<bool, StorageError> {
+        let (source, [base, ours, theirs]) = (edge.key.from, &edge.sides);
+        if base.is_none() || ours.is_some() == theirs.is_some() {
+            return Ok(false);
+        }
+        let changed = (self.theirs).last_change(&Subject::Memory(source), merged, self.until)?;
+        Ok(changed.is_some()
+            && self.ours.record(source, self.ours.sequence)?.is_some() == ours.is_some()
+            && self.theirs.record(source, self.until)?.is_some() == theirs.is_some()
+            && (ours.is_none() || self.memory(source)?.write.is_none()))
+    }
+
+    /// Merges the evidence since the source's sequence `merged`, and the properties by the rules before release 0.5.
+    fn by_evidence(
+        &self,
+        fork: Fork,
+        edge: &EdgeConflict,
+        merged: Sequence,
+    ) -> Result<EdgeDecision, StorageError> {
+        let (key, from) = (&edge.key, edge.from.clone());
+        let [base, ours, theirs] = edge.sides.clone();
         let mut own = self.own_evidence(&self.theirs, key, merged, self.until)?;
         if own.is_reset && self.theirs.record(key.from, self.until)?.is_none() {
             // They forgot the source. If the merge keeps it, it keeps its out-edges too.
@@ -354,13 +417,11 @@ impl<'a> Merger<'a> {
                 own.is_reset = false;
             }
         }
-        let theirs = self.theirs.edge(key, self.until)?;
-        let (side, at) = self.base(fork, &marks);
         let changes = own.added.is_some() || own.is_reset && ours.is_some();
         if !changes {
             return Ok(
                 match self.release >= Release::THIRD && merged < self.until {
-                    true => edited(from, [side.edge(key, at)?, ours, theirs]),
+                    true => edited(from, &[base, ours, theirs]),
                     false => EdgeDecision::Keep,
                 },
             );
@@ -388,32 +449,78 @@ impl<'a> Merger<'a> {
             added,
             is_theirs: own.added.is_some(),
             properties: match added {
-                Some(_) => {
-                    merged_properties([side.edge(key, at)?.filter(|_| has_base), ours, theirs])
-                }
+                Some(_) => merged_properties([base.filter(|_| has_base), ours, theirs]),
                 None => Values::new(),
             },
         }))
     }
 }
 
+/// When a side last changed an edge, and who did.
+fn last_write(
+    side: &Timeline,
+    key: &EdgeKey,
+    at: Sequence,
+) -> Result<Option<(u64, ClientId)>, StorageError> {
+    let last = side.last_change(&Subject::Edge(key.clone()), side.settings.floor, at)?;
+    let record = last
+        .map(|last| side.log_record(last))
+        .transpose()?
+        .flatten();
+    Ok(record.map(|(_, it)| (it.millis, it.writer)))
+}
+
+/// Gives what the evidence has decided the merged properties. Between a change and a removal, one side wins whole.
+fn with_properties(
+    decision: EdgeDecision,
+    edge: &EdgeConflict,
+    properties: Option<Values>,
+    is_back: bool,
+) -> EdgeDecision {
+    let ([_, ours, theirs], from) = (&edge.sides, edge.from.clone());
+    match (decision, ours, properties) {
+        _ if !edge.is_resolved => EdgeDecision::Wait,
+        (EdgeDecision::Write(write), Some(_), Some(properties))
+            if theirs.is_some() && write.added.is_some() =>
+        {
+            EdgeDecision::Write(EdgeWrite {
+                properties,
+                ..write
+            })
+        }
+        (_, Some(ours), Some(properties)) if theirs.is_some() => replaced(from, ours, properties),
+        (decision, ..) if edge.fields.is_empty() && !is_back => decision,
+        (_, _, kept) if kept.is_some() == ours.is_some() => EdgeDecision::Keep,
+        _ => match reverted(from, ours.as_ref(), theirs.clone()) {
+            EdgeDecision::Write(write) => EdgeDecision::Write(EdgeWrite {
+                is_theirs: theirs.is_some(),
+                ..write
+            }),
+            unchanged => unchanged,
+        },
+    }
+}
+
 /// For an edge whose evidence the source has not changed. A transaction can still have changed its properties.
-fn edited(from: Option<MemoryId>, sides: [Option<EdgeImage>; 3]) -> EdgeDecision {
-    let [Some(_), Some(ours), Some(_)] = &sides else {
+fn edited(from: Option<MemoryId>, sides: &[Option<EdgeImage>; 3]) -> EdgeDecision {
+    let [Some(_), Some(ours), Some(_)] = sides else {
         return EdgeDecision::Keep;
     };
-    let (to, held) = (ours.to.clone(), ours.properties.clone());
-    match merged_properties(sides) {
-        properties if properties == held => EdgeDecision::Keep,
-        properties => EdgeDecision::Write(EdgeWrite {
-            from,
-            to,
-            is_reset: false,
-            added: None,
-            is_theirs: false,
-            properties,
-        }),
+    replaced(from, ours, merged_properties(sides.clone()))
+}
+
+fn replaced(from: Option<MemoryId>, ours: &EdgeImage, properties: Values) -> EdgeDecision {
+    if properties == ours.properties {
+        return EdgeDecision::Keep;
     }
+    EdgeDecision::Write(EdgeWrite {
+        from,
+        to: ours.to.clone(),
+        is_reset: false,
+        added: None,
+        is_theirs: false,
+        properties,
+    })
 }
 
 fn reverted(

@@ -21,6 +21,7 @@ mod merge_apply;
 mod merge_base;
 mod merge_plan;
 mod merger;
+mod parts;
 mod past;
 mod recording;
 mod split;

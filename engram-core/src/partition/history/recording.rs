@@ -119,8 +119,7 @@ impl Step<'_> {
         }
         (self.changes.edges, self.changes.edge_properties) = (edges, properties);
         entries.append(&mut self.changes.merge_conflicts);
-        self.append_to_log(entries);
-        Ok(())
+        self.append_to_log(entries)
     }
 
     /// Says whether readers see a change.
@@ -205,9 +204,9 @@ impl Step<'_> {
         Ok(true)
     }
 
-    fn append_to_log(&mut self, entries: Vec<Entry>) {
+    fn append_to_log(&mut self, entries: Vec<Entry>) -> Result<(), StorageError> {
         if entries.is_empty() {
-            return;
+            return Ok(());
         }
         let sequence = self.sequence();
         let totals = &mut self.history.totals;
@@ -219,12 +218,13 @@ impl Step<'_> {
         for index in (0..entries.len() as u32).step_by(ENTRIES_PER_RECORD.get()) {
             let record = LogRecord {
                 millis,
-                writer: self.changes.transaction.unwrap_or(self.changes.writer),
+                writer: (self.changes.transaction).map_or(self.changes.writer, |it| it.0),
                 origin: self.changes.origin,
                 entries: entries.by_ref().take(ENTRIES_PER_RECORD.get()).collect(),
             };
             let key = keys::history::log(self.partition, sequence, index);
             self.put_history(key, keys::encode(&record));
         }
+        self.note_delay(millis)
     }
 }

@@ -238,7 +238,7 @@ impl Partition {
         let id = TransactionId::of(&prepare.write);
         step.changes.stamp = stamp;
         if !prepare.others.is_empty() {
-            step.changes.transaction = Some(id.as_writer(prepare.others.len() + 1));
+            step.changes.transaction = Some((id.as_writer(prepare.others.len() + 1), prepare.age));
         }
         if step.keeps_decision(&prepare) && !planted!("decision-evicted") {
             let decision = Decision {

@@ -10,6 +10,7 @@ mod past;
 mod purges;
 mod refusals;
 mod splits;
+pub mod transfers;
 
 use crate::db::{Db, column};
 use crate::rig;

@@ -26,9 +26,9 @@ from engram_graph.devices import (
 )
 from engram_graph.errors import InvalidError, invalid
 from engram_graph.filters import expression
-from engram_graph.types import Filter, Memory, MergeChoice
+from engram_graph.types import Edge, Filter, Memory, MergeChoice
 
-T = TypeVar("T", SyncReport, SyncStatus, Memory)
+T = TypeVar("T", SyncReport, SyncStatus, Memory, Edge)
 File = str | os.PathLike[str] | None
 
 IDS_PER_COMMAND = 200
@@ -231,7 +231,10 @@ def _side(printed: Mapping[str, Any]) -> ConflictSide:
         memory = _result(Memory, fields)
         if "expires_at_millis" in fields:
             memory.expires_at = time_of(fields["expires_at_millis"])
-    return ConflictSide(memory, printed["device"], printed["millis"])
+    edge = None
+    if (fields := printed.get("edge")) is not None:
+        edge = _result(Edge, {**fields, "from_id": fields["from"], "to_id": fields["to"]})
+    return ConflictSide(memory, printed["device"], printed["millis"], edge)
 
 
 def _device_of(source: api.Device) -> Device:

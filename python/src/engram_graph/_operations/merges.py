@@ -152,6 +152,9 @@ def _conflict_of(source: api.MergeConflict) -> MergeConflict:
         theirs=_memory_in(source, "theirs"),
         ours_writer=source.ours_writer,
         theirs_writer=source.theirs_writer,
+        base_edge=edge_of(source.base_edge) if source.HasField("base_edge") else None,
+        ours_edge=edge_of(source.ours_edge) if source.HasField("ours_edge") else None,
+        theirs_edge=edge_of(source.theirs_edge) if source.HasField("theirs_edge") else None,
     )
 
 

@@ -337,7 +337,7 @@ class MergeResponse(_message.Message):
     def __init__(self, state: _Optional[_Union[MergeResponse.State, str]] = ..., memories: _Optional[int] = ..., edges: _Optional[int] = ..., conflict_count: _Optional[int] = ..., open_conflict_count: _Optional[int] = ..., conflicts: _Optional[_Iterable[_Union[MergeConflict, _Mapping]]] = ..., dropped_edge_count: _Optional[int] = ..., dropped_edges: _Optional[_Iterable[_Union[_engram_pb2.Edge, _Mapping]]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
 
 class MergeConflict(_message.Message):
-    __slots__ = ("id", "fields", "resolved", "base", "ours", "theirs", "ours_writer", "theirs_writer")
+    __slots__ = ("id", "fields", "resolved", "base", "ours", "theirs", "ours_writer", "theirs_writer", "base_edge", "ours_edge", "theirs_edge")
     ID_FIELD_NUMBER: _ClassVar[int]
     FIELDS_FIELD_NUMBER: _ClassVar[int]
     RESOLVED_FIELD_NUMBER: _ClassVar[int]
@@ -346,6 +346,9 @@ class MergeConflict(_message.Message):
     THEIRS_FIELD_NUMBER: _ClassVar[int]
     OURS_WRITER_FIELD_NUMBER: _ClassVar[int]
     THEIRS_WRITER_FIELD_NUMBER: _ClassVar[int]
+    BASE_EDGE_FIELD_NUMBER: _ClassVar[int]
+    OURS_EDGE_FIELD_NUMBER: _ClassVar[int]
+    THEIRS_EDGE_FIELD_NUMBER: _ClassVar[int]
     id: str
     fields: _containers.RepeatedScalarFieldContainer[str]
     resolved: bool
@@ -354,4 +357,7 @@ class MergeConflict(_message.Message):
     theirs: _engram_pb2.Memory
     ours_writer: str
     theirs_writer: str
-    def __init__(self, id: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., resolved: _Optional[bool] = ..., base: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., ours: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., theirs: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., ours_writer: _Optional[str] = ..., theirs_writer: _Optional[str] = ...) -> None: ...
+    base_edge: _engram_pb2.Edge
+    ours_edge: _engram_pb2.Edge
+    theirs_edge: _engram_pb2.Edge
+    def __init__(self, id: _Optional[str] = ..., fields: _Optional[_Iterable[str]] = ..., resolved: _Optional[bool] = ..., base: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., ours: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., theirs: _Optional[_Union[_engram_pb2.Memory, _Mapping]] = ..., ours_writer: _Optional[str] = ..., theirs_writer: _Optional[str] = ..., base_edge: _Optional[_Union[_engram_pb2.Edge, _Mapping]] = ..., ours_edge: _Optional[_Union[_engram_pb2.Edge, _Mapping]] = ..., theirs_edge: _Optional[_Union[_engram_pb2.Edge, _Mapping]] = ...) -> None: ...

@@ -2,9 +2,9 @@
 
 use engram_cluster::control::{ControlRefusal, HistoryChange, MergeJob, SpaceRecord};
 use engram_cluster::routing::Deadline;
-use engram_core::history::{HistoryCommand, MergeKind, MergeSpec, Policy};
+use engram_core::history::{EdgeConflict, HistoryCommand, MergeKind, MergeSpec, Policy};
 use engram_core::scope::Scope;
-use engram_core::types::{MemoryId, Release, SpaceId};
+use engram_core::types::{MemoryHash, MemoryId, Release, SpaceId};
 use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
 use futures::future::join_all;
@@ -57,11 +57,22 @@ fn policies(request: &v1::MergeRequest, target: &SpaceRecord) -> Result<Vec<Poli
     let policy = policy_from_api(&request.rules, &[]).map_err(HistoryFailure::InvalidRule)?;
     let mut policies = vec![policy; target.partitions.len()];
     for resolution in &request.resolutions {
-        let id = input::memory_id("a resolution's id", &resolution.id)?;
         let choice = choice_from_api(resolution.choice).map_err(HistoryFailure::InvalidRule)?;
-        policies[part_of(target, &id)]
-            .by_memory
-            .insert(id.hash(), choice);
+        // Ids can hold arrows too, so the name of an association does not tell its partition.
+        let parts = match EdgeConflict::may_be_named(&resolution.id) {
+            true => 0..=policies.len() - 1,
+            false => {
+                let part = part_of(
+                    target,
+                    &input::memory_id("a resolution's id", &resolution.id)?,
+                );
+                part..=part
+            }
+        };
+        let hash = MemoryHash::of(&resolution.id);
+        for policy in &mut policies[parts] {
+            policy.by_memory.insert(hash, choice);
+        }
     }
     Ok(policies)
 }
@@ -362,7 +373,7 @@ impl HistoryRoom {
         )
     }
 
-    /// Puts the listed conflicts on the target's change feed.
+    /// Puts the listed conflicts of memories on the target's change feed.
     async fn announce(
         &self,
         target: &SpaceRecord,
@@ -371,7 +382,8 @@ impl HistoryRoom {
         deadline: Deadline,
     ) -> Result<(), Failure> {
         let mut memories = vec![Vec::new(); specs.len()];
-        for conflict in &plan.conflicts {
+        let is_of_memory = |it: &&v1::MergeConflict| it.ours.is_some() || it.theirs.is_some();
+        for conflict in plan.conflicts.iter().filter(is_of_memory) {
             let id = input::memory_id("a conflict's id", &conflict.id)?;
             memories[part_of(target, &id)].push(id.hash());
         }

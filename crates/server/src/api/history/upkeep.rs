@@ -1,5 +1,5 @@
 //! What history needs done in the background. The leader of each partition trims it, releases its
-//! pins and switches its codes; the leader of the control group finishes merges and ends forgotten reservations.
+//! pins, switches its codes and ends long overlaps of transactions; the leader of the control group finishes merges and ends forgotten reservations.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +10,7 @@ use engram_core::history::{HistoryCommand, PinId};
 use engram_core::partition::Partition;
 use engram_core::planted;
 use engram_core::types::{Hlc, SpaceId};
+use futures::future::join_all;
 
 use super::HistoryRoom;
 use super::merge_job::Applied;
@@ -22,6 +23,8 @@ const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
 const EVICTION_ROUNDS: u64 = 60;
 /// Commands for one partition in one round.
 const COMMANDS_PER_ROUND: usize = 256;
+/// Locks of one space on one node from which its transactions may overlap without end.
+const OVERLAPPING_LOCKS: usize = 8;
 /// A reservation that is older belongs to no call any more.
 const RESERVATION_KEPT: Duration = Duration::from_secs(2 * WAIT_MAX.as_secs());
 
@@ -58,6 +61,29 @@ impl HistoryRoom {
                     break;
                 }
             }
+        }
+        self.end_overlaps().await;
+    }
+
+    /// A past point moves on to a moment without unfinished transactions. A cut makes such a moment in a busy space.
+    async fn end_overlaps(&self) {
+        let (router, mut locks) = (self.router(), BTreeMap::<SpaceId, (usize, bool)>::new());
+        let map = router.map();
+        for (group, partition) in router.here().open_partitions() {
+            let count = partition.locks().len();
+            let space = (count > 0).then(|| map.partition(partition.id())).flatten();
+            if let Some((space, _)) = space.filter(|(it, _)| it.history.is_some()) {
+                let (all, leads) = locks.entry(space.config.space).or_default();
+                (*all, *leads) = (*all + count, *leads || router.here().leads(group));
+            }
+        }
+        locks.retain(|_, (all, leads)| *leads && *all >= OVERLAPPING_LOCKS);
+        let (deadline, mut cuts) = (router.deadline(WAIT_DEFAULT), Vec::new());
+        for space in locks.keys().filter_map(|id| map.spaces.get(id)) {
+            cuts.push(Box::pin(self.cut_sequences(space, deadline)));
+        }
+        for error in join_all(cuts).await.into_iter().filter_map(Result::err) {
+            tracing::debug!(%error, "the transactions of a space did not pause");
         }
     }
 

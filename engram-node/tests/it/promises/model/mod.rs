@@ -12,6 +12,8 @@ macro_rules! fail {
 
 mod nodes;
 mod oracle;
+mod past;
+mod relationships;
 mod sequence;
 mod state;
 mod statements;

@@ -166,6 +166,8 @@ impl Sequence {
                     self.step(nodes, Step::Sync(device)).await?;
                 }
                 Box::pin(self.pack(nodes)).await?;
+                Box::pin(super::past::check(nodes, self.seed)).await?;
+                Box::pin(super::relationships::check(nodes, self.seed, &mut self.log)).await?;
             }
         }
         Ok(())

@@ -132,6 +132,18 @@ pub(crate) fn fields(memory: &v1::Memory) -> BTreeMap<String, String> {
     fields
 }
 
+/// The fields of one side of a conflict, which has a memory, an association or neither.
+pub(crate) fn side_fields(
+    memory: Option<&v1::Memory>,
+    edge: Option<&v1::Edge>,
+) -> BTreeMap<String, String> {
+    let Some(edge) = edge else {
+        return memory.map(fields).unwrap_or_default();
+    };
+    let properties = edge.json_properties().into_iter();
+    BTreeMap::from_iter(properties.map(|(key, it)| (format!("properties.{key}"), it.to_string())))
+}
+
 /// Values of one field, shortened so that the first place where they differ stays visible.
 pub(crate) fn excerpts<const N: usize>(values: [Option<&String>; N], width: usize) -> [String; N] {
     let present = Vec::from_iter(values.iter().flatten());

@@ -7,12 +7,12 @@ use engram_client::types::{self as v1, merge_response::State};
 use engram_client::{Error, Outcome};
 use serde_json::{Value, json};
 
-use super::change::{arrow, excerpts, fields, short_writer, unless_empty};
+use super::change::{arrow, excerpts, short_writer, side_fields, unless_empty};
 use super::rules::{Rules, parse_resolution};
 use crate::context::ClientArgs;
 use crate::options::point::{parse_point, revision};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{memory_json, table};
+use crate::terminal::output::{edge_json, memory_json, table};
 use crate::terminal::progress::{counted, thousands};
 use crate::terminal::text::escape;
 
@@ -35,7 +35,8 @@ pub struct MergeArgs {
     /// The source wins the conflicts that --resolve and --rules leave open
     #[arg(long)]
     theirs: bool,
-    /// Choose the side that wins the conflicts of one memory. Repeatable
+    /// Choose the side that wins the conflicts of one memory, or of one association as in
+    /// 'ann -paid-> bob=ours'. Repeatable
     #[arg(long, value_name = "ID=ours|theirs", value_parser = parse_resolution)]
     resolve: Vec<v1::MergeResolution>,
     /// JSON file that resolves conflicts by field: {"rules": [{"field": "content", "choice":
@@ -161,7 +162,7 @@ fn report(
 }
 
 fn conflict_json(conflict: &v1::MergeConflict) -> Value {
-    json!({
+    let mut value = json!({
         "id": conflict.id,
         "fields": conflict.fields,
         "resolved": conflict.resolved,
@@ -170,17 +171,33 @@ fn conflict_json(conflict: &v1::MergeConflict) -> Value {
         "theirs": conflict.theirs.as_ref().map(memory_json),
         "ours_writer": unless_empty(&conflict.ours_writer),
         "theirs_writer": unless_empty(&conflict.theirs_writer),
-    })
+    });
+    if conflict.ours_edge.is_some() || conflict.theirs_edge.is_some() {
+        value["base_edge"] = json!(conflict.base_edge.as_ref().map(edge_json));
+        value["ours_edge"] = json!(conflict.ours_edge.as_ref().map(edge_json));
+        value["theirs_edge"] = json!(conflict.theirs_edge.as_ref().map(edge_json));
+    }
+    value
 }
 
 fn conflict_text(conflict: &v1::MergeConflict) -> String {
-    let sides = [&conflict.base, &conflict.ours, &conflict.theirs];
-    let sides = sides.map(|side| side.as_ref().map(fields));
+    let sides = [
+        (&conflict.base, &conflict.base_edge),
+        (&conflict.ours, &conflict.ours_edge),
+        (&conflict.theirs, &conflict.theirs_edge),
+    ];
+    let sides = sides.map(|(memory, edge)| {
+        let mut fields = side_fields(memory.as_ref(), edge.as_ref());
+        if let Some(edge) = edge {
+            fields.insert("content".into(), json!(edge.json_properties()).to_string());
+        }
+        fields
+    });
     let row = |field: &String| {
-        // These two concern the whole memory, for which its content stands.
+        // These two concern the whole record, for which its content or all its properties stand.
         let is_whole = matches!(field.as_str(), "existence" | "size");
         let shown = if is_whole { "content" } else { field };
-        let values = sides.each_ref().map(|side| side.as_ref()?.get(shown));
+        let values = sides.each_ref().map(|side| side.get(shown));
         let mut row = vec![field.clone()];
         row.extend(excerpts(values, SIDE_CHARACTERS));
         row

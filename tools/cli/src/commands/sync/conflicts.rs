@@ -9,11 +9,11 @@ use engram_seams::time::timestamp;
 use serde_json::{Value, json};
 
 use super::connection::device;
-use crate::commands::history::change::{excerpts, fields};
+use crate::commands::history::change::{excerpts, side_fields};
 use crate::commands::history::rules::Rules;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::{memory_json, table};
+use crate::terminal::output::{edge_json, memory_json, table};
 use crate::terminal::progress::counted;
 use crate::terminal::text::escape;
 
@@ -42,7 +42,7 @@ pub(super) struct ChoiceArgs {
 pub(super) struct ResolveArgs {
     /// Name of the space on this device
     space: String,
-    /// The memories to decide [default: all]
+    /// The memories to decide, or associations as in 'ann -paid-> bob' [default: all]
     #[arg(value_name = "ID", conflicts_with = "rules")]
     ids: Vec<String>,
     /// Conflicts to show
@@ -124,7 +124,13 @@ pub(super) async fn run(args: &ResolveArgs, client: &ClientArgs) -> Result<Exit,
 }
 
 fn conflict_json(conflict: &SyncConflict) -> Value {
-    let side = |side: &ConflictSide| json!({ "memory": side.memory.as_ref().map(memory_json), "device": side.device, "millis": side.millis });
+    let side = |side: &ConflictSide| {
+        let mut value = json!({ "memory": side.memory.as_ref().map(memory_json), "device": side.device, "millis": side.millis });
+        if let Some(edge) = &side.edge {
+            value["edge"] = edge_json(edge);
+        }
+        value
+    };
     json!({
         "id": conflict.id,
         "fields": conflict.fields,
@@ -135,7 +141,7 @@ fn conflict_json(conflict: &SyncConflict) -> Value {
 
 fn conflict_text(conflict: &SyncConflict, status: &SyncStatus) -> String {
     let both = [&conflict.ours, &conflict.theirs];
-    let [ours, theirs] = both.map(|side| side.memory.as_ref().map(fields).unwrap_or_default());
+    let [ours, theirs] = both.map(|side| side_fields(side.memory.as_ref(), side.edge.as_ref()));
     let names = BTreeSet::from_iter(ours.keys().chain(theirs.keys()));
     let differing = names
         .into_iter()
@@ -150,7 +156,7 @@ fn conflict_text(conflict: &SyncConflict, status: &SyncStatus) -> String {
         Some(device) => format!("device {device}"),
     };
     let verb = |side: &ConflictSide| {
-        if side.memory.is_some() {
+        if side.memory.is_some() || side.edge.is_some() {
             "written"
         } else {
             "forgotten"

@@ -3,6 +3,7 @@
 mod anchors;
 mod revisions;
 mod versions;
+mod whole;
 
 use engram_cluster::control::{PartitionRecord, SpaceHistory, SpaceRecord};
 use engram_cluster::routing::HistoryQuestion;

@@ -28,6 +28,11 @@ fn invalid(text: &str, why: &str) -> Failure {
     HistoryFailure::Invalid(format!("{quoted:?} {why}")).into()
 }
 
+fn is_tag(point: &str) -> bool {
+    point.starts_with(|first: char| first.is_ascii_alphabetic())
+        && !point.starts_with(CURSOR_PREFIX)
+}
+
 /// A name without its point, but with its scope; and the point.
 fn split_point(name: &str) -> (String, Option<&str>) {
     let (revision, scope) = name.split_at(split_space(name).0.len());
@@ -61,7 +66,11 @@ impl Base {
             return self.space(name, deadline).await;
         };
         let mut space = self.space_with_history(name, deadline).await?;
-        space.as_of = Some(Arc::new(self.point(&space, point, deadline).await?));
+        let mut point = self.point(&space, point, deadline).await?;
+        if point.pin.is_none() {
+            point.cursor = Box::pin(self.whole(&space, point.cursor, deadline)).await?;
+        }
+        space.as_of = Some(Arc::new(point));
         Ok(space)
     }
 
@@ -73,11 +82,14 @@ impl Base {
     ) -> Result<(SpaceRecord, Cursor), Failure> {
         let (name, point) = split_point(name);
         let space = self.space_with_history(&name, deadline).await?;
-        let cursor = self.cursor_at(&space, point, deadline).await?;
+        let mut cursor = self.cursor_at(&space, point, deadline).await?;
+        if !point.is_some_and(is_tag) {
+            cursor = Box::pin(self.whole(&space, cursor, deadline)).await?;
+        }
         Ok((space, cursor))
     }
 
-    /// The cursor of a point, or of now.
+    /// The cursor of a point, or of now, as a feed resumes from it. It can divide a transaction.
     pub(in crate::api) async fn cursor_at(
         &self,
         space: &SpaceRecord,
@@ -189,7 +201,7 @@ impl Base {
             };
             Box::pin(self.check_anchors(space, (&given, &mut cursor), deadline)).await?;
             cursor
-        } else if text.starts_with(|first: char| first.is_ascii_alphabetic()) {
+        } else if is_tag(text) {
             return self.tagged(space, text, deadline).await;
         } else {
             let millis = self.past_millis(text)?;
