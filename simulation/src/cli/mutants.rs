@@ -65,9 +65,11 @@ pub fn run(arguments: &Mutants, time_limit: Duration) -> bool {
     use super::pool::Began;
     use super::{Output, pool};
 
-    let chosen = REGISTRY
-        .iter()
-        .filter(|bug| arguments.name.is_empty() || arguments.name.iter().any(|it| it == bug.name));
+    let chosen = REGISTRY.iter().filter(|bug| match &arguments.name[..] {
+        // `make test-answers-planted` finds these.
+        [] => !bug.name.starts_with("query-"),
+        names => names.iter().any(|it| it == bug.name),
+    });
     let hunts: Vec<Hunt> = chosen.map(|bug| Hunt::new(bug, arguments.first)).collect();
     if hunts.len() < arguments.name.len() || hunts.is_empty() {
         eprintln!("not all of {:?} are planted bugs", arguments.name);

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 
+use engram_types::planted;
 use engram_types::value::Cell;
 
 use super::batch::{Batch, Consumer, Partial, Task, positions};
@@ -18,7 +19,7 @@ use crate::value::Value;
 use crate::value::cell::order_alike;
 
 /// With a limit, the table is cut back when it has this many rows more than twice the limit.
-const SLACK_ROWS: usize = 16;
+const SLACK_ROWS: planted::Limit = planted::limit(16, 1);
 /// If the first nodes give too few rows, the sort tries so many times more.
 const RANKED_GROWTH: usize = 8;
 
@@ -175,7 +176,7 @@ impl<'a, 'v> Sorting<'a, 'v> {
 
     fn cut_if_long(&mut self, executor: &Executor<'a>) -> Result<()> {
         let (sort, table) = (self.sort, &self.table);
-        if table.len().saturating_sub(SLACK_ROWS) / 2 >= self.end {
+        if table.len().saturating_sub(SLACK_ROWS.get()) / 2 >= self.end {
             let mut best = Table::new(executor.budget, sort.keys.len() + sort.saved.len());
             for at in executor
                 .sorted_positions(sort, table)?
@@ -240,7 +241,9 @@ impl<'a: 'v, 'v> Consumer<'a, 'v> for Sorting<'a, 'v> {
                 match (order_alike(&cells[at], last), &cells[at], last) {
                     (Some(Ordering::Equal), ..) | (None, Cell::Null, Cell::Null) => {}
                     (Some(order), ..) => return order.is_lt() != *descends,
-                    (None, Cell::Null, _) => return *descends,
+                    (None, Cell::Null, _) => {
+                        return *descends && !planted!("query-sort-drops-nulls");
+                    }
                     (None, _, Cell::Null) => return !*descends,
                     (None, ..) => return true,
                 }

@@ -1,5 +1,7 @@
 //! Plans an aggregation that only counts rows, so that it need not produce them.
 
+use engram_types::planted;
+
 use super::Planner;
 use super::expression::{Expr, Labels, Name, Slot};
 use super::operator::{Aggregate, AggregateCall, Branch, Count, Op, Operator, Target};
@@ -30,7 +32,9 @@ impl Planner<'_> {
             // An optional branch without matches still counts one row, in which all that hangs from it is null.
             let is_needed = read.contains(&last.node)
                 || read.contains(&last.relationship)
-                || (last.branch.is_optional && branches.iter().any(hangs_from_it));
+                || (last.branch.is_optional
+                    && branches.iter().any(hangs_from_it)
+                    && !planted!("query-count-keeps-null-branch"));
             // The matches that a row has used are subtracted, so the row must hold them and the start of their branch.
             let subtracts = |it: &Branch| !it.distinct_from.is_empty();
             let is_entangled = branches.iter().any(|it| {

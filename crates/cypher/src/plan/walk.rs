@@ -1,5 +1,7 @@
 //! Visits what operators read and write, through their expressions and nested plans.
 
+use engram_types::planted;
+
 use super::expression::{Expr, Labels, MapSelector, Name, Slot, SubqueryResult};
 use super::operator::{
     Branch, Change, Creation, Hop, Op, Operator, PathParts, Properties, Repeat, Scan, StepFilter,
@@ -10,7 +12,7 @@ use super::operator::{
 #[derive(Clone, Copy)]
 pub(crate) enum Use<'p> {
     Read(Slot),
-    /// Only for a slot that an operator fills.
+    /// Only for a slot that an operator fills, and that had no value before.
     Write(Slot),
     Expr(&'p Expr),
     /// Precedes the uses of its operators.
@@ -186,7 +188,11 @@ impl<'p> Walker<'_, 'p> {
     fn items(&mut self, items: &'p [(Slot, Expr)]) {
         for (slot, expr) in items {
             self.expr(expr);
-            self.write(*slot);
+            // A grouping key that is a variable keeps its slot, which an earlier operator has filled.
+            let is_kept = matches!(expr, Expr::Slot(it) if it == slot);
+            if !is_kept || planted!("query-key-fills-its-slot") {
+                self.write(*slot);
+            }
         }
     }
 

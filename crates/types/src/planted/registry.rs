@@ -588,6 +588,31 @@ pub const REGISTRY: &[Bug] = &[
         "liveness, log matching: a follower that needs this entry never gets it",
     ),
     bug(
+        "query-count-keeps-null-branch",
+        "a count multiplies the matches that hang from an optional match, and so counts its row without a match",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-join-reuses-relationships",
+        "the two sides of a hash join may match the same relationship",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-key-fills-its-slot",
+        "a fragment does not get an outer variable by which its subquery groups",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-part-has-long-ids",
+        "a fragment computes `id()` with 63 bits, whatever the space says",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
+        "query-sort-drops-nulls",
+        "a descending sort with a limit drops the nulls of later batches",
+        "the query tester: rows differ from those of its evaluator",
+    ),
+    bug(
         "quota-loan-never-expires",
         "the steward of a quota keeps the room of a node that has died",
         "quotas: room that cannot be used after the faults",

@@ -1,5 +1,6 @@
 //! Writes the operators of a pattern: its connected parts in turn, then its shortest paths.
 
+use engram_types::planted;
 use rustc_hash::FxHashSet;
 
 use super::conditions::{Condition, Text};
@@ -378,7 +379,7 @@ impl Emitter<'_, '_> {
             tests.extend(others.into_iter().map(|it| Expr::Disjoint(slot, it)));
         }
         self.expanded.extend(built);
-        if !tests.is_empty() {
+        if !tests.is_empty() && !planted!("query-join-reuses-relationships") {
             self.planner
                 .push(Op::Filter(tests), |_| "distinct relationships".to_owned());
         }

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use engram_cluster::routing::{Deadline, MESSAGE_BYTES_MAX, ReadError, Refusal};
-use engram_core::scope::Scope;
 use engram_core::transaction::WriteKeys;
 use engram_cypher::store::pushdown::Traffic;
 use engram_cypher::{Prepared, Result};
@@ -104,7 +103,6 @@ impl Layout {
     fn with_sites(&self, sites: Vec<Site>) -> Self {
         Self {
             space: self.space.clone(),
-            scope: self.scope.clone(),
             parts: self.parts,
             sites,
         }
@@ -359,12 +357,10 @@ fn own_store(link: &Link, layout: &Layout, part: usize) -> Result<Option<EngineS
     let Some((site, Some(view))) = layout.site(part).map(|it| (it, it.view.clone())) else {
         return Ok(None);
     };
-    let Ok(scope) = layout.scope.as_deref().map(Scope::new).transpose() else {
+    let Some(space) = layout.space.with_only(site.place) else {
         return Ok(None);
     };
-    let mut space = layout.space.clone();
-    space.partitions = vec![site.place];
-    let snapshot = Snapshot::of_view(space.narrowed_to(scope.as_ref()), view);
+    let snapshot = Snapshot::of_view(space, view);
     let mut store = EngineStore::new(link.clone(), snapshot, false);
     store.begin_statement(false).map(|()| Some(store))
 }

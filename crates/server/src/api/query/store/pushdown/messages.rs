@@ -4,10 +4,12 @@
 
 use std::sync::Arc;
 
-use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::control::{LocalFallback, PartitionRecord, SpaceExtensions, SpaceRecord};
 use engram_core::partition::{EdgeSample, GraphView};
+use engram_core::planted;
+use engram_core::scope::Scope;
 use engram_core::transaction::{Heading, Lookup, Observation, WriteKeys};
-use engram_core::types::{EdgeKey, MemoryHash, SlotRange};
+use engram_core::types::{EdgeKey, MemoryHash, SlotRange, SpaceConfig};
 use serde::{Deserialize, Serialize};
 
 use super::packing::Blob;
@@ -17,12 +19,48 @@ use crate::api::base::views::Address;
 /// The snapshot of a statement, as every node can reach it.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct Layout {
-    /// Without its partitions.
-    pub space: SpaceRecord,
-    pub scope: Option<String>,
+    pub space: SpaceSettings,
     pub parts: usize,
     /// In the order of their numbers. A message has only those that its questions need.
     pub sites: Vec<Site>,
+}
+
+/// What a part knows of its space, on the statement's node as on any other. A [`SpaceRecord`] would lose most of its
+/// fields in a message.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct SpaceSettings {
+    config: SpaceConfig,
+    scope: Option<String>,
+    has_short_ids: bool,
+}
+
+impl SpaceSettings {
+    pub fn of(space: &SpaceRecord) -> Self {
+        Self {
+            config: space.config.clone(),
+            scope: space.scope().map(|it| it.name().to_owned()),
+            has_short_ids: space.extensions.has_short_ids,
+        }
+    }
+
+    /// The space as if it had only this partition. The fields that are left empty concern writes, searches and the
+    /// choice of the snapshot, none of which a part does.
+    pub fn with_only(&self, place: PartitionRecord) -> Option<SpaceRecord> {
+        let scope = self.scope.as_deref().map(Scope::new).transpose().ok()?;
+        let mut extensions = SpaceExtensions::default();
+        extensions.has_short_ids = self.has_short_ids && !planted!("query-part-has-long-ids");
+        let space = SpaceRecord {
+            config: self.config.clone(),
+            replicas: 1,
+            partitions: vec![place],
+            local_fallback: LocalFallback::default(),
+            text: None,
+            history: None,
+            extensions: Arc::new(extensions),
+            as_of: None,
+        };
+        Some(space.narrowed_to(scope.as_ref()))
+    }
 }
 
 #[derive(Clone, Serialize, Deserialize)]

@@ -33,7 +33,7 @@ use engram_cypher::store::pushdown::{Job, Partitions, Records, Start, Traffic};
 use engram_cypher::{NodeId, RelationshipId, Result};
 
 pub use self::exchange::{KIND, Workers, serve};
-use self::messages::{Answer, Layout, Outline, Question, Site};
+use self::messages::{Answer, Layout, Outline, Question, Site, SpaceSettings};
 pub use self::mirrors::Mirrors;
 use self::packing::Entities;
 pub(super) use self::survey::Subject;
@@ -128,8 +128,7 @@ impl EngineStore {
 
     /// Blocks for one round. With `are_linked`, the parts may ask each other meanwhile.
     fn ask_parts(&self, asked: Vec<Vec<Question>>, are_linked: bool) -> Result<Vec<Vec<Answer>>> {
-        let (mut space, mut sites, mut lent) =
-            (self.snapshot().space.clone(), Vec::new(), Vec::new());
+        let (mut sites, mut lent) = (Vec::new(), Vec::new());
         for (part, view) in self.snapshot().views().enumerate() {
             view.renew();
             let mut address = view.address();
@@ -152,10 +151,8 @@ impl EngineStore {
                     .unwrap_or_default(),
             });
         }
-        space.partitions.clear();
         let layout = Layout {
-            space,
-            scope: self.scope(),
+            space: SpaceSettings::of(&self.snapshot().space),
             parts: sites.len(),
             sites,
         };
