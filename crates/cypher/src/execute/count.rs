@@ -1,5 +1,6 @@
 //! Counts rows by groups. The matches of a pattern's outer branches are multiplied rather than produced.
 
+use engram_types::planted;
 use rustc_hash::FxHashMap;
 
 use super::batch::{Batch, Consumer, Partial, Task, Texts, positions};
@@ -21,7 +22,7 @@ use crate::value::operators::integer_overflow;
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// The cache of counts starts anew when it has this many.
-const CACHED_COUNTS_MAX: usize = 1 << 18;
+const CACHED_COUNTS_MAX: planted::Limit = planted::limit(1 << 18, 8);
 
 /// The matches of each branch at the nodes that were counted so far.
 struct Cache<'a> {
@@ -216,7 +217,9 @@ impl<'a> Executor<'a> {
         if matches > 0 || !branch.branches.is_empty() {
             // The cache only saves time, so it gives way before it takes much of the memory that is left.
             if cache.counts.len()
-                >= CACHED_COUNTS_MAX.min(self.budget.bytes_left() / ENTRY_BYTES / 4)
+                >= CACHED_COUNTS_MAX
+                    .get()
+                    .min(self.budget.bytes_left() / ENTRY_BYTES / 4)
             {
                 cache.counts.clear();
             }

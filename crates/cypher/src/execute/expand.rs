@@ -1,5 +1,7 @@
 //! Expands one relationship from a node, and what all expansions share.
 
+use engram_types::planted;
+
 use super::{Executor, Flow, Input, Sink, proceed, type_error};
 use crate::error::Result;
 use crate::plan::expression::Slot;
@@ -8,7 +10,7 @@ use crate::store::{Direction, Neighbor, Store};
 use crate::value::{NodeId, Path, RelationshipId, Value};
 
 /// From this many relationships on, an expansion considers an index lookup of its other end.
-pub(super) const HUB_DEGREE_MIN: usize = 64;
+pub(super) const HUB_DEGREE_MIN: planted::Limit = planted::limit(64, 6);
 /// Checking one node of that lookup costs about as much as testing this many neighbours.
 const NEIGHBORS_PER_CANDIDATE: usize = 4;
 /// The table of hubs starts anew when it has this many.
@@ -94,7 +96,7 @@ impl<'a> Executor<'a> {
         let known_degree = self.hubs.get(&(hop.slot, from)).copied();
         if known_degree.is_none() {
             self.neighbors(hop, found)?;
-            if found.len() < HUB_DEGREE_MIN {
+            if found.len() < HUB_DEGREE_MIN.get() {
                 return Ok(());
             }
             if self.hubs.len() >= HUBS_MAX {

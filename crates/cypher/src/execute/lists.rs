@@ -1,5 +1,6 @@
 //! Expressions that iterate over a list.
 
+use engram_types::planted;
 use rustc_hash::FxHashSet;
 
 use super::Executor;
@@ -11,7 +12,7 @@ use crate::syntax::ast::Quantifier;
 use crate::value::{List, Value, operators};
 
 /// A shorter list is searched linearly.
-pub(super) const HASHED_LENGTH_MIN: usize = 16;
+pub(super) const HASHED_LENGTH_MIN: planted::Limit = planted::limit(16, 3);
 /// A list is hashed once it has been searched this often, which costs about as much as hashing it.
 const SEARCHES_BEFORE_HASHING: usize = 8;
 
@@ -37,7 +38,7 @@ impl<'a> Executor<'a> {
         );
         let items = list.as_list().map_or(&[][..], |it| it);
         if is_simple
-            && items.len() >= HASHED_LENGTH_MIN
+            && items.len() >= HASHED_LENGTH_MIN.get()
             && let Some(members) = self.member_set(list, set)?
         {
             let is_found = members.contains(item);

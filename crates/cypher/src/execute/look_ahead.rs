@@ -27,8 +27,10 @@ impl<'a> Executor<'a> {
         input: Input<'_>,
         sink: Sink<'_, 'a>,
     ) -> Result<Flow> {
-        let (mut table, mut rows_max) =
-            (Table::new(self.budget, op.saved.len()), PREFETCH_ROWS_MIN);
+        let (mut table, mut rows_max) = (
+            Table::new(self.budget, op.saved.len()),
+            PREFETCH_ROWS_MIN.get(),
+        );
         let mut flush = |it: &mut Self, table: &mut Table<'a>| -> Result<Flow> {
             let rows = (&*table, 0..table.len(), &op.saved[..]);
             it.announce(&op.lookups, rows.clone())?;
@@ -44,7 +46,7 @@ impl<'a> Executor<'a> {
             if table.len() < rows_max {
                 return Ok(Flow::Continue);
             }
-            rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX);
+            rows_max = (rows_max * 4).min(PREFETCH_ROWS_MAX.get());
             flush(it, &mut table)
         });
         // The rows before an error may be all that the statement needs.
@@ -126,11 +128,11 @@ impl<'a> Executor<'a> {
     }
 
     fn announce(&mut self, lookups: &[RowLookup], (table, rows, slots): Rows<'_>) -> Result<()> {
-        let starts = rows.clone().step_by(PREFETCH_ROWS_MAX);
+        let starts = rows.clone().step_by(PREFETCH_ROWS_MAX.get());
         for (start, lookup) in starts.flat_map(|start| lookups.iter().map(move |it| (start, it))) {
             let mut keys = Vec::from_iter(lookup.keys.iter().map(|it| (it.0, Vec::<Value>::new())));
             let (mut held, mut pairs) = (self.budget.reserve(), Vec::new());
-            for at in start..rows.end.min(start + PREFETCH_ROWS_MAX) {
+            for at in start..rows.end.min(start + PREFETCH_ROWS_MAX.get()) {
                 self.budget.work(keys.len() + lookup.pairs.len())?;
                 self.load(table.row(at), slots);
                 for ((_, expr), (_, values)) in lookup.keys.iter().zip(&mut keys) {

@@ -1,5 +1,7 @@
 //! Operators that run plans of their own, or gather rows into batches.
 
+use engram_types::planted;
+
 use super::table::{Groups, Table};
 use super::{Executor, Flow, Input, Sink, proceed};
 use crate::error::Result;
@@ -11,10 +13,10 @@ use crate::transaction::narrow;
 use crate::value::{NodeId, Value};
 
 /// The rows of a batch for the store's prefetching. Batches start small, so that a `LIMIT` reads little.
-pub(super) const PREFETCH_ROWS_MAX: usize = 1024;
-pub(super) const PREFETCH_ROWS_MIN: usize = 64;
+pub(super) const PREFETCH_ROWS_MAX: planted::Limit = planted::limit(1024, 32);
+pub(super) const PREFETCH_ROWS_MIN: planted::Limit = planted::limit(64, 8);
 /// A fragment fetches single values instead of records, so it takes more rows.
-const FRAGMENT_PREFETCH_ROWS_MAX: usize = 16 << 10;
+const FRAGMENT_PREFETCH_ROWS_MAX: planted::Limit = planted::limit(16 << 10, 48);
 
 /// The build side of a hash join.
 struct JoinTable<'a> {
@@ -131,8 +133,8 @@ impl<'a> Executor<'a> {
 
     pub(super) fn prefetch_rows_max(&self) -> usize {
         match self.worker {
-            Some(_) => FRAGMENT_PREFETCH_ROWS_MAX,
-            None => PREFETCH_ROWS_MAX,
+            Some(_) => FRAGMENT_PREFETCH_ROWS_MAX.get(),
+            None => PREFETCH_ROWS_MAX.get(),
         }
     }
 
@@ -152,7 +154,7 @@ impl<'a> Executor<'a> {
         let mut table = Table::new(self.budget, saved.len());
         let mut nodes = Vec::new();
         // A page is as long as its statement can use.
-        let mut rows_max = worker.map_or(PREFETCH_ROWS_MIN, |_| PREFETCH_ROWS_MAX);
+        let mut rows_max = worker.map_or(PREFETCH_ROWS_MIN.get(), |_| PREFETCH_ROWS_MAX.get());
         let mut flush = |it: &mut Self, table: &mut Table<'a>, nodes: &mut Vec<NodeId>| {
             nodes.sort_unstable();
             nodes.dedup();

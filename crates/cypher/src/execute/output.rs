@@ -79,7 +79,7 @@ impl<'a, 'v> Results<'a, 'v> {
         let left = executor.budget.bytes_left();
         self.table.push(row)?;
         self.table_bytes += left - executor.budget.bytes_left();
-        let is_full = self.table.len() >= PREFETCH_ROWS_MAX || self.table_bytes >= PART_BYTES;
+        let is_full = self.table.len() >= PREFETCH_ROWS_MAX.get() || self.table_bytes >= PART_BYTES;
         match is_full && self.sink.is_some() {
             true => self.load(executor),
             false => Ok(()),
@@ -90,8 +90,8 @@ impl<'a, 'v> Results<'a, 'v> {
     fn load(&mut self, executor: &Executor<'a>) -> Result<()> {
         let graph = &executor.graph;
         for at in 0..self.table.len() {
-            if at % PREFETCH_ROWS_MAX == 0 && graph.wants_prefetch() {
-                let batch = (at..self.table.len()).take(PREFETCH_ROWS_MAX);
+            if at % PREFETCH_ROWS_MAX.get() == 0 && graph.wants_prefetch() {
+                let batch = (at..self.table.len()).take(PREFETCH_ROWS_MAX.get());
                 prefetch(graph, batch.flat_map(|it| self.table.row(it)))?;
             }
             let loaded = &mut self.loaded;
@@ -169,7 +169,7 @@ fn prefetch<'v>(graph: &Graph<'_>, values: impl Iterator<Item = &'v Value>) -> R
             Value::Map(map) => pending.extend(map.values()),
             _ => {}
         }
-        if nodes.len() >= PREFETCH_ROWS_MAX || (pending.is_empty() && !nodes.is_empty()) {
+        if nodes.len() >= PREFETCH_ROWS_MAX.get() || (pending.is_empty() && !nodes.is_empty()) {
             nodes.sort_unstable();
             nodes.dedup();
             graph.prefetch_nodes(&std::mem::take(&mut nodes))?;

@@ -1,5 +1,6 @@
 //! Expansions of variable length. No path repeats a relationship.
 
+use engram_types::planted;
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::expand::relationships_in;
@@ -12,7 +13,7 @@ use crate::syntax::ast::Bounds;
 use crate::value::{List, NodeId, RelationshipId, Value};
 
 /// The start of a trail is searched linearly, which is faster than hashing.
-const SCANNED_STEPS: usize = 16;
+const SCANNED_STEPS: planted::Limit = planted::limit(16, 1);
 
 /// The relationships of a path, which grows and shrinks at its end.
 #[derive(Default)]
@@ -26,20 +27,20 @@ impl Trail {
     fn contains(&self, relationship: RelationshipId) -> bool {
         self.steps
             .iter()
-            .take(SCANNED_STEPS)
+            .take(SCANNED_STEPS.get())
             .any(|&it| it == relationship)
             || self.later.contains(&relationship)
     }
 
     fn push(&mut self, relationship: RelationshipId) {
-        if self.steps.len() >= SCANNED_STEPS {
+        if self.steps.len() >= SCANNED_STEPS.get() {
             self.later.insert(relationship);
         }
         self.steps.push(relationship);
     }
 
     fn truncate(&mut self, length: usize) {
-        for relationship in self.steps.iter().skip(length.max(SCANNED_STEPS)) {
+        for relationship in self.steps.iter().skip(length.max(SCANNED_STEPS.get())) {
             self.later.remove(relationship);
         }
         self.steps.truncate(length);

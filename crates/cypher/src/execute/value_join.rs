@@ -5,6 +5,7 @@
 
 use std::rc::Rc;
 
+use engram_types::planted;
 use engram_types::value::Cell;
 
 use super::Executor;
@@ -17,7 +18,7 @@ use crate::value::cell::group_hash;
 use crate::value::{NodeId, Value};
 
 /// A scan considers a table after so many lookups, and whenever they have doubled.
-const LOOKUPS_MIN: usize = 64;
+const LOOKUPS_MIN: planted::Limit = planted::limit(64, 4);
 /// A lookup in the index is taken to cost as much as hashing so many nodes.
 const HASHED_PER_LOOKUP: usize = 32;
 /// If more nodes are equal, the index may find fewer by another condition of the scan, which is worth a lookup.
@@ -175,7 +176,7 @@ impl<'a> Executor<'a> {
                 *count
             }
         };
-        if lookups < LOOKUPS_MIN || !lookups.is_power_of_two() {
+        if lookups < LOOKUPS_MIN.get() || !lookups.is_power_of_two() {
             return Ok(None);
         }
         let labels = self.tokens(&scan.labels)?;

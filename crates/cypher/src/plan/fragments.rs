@@ -5,6 +5,7 @@
 use std::hash::{Hash as _, Hasher as _};
 use std::ops::Range;
 
+use engram_types::planted;
 use rustc_hash::{FxHashMap, FxHasher};
 
 use super::Program;
@@ -16,7 +17,7 @@ use crate::store::Direction;
 /// Further operators of a statement run on its own node.
 const FRAGMENTS_MAX: usize = 64;
 /// Rows go to all partitions, to meet their incoming relationships there, if at most so many are expected.
-const BROADCAST_ROWS_MAX: f64 = 10_000.0;
+const BROADCAST_ROWS_MAX: planted::Limit<f64> = planted::limit(10_000.0, 30.0);
 
 /// Consecutive operators that keep nothing from one row to the next.
 pub(crate) struct Fragment<'p> {
@@ -323,7 +324,7 @@ fn broadcast_hop(plan: &[Operator], at: usize) -> Option<&Hop> {
             if it.relationships.is_some()
                 && hop.direction != Direction::Outgoing
                 && matches!(hop.to, Target::Bind(_))
-                && prefetch.estimated_rows <= BROADCAST_ROWS_MAX
+                && prefetch.estimated_rows <= BROADCAST_ROWS_MAX.get()
                 && is_step(expand) =>
         {
             Some(hop)

@@ -22,6 +22,7 @@ mod walk;
 
 use std::sync::Arc;
 
+use engram_types::planted;
 use rustc_hash::FxHashMap;
 
 pub(crate) use self::batches::ignores_graph;
@@ -37,7 +38,7 @@ use crate::value::{Map, Value};
 
 /// Operators that run between two [`Op::Eager`], those of nested plans included. Each takes some of the stack, so the
 /// planner ends a longer run with an `Eager`.
-const STAGE_OPERATORS_MAX: usize = 64;
+const STAGE_OPERATORS_MAX: planted::Limit = planted::limit(64, 20);
 /// Nested plans of one operator whose first requests are batched.
 const PREFETCHED_PLANS_MAX: usize = 8;
 
@@ -413,7 +414,7 @@ impl<'q> Planner<'q> {
     }
 
     fn stage_is_full(&self) -> bool {
-        self.operator_count - self.frame.stage_start >= STAGE_OPERATORS_MAX
+        self.operator_count - self.frame.stage_start >= STAGE_OPERATORS_MAX.get()
     }
 
     /// Prepares for an operator that writes: all reads before it finish first, and it finishes before any after it.

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use engram_types::planted;
 use engram_types::value::Cell;
 
 use super::graph::Graph;
@@ -15,9 +16,9 @@ const CREATED: u32 = 1 << 31;
 /// How far one call looks ahead for a node with created relationships.
 const LOOKAHEAD_ROWS: usize = 256;
 /// Searching a batch for so many handles takes a few vector instructions, which is less than a lookup for each row.
-const SEARCHED_HANDLES_MAX: usize = 8;
+const SEARCHED_HANDLES_MAX: planted::Limit = planted::limit(8, 2);
 /// So many records are cheap to go through for each batch.
-const FEW_RECORDS_MAX: usize = 32;
+const FEW_RECORDS_MAX: planted::Limit = planted::limit(32, 2);
 
 /// A handle as a batch holds it.
 #[inline(always)]
@@ -43,7 +44,7 @@ fn has_created(handles: &[u32]) -> bool {
 
 /// False only if a batch has none of the wanted handles.
 fn may_have(handles: &[u32], mut wanted: impl ExactSizeIterator<Item = u64>) -> bool {
-    wanted.len() > SEARCHED_HANDLES_MAX
+    wanted.len() > SEARCHED_HANDLES_MAX.get()
         || wanted.any(|wanted| any_handle(handles, |it| it == narrow(wanted)))
 }
 
@@ -238,7 +239,7 @@ impl<'a> GraphColumns<'_, 'a> {
 
     pub fn degrees(self, nodes: &[u32], way: Way<'_>, labels: &[Token]) -> Option<Vec<u32>> {
         let records = &self.graph.buffer.relationships;
-        if records.has_deletions() && records.all().len() > FEW_RECORDS_MAX
+        if records.has_deletions() && records.all().len() > FEW_RECORDS_MAX.get()
             || !self.keeps_universal(labels)
         {
             return None;
@@ -250,7 +251,7 @@ impl<'a> GraphColumns<'_, 'a> {
         for record in records
             .all()
             .iter()
-            .take(FEW_RECORDS_MAX)
+            .take(FEW_RECORDS_MAX.get())
             .filter(|it| it.deleted)
         {
             let ends = self.ends_of(record)?;

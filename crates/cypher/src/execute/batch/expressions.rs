@@ -215,7 +215,7 @@ impl<'a: 'v, 'v> Executor<'a> {
     /// A long list is covered once the evaluator has hashed it.
     fn memberships(&self, cells: &[Cell<'_>], list: &Value, set: Slot) -> Option<Truths> {
         let items = list.as_list()?;
-        if items.len() < HASHED_LENGTH_MIN {
+        if items.len() < HASHED_LENGTH_MIN.get() {
             return items
                 .iter()
                 .try_fold(vec![Some(false); cells.len()], |truths, item| {

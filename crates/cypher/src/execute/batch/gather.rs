@@ -61,7 +61,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 });
             }
             rows.push(&it.row);
-            if rows.len == BATCH_ROWS || rows.bytes > VALUE_BYTES_MAX {
+            if rows.len == BATCH_ROWS.get() || rows.bytes > VALUE_BYTES_MAX {
                 it.flush(std::mem::take(&mut rows), pipeline, consumer)?;
             }
             Ok(Flow::Continue)

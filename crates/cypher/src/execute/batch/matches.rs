@@ -1,5 +1,6 @@
 //! Counts the matches of a pattern for each row of a batch: degrees, pattern predicates, `EXISTS` and `COUNT`.
 
+use engram_types::planted;
 use engram_types::value::Cell;
 
 use super::{BATCH_ROWS, Batch, Column};
@@ -10,7 +11,7 @@ use crate::plan::operator::{Op, Operator, Target};
 use crate::store::{Expansion, NO_HANDLE, Token, Way};
 
 /// A batch with a larger hub goes row by row, where its list is charged, and a subquery may stop early or seek.
-const VISITED_DEGREE_MAX: usize = 2_048;
+const VISITED_DEGREE_MAX: planted::Limit = planted::limit(2_048, 8);
 
 /// So does a batch whose pattern of several hops visits more relationships for each row, or has more operators.
 const VISITED_PER_ROW_MAX: usize = 64;
@@ -47,11 +48,11 @@ impl<'a: 'v, 'v> Executor<'a> {
             found.truncate(0);
             next = self
                 .columns()?
-                .expand(ends, next, way, BATCH_ROWS, &mut found)
+                .expand(ends, next, way, BATCH_ROWS.get(), &mut found)
                 .ok()?;
             self.budget.note_work(found.nodes.len());
-            let mut flags =
-                (found.nodes.len() <= VISITED_DEGREE_MAX).then(|| vec![true; found.nodes.len()])?;
+            let mut flags = (found.nodes.len() <= VISITED_DEGREE_MAX.get())
+                .then(|| vec![true; found.nodes.len()])?;
             test(&found, &mut flags)?;
             for (origin, passes) in found.origins.iter().zip(flags) {
                 counts[*origin as usize] += u32::from(passes);
@@ -159,13 +160,13 @@ impl<'a: 'v, 'v> Executor<'a> {
             found.truncate(0);
             next = self
                 .columns()?
-                .expand((nodes, others), next, way, BATCH_ROWS, &mut found)
+                .expand((nodes, others), next, way, BATCH_ROWS.get(), &mut found)
                 .ok()?;
             let visited = found.nodes.len();
             self.budget.note_work(visited);
             *visits_left = visits_left
                 .checked_sub(visited)
-                .filter(|_| visited <= VISITED_DEGREE_MAX)?;
+                .filter(|_| visited <= VISITED_DEGREE_MAX.get())?;
             self.add_chains(
                 rest,
                 batch.expanded(hop, &found, 0..visited),

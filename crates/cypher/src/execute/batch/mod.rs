@@ -17,6 +17,7 @@ mod texts;
 
 use std::rc::Rc;
 
+use engram_types::planted;
 use engram_types::value::Cell;
 
 pub use self::parallel::share_small_scans;
@@ -33,7 +34,7 @@ use crate::value::Value;
 use crate::value::cell::plain;
 
 /// The columns of a batch stay in the processor's cache.
-const BATCH_ROWS: usize = if cfg!(test) { 5 } else { 512 };
+const BATCH_ROWS: planted::Limit = planted::limit(if cfg!(test) { 5 } else { 512 }, 5);
 /// A batch ends early once the values that it owns take so many bytes.
 const VALUE_BYTES_MAX: usize = 256 << 10;
 
@@ -202,7 +203,7 @@ impl<'a: 'v, 'v> Executor<'a> {
                 if nodes.len() < size {
                     return Ok(Flow::Continue);
                 }
-                size = BATCH_ROWS.min(2 * size);
+                size = BATCH_ROWS.get().min(2 * size);
             }
         })
     }

@@ -67,7 +67,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         count: usize,
     ) -> Result<Vec<u32>> {
         let (mut nodes, has_deletions) = (
-            Vec::with_capacity(count.min(BATCH_ROWS)),
+            Vec::with_capacity(count.min(BATCH_ROWS.get())),
             self.graph.buffer.deletes_nodes(),
         );
         while nodes.len() < count
@@ -90,7 +90,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         steps: &'v [Operator],
         sink: BatchSink<'_, 'a, 'v>,
     ) -> Result<Flow> {
-        for nodes in nodes.chunks(BATCH_ROWS) {
+        for nodes in nodes.chunks(BATCH_ROWS.get()) {
             self.budget.work(nodes.len())?;
             let (len, columns) = (nodes.len(), vec![(slot, Column::Nodes(nodes.to_vec()))]);
             proceed!(self.produce_batches(steps, &Batch { len, columns }, sink));
@@ -119,7 +119,11 @@ impl<'a: 'v, 'v> Executor<'a> {
             .and(self.columns())
             .map(|it| it.degree_bounds(nodes, way))
             .unwrap_or_default();
-        let hubs = positions(degrees.iter().map(|it| *it as usize >= HUB_DEGREE_MIN));
+        let hubs = positions(
+            degrees
+                .iter()
+                .map(|it| *it as usize >= HUB_DEGREE_MIN.get()),
+        );
         let others = match hop.to {
             Target::Bind(_) => None,
             Target::Check(slot) => batch.nodes(slot),
@@ -142,13 +146,13 @@ impl<'a: 'v, 'v> Executor<'a> {
                     next = columns.expand((&nodes[..hub], others), next, way, *size, &mut found)?;
                 }
             }
-            held.cover(found.nodes.len().saturating_sub(BATCH_ROWS) * NEIGHBOR_BYTES)?;
+            held.cover(found.nodes.len().saturating_sub(BATCH_ROWS.get()) * NEIGHBOR_BYTES)?;
             let mut start = 0;
             while start < found.nodes.len() {
                 // An expansion ends a little beyond its size, and that rest is not worth a batch.
                 let end = Some(start + *size).filter(|end| end + *size / 2 < found.nodes.len());
                 let rows = start..end.unwrap_or(found.nodes.len());
-                (start, *size) = (rows.end, BATCH_ROWS.min(2 * *size));
+                (start, *size) = (rows.end, BATCH_ROWS.get().min(2 * *size));
                 self.budget.work(rows.len())?;
                 let expanded = batch.expanded(hop, &found, rows);
                 if expanded.len > 0 {

@@ -1,5 +1,7 @@
 //! Decides which operators of a plan run on batches.
 
+use engram_types::planted;
+
 use super::{Batch, Column};
 use crate::execute::{Executor, Input};
 use crate::plan::expression::{Expr, Labels, Name, Slot};
@@ -13,7 +15,7 @@ const OPERATORS_MAX: usize = 24;
 const PROJECTED_ITEMS_MAX: usize = 16;
 const GATHERED_SLOTS_MAX: usize = 64;
 /// A lookup that is expected to find fewer nodes is cheaper row by row.
-const LOOKED_UP_ROWS_MIN: f64 = 16.0;
+const LOOKED_UP_ROWS_MIN: planted::Limit<f64> = planted::limit(16.0, 3.0);
 
 /// The last operators of an input, which run on batches.
 pub(in crate::execute) struct Pipeline<'p, S> {
@@ -257,7 +259,7 @@ impl Executor<'_> {
         let before = input.up_to(at);
         let is_large = start.seeks.iter().all(|it| it.relation != Relation::Equals)
             || before.is_current_row()
-                && (*estimated_rows >= LOOKED_UP_ROWS_MIN || multiplies_rows(steps));
+                && (*estimated_rows >= LOOKED_UP_ROWS_MIN.get() || multiplies_rows(steps));
         let mut bound = is_large.then(|| Bound::of(start))?;
         (steps.iter().all(|it| bound.admit(&it.op, false))).then_some(Pipeline {
             before,

@@ -2,6 +2,8 @@
 //!
 //! A step that reads other partitions holds its batches back until it has many rows, so that they share one round.
 
+use engram_types::planted;
+
 use super::{BATCH_ROWS, Batch, BatchSink, Column, Consumer, positions};
 use crate::error::Result;
 use crate::execute::pushdown::Worker;
@@ -17,11 +19,11 @@ use crate::transaction::widen;
 use crate::value::{RelationshipId, Value};
 
 /// The cells of the batches that one step holds back.
-const HELD_CELLS_MAX: usize = if cfg!(test) { 64 } else { 512 << 10 };
+const HELD_CELLS_MAX: planted::Limit = planted::limit(if cfg!(test) { 64 } else { 512 << 10 }, 64);
 /// What such a cell takes at most, without a value that it owns.
 const CELL_BYTES: usize = 24;
 /// The rows that wait for the steps that run row by row.
-const WAITING_ROWS_MAX: usize = 16 << 10;
+const WAITING_ROWS_MAX: planted::Limit = planted::limit(16 << 10, 16);
 
 impl<'v> Batch<'v> {
     /// The slots that differ between these rows, or hold entities. The current row has the others.
@@ -43,8 +45,8 @@ impl<'v> Batch<'v> {
 
     /// Its rows in batches of the usual size.
     pub(super) fn slices(&self) -> impl Iterator<Item = Self> {
-        (0..self.len).step_by(BATCH_ROWS).map(|start| {
-            let rows = start..self.len.min(start + BATCH_ROWS);
+        (0..self.len).step_by(BATCH_ROWS.get()).map(|start| {
+            let rows = start..self.len.min(start + BATCH_ROWS.get());
             let columns = self.columns.iter().map(|(slot, column)| {
                 let rows = rows.clone();
                 let slice = match column {
@@ -168,7 +170,7 @@ impl<'a: 'v, 'v> Executor<'a> {
         };
         let _ = self.produce_batches(head, &batch, &mut |it, batch| {
             let _ = it.each_row(&batch, &mut |it| waiting.save(&it.row, &slots))?;
-            match waiting.len() >= WAITING_ROWS_MAX {
+            match waiting.len() >= WAITING_ROWS_MAX.get() {
                 true => flush(it, &mut waiting),
                 false => Ok(Flow::Continue),
             }
@@ -216,7 +218,7 @@ impl<'a: 'v, 'v> Executor<'a> {
     ) -> Result<Flow> {
         let (hint, mut size) = (
             worker.hint(last, Pace::Batches),
-            first.len.clamp(1, BATCH_ROWS),
+            first.len.clamp(1, BATCH_ROWS.get()),
         );
         let mut step = |it: &mut Self, batch: Batch<'v>| {
             it.step(&last.op, batch, &mut size, &mut |it, batch| {
@@ -252,7 +254,7 @@ impl<'a: 'v, 'v> Executor<'a> {
             if !(is_optional && held.last_mut().is_some_and(|it| it.append(&batch))) {
                 held.push(batch);
             }
-            if cells >= HELD_CELLS_MAX {
+            if cells >= HELD_CELLS_MAX.get() {
                 fetch(&held)?;
                 for batch in held.drain(..) {
                     proceed!(step(it, batch));

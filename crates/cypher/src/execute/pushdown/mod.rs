@@ -11,6 +11,8 @@ use std::rc::Rc;
 pub(super) use self::sample::Sample;
 pub(super) use self::worker::Worker;
 pub(crate) use self::worker::run_fragment;
+use engram_types::planted;
+
 use super::batch::Consumer;
 use super::table::Table;
 use super::{Executor, Flow, Input, Sink, proceed};
@@ -24,15 +26,15 @@ use crate::store::pushdown::{Form, Job, Next, Partitions, Records, Start, Task, 
 use crate::value::Value;
 
 /// The input rows of one job. They start few if the statement may stop early.
-const JOB_ROWS_MAX: usize = 16 << 10;
-const JOB_ROWS_MIN: usize = 64;
+const JOB_ROWS_MAX: planted::Limit = planted::limit(16 << 10, 48);
+const JOB_ROWS_MIN: planted::Limit = planted::limit(64, 8);
 const JOB_BYTES_MAX: usize = 2 << 20;
 /// Fewer nodes cost less as records, if nothing but their properties is read.
-const ROUTED_ROWS_MIN: usize = 16;
+const ROUTED_ROWS_MIN: planted::Limit = planted::limit(16, 3);
 /// The first page of a statement that may stop at any row.
-const FIRST_RECORDS: usize = 256;
+const FIRST_RECORDS: planted::Limit = planted::limit(256, 4);
 /// With a larger limit, the partitions send all rows of a sort.
-const FIRST_ROWS_MAX: usize = 10_000;
+const FIRST_ROWS_MAX: planted::Limit = planted::limit(10_000, 6);
 
 /// How much of a fragment's work the partitions do. It only falls.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -150,7 +152,7 @@ impl<'a> Executor<'a> {
         };
         let wanted = match fragment.consumer.map(|it| &it.op) {
             Some(Op::Slice(window)) => Some(self.window(window)?.1),
-            _ => fragment.may_stop.then_some(FIRST_RECORDS),
+            _ => fragment.may_stop.then_some(FIRST_RECORDS.get()),
         };
         self.in_jobs(&fragment, input, &mut |it, rows| {
             let mut delivered = 0;
@@ -187,7 +189,7 @@ impl<'a> Executor<'a> {
             };
             let is_reduced = self.pushdown().shares[number] == Share::WithConsumer;
             let form = match reduced.filter(|_| is_reduced) {
-                Some(Form::First(rows)) if rows > FIRST_ROWS_MAX => Form::Operands,
+                Some(Form::First(rows)) if rows > FIRST_ROWS_MAX.get() => Form::Operands,
                 Some(form) => form,
                 None if matches!(consumer.op, Op::Count(_)) => break,
                 None => Form::Operands,
@@ -266,8 +268,8 @@ impl<'a> Executor<'a> {
         let (mut rows, mut bytes) = (Table::new(self.budget, fragment.kept.len()), 0);
         let (mut rows_max, growth) = match fragment.seeds {
             Seeds::Scan(_) => (1, 1),
-            _ if fragment.may_stop => (JOB_ROWS_MIN, 4),
-            _ => (JOB_ROWS_MAX, 1),
+            _ if fragment.may_stop => (JOB_ROWS_MIN.get(), 4),
+            _ => (JOB_ROWS_MAX.get(), 1),
         };
         let mut flush = |it: &mut Self, rows: &mut Table<'a>| {
             let flow = run(it, rows);
@@ -284,7 +286,7 @@ impl<'a> Executor<'a> {
             if rows.len() < rows_max && bytes < JOB_BYTES_MAX {
                 return Ok(Flow::Continue);
             }
-            (rows_max, bytes) = (JOB_ROWS_MAX.min(rows_max * growth), 0);
+            (rows_max, bytes) = (JOB_ROWS_MAX.get().min(rows_max * growth), 0);
             flush(it, &mut rows)
         });
         // The error of an earlier row comes first.
@@ -351,7 +353,12 @@ impl<'a> Executor<'a> {
                 None => return Ok(None),
             },
             (Seeds::Node(slot), _)
-                if nodes(slot) >= if fragment.expands { 1 } else { ROUTED_ROWS_MIN } =>
+                if nodes(slot)
+                    >= if fragment.expands {
+                        1
+                    } else {
+                        ROUTED_ROWS_MIN.get()
+                    } =>
             {
                 Start::Node(column(&fragment.inputs, slot))
             }

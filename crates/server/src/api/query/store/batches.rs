@@ -279,7 +279,7 @@ impl Columns for EngineStore {
         }
         let nodes = self.count(self.lookup_of(labels)).ok()? as usize;
         // A short scan is not in the order of hashes.
-        (nodes >= FIRST_PAGE_NODES).then_some(nodes)
+        (nodes >= FIRST_PAGE_NODES.get()).then_some(nodes)
     }
 
     fn threads(&self) -> usize {

@@ -53,7 +53,7 @@ impl EngineStore {
             self.link.check_interrupt()?;
             let batch = nodes
                 .by_ref()
-                .take(FIRST_PAGE_NODES)
+                .take(FIRST_PAGE_NODES.get())
                 .map(|it| Ok(it?.0 as u32));
             let batch = batch.collect::<Result<Vec<u32>>>()?;
             for (node, cell) in batch.iter().zip(self.node_cells(&batch, key)) {
@@ -66,7 +66,7 @@ impl EngineStore {
                 };
                 found.extend(is_equal.then_some(node));
             }
-            if batch.len() < FIRST_PAGE_NODES {
+            if batch.len() < FIRST_PAGE_NODES.get() {
                 found.sort_by_key(|node| self.place_of(*node).1);
                 return Ok(found);
             }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use engram_core::history::Subject;
 use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::planted;
 use engram_core::transaction::{KeyGroup, Observation, ValueTest};
 use engram_core::types::EdgeKey;
 use engram_core::value::Cell;
@@ -19,9 +20,9 @@ use super::lookups::{FIRST_PAGE_NODES, passes};
 use crate::api::memories::cypher_values::{from_stored, plain_scalar};
 
 /// From so many nodes, or relationships of the type, on, a lookup by a relationship's property uses an index.
-const INDEXED_FROM: u64 = 1_024;
+const INDEXED_FROM: planted::Limit<u64> = planted::limit(1_024, 12);
 /// The stored edges that a scan lists at a time.
-const PAGE_EDGES: usize = 1_024;
+const PAGE_EDGES: planted::Limit = planted::limit(1_024, 4);
 
 /// The relationships of a type that have a value under one key, by its hash.
 pub type EdgeTable = Arc<[(u64, RelationshipId)]>;
@@ -79,8 +80,8 @@ impl EngineStore {
         if let Some(known) = self.caches.borrow().is_large.get(&kind) {
             return Ok(*known);
         }
-        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM
-            || self.estimate_all(Some(kind))? >= INDEXED_FROM;
+        let is_large = self.count(self.lookup_of(&[]))? >= INDEXED_FROM.get()
+            || self.estimate_all(Some(kind))? >= INDEXED_FROM.get();
         self.caches.borrow_mut().is_large.insert(kind, is_large);
         Ok(is_large)
     }
@@ -125,7 +126,7 @@ impl EngineStore {
         }
         let (kind, key) = (self.name(name.0)?, self.name(name.1)?);
         let mut entries: Vec<(u64, usize, EdgeKey)> = Vec::new();
-        let (parts, limit) = (self.snapshot().parts.len(), PAGE_EDGES);
+        let (parts, limit) = (self.snapshot().parts.len(), PAGE_EDGES.get());
         let mut pages: Vec<(usize, Option<EdgeKey>)> = (0..parts).map(|it| (it, None)).collect();
         while let Some((part, after)) = pages.pop() {
             self.link.check_interrupt()?;
@@ -167,7 +168,7 @@ impl EngineStore {
         };
         loop {
             self.link.check_interrupt()?;
-            let batch = (nodes.by_ref().take(FIRST_PAGE_NODES)).map(|it| Ok(it?.0 as u32));
+            let batch = (nodes.by_ref().take(FIRST_PAGE_NODES.get())).map(|it| Ok(it?.0 as u32));
             let (batch, mut expansion) =
                 (batch.collect::<Result<Vec<u32>>>()?, Expansion::default());
             if batch.is_empty() {

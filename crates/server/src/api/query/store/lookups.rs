@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use std::ops::Bound;
 
 use engram_core::partition::{GraphAnswer, GraphQuestion};
+use engram_core::planted;
 use engram_core::transaction::{Lookup, Observation, ValueTest};
 use engram_core::types::{MemoryHash, Value as Stored};
 use engram_core::value::{Cell, Number, ValueRef};
@@ -18,11 +19,11 @@ use super::decoded::decoded;
 use crate::api::memories::cypher_values::plain_scalar;
 
 /// The first page is small, so that a `LIMIT` ends a scan early.
-pub const FIRST_PAGE_NODES: usize = 256;
+pub const FIRST_PAGE_NODES: planted::Limit = planted::limit(256, 12);
 const PAGE_NODES: usize = 256 << 10;
-const COLUMN_PAGE_NODES: usize = 4 << 10;
+const COLUMN_PAGE_NODES: planted::Limit = planted::limit(4 << 10, 16);
 /// Testing fewer nodes costs less than estimating another lookup.
-const WIDE_MATCHES_MIN: u64 = 512;
+const WIDE_MATCHES_MIN: planted::Limit<u64> = planted::limit(512, 12);
 pub const COUNTS_KEPT: usize = 16;
 /// Taking a node from the index costs about as much as so many comparisons in a column.
 const COMPARISONS_PER_MATCH: u64 = 12;
@@ -172,7 +173,8 @@ impl EngineStore {
     fn or_narrower(&self, mut best: Lookup, ranges: Vec<Lookup>) -> Result<Lookup> {
         for range in ranges {
             if range != best
-                && let matches @ WIDE_MATCHES_MIN.. = self.estimate_matches(best.clone())?
+                && let matches = self.estimate_matches(best.clone())?
+                && matches >= WIDE_MATCHES_MIN.get()
                 && self.estimate_matches(range.clone())? < matches
             {
                 best = range;
@@ -271,7 +273,7 @@ impl EngineStore {
             // A short range that replaces an equality keeps the order of hashes, which a hash join has too.
             _ if is_narrowed => {
                 let mut rest = self.scan(lookup, selection.labels.clone());
-                let first = rest.by_ref().take(FIRST_PAGE_NODES);
+                let first = rest.by_ref().take(FIRST_PAGE_NODES.get());
                 let mut first = first.collect::<Result<Vec<_>>>()?;
                 first.sort_by_cached_key(|node| self.place_of(*node).1);
                 Ok(Box::new(first.into_iter().map(Ok).chain(rest)))
@@ -307,7 +309,7 @@ impl EngineStore {
             false => None,
         };
         // A short scan has another order, and only the index can tell that it is short.
-        let scanned = scanned.filter(|it| after.is_some() || it.0.len() >= FIRST_PAGE_NODES);
+        let scanned = scanned.filter(|it| after.is_some() || it.0.len() >= FIRST_PAGE_NODES.get());
         let (nodes, last) = match (scanned, &lookup.property) {
             (Some(page), _) => page,
             (None, property) => {
@@ -316,7 +318,7 @@ impl EngineStore {
                 let limit = if is_whole {
                     usize::MAX
                 } else {
-                    after.map_or(FIRST_PAGE_NODES, |_| PAGE_NODES)
+                    after.map_or(FIRST_PAGE_NODES.get(), |_| PAGE_NODES)
                 };
                 let mut page = self.page(lookup, after, limit)?;
                 if after.is_none() && !matches!(property, Some((_, ValueTest::OneOf(_)))) {
@@ -339,7 +341,9 @@ impl EngineStore {
         after: Option<MemoryHash>,
     ) -> Result<(Vec<u32>, Option<MemoryHash>)> {
         self.link.check_interrupt()?;
-        let limit = FIRST_PAGE_NODES.max(COLUMN_PAGE_NODES / self.lent().view.parts().len());
+        let limit = FIRST_PAGE_NODES
+            .get()
+            .max(COLUMN_PAGE_NODES.get() / self.lent().view.parts().len());
         let (mut nodes, last) = self.labelled(lookup, after, limit);
         if let Some((key, test)) = &lookup.property {
             nodes = self.passing(&nodes, self.token(key)?, test)?;
@@ -406,12 +410,12 @@ impl EngineStore {
                 ..lookup.clone()
             })
         };
-        Ok(matches >= FIRST_PAGE_NODES as u64
+        Ok(matches >= FIRST_PAGE_NODES.get() as u64
             && matches * COMPARISONS_PER_MATCH >= nodes()? * comparisons)
     }
 
     fn by_id_if_short(&self, (found, last): Page) -> Result<Page> {
-        if last.is_some() || !(2..FIRST_PAGE_NODES).contains(&found.len()) {
+        if last.is_some() || !(2..FIRST_PAGE_NODES.get()).contains(&found.len()) {
             return Ok((found, last));
         }
         let places = Vec::from_iter(found.iter().map(|(hash, part)| (*part, *hash)));

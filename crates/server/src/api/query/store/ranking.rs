@@ -42,8 +42,10 @@ impl EngineStore {
     ) -> Option<Vec<u32>> {
         let (direct, nodes) = (self.lent(), self.count(self.lookup_of(labels)).ok()?);
         // A short scan is not in the order of hashes.
-        let is_long =
-            nodes as usize >= FIRST_PAGE_NODES.max(count.saturating_mul(SCANNED_PER_WANTED));
+        let is_long = nodes as usize
+            >= FIRST_PAGE_NODES
+                .get()
+                .max(count.saturating_mul(SCANNED_PER_WANTED));
         if !is_long || is_node_field(key) || self.is_translated(key) || !self.may_skip_scan(nodes) {
             return None;
         }

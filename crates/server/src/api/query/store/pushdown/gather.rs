@@ -29,6 +29,8 @@ const RECORD_SCAN_NODES_MAX: u64 = 8 << 10;
 const STREAMED_ROUND_BYTES: usize = 2 << 20;
 /// Each page of one seed computes the earlier ones again, so after so many the statement's node takes over.
 const SEED_PAGES_MAX: usize = 8;
+/// A write that lists its reads needs their records anyway, so it runs no fragments, however many seeds they have.
+const LISTED_WRITE_SEEDS_MAX: planted::Limit<u64> = planted::limit(u64::MAX, 4);
 
 pub struct Gather<'s> {
     store: &'s EngineStore,
@@ -108,7 +110,7 @@ impl EngineStore {
         }
         let lookup = self.lookup(selection)?;
         let size = self.estimate_matches(lookup.clone())?;
-        if job.writes && self.can_observe(size) {
+        if job.writes && size <= LISTED_WRITE_SEEDS_MAX.get() && self.can_observe(size) {
             return Ok(None);
         }
         let Some(parts) = self.surveyed(&lookup)? else {
@@ -118,7 +120,8 @@ impl EngineStore {
                 false => Ok(None),
             };
         };
-        let is_short = parts.iter().map(|it| it.at_least).sum::<u64>() < FIRST_PAGE_NODES as u64;
+        let is_short =
+            parts.iter().map(|it| it.at_least).sum::<u64>() < FIRST_PAGE_NODES.get() as u64;
         let is_by_id = is_short && !keeps_hash_order(selection, &lookup);
         if !(selection.relevant.as_ref()).is_some_and(|it| self.observe_relevant(it)) {
             self.observe_lookup(None, &lookup);
@@ -145,8 +148,8 @@ impl EngineStore {
             Some(Value::Node(node)) => Some(self.place_of(*node).0),
             _ => None,
         };
-        // A small write lists each of its reads anyway, and then needs the records.
-        let is_small_write = job.writes && self.is_observing();
+        let is_small_write =
+            job.writes && job.rows as u64 <= LISTED_WRITE_SEEDS_MAX.get() && self.is_observing();
         Ok(match start {
             Start::Scan(selection) => self.scan_seeds(job, selection)?.map(|(seeds, has_any)| {
                 (

@@ -257,7 +257,7 @@ impl EngineStore {
             }
         };
         let (mut at_least, mut next) = (count.unwrap_or(0), count.is_none().then_some(None));
-        while let Some(after) = next.filter(|_| at_least < FIRST_PAGE_NODES as u64) {
+        while let Some(after) = next.filter(|_| at_least < FIRST_PAGE_NODES.get() as u64) {
             let (nodes, last) = self.column_page(lookup, after)?;
             (at_least, next) = (at_least + nodes.len() as u64, last.map(Some));
         }
