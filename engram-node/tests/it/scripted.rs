@@ -1,9 +1,11 @@
 //! Plays each file of `tests/scripts` on every layout. CONTRIBUTING.md describes the format.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 use std::sync::Mutex;
 
+use engram_client::types as v1;
 use serde_json::{Value, json};
 
 use crate::db::Db;
@@ -12,7 +14,15 @@ use crate::rig;
 
 /// Scripts that run at the same time.
 const PLAYERS: usize = 3;
-const LAYOUTS: [&str; 6] = ["local", "node", "partitions", "scope", "branch", "restart"];
+const LAYOUTS: [&str; 7] = [
+    "local",
+    "node",
+    "partitions",
+    "scope",
+    "branch",
+    "restart",
+    "outside",
+];
 const SCRIPTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
 
 /// Words, each with its replacement.
@@ -60,7 +70,10 @@ impl Script {
                 ("skip" | "only", _) => {
                     let named = rest.split_once(": ").filter(|it| LAYOUTS.contains(&it.0));
                     let named = named.ok_or_else(invalid)?.0;
-                    let is_skipped = |it: &&str| (*it == named) == (word == "skip");
+                    // `outside` has several partitions too.
+                    let is_named =
+                        |it: &str| it == named || (it, named) == ("outside", "partitions");
+                    let is_skipped = |it: &&str| is_named(it) == (word == "skip");
                     script
                         .skipped
                         .extend(LAYOUTS.into_iter().filter(is_skipped));
@@ -243,13 +256,18 @@ impl Play {
         let mut space = script.space(layout);
         if part == 0 {
             let partitions = match *layout {
-                "partitions" => 4,
+                "partitions" | "outside" => 4,
                 "scope" => rig::PARTITIONS,
                 "node" => 2,
                 _ => 1,
             };
+            let replicas = if *layout == "outside" {
+                "--replicas 1"
+            } else {
+                ""
+            };
             db.run(&format!(
-                "space create {space} --dimension 3 --keywords --partitions {partitions}"
+                "space create {space} --dimension 3 --keywords --partitions {partitions} {replicas}"
             ));
         }
         match (*layout, part) {
@@ -319,6 +337,35 @@ async fn on_three_nodes() {
             .run(&format!("count {}", play.script.space("restart")));
     }
     run_side_by_side(&plays, 1);
+}
+
+/// The client knows only a drained node. Two others share the partitions.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn from_a_node_without_data() {
+    let rig = rig::rig(3, 3, &[]).await;
+    let nodes = rig.client.nodes().await.expect("the nodes");
+    let door = nodes.iter().max_by_key(|it| it.id).expect("a node");
+    rig.set(door.id, v1::NodeState::Draining).await;
+    let plays = Play::all(&["outside"], || Db {
+        target: ("ENGRAM_ENDPOINT", door.client_address.clone()),
+        ..Db::of(&rig)
+    });
+    (0..2).for_each(|part| run_side_by_side(&plays, part));
+
+    for play in &plays {
+        let space = play.script.space(play.layout);
+        let placed = rig
+            .client
+            .partitions(Some(&space))
+            .await
+            .expect("its partitions");
+        let holders =
+            BTreeSet::from_iter(placed.iter().flat_map(|it| &it.replicas).map(|it| it.node));
+        assert!(
+            holders.len() == 2 && !holders.contains(&door.id),
+            "{placed:?}"
+        );
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! openCypher's conformance suite on real nodes: every statement goes through the client, the log and RocksDB.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
@@ -23,12 +23,21 @@ use crate::db::Db;
 use crate::rig::LIMIT;
 
 const SPACE: &str = "tck";
-/// The features that run on a cluster unless `TEST_LAYOUT=cluster` asks for all.
+/// The features that run on a cluster unless `TEST_LAYOUT` asks for all.
 const CLUSTER_SAMPLE: [&str; 3] = ["Create2[", "Delete2[", "Merge5["];
+
+/// Four partitions on three nodes.
+#[derive(Clone, Copy, Debug)]
+enum Layout {
+    /// Each node has all partitions, and they take turns.
+    Cluster,
+    /// Two nodes share the partitions, and the third gets all statements.
+    Outside,
+}
 
 struct Engine<'a> {
     runtime: &'a Runtime,
-    /// One client for each node. They take turns, so every statement must see what another node wrote.
+    /// One client for each node that is asked. They take turns, so every statement must see what another node wrote.
     spaces: Vec<SpaceClient>,
     procedures: MockProcedures,
 }
@@ -190,7 +199,7 @@ fn on_one_partition(runtime: &Runtime, filters: &[String]) {
 }
 
 /// The nodes run in this process, because the suite installs procedures in them.
-async fn start_cluster(directory: &Path) -> (Vec<Server>, Vec<SpaceClient>) {
+async fn start_cluster(directory: &Path) -> (Vec<Server>, Vec<Client>) {
     let (mut servers, mut clients) = (Vec::<Server>::new(), Vec::new());
     let seams = || os::seams(RocksOptions::default());
     for name in ["n1", "n2", "n3"] {
@@ -219,15 +228,62 @@ async fn start_cluster(directory: &Path) -> (Vec<Server>, Vec<SpaceClient>) {
     let alive = async || (clients[0].status().await.ok()?.nodes_alive == 3).then_some(());
     let formed = until(&*clock, LIMIT, "not all nodes were alive", alive).await;
     formed.expect("a cluster");
-    create(&clients[0], SPACE, 4, 3).await;
-    (servers, clients.iter().map(|it| it.space(SPACE)).collect())
+    (servers, clients)
 }
 
-fn on_four_partitions(runtime: &Runtime, filters: &[String]) {
-    println!("On four partitions of three nodes:");
+/// Drains a node, so that the space gets no replica there.
+async fn create_without(client: &Client, server: &Server) -> SpaceClient {
+    let request = v1::SetNodeStateRequest {
+        node: server.node().0,
+        state: v1::NodeState::Draining.into(),
+        ..Default::default()
+    };
+    let is_drained = async || {
+        client
+            .set_node_state(request)
+            .await
+            .ok()?
+            .done
+            .then_some(())
+    };
+    let clock = os::seams(RocksOptions::default()).clock;
+    let drained = until(&*clock, LIMIT, "the node was not drained", is_drained).await;
+    drained.expect("a drained node");
+    create(client, SPACE, 4, 1).await
+}
+
+async fn assert_holds_nothing(client: &Client, server: &Server) {
+    let placed = client
+        .partitions(Some(SPACE))
+        .await
+        .expect("the partitions");
+    let holders = BTreeSet::from_iter(placed.iter().flat_map(|it| &it.replicas).map(|it| it.node));
+    assert!(
+        holders.len() == 2 && !holders.contains(&server.node().0),
+        "{placed:?}"
+    );
+}
+
+fn on_four_partitions(runtime: &Runtime, layout: Layout, filters: &[String]) {
+    println!("On four partitions of three nodes ({layout:?}):");
     let directory = tempfile::tempdir().expect("a directory");
-    let (servers, spaces) = runtime.block_on(Box::pin(start_cluster(directory.path())));
-    let has_passed = passes(runtime, spaces, filters);
+    let (servers, clients) = runtime.block_on(Box::pin(start_cluster(directory.path())));
+    let has_passed = match layout {
+        Layout::Cluster => {
+            runtime.block_on(Box::pin(create(&clients[0], SPACE, 4, 3)));
+            passes(
+                runtime,
+                clients.iter().map(|it| it.space(SPACE)).collect(),
+                filters,
+            )
+        }
+        Layout::Outside => {
+            let space = runtime.block_on(Box::pin(create_without(&clients[2], &servers[2])));
+            let has_passed = passes(runtime, vec![space], filters);
+            runtime.block_on(Box::pin(assert_holds_nothing(&clients[2], &servers[2])));
+            has_passed
+        }
+    };
     let stops = servers.into_iter().map(|mut server| {
         // No node stays that could take over.
         server.set_shutdown_grace(std::time::Duration::ZERO);
@@ -243,12 +299,18 @@ fn the_conformance_suite_passes() {
     let filters = std::env::var("ENGRAM_TCK_FILTERS").unwrap_or_default();
     let filters = Vec::from_iter(filters.split_whitespace().map(str::to_owned));
     let runtime = Runtime::new().expect("a runtime");
-    if let Ok(layout) = std::env::var("TEST_LAYOUT") {
-        assert_eq!(layout, "cluster", "TEST_LAYOUT has no other value");
-        return on_four_partitions(&runtime, &filters);
+    match std::env::var("TEST_LAYOUT").as_deref() {
+        Ok("cluster") => return on_four_partitions(&runtime, Layout::Cluster, &filters),
+        Ok("outside") => return on_four_partitions(&runtime, Layout::Outside, &filters),
+        Ok(other) => panic!("TEST_LAYOUT is `cluster` or `outside`, not `{other}`"),
+        Err(_) => {}
     }
     on_one_partition(&runtime, &filters);
     if filters.is_empty() {
-        on_four_partitions(&runtime, &CLUSTER_SAMPLE.map(str::to_owned));
+        on_four_partitions(
+            &runtime,
+            Layout::Cluster,
+            &CLUSTER_SAMPLE.map(str::to_owned),
+        );
     }
 }
