@@ -86,7 +86,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-clients test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
-  test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
+  test-answers test-answers-planted test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
   test-wine test-wasm check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
@@ -94,6 +94,7 @@ INSTALLED := TAG=test-all BINARY=$(TARGET_DIR)/install/engram
 test-all: bootstrap ## the suites that CI does not run, except `fuzz`, `simulate-mutants`, `jepsen-long`, `soak` and `test-query`
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
 	  $(foreach name,test-tck test-clients,"$(MAKE) --no-print-directory $(name) TEST_LAYOUT=cluster") \
+	  "$(MAKE) --no-print-directory test-tck TEST_LAYOUT=outside" \
 	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")
 
 test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them
@@ -106,6 +107,20 @@ test-install: bootstrap ## `cargo install --git` of the last commit gives a bina
 .PHONY: test-tck
 test-tck: bootstrap ## openCypher's conformance suite (ARGS="Match1 Create2" selects scenarios by name)
 	@CARGO=$(CARGO) ENGRAM_TCK_FILTERS="$(ARGS)" scripts/test-tck.sh $(CARGO) test $(SELECT) --test it -- --ignored --nocapture cypher::tck::
+
+.PHONY: build-query-tester test-answers test-answers-planted
+QUERY_TESTER := $(TARGET_DIR)/debug/query-tester
+build-query-tester: bootstrap
+	@$(CARGO) build $(SELECT) --bin query-tester --example folded_edges
+
+test-answers: QUERIES ?= 100000
+test-answers: FIRST ?= 0
+test-answers: build-query-tester ## seeded Cypher queries on several layouts, against a naive evaluator (QUERIES=100000 FIRST=0)
+	@$(QUERY_TESTER) --queries $(QUERIES) --first $(FIRST) $(ARGS)
+
+test-answers-planted: build-query-tester ## bugs planted in the planner and the executor, each of which those queries must find
+	@bugs=$$(grep -oE '"query-[a-z-]+"' crates/types/src/planted/registry.rs | tr -d '"'); \
+	  for bug in $$bugs; do $(QUERY_TESTER) --queries 30000 --plant $$bug; done
 
 .PHONY: test-python python-stubs dist
 test-python: build ## the Python package and the MCP server against real nodes (ARGS="-k NAME")

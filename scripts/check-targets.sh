@@ -19,11 +19,11 @@ for target in "$@"; do
   fi
   # The release profile shares macros and build scripts with `make dist`.
   PATH="$toolchain:$PATH" cargo check --locked --release --keep-going --target "$target" \
-    --workspace --exclude engram-simulation --exclude engram-jepsen
+    --workspace --exclude engram-simulation --exclude engram-jepsen --exclude engram-query-tester
   echo "check-targets: the libraries and programs type-check for $target"
 done
 
 "$(scripts/python-venv.sh)/bin/mypy" --config-file python/pyproject.toml --platform win32 \
   --cache-dir "${XDG_CACHE_HOME:-$HOME/.cache}/engram/mypy-windows" python/src/engram_graph
 echo "check-targets: the Python client type-checks for Windows"
-echo "check-targets: NOT checked: C and C++ (RocksDB among them), linking, and what needs Linux: tests, simulation, jepsen"
+echo "check-targets: NOT checked: C and C++ (RocksDB among them), linking, and what needs Linux: tests, simulation, jepsen, query-tester"

@@ -1,0 +1,115 @@
+//! What one seed does: it draws a graph, loads it, and sends a fixed number of queries.
+
+use crate::cluster::Cluster;
+use crate::evaluate::evaluate;
+use crate::generate::Generator;
+use crate::graph::Graph;
+use crate::print::{REWRITES, Rewrite};
+use crate::session::{Layout, Session, Setup, Step};
+use crate::shrink::{self, Case};
+
+pub const QUERIES_PER_SEED: u64 = 100;
+const WRITE_PERCENT: usize = 6;
+/// Of the queries that return no row, only so many are sent.
+const EMPTY_PERCENT: usize = 15;
+
+#[derive(Default)]
+pub struct Counts {
+    pub queries: u64,
+    pub writes: u64,
+    /// Queries whose answer has rows.
+    pub with_rows: u64,
+    /// A query has one for each way in which it is sent.
+    pub answers: u64,
+}
+
+/// Fails with the description of a shrunken case.
+pub fn run(cluster: &Cluster, seed: u64, counts: &mut Counts) -> Result<(), String> {
+    let mut generator = Generator::new(seed);
+    let (setup, graph) = (draw_setup(&mut generator), generator.graph());
+    let mut case = Case {
+        setup,
+        graph,
+        steps: Vec::new(),
+    };
+    let mut session = match Session::open(cluster, setup, &case.graph) {
+        Ok(session) => session,
+        Err(failure) => return Err(shrink::report(cluster, case.clone(), case.graph, failure)),
+    };
+    case.graph.numbers.clone_from(&session.graph.numbers);
+    for _ in 0..QUERIES_PER_SEED {
+        let writes = generator.percent(WRITE_PERCENT);
+        let (query, outcome) = loop {
+            let query = if writes {
+                generator.write()
+            } else {
+                generator.read()
+            };
+            if let Ok(outcome) = evaluate(&query, &session.graph)
+                && outcome
+                    .1
+                    .as_ref()
+                    .is_none_or(|it| is_alike(it, &case.graph))
+                && (!outcome.0.is_empty()
+                    || writes && query.columns().is_empty()
+                    || generator.percent(EMPTY_PERCENT))
+            {
+                break (query, outcome);
+            }
+        };
+        let step = Step {
+            query,
+            sends: draw_sends(&mut generator),
+        };
+        counts.queries += 1;
+        counts.writes += u64::from(writes);
+        counts.with_rows += u64::from(!outcome.0.is_empty());
+        counts.answers += step.sends.len() as u64;
+        let before = writes.then(|| session.graph.clone());
+        let checked = session.check(&step, outcome);
+        case.steps
+            .extend((writes || checked.is_err()).then_some(step));
+        if let Err(failure) = checked {
+            let reached = before.unwrap_or_else(|| session.graph.clone());
+            return Err(shrink::report(cluster, case, reached, failure));
+        }
+    }
+    Ok(())
+}
+
+fn draw_setup(generator: &mut Generator) -> Setup {
+    Setup {
+        partitions: generator.pick(&[1, 2, 3, 3, 3, 3, 4, 5]),
+        replicas: generator.pick(&[1, 1, 1, 1, 1, 1, 2, 3]),
+        is_scoped: generator.percent(10),
+        declares_indexes: generator.percent(40),
+        is_imported: generator.percent(60),
+    }
+}
+
+/// One for each space. Either is rewritten, or both are.
+fn draw_sends(generator: &mut Generator) -> Vec<(Layout, Vec<Rewrite>)> {
+    let layouts = [
+        Layout::OnePartition,
+        generator.pick(&[Layout::Spread, Layout::Outside]),
+    ];
+    let plain = generator.below(3);
+    let sends = layouts.into_iter().enumerate().map(|(at, layout)| {
+        (
+            layout,
+            Vec::from_iter(
+                REWRITES
+                    .into_iter()
+                    .filter(|_| at != plain && generator.percent(25)),
+            ),
+        )
+    });
+    sends.collect()
+}
+
+/// Whether writes have kept a graph between half and twice its first size.
+fn is_alike(graph: &Graph, first: &Graph) -> bool {
+    let sizes = |it: &Graph| [it.nodes.len(), it.relationships.len()];
+    (sizes(graph).into_iter().zip(sizes(first)))
+        .all(|(now, first)| (first / 2..=2 * first).contains(&now))
+}
