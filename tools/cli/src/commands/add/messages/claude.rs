@@ -22,6 +22,10 @@ pub(super) fn is_conversation(fields: &Fields<'_>) -> bool {
     has(fields, "chat_messages", "[") && has(fields, "uuid", "\"")
 }
 
+pub(super) fn is_manifest(fields: &Fields<'_>) -> bool {
+    (fields.get("data_files")).is_some_and(|it| it.get().contains("\"export_url\""))
+}
+
 pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
     let chat: Conversation = serde_json::from_str(text).map_err(|error| {
         let why = without_place(&error);
@@ -103,7 +107,7 @@ fn passages(message: &Value) -> Vec<(&str, String)> {
 
 fn text_of(block: &Value) -> String {
     match (block["type"].as_str(), block["text"].as_str()) {
-        (Some("token_budget"), _) => String::new(),
+        (Some("token_budget" | "injected_prompt_block"), _) => String::new(),
         (_, Some(text)) => text.to_owned(),
         // The blocks are those of Anthropic's API, whose reader refuses only what is too long for one message.
         _ => v1::ChatMessage::from_json(json!({"content": [block]}))

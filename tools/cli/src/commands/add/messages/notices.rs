@@ -1,11 +1,51 @@
 //! Tells what people wrote in WhatsApp from what the app wrote: notices, and placeholders for media.
 //!
-//! The wording depends on the phone's language, so the form decides wherever there is one.
+//! The wording depends on the phone's language. iOS marks what it wrote; on Android only known wordings count.
 
 use super::stamp::is_invisible;
 
-/// iOS begins what the app says with this mark.
-pub(super) const NOTICE_MARK: char = '\u{200e}';
+/// iOS begins what the app says with the mark of its language's direction.
+pub(super) const NOTICE_MARKS: [char; 2] = ['\u{200e}', '\u{200f}'];
+/// What Android writes in angle brackets for a picture or another file.
+const OMITTED: &[&str] = &[
+    "Media omitted",
+    "Multimedia omitted",
+    "Video note omitted",
+    "View once voice message omitted",
+    "Medien ausgeschlossen",
+    "Medien weggelassen",
+    "Multimedia omitido",
+    "Archivo omitido",
+    "Se omitió multimedia",
+    "Médias omis",
+    "Fichier omis",
+    "Media omessi",
+    "Media omesso",
+    "Mídia oculta",
+    "Mídia omitida",
+    "Arquivo de mídia oculto",
+    "Ficheiro não revelado",
+    "Media weggelaten",
+    "Media har utelämnats",
+    "Uten vedlegg",
+    "Mediefil udeladt",
+    "Media jätettiin pois",
+    "Pominięto multimedia",
+    "Média vynechány",
+    "Hiányzó média",
+    "Medya dahil edilmedi",
+    "Media tidak disertakan",
+    "Без медиафайлов",
+    "Файл пропущен",
+    "Медіа пропущено",
+    "تم استبعاد الوسائط",
+    "המדיה לא נכללה",
+    "मीडिया के बिना",
+    "メディアなし",
+    "미디어 파일 제외됨",
+    "省略影音内容",
+    "媒體已略去",
+];
 /// What Android writes in a speaker's name, without any mark.
 const UNMARKED: [&str; 15] = [
     "null",
@@ -39,12 +79,15 @@ pub(super) struct Form {
     pub is_ios: bool,
     /// The line begins with the mark, as those with an attachment do.
     pub is_marked: bool,
+    /// The export's first mark is left-to-right. Then the other is a person's, whose keyboard adds it.
+    pub is_left_to_right: bool,
 }
 
 /// The part of a message that a person wrote, such as a caption.
 pub(super) fn written(text: &str, has_speaker: bool, form: Form) -> &str {
+    let marks = &NOTICE_MARKS[..if form.is_left_to_right { 1 } else { 2 }];
     let mut text = text.trim();
-    if let Some((before, after)) = text.rsplit_once(NOTICE_MARK)
+    if let Some((before, after)) = text.rsplit_once(marks)
         && form.is_ios
         && (is_bracketed(after) || form.is_marked && !after.contains('\n') && !has_link(after))
     {
@@ -53,10 +96,11 @@ pub(super) fn written(text: &str, has_speaker: bool, form: Form) -> &str {
     let edited = EDITED.iter().find_map(|it| text.strip_suffix(it));
     let text = edited.unwrap_or(text);
     let (first, rest) = text.split_once('\n').unwrap_or((text, ""));
-    let is_notice = form.is_ios && first.starts_with(NOTICE_MARK) && !has_link(first);
+    let is_notice = form.is_ios && first.starts_with(marks) && !has_link(first);
     let first = first.trim_matches(|it: char| is_invisible(it) || it.is_whitespace());
     let is_unmarked = !form.is_ios && UNMARKED.contains(&first.trim_end_matches('.'));
-    match !has_speaker || is_notice || is_unmarked || is_bracketed(first) || is_media_file(first) {
+    match !has_speaker || is_notice || is_unmarked || is_placeholder(first) || is_media_file(first)
+    {
         true => rest,
         false => text,
     }
@@ -67,13 +111,22 @@ fn has_link(text: &str) -> bool {
     text.contains("://")
 }
 
-/// `<Media omitted>` and `<メディアなし>`, but not `<3`, `<grin>` or a tag of HTML.
 fn is_bracketed(text: &str) -> bool {
-    let inner = text.strip_prefix('<').and_then(|it| it.strip_suffix('>'));
-    inner.is_some_and(|it| {
-        it.contains(char::is_alphabetic)
-            && (it.contains(' ') || !it.is_ascii())
-            && !it.contains(['<', '>', '=', '/', '@', '\n'])
+    text.starts_with('<') && text.ends_with('>') && !text.contains('\n')
+}
+
+/// `<Media omitted>`, or `<attached: 00000012-PHOTO.jpg>` of iOS in any language. People write `<call me now>` too.
+fn is_placeholder(line: &str) -> bool {
+    let inner = line.strip_prefix('<').and_then(|it| it.strip_suffix('>'));
+    let is_numbered = |file: &str| {
+        let number = file.split_once('-').map_or("", |it| it.0);
+        number.len() == "00000012".len() && number.bytes().all(|it| it.is_ascii_digit())
+    };
+    inner.is_some_and(|inner| {
+        let words = inner.trim_start_matches(NOTICE_MARKS);
+        words.len() < inner.len()
+            || OMITTED.iter().any(|it| it.eq_ignore_ascii_case(words))
+            || words.split_once(": ").is_some_and(|it| is_numbered(it.1))
     })
 }
 

@@ -213,8 +213,19 @@ impl Slack {
 
     fn said(&self, message: &Value) -> String {
         let mut lines = Vec::from_iter(first_text(&[&message["text"]]));
-        if lines.is_empty() {
-            add_blocks(&message["blocks"], &mut lines);
+        // Slack's own editor repeats the text in a block. An app's text may be only the line of its notification.
+        let letters = |text: &str| {
+            self.plain(text)
+                .replace(|it: char| !it.is_alphanumeric(), "")
+        };
+        let shown = lines.first().copied().map(letters);
+        for block in items(&message["blocks"]) {
+            let mut own = Vec::new();
+            add_blocks(block, &mut own);
+            let repeats = |shown: &String| own.iter().all(|it| shown.contains(&letters(it)));
+            if !shown.as_ref().is_some_and(repeats) {
+                lines.append(&mut own);
+            }
         }
         // The preview of a link is what a web page says, not a member.
         let is_preview = |it: &Value| {
@@ -283,7 +294,7 @@ fn add_blocks<'a>(blocks: &'a Value, lines: &mut Vec<&'a str>) {
         Value::String(text) => lines.push(text),
         Value::Array(items) => items.iter().for_each(|it| add_blocks(it, lines)),
         Value::Object(_) => {
-            for key in ["text", "elements", "fields"] {
+            for key in ["title", "text", "elements", "fields", "rows"] {
                 add_blocks(&blocks[key], lines);
             }
         }

@@ -12,7 +12,7 @@ use memchr::memchr2;
 use super::super::AddArgs;
 use super::super::input::{Problem, place};
 use super::files::File;
-use super::notices::{Form, NOTICE_MARK, written};
+use super::notices::{Form, NOTICE_MARKS, written};
 use super::outbox::{Kind, Outbox, Turn};
 use super::stamp::{DateOrder, Stamp, is_invisible};
 use crate::terminal::progress::counted;
@@ -104,10 +104,12 @@ fn name_of(file: File<'_>) -> Result<String, Problem> {
     if name.is_empty() || name.starts_with("_chat") {
         let head = file.head()?;
         // The line of an attachment begins with the mark too, and names its sender.
-        let line = Some(first_line(&head)).filter(|it| !it.starts_with(NOTICE_MARK));
+        let line = Some(first_line(&head)).filter(|it| !it.starts_with(NOTICE_MARKS));
         let said = line.and_then(Stamp::split).map_or("", |(_, said)| said);
         name = match said.split_once(": ") {
-            Some((_, text)) if text.starts_with(NOTICE_MARK) => return Ok(speaker_and_text(said).0),
+            Some((_, text)) if text.starts_with(NOTICE_MARKS) => {
+                return Ok(speaker_and_text(said).0);
+            }
             _ => file.parent_name().unwrap_or_else(|| "chat".to_owned()),
         };
     }
@@ -288,6 +290,7 @@ struct Lines<'a> {
     number: u64,
     /// That of the first message.
     style: Option<String>,
+    first_mark: Option<char>,
     /// The first line that has a stamp but begins no message, and how many there are.
     doubtful: Option<(u64, u64)>,
 }
@@ -299,6 +302,7 @@ impl<'a> Lines<'a> {
             bytes: Vec::new(),
             number: 0,
             style: None,
+            first_mark: None,
             doubtful: None,
         }
     }
@@ -312,9 +316,13 @@ impl<'a> Lines<'a> {
         let rest = str::from_utf8(&self.bytes).map_err(|it| Problem::new(Some(number), it))?;
         // DOS programs end a file with Ctrl-Z.
         let rest = rest.trim_end_matches('\u{1a}');
+        let said = rest.split_once(": ").map_or("", |it| it.1.trim_start());
+        let mark = said.chars().next().filter(|it| NOTICE_MARKS.contains(it));
+        self.first_mark = self.first_mark.or(mark);
         let form = Form {
+            is_left_to_right: self.first_mark == Some(NOTICE_MARKS[0]),
             is_ios: rest.trim_start_matches(is_invisible).starts_with('['),
-            is_marked: rest.starts_with(NOTICE_MARK),
+            is_marked: rest.starts_with(NOTICE_MARKS),
         };
         if let Some((stamp, said)) = Stamp::split(rest) {
             if self.style.is_none() && stamp.time.is_none() {
