@@ -1,6 +1,6 @@
 //! The turns of conversations.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 
 use engram_proto::v1;
 use engram_proto::v1::conversations_client::ConversationsClient;
@@ -15,16 +15,16 @@ use crate::memories::SpaceClient;
 use crate::session::Session;
 use crate::text::ADD_REQUEST_DEADLINE;
 
-/// Messages of one request, and their bytes: what a slow model embeds well within the deadline.
-const BATCH_MESSAGES: usize = 128;
-const BATCH_BYTES: u64 = 512 << 10;
+/// Messages of one request, and their bytes. A node judges a request as a whole, so most lists should fit.
+const BATCH_MESSAGES: usize = 4_096;
+const BATCH_BYTES: u64 = 4 << 20;
 
 fn conversations(channel: Channel) -> ConversationsClient<Channel> {
     ConversationsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 impl SpaceClient {
-    /// Stores any number of messages, in as many requests as that takes. Without `append` it is safe to repeat.
+    /// Stores any number of messages, in as many requests as that takes. An ambiguous list is refused.
     ///
     /// # Errors
     /// See [`Error`]. The outcome is unknown if some messages were stored.
@@ -52,12 +52,14 @@ impl SpaceClient {
             ..Default::default()
         };
         let positions = Session::default();
-        let mut left = std::mem::take(&mut request.messages).into_iter();
-        let mut batcher = Batcher::new(BATCH_MESSAGES, BATCH_BYTES);
-        while let Some(messages) = batcher.fill(&mut left, |it: &v1::Value| it.encoded_len() as u64)
-        {
+        let mut left = VecDeque::from(std::mem::take(&mut request.messages));
+        while !left.is_empty() {
+            let mut batcher = Batcher::new(BATCH_MESSAGES, BATCH_BYTES);
+            let size = |it: &v1::Value| it.encoded_len() as u64;
             let mut batch = request.clone();
-            batch.messages = messages;
+            batch.messages = (batcher.fill(&mut left.iter().cloned(), size)).unwrap_or_default();
+            batch.more |= batch.messages.len() < left.len();
+            batch.allow_partial = true;
             batch.continuation = continuation_of(&batch, &total.continuation);
             let answer = Box::pin(patient.add_batch(batch))
                 .await
@@ -70,6 +72,7 @@ impl SpaceClient {
                     }
                     error
                 })?;
+            left.drain(..answer.messages.len().min(left.len()));
             total.messages.extend(answer.messages);
             total.continuation.extend(answer.continuation);
             total.embedded += answer.embedded;

@@ -12,7 +12,8 @@ def chat(shared_db, empty_space):
     return shared_db.space(empty_space(embedder=None, keywords=True))
 
 
-def test_a_longer_transcript_adds_only_its_new_turns_also_across_requests(chat):
+def test_a_longer_transcript_adds_only_its_new_turns_also_across_requests(chat, monkeypatch):
+    monkeypatch.setattr("engram_graph._operations.conversations.BATCH_MESSAGES_MAX", 128)
     turns = [{"role": "user", "content": "yes" if n % 2 else f"turn {n}"} for n in range(260)]
     first = chat.add_messages(turns[:250], session="s")
     again = chat.add_messages(turns, session="s")

@@ -36,7 +36,8 @@ export const REPLY_CHARACTERS_MAX = 256 << 20;
 export const JSON_DEPTH_MAX = 128;
 
 export const BATCH_DOCUMENTS_MAX = 256;
-export const BATCH_MESSAGES_MAX = 128;
+export const BATCH_MESSAGES_MAX = 4096;
+export const BATCH_MESSAGE_CHARACTERS_MAX = 2 << 20;
 export const BATCH_CHARACTERS_MAX = 512 << 10;
 /** Requests of `add` in a row that may store nothing. */
 export const ADD_STALLS_MAX = 3;

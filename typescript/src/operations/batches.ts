@@ -9,12 +9,13 @@ export async function* batchesOf<T, U>(
   countMax: number,
   prepare: (item: T) => U,
   keyOf?: (item: U) => string,
+  charactersMax = BATCH_CHARACTERS_MAX,
 ): AsyncGenerator<U[], void> {
   let [batch, keys, size] = [[] as U[], new Set<string>(), 0];
   for await (const given of items) {
     const item = prepare(given);
     const [length, key] = [stringify(item).length, keyOf?.(item)];
-    const isFull = batch.length === countMax || size + length > BATCH_CHARACTERS_MAX;
+    const isFull = batch.length === countMax || size + length > charactersMax;
     if (batch.length > 0 && (isFull || (key !== undefined && keys.has(key)))) {
       yield batch;
       [batch, keys, size] = [[], new Set(), 0];

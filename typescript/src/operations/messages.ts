@@ -2,7 +2,7 @@ import type { AddedMessage, AddMessagesRequest, ChatMessage } from "../api.js";
 import type { Client } from "../client/client.js";
 import { afterWrites, invalid } from "../errors.js";
 import { checkList, isPlainObject } from "../json.js";
-import { BATCH_MESSAGES_MAX, PAGE_MESSAGES } from "../limits.js";
+import { BATCH_MESSAGE_CHARACTERS_MAX, BATCH_MESSAGES_MAX, PAGE_MESSAGES } from "../limits.js";
 import { batchesOf, type Many } from "./batches.js";
 
 export type AddMessagesOptions = Pick<AddMessagesRequest, "session" | "append">;
@@ -18,20 +18,32 @@ export async function addMessages(
   checkList("the messages", messages);
   const added: AddedMessage[] = [];
   const digests = new Map<string, string>();
-  try {
-    for await (const batch of batchesOf(messages, BATCH_MESSAGES_MAX, messageOf)) {
+  const send = async (batch: Record<string, unknown>[], more: boolean) => {
+    for (let left = batch; left.length > 0; ) {
       // Only those of this batch's sessions, so that a request does not grow with the ones before it.
-      const names = [target.session ?? "", ...batch.flatMap((it) => [it.session, it.session_id])].map(String);
+      const names = [target.session ?? "", ...left.flatMap((it) => [it.session, it.session_id])].map(String);
       const known = [...names, ...names.map((it) => it.trim())].filter((it) => digests.has(it));
       const continuation = Object.fromEntries(known.map((it) => [it, digests.get(it) as string]));
       const answer = await client.call("Conversations/AddMessages", {
         ...target,
-        messages: batch,
+        messages: left,
         continuation,
+        more,
+        allow_partial: true,
       });
       for (const [session, digest] of Object.entries(answer.continuation)) digests.set(session, digest);
       added.push(...answer.messages);
+      left = left.slice(answer.messages.length);
     }
+  };
+  try {
+    let waiting: Record<string, unknown>[] = [];
+    const batches = batchesOf(messages, BATCH_MESSAGES_MAX, messageOf, undefined, BATCH_MESSAGE_CHARACTERS_MAX);
+    for await (const batch of batches) {
+      await send(waiting, true);
+      waiting = batch;
+    }
+    await send(waiting, false);
   } catch (error) {
     throw added.length
       ? afterWrites(error, "partial", `the first ${added.length} messages were stored`)

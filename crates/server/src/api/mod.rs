@@ -205,7 +205,7 @@ macro_rules! operations {
 
         conversations_server::{Conversations, ConversationsServer} with max_decoding_message_size, max_encoding_message_size {
             AddMessages: Write, once add_messages(it: AddMessagesRequest) -> AddMessagesResponse
-                = adds(&it.space, it.messages.len(), it).storing_texts().embedding(true);
+                = adds(&it.space, it.messages.len(), it).reserving_later().storing_texts().embedding(true);
             ListMessages: Read, large list_messages(it: ListMessagesRequest) -> ListMessagesResponse = reads(&it.space);
         }
 

@@ -189,8 +189,39 @@ fn a_file_with_the_name_and_the_ids_of_another_is_refused() {
     let named = |path| project.json(&[&of(path)[..], &["--session", "chat"]].concat());
     named("ann/chat.jsonl");
     let refusal = project.error(&of("bob/chat.jsonl"), 4);
-    assert!(refusal.contains("an unknown origin"), "{refusal}");
+    assert!(refusal.contains("came from another file"), "{refusal}");
     assert_eq!(named("bob/chat.jsonl")["changed"], 1);
+}
+
+#[test]
+fn a_file_without_ids_shares_a_session_only_with_its_copies() {
+    let project = Project::new();
+    let write = |path: &str, texts: &[&str]| {
+        let lines = texts.iter().map(|it| format!("{}\n", json!({"text": it})));
+        project.write(path, String::from_iter(lines));
+    };
+    let (ann, bob) = ("u/ann/chat.jsonl", "u/bob/chat.jsonl");
+    write(ann, &["Hi", "Hello", "I am Ann", "Thanks", "Bye"]);
+    project.add(&["--messages", ann]);
+    for texts in [
+        &["Hi", "Hello", "I am Bob", "Thanks", "Bye"][..],
+        &["Bye", "Wait"],
+        &["I am Bob"],
+    ] {
+        write(bob, texts);
+        let refusal = project.error(&["add", "s", "--messages", bob], 4);
+        assert!(refusal.contains("came from another file"), "{refusal}");
+    }
+    let refusal = project.error(&["add", "s", "--messages", ann, "--messages", bob], 2);
+    assert!(refusal.contains("another file has its name"), "{refusal}");
+    assert_eq!(project.list("").len(), 5);
+
+    write(
+        "moved/chat.jsonl",
+        &["Hi", "Hello", "I am Ann", "Thanks", "Bye", "Oh"],
+    );
+    assert_eq!(project.add(&["--messages", "moved/chat.jsonl"])["added"], 1);
+    assert_eq!(project.add(&["--messages", "u"])["sessions"], 2);
 }
 
 #[test]

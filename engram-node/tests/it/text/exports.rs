@@ -397,48 +397,60 @@ fn numbered(numbers: impl Iterator<Item = u32>) -> Vec<String> {
 }
 
 #[test]
-fn messages_that_cannot_be_put_before_the_stored_ones_are_refused() {
+fn exports_are_stored_in_order_whichever_comes_first() {
     let project = Project::new();
-    project.add_chat(300..310);
-    project.add_chat(400..410);
-    // Too many before a stored message, none that is stored, a gap that is not closed, and none stored before them.
-    for numbers in [0..420, 0..10, 305..350, 390..410] {
-        project.write_chat("a.txt", numbers);
-        let error = project.error(&["add", "s", "--messages", "a.txt"], 4);
-        assert!(
-            error.contains("\"whatsapp/a\" would be out of order"),
-            "{error}"
-        );
+    for numbers in [300..310, 400..410, 0..10, 305..350, 390..410] {
+        project.add_chat(numbers);
     }
-    assert_eq!(
-        project.spoken("whatsapp/a"),
-        numbered((300..310).chain(400..410))
-    );
+    let some = (0..10).chain(300..350).chain(390..410);
+    assert_eq!(project.spoken("whatsapp/a"), numbered(some));
+    assert_eq!(project.add_chat(0..420), [340, 0, 80]);
+    assert_eq!(project.spoken("whatsapp/a"), numbered(0..420));
 
     project.write_chat("new/b.txt", 200..210);
     project.write_chat("old/b.txt", 0..205);
-    project.error(&["add", "s", "--messages", "new", "--messages", "old"], 4);
-    assert_eq!(project.import(&["old", "--messages", "new"]), [210, 0, 5]);
+    assert_eq!(project.import(&["new", "--messages", "old"]), [210, 0, 5]);
     assert_eq!(project.spoken("whatsapp/b"), numbered(0..210));
 }
 
 #[test]
-fn a_long_history_before_a_transcript_with_times_is_refused() {
+fn an_app_of_slack_keeps_its_blocks_and_claude_loses_what_it_injected() {
     let project = Project::new();
-    let write = |from: i64| {
-        let line = |it| {
-            format!(
-                "{}\n",
-                json!({"time": MAY_8 + 1 + it, "text": format!("m{it}")})
-            )
-        };
-        project.write("t.jsonl", String::from_iter((from..160).map(line)));
-    };
-    write(150);
-    project.import(&["t.jsonl"]);
-    write(0);
-    project.error(&["add", "s", "--messages", "t.jsonl"], 4);
-    assert_eq!(project.session("t").len(), 10);
+    let section =
+        json!({"type": "section", "text": {"type": "mrkdwn", "text": "The disk is full"}});
+    let rich =
+        json!({"type": "rich_text", "elements": [{"elements": [{"text": "On "}, {"text": "it"}]}]});
+    let said = |at: u8, text: &str, block: &Value| json!({"type": "message", "ts": format!("{MAY_8}.00{at}"), "username": "App", "text": text, "blocks": [block]});
+    let day = json!([
+        said(1, "New alert", &section),
+        said(2, "On *it*", &rich),
+        said(3, "Status", &rich)
+    ]);
+    project.write("ops/2023-05-08.json", day.to_string());
+    project.import(&["ops"]);
+    assert_eq!(
+        project.spoken("slack/ops"),
+        [
+            "App: New alert\nThe disk is full",
+            "App: On *it*",
+            "App: Status\nOn \nit"
+        ]
+    );
+
+    let blocks = json!([{"type": "injected_prompt_block", "prompt": "Be brief"}, {"type": "text", "text": "When?"}]);
+    let chat = json!([{"uuid": "c", "chat_messages": [{"uuid": "1", "sender": "human", "content": blocks}]}]);
+    project.write("conversations.json", chat.to_string());
+    project.import(&["conversations.json"]);
+    assert_eq!(project.spoken("claude/c"), [": When?"]);
+    project.write(
+        "manifest.json",
+        json!({"data_files": [{"export_url": "x"}]}).to_string(),
+    );
+    assert!(
+        project
+            .refusal(&["manifest.json"])
+            .contains("download the archives")
+    );
 }
 
 #[test]
@@ -482,6 +494,8 @@ fn notices_and_placeholders_of_whatsapp_are_no_messages() {
         "Ann: Noon <This message was edited>",
         "Ann: ^pasted <3",
         "Bob 6'2\": <grin>",
+        "Ann: <call me now>",
+        "Ann: <позвони>\nor write",
     ];
     project.write("a.txt", chat("13/05/2023, 09:15 - ", &android));
     assert_eq!(project.add(&["--messages", "a.txt"])["skipped"], 6);
@@ -491,7 +505,9 @@ fn notices_and_placeholders_of_whatsapp_are_no_messages() {
             "Ann: At the pier",
             "Ann: Noon",
             "Ann: pasted <3",
-            "Bob 6'2\": <grin>"
+            "Bob 6'2\": <grin>",
+            "Ann: <call me now>",
+            "Ann: <позвони>\nor write"
         ]
     );
     let ios = [
@@ -501,6 +517,7 @@ fn notices_and_placeholders_of_whatsapp_are_no_messages() {
         "^Ann: The mast ^image omitted",
         "Ann: Noon ^<Diese Nachricht wurde bearbeitet.>",
         "Ann: ^Standort: https://maps.example/?q=1,2",
+        "Sami: \u{200f}مرحبا",
     ];
     project.write("Crew/_chat.txt", chat("[13.05.23, 09:15:00] ", &ios));
     assert_eq!(project.add(&["--messages", "Crew"])["skipped"], 3);
@@ -509,9 +526,19 @@ fn notices_and_placeholders_of_whatsapp_are_no_messages() {
         [
             "Ann: The mast",
             "Ann: Noon",
-            "Ann: Standort: https://maps.example/?q=1,2"
+            "Ann: Standort: https://maps.example/?q=1,2",
+            "Sami: مرحبا"
         ]
     );
+    let arabic = [
+        "Sami: ^تم حذف هذه الرسالة.",
+        "^Sami:  ^<المُرفق: 00000035-PHOTO.jpg>",
+        "Sami: مرحبا",
+    ];
+    let arabic = chat("[27/3/2022, 21:41:55] ", &arabic);
+    project.write("Sami.txt", arabic.replace('\u{200e}', "\u{200f}"));
+    project.import(&["Sami.txt"]);
+    assert_eq!(project.spoken("whatsapp/Sami"), ["Sami: مرحبا"]);
 }
 
 #[test]

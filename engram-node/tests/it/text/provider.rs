@@ -170,6 +170,33 @@ fn when_the_provider_fails_a_write_stores_and_removes_nothing() {
 }
 
 #[test]
+fn every_part_of_long_turns_is_embedded_over_several_requests() {
+    let project = Project::new();
+    let provider = Provider::start(&project);
+    let turn = |number| {
+        let text = String::from_iter((0..600).map(|it| format!("word {number}-{it}. ")));
+        format!("{}\n", json!({"text": format!("{text}End of {number}.")}))
+    };
+    project.write("chat.jsonl", String::from_iter((0..14).map(turn)));
+    // The pause is longer than the time after which a call answers in part.
+    provider.limit(Some(Limit {
+        texts: 20,
+        lasts: Duration::from_secs(11),
+        retry_after: Some("11"),
+    }));
+    let summary = project.json(&["add", "s", "--messages", "chat.jsonl", "--embedder", "mock"]);
+    assert_eq!(
+        (&summary["added"], &summary["unchanged"]),
+        (&json!(14), &json!(0))
+    );
+    let ends = provider
+        .billed()
+        .into_iter()
+        .filter(|it| it.contains("End of"));
+    assert_eq!(ends.count(), 14);
+}
+
+#[test]
 fn plain_http_needs_no_certificates_and_tls_names_them() {
     let project = Project::new();
     let tls = "[embedders.tls]\nurl = 'https://127.0.0.1:1/v1'\nmodel = 'm'";

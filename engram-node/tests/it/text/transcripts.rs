@@ -58,6 +58,28 @@ impl Chat {
         self.try_to_send(messages, false).await.expect("stored")
     }
 
+    /// As a client does with a list that is too long for one request.
+    async fn send_in_parts(&self, messages: &[Value], size: usize) {
+        let mut request = v1::AddMessagesRequest {
+            session: self.name.clone(),
+            ..Default::default()
+        };
+        for (number, part) in (1..).zip(messages.chunks(size)) {
+            request.messages = part.iter().cloned().map(Into::into).collect();
+            request.more = number * size < messages.len();
+            let answer = Box::pin(self.space.add_messages(request.clone())).await;
+            request.continuation = answer.expect("stored").continuation;
+        }
+    }
+
+    /// The error of a list that must store nothing.
+    async fn refusal(&self, messages: &[Value]) -> String {
+        let before = self.stored().await;
+        let refusal = self.try_to_send(messages, false).await;
+        assert_eq!(self.stored().await, before);
+        refusal.expect_err("refused")
+    }
+
     async fn forget(&self, id: &str) {
         let request = v1::ForgetRequest {
             id: id.to_owned(),
@@ -68,13 +90,21 @@ impl Chat {
     }
 
     async fn stored(&self) -> Vec<v1::ChatMessage> {
-        let request = v1::ListMessagesRequest {
+        let mut request = v1::ReadSessionRequest {
             session: self.name.clone(),
             limit: 1_000,
             ..Default::default()
         };
-        let listed = Box::pin(self.space.list_messages(request)).await;
-        listed.expect("listed").messages
+        let mut all = Vec::new();
+        loop {
+            let page = Box::pin(self.space.read_session(request.clone())).await;
+            let page = page.expect("listed");
+            all.extend(page.messages);
+            request.page_token = page.next_page_token;
+            if request.page_token.is_empty() {
+                return all;
+            }
+        }
     }
 
     async fn texts(&self) -> Vec<String> {
@@ -139,7 +169,7 @@ async fn each_turn_is_stored_once_however_the_list_is_trimmed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn summaries_edits_and_dropped_calls_add_only_what_is_new() {
+async fn summaries_prompts_and_dropped_calls_add_only_what_is_new() {
     on_each_layout(async |chat| {
         let (all, summary) = (turns(12), [said("user", "So far: four turns")]);
         chat.send(&all[..8]).await;
@@ -147,13 +177,12 @@ async fn summaries_edits_and_dropped_calls_add_only_what_is_new() {
         chat.send(&[&summary, &all[8..]].concat()).await;
         assert_eq!(chat.texts().await, texts(&[&all[..4], &summary, &all[4..]].concat()));
 
-        let (chat, other) = (chat.beside("edits"), [said("assistant", "Or else")]);
+        let chat = chat.beside("prompts");
         chat.send(&[&[said("system", "Be brief.")], &all[..4]].concat()).await;
         let changed = [said("system", "You are a pirate.")];
         chat.send(&[&changed, &all[..4]].concat()).await;
-        chat.send(&[&changed, &all[..3], &other].concat()).await;
-        chat.send(&[&all[..3], &other, &all[4..6]].concat()).await;
-        assert_eq!(chat.texts().await, texts(&[&changed, &all[..4], &other, &all[4..6]].concat()));
+        chat.send(&all[..6]).await;
+        assert_eq!(chat.texts().await, texts(&[&changed, &all[..6]].concat()));
 
         let chat = chat.beside("tools");
         let call = json!({"role": "assistant", "tool_calls": [{"function": {"name": "f", "arguments": "{}"}}]});
@@ -163,12 +192,6 @@ async fn summaries_edits_and_dropped_calls_add_only_what_is_new() {
         }
         let rounds = [0, 2, 4].map(|at| format!("turn {at}|f({{}})|done|turn {}", at + 1));
         assert_eq!(chat.texts().await.join("|"), rounds.join("|"));
-
-        let (chat, ok) = (chat.beside("first and new turns"), [said("user", "ok")]);
-        let stored = [&all[..2], &ok, &all[2..4]].concat();
-        chat.send(&stored).await;
-        chat.send(&[&all[..1], &ok, &other].concat()).await;
-        assert_eq!(chat.texts().await, texts(&[&stored[..], &ok, &other].concat()));
 
         let chat = chat.beside("only new turns");
         let pair = |text| vec![said("user", text), said("assistant", "Noted.")];
@@ -223,7 +246,7 @@ async fn a_forgotten_turn_stays_forgotten_wherever_it_was() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_transcript_is_aligned_across_requests() {
     on_each_layout(async |chat| {
-        let mut all = turns(804);
+        let all = turns(804);
         chat.send(&all[..800]).await;
         chat.send(&all[400..802]).await;
         let request = v1::ForgetWhereRequest {
@@ -232,12 +255,84 @@ async fn a_transcript_is_aligned_across_requests() {
         };
         let answer = Box::pin(chat.space.forget_where(request)).await;
         assert_eq!(answer.expect("forgotten").forgotten, 300);
-        // The first request ends with the edit.
-        all[127] = said("assistant", "edited");
-        chat.send(&all).await;
-        chat.send(&all).await;
-        let expected = [&all[..128], &[turn(127)], &all[128..200], &all[500..]].concat();
-        assert_eq!(chat.texts().await, texts(&expected));
+        for _ in 0..2 {
+            chat.send_in_parts(&all, 128).await;
+        }
+        assert_eq!(
+            chat.texts().await,
+            texts(&[&all[..200], &all[500..]].concat())
+        );
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn earlier_turns_go_before_the_stored_ones() {
+    on_each_layout(async |chat| {
+        for keys in [&["id", "time"][..], &["id"], &["time"], &[]] {
+            let (chat, mut all) = (chat.beside(&keys.concat()), turns(300));
+            for (at, turn) in all.iter_mut().enumerate() {
+                let known =
+                    json!({"id": format!("{}{at}", chat.name), "time": 1_700_000_000 + 5 * at});
+                keys.iter().for_each(|key| turn[key] = known[key].clone());
+            }
+            let ids = chat.send(&all[290..]).await;
+            chat.forget(&ids[4]).await;
+            if keys.contains(&"time") {
+                chat.send(&all[100..150]).await;
+                chat.send_in_parts(&all, 100).await;
+            }
+            assert_eq!(chat.send(&all).await[295..], ids[5..]);
+            all.remove(294);
+            assert_eq!(chat.texts().await, texts(&all), "{keys:?}");
+            let stored = chat.stored().await;
+            assert!(stored.is_sorted_by(|one, next| one.position < next.position));
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_text_needs_an_id() {
+    on_each_layout(async |chat| {
+        for at in 0..4 {
+            let (chat, mut all) = (chat.beside(&at.to_string()), turns(4));
+            all[at]["content"] = "The dose is 50 mg".into();
+            let ids = chat.send(&all).await;
+            all[at]["content"] = "The dose is 5 mg".into();
+            let refusal = chat.refusal(&all).await;
+            assert!(
+                refusal.contains("is 5 mg") && refusal.contains(&ids[at]),
+                "{refusal}"
+            );
+            let mut named = all.clone();
+            named[at]["id"] = ids[at].clone().into();
+            assert_eq!(chat.send(&named).await, ids);
+            assert_eq!(chat.send(&all).await, ids);
+            assert_eq!(chat.texts().await, texts(&all));
+        }
+        let (all, mut other) = (turns(6), said("assistant", "Or else"));
+        chat.send(&all[..4]).await;
+        other["id"] = "regenerated".into();
+        chat.send(&[&all[..3], &[other.clone()]].concat()).await;
+        let other = [said("assistant", "Or else")];
+        chat.send(&[&all[..3], &other, &all[4..]].concat()).await;
+        assert_eq!(
+            chat.texts().await,
+            texts(&[&all[..4], &other, &all[4..]].concat())
+        );
+
+        let chat = chat.beside("two chats that open alike");
+        let of = |name: &str| {
+            [
+                &[said("system", format!("The user is {name}"))],
+                &all[..2],
+                &[said("user", name)],
+            ]
+            .concat()
+        };
+        chat.send(&of("Ann")).await;
+        assert!(chat.refusal(&of("Bob")).await.contains("differs from"));
     })
     .await;
 }
@@ -245,89 +340,42 @@ async fn a_transcript_is_aligned_across_requests() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_same_words_at_another_time_are_another_turn() {
     on_each_layout(async |chat| {
-        let times = ["2024-05-01", "2024-05-02", "2024-05-02T20:00:00Z"];
-        for time in times.iter().chain(&times) {
-            chat.send(&[json!({"content": "I took my pill", "time": time})])
-                .await;
-        }
-        assert_eq!(chat.texts().await, ["I took my pill"; 3]);
-
-        let chat = chat.beside("stamped when sent");
-        for end in [2, 4, 6] {
-            let mut list = turns(end);
-            for turn in &mut list {
-                turn["time"] = format!("2024-05-01T10:0{end}:00Z").into();
-            }
-            assert_eq!(chat.send(&list).await, chat.send(&list).await);
-        }
-        assert_eq!(chat.texts().await, texts(&turns(6)));
-        let stored = chat.stored().await;
-        let minute = |it: &v1::ChatMessage| it.time_millis.expect("a time") / 60_000 % 60;
-        assert_eq!(
-            Vec::from_iter(stored.iter().map(minute)),
-            [2, 2, 4, 4, 6, 6]
-        );
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_routine_of_the_next_day_is_stored_again() {
-    on_each_layout(async |chat| {
-        let on = |day: u8, hour: &str, turns: &[Value]| {
-            let mut turns = turns.to_vec();
-            for turn in &mut turns {
-                turn["time"] = format!("2031-01-0{day}{hour}").into();
-            }
-            turns
-        };
-        let (all, eight) = (turns(10), "T08:00:00Z");
-        let cases = [
-            ("", &all[..3], &all[1..4]),
-            ("", &all[..9], &all[..]),
-            (eight, &all[..2], &all[..3]),
+        let pill = |time: &str| [json!({"content": "I took my pill", "time": time})];
+        let times = [
+            "2024-05-01T08:00:00Z",
+            "2024-05-02T08:00:00Z",
+            "2024-05-02T20:00:00Z",
         ];
-        for (number, (hour, first, second)) in cases.into_iter().enumerate() {
-            let chat = chat.beside(&number.to_string());
-            chat.send(&on(1, hour, first)).await;
-            let (before, list) = (chat.stored().await, on(2, hour, second));
-            assert_eq!(chat.send(&list).await, chat.send(&list).await);
-            assert_eq!(chat.texts().await, texts(&[first, second].concat()));
-            assert_eq!(chat.stored().await[..first.len()], before);
+        for time in times
+            .iter()
+            .chain(&times)
+            .chain(&["2024-05-03", "2024-05-04"])
+        {
+            chat.send(&pill(time)).await;
         }
-        chat.send(&on(1, "", &all[..2])).await;
-        chat.send(&[on(1, "", &all[..1]), on(2, "", &all[1..2])].concat())
-            .await;
-        assert_eq!(chat.texts().await, ["turn 0", "turn 1", "turn 1"]);
+        assert_eq!(chat.texts().await, ["I took my pill"; 5]);
+        assert!(
+            chat.refusal(&pill("2024-05-03"))
+                .await
+                .contains("said again")
+        );
+
+        let on = |time: &str, count: usize| {
+            let mut list = turns(count);
+            list.iter_mut().for_each(|it| it["time"] = time.into());
+            list
+        };
+        let chat = chat.beside("a routine");
+        for list in [on("2031-01-01", 3), on("2031-01-02", 4)] {
+            assert_eq!(chat.send(&list).await, chat.send(&list).await);
+        }
+        assert_eq!(chat.texts().await, texts(&[turns(3), turns(4)].concat()));
 
         let chat = chat.beside("stamped when sent");
-        chat.send(&on(1, eight, &all[..8])).await;
-        chat.send(&on(2, eight, &all)).await;
-        assert_eq!(chat.texts().await, texts(&all));
-    })
-    .await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_chat_that_only_opens_alike_replaces_no_prompt() {
-    on_each_layout(async |chat| {
-        // The longer chats fill a request.
-        for own in [1, 126] {
-            let chat = chat.beside(&own.to_string());
-            let lists = ["Ann", "Bob"].map(|name| {
-                let mut list = vec![said("system", format!("The user is {name}"))];
-                list.extend([said("user", "Hi"), said("assistant", "Hello")]);
-                list.extend((0..own).map(|it| said("user", format!("{name} says {it}"))));
-                list
-            });
-            for list in &lists {
-                chat.send(list).await;
-            }
-            let stored = chat.texts().await;
-            for text in texts(&lists.concat()) {
-                assert!(stored.contains(&text), "{own}: {text}");
-            }
-        }
+        let first = on("2024-05-01T10:02:00Z", 2);
+        assert_eq!(chat.send(&first).await, chat.send(&first).await);
+        let refusal = chat.refusal(&on("2024-05-01T10:04:00Z", 4)).await;
+        assert!(refusal.contains("one new time for all"), "{refusal}");
     })
     .await;
 }
@@ -384,8 +432,11 @@ async fn concurrent_writers_double_and_lose_nothing() {
         assert_eq!(chat.texts().await[1..], texts(&all));
 
         let chat = chat.beside("two lists");
-        let own =
-            |name| Vec::from_iter((0..12).map(|it| said("user", format!("{name} says {it}"))));
+        let own = |name: &str| {
+            Vec::from_iter(
+                (0..12).map(|it| json!({"speaker": name, "content": format!("{name} says {it}")})),
+            )
+        };
         let lists = ["Ann", "Bob"].map(own);
         for end in (3..=12).step_by(3) {
             join_all(lists.iter().map(|list| chat.send(&list[..end]))).await;
@@ -450,33 +501,31 @@ async fn an_id_that_arrives_late_doubles_no_turn() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_short_exchange_that_is_said_again_is_stored_again() {
+async fn words_that_are_said_again_are_stored_again_or_refused() {
     on_each_layout(async |chat| {
-        let exchange = [
-            said("user", "Please go on with the next step"),
-            said("assistant", "Done."),
+        let alone = [
+            said("user", "yes"),
+            said("assistant", "Sure?"),
+            said("user", "yes"),
         ];
-        let mut expected = Vec::new();
-        for (new, repeated) in turns(8).chunks(2).zip([2, 2, 2, 1]) {
-            for list in [new, &exchange[..repeated]] {
-                assert_eq!(chat.send(list).await, chat.send(list).await);
-                expected.extend_from_slice(list);
-            }
+        for turn in alone.chunks(1) {
+            chat.send(turn).await;
+        }
+        assert_eq!(chat.texts().await, texts(&alone));
+        assert!(chat.refusal(&alone[2..]).await.contains("said again"));
+
+        let (chat, all) = (chat.beside("exchanges"), turns(8));
+        for exchange in all.chunks(2) {
+            assert_eq!(chat.send(exchange).await, chat.send(exchange).await);
+        }
+        for exchange in all[..6].chunks(2) {
+            assert!(chat.refusal(exchange).await.contains("said again"));
         }
         // A longer passage is an excerpt.
-        chat.send(&expected[3..8]).await;
-        assert_eq!(chat.texts().await, texts(&expected));
-
-        for width in [2, 3] {
-            let (chat, all) = (
-                chat.beside(&format!("replayed windows of {width}")),
-                turns(12),
-            );
-            for window in all.windows(width).chain(all.windows(width)) {
-                chat.send(window).await;
-            }
-            assert_eq!(chat.texts().await, texts(&all));
-        }
+        chat.send(&all[1..4]).await;
+        let reply = [turn(0), said("assistant", "another reply")];
+        chat.send(&reply).await;
+        assert_eq!(chat.texts().await, texts(&[&all[..], &reply].concat()));
     })
     .await;
 }

@@ -7,14 +7,15 @@ from typing import Any, cast
 from engram_graph._client.client import Rpc, Safety
 from engram_graph._convert import enum_name, positive, put_values, text_of, time_of, values_of
 from engram_graph._operations.base import SpaceBase
-from engram_graph._operations.text import ADD_SECONDS, BATCH_BYTES_MAX, time_text
+from engram_graph._operations.text import ADD_SECONDS, time_text
 from engram_graph._proto import conversations_pb2 as pb
 from engram_graph._proto import retrieval_pb2 as retrieval
 from engram_graph._proto.value_pb2 import Value
 from engram_graph.conversations import AddedMessage, Message, MessageOutcome, Time, Version
 from engram_graph.errors import EngramError, Outcome, invalid
 
-BATCH_MESSAGES_MAX = 128
+BATCH_MESSAGES_MAX = 4_096
+BATCH_BYTES_MAX = 4 << 20
 _PAGE_MESSAGES = 200
 _MEDIA = {
     "image",
@@ -41,21 +42,26 @@ class Conversations(SpaceBase):
         A message is a dictionary with `text` or `content`, and optionally `id`, `session`, `time`,
         `speaker` and `role`; those of the OpenAI and Anthropic libraries are accepted as they are.
         They are a transcript, whole or trimmed, of which only the new turns are stored; a forgotten
-        turn is skipped. With `append` they are all new, and none replaces another text.
+        turn is skipped, and an ambiguous list is refused. With `append` they are all new, and none
+        replaces another text.
         """
         if isinstance(messages, str | Mapping):
             raise invalid("`add_messages` takes a list of messages")
         added: list[AddedMessage] = []
         continuation: dict[str, str] = {}
         try:
-            for batch, sessions in _batches(messages, text_of("the session", session)):
-                known = {name: continuation[name] for name in sessions & continuation.keys()}
+            for batch, sessions, more in _batches(messages, text_of("the session", session)):
                 request = pb.AddMessagesRequest(
-                    messages=batch, session=session, append=append, continuation=known
+                    messages=batch, session=session, append=append, more=more, allow_partial=True
                 )
-                answer = await self._write(_ADD, request, least_timeout=ADD_SECONDS)
-                continuation.update(answer.continuation)
-                added += map(_added, answer.messages)
+                while request.messages:
+                    for name in sessions & continuation.keys():
+                        request.continuation[name] = continuation[name]
+                    answer = await self._write(_ADD, request, least_timeout=ADD_SECONDS)
+                    continuation.update(answer.continuation)
+                    added += map(_added, answer.messages)
+                    del request.messages[: len(answer.messages)]
+                    request.ClearField("request")
         except EngramError as error:
             if added:
                 if error.outcome is Outcome.NOT_APPLIED:
@@ -135,21 +141,21 @@ def _added(message: pb.AddedMessage) -> AddedMessage:
     return AddedMessage(message.id, cast(MessageOutcome, outcome))
 
 
-def _batches(messages: Iterable[Any], session: str) -> Iterator[tuple[list[Value], set[str]]]:
-    """Each with the sessions that it may have."""
+def _batches(messages: Iterable[Any], session: str) -> Iterator[tuple[list[Value], set[str], bool]]:
+    """Each with the sessions that it may have, and whether another follows."""
     batch: list[Value] = []
     sessions, size = {session}, 0
     for given in map(_plain, messages):
         if not isinstance(given, dict):
             raise invalid(f"a message is a dictionary with `text` or `content`, not {given!r:.80}")
+        if len(batch) == BATCH_MESSAGES_MAX or size >= BATCH_BYTES_MAX:
+            yield batch, sessions, True
+            batch, sessions, size = [], {session}, 0
         value = Value()
         value.object.SetInParent()
         put_values(value.object.fields, given)
         batch.append(value)
         sessions |= {str(given[key]) for key in ("session", "session_id") if key in given}
         size += value.ByteSize()
-        if len(batch) == BATCH_MESSAGES_MAX or size >= BATCH_BYTES_MAX:
-            yield batch, sessions
-            batch, sessions, size = [], {session}, 0
     if batch:
-        yield batch, sessions
+        yield batch, sessions, False

@@ -23,7 +23,7 @@ MESSAGE_OUTCOME_UNCHANGED: MessageOutcome
 MESSAGE_OUTCOME_SKIPPED: MessageOutcome
 
 class AddMessagesRequest(_message.Message):
-    __slots__ = ("space", "messages", "session", "append", "continuation", "request")
+    __slots__ = ("space", "messages", "session", "append", "continuation", "request", "more", "allow_partial")
     class ContinuationEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -37,13 +37,17 @@ class AddMessagesRequest(_message.Message):
     APPEND_FIELD_NUMBER: _ClassVar[int]
     CONTINUATION_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
+    MORE_FIELD_NUMBER: _ClassVar[int]
+    ALLOW_PARTIAL_FIELD_NUMBER: _ClassVar[int]
     space: str
     messages: _containers.RepeatedCompositeFieldContainer[_value_pb2.Value]
     session: str
     append: bool
     continuation: _containers.ScalarMap[str, str]
     request: _engram_pb2.RequestId
-    def __init__(self, space: _Optional[str] = ..., messages: _Optional[_Iterable[_Union[_value_pb2.Value, _Mapping]]] = ..., session: _Optional[str] = ..., append: _Optional[bool] = ..., continuation: _Optional[_Mapping[str, str]] = ..., request: _Optional[_Union[_engram_pb2.RequestId, _Mapping]] = ...) -> None: ...
+    more: bool
+    allow_partial: bool
+    def __init__(self, space: _Optional[str] = ..., messages: _Optional[_Iterable[_Union[_value_pb2.Value, _Mapping]]] = ..., session: _Optional[str] = ..., append: _Optional[bool] = ..., continuation: _Optional[_Mapping[str, str]] = ..., request: _Optional[_Union[_engram_pb2.RequestId, _Mapping]] = ..., more: _Optional[bool] = ..., allow_partial: _Optional[bool] = ...) -> None: ...
 
 class AddMessagesResponse(_message.Message):
     __slots__ = ("messages", "continuation", "embedded", "cache_hits", "token")

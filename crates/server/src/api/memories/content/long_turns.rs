@@ -18,8 +18,11 @@ use crate::api::memories::MemoriesRoom;
 pub(in crate::api) const TURN_PART_BYTES_MAX: usize = 600;
 /// Parts that are embedded of one turn. Those of a longer turn are chosen evenly, and keywords cover all of it.
 const TURN_PARTS_MAX: usize = 64;
-/// Parts that are embedded between two looks at the deadline.
-const PARTS_PER_STEP: usize = 64;
+
+/// About the texts that are embedded for a turn of so many bytes.
+pub(in crate::api) fn parts_in(bytes: usize) -> usize {
+    (bytes / TURN_PART_BYTES_MAX + 1).min(TURN_PARTS_MAX)
+}
 
 /// A text to embed.
 #[derive(Clone, Copy)]
@@ -88,45 +91,23 @@ impl MemoriesRoom {
         Ok(stored.into_keys().collect())
     }
 
-    /// One vector for each content. A quarter of the deadline stays for the write: with a model that is too slow
-    /// for that, the last turns are represented by their first parts, and count as truncated.
+    /// One vector for each content.
     pub(in crate::api) async fn content_vectors(
         &self,
         embedder: Embedder<'_>,
         contents: &[Content<'_>],
         deadline: Deadline,
     ) -> Result<Vec<TextVector>, Failure> {
-        let seams = self.router().seams();
-        let reserve = deadline.left(seams) / 4;
         let parts = Vec::from_iter(contents.iter().map(|it| it.parts()));
-        let firsts = Vec::from_iter(parts.iter().map(|(parts, _)| parts[0]));
-        let mut vectors = self.vectors(embedder, &firsts, deadline).await?;
-
-        let mut later = Vec::new();
-        for (place, (parts, is_truncated)) in parts.iter().enumerate() {
-            later.extend(parts[1..].iter().map(|part| (place, *part)));
-            vectors[place].truncated |= is_truncated;
-        }
-        let (mut left, mut step_time) = (&later[..], reserve / 2);
-        while !left.is_empty() && deadline.left(seams) > reserve + 2 * step_time {
-            let before = deadline.left(seams);
-            let (step, rest) = left.split_at(left.len().min(PARTS_PER_STEP));
-            let texts = Vec::from_iter(step.iter().map(|(_, part)| *part));
-            let found = self.vectors(embedder, &texts, deadline).await?;
-            for ((place, _), part) in step.iter().zip(found) {
-                vectors[*place].absorb(&part);
-            }
-            (left, step_time) = (rest, before.saturating_sub(deadline.left(seams)));
-        }
-        if !left.is_empty() {
-            let (space, parts) = (&embedder.space.config.name, left.len());
-            tracing::warn!(
-                space,
-                parts,
-                "the embedder was too slow for some parts of long turns, which only keywords will find; \
-                 send fewer messages in a call, or allow it more time"
-            );
-            (left.iter()).for_each(|(place, _)| vectors[*place].truncated = true);
+        let texts = Vec::from_iter(parts.iter().flat_map(|it| &it.0).copied());
+        let mut found = self.vectors(embedder, &texts, deadline).await?.into_iter();
+        let mut vectors = Vec::new();
+        for (parts, is_truncated) in &parts {
+            let sum = found.by_ref().take(parts.len()).reduce(TextVector::plus);
+            vectors.extend(sum.map(|it| TextVector {
+                truncated: it.truncated || *is_truncated,
+                ..it
+            }));
         }
         for (found, content) in vectors.iter_mut().zip(contents) {
             if content.has_parts() {
@@ -139,12 +120,13 @@ impl MemoriesRoom {
 }
 
 impl TextVector {
-    fn absorb(&mut self, part: &Self) {
-        for (sum, it) in self.vector.iter_mut().zip(&part.vector) {
+    fn plus(mut self, part: Self) -> Self {
+        for (sum, it) in self.vector.iter_mut().zip(part.vector) {
             *sum += it;
         }
         self.truncated |= part.truncated;
         self.is_cached &= part.is_cached;
+        self
     }
 }
 

@@ -1,11 +1,16 @@
 //! What alignment knows of a turn, and the fields of the property `engram` that exist only for alignment.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
+use engram_core::command::{Op, Update};
 use engram_core::conversation::MessageMarks;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{Value, Values};
 use engram_proto::v1;
+
+use crate::api::base::failure::InputError;
+use crate::api::base::input;
 
 /// The field with the message's [`Run`].
 pub(in crate::api) const RUN: &str = "run";
@@ -19,6 +24,12 @@ pub(in crate::api) const ALIAS: &str = "alias";
 pub(in crate::api) const SOURCE: &str = "source";
 /// The field with the [traces](Turn::trace) of forgotten turns nearby.
 pub(in crate::api) const FORGOTTEN: &str = "forgotten";
+/// The field with the [`Shift`] that has begun with this turn.
+pub(in crate::api) const MOVING: &str = "moving";
+/// The field with the digest of the last [`Shift`] that has moved this turn.
+pub(in crate::api) const MOVED: &str = "moved";
+/// The field with the positions before this turn that a [`Shift`] has made free.
+pub(in crate::api) const ROOM: &str = "room";
 /// Hexadecimal digits of an id that Engram derives.
 const ID_DIGITS: usize = 24;
 /// Words by which two system prompts are compared.
@@ -58,6 +69,14 @@ pub(in crate::api) fn fields_of(memory: &v1::Memory) -> Values {
     }
 }
 
+/// The write that replaces those fields, unless the memory has changed.
+pub(in crate::api) fn with_fields(memory: &v1::Memory, fields: Values) -> Result<Op, InputError> {
+    let mut update = Update::new(input::memory_id("id", &memory.id)?);
+    update.expected = input::expected(Some(memory.version));
+    (update.set_properties).insert(PROPERTY.to_owned(), Value::Object(fields));
+    Ok(Op::Update(update))
+}
+
 /// Applications drop and insert all but spoken turns freely.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(in crate::api) enum Kind {
@@ -75,7 +94,8 @@ pub(in crate::api) struct Gist {
     pub digest: u64,
     /// The digest without the calls of tools, or for the system without dates and times.
     pub core: u64,
-    pub bytes: usize,
+    /// The digest of the role and the speaker.
+    pub voice: u64,
     /// A sample of the words of a system prompt.
     words: BTreeSet<u64>,
 }
@@ -95,7 +115,8 @@ impl Gist {
             }
             "tool" | "function" => (Kind::Tool, digest),
             "assistant" => match before_calls(text) {
-                Some(said) => (Kind::Tool, digest_of(said.trim())),
+                Some("") => (Kind::Tool, digest),
+                Some(said) => (Kind::Spoken, digest_of(said.trim())),
                 None => (Kind::Spoken, digest),
             },
             _ => (Kind::Spoken, digest),
@@ -104,7 +125,7 @@ impl Gist {
             kind,
             digest,
             core,
-            bytes: text.len(),
+            voice: digest_of(""),
             words,
         }
     }
@@ -161,6 +182,41 @@ impl Run {
     }
 }
 
+/// A move of all turns from the end of `room` on, which widens that room.
+#[derive(Clone, Debug)]
+pub(in crate::api) struct Shift {
+    pub room: Range<u32>,
+    pub by: u32,
+    /// The id of the first turn that moves, and its version before the move.
+    pub first: String,
+    pub version: u64,
+}
+
+impl Shift {
+    fn parse(text: &str, first: &str) -> Option<Self> {
+        let mut parts = text.split(' ');
+        Some(Self {
+            room: parts.next()?.parse().ok()?..parts.next()?.parse().ok()?,
+            by: parts.next()?.parse().ok()?,
+            version: parts.next()?.parse().ok()?,
+            first: first.to_owned(),
+        })
+    }
+
+    fn text(&self) -> String {
+        let Range { start, end } = self.room;
+        format!("{start} {end} {} {}", self.by, self.version)
+    }
+
+    pub fn to_value(&self) -> Value {
+        Value::Text(self.text())
+    }
+
+    pub fn digest(&self) -> String {
+        derived_id([self.first.as_str(), &self.text()])
+    }
+}
+
 /// A turn that a session has, or had.
 #[derive(Clone, Debug, Default)]
 pub(in crate::api) struct Turn {
@@ -173,36 +229,40 @@ pub(in crate::api) struct Turn {
     pub is_time_assumed: bool,
     pub gist: Gist,
     pub run: Option<Run>,
+    pub source: Option<String>,
+    pub version: u64,
+    pub moving: Option<Shift>,
+    pub room: Option<Range<u32>>,
 }
 
 impl Turn {
     pub fn of(memory: &v1::Memory) -> Option<Self> {
         let (marks, fields) = (memory.message_marks()?, fields_of(memory));
+        let text = |field: &str| fields.get(field).and_then(Value::as_text);
+        let range = |(start, end): (&str, &str)| Some(start.parse().ok()?..end.parse().ok()?);
         Some(Self {
             id: Some(memory.id.clone()),
             is_id_derived: fields.contains_key(ID_DERIVED),
-            alias: fields
-                .get(ALIAS)
-                .and_then(Value::as_text)
-                .map(str::to_owned),
+            alias: text(ALIAS).map(str::to_owned),
             position: marks.turn.position,
             millis: marks.millis,
             is_time_assumed: fields.contains_key(TIME_ASSUMED),
             gist: Gist::of(&marks, marks.text(&memory.content)),
-            run: fields
-                .get(RUN)
-                .and_then(Value::as_text)
-                .and_then(Run::parse),
+            run: text(RUN).and_then(Run::parse),
+            source: text(SOURCE).map(str::to_owned),
+            version: memory.version,
+            moving: text(MOVING).and_then(|it| Shift::parse(it, &memory.id)),
+            room: text(ROOM).and_then(|it| it.split_once(' ')).and_then(range),
         })
     }
 
     /// What is left of a forgotten turn: enough to recognise it, without its text or id.
     pub fn trace(&self) -> Value {
         let Gist { digest, core, .. } = self.gist;
-        let (kind, core) = match self.gist.kind {
-            Kind::Spoken => ("spoken", 0),
-            Kind::Tool => ("tool", core),
-            Kind::System => ("system", core),
+        let kind = match self.gist.kind {
+            Kind::Spoken => "spoken",
+            Kind::Tool => "tool",
+            Kind::System => "system",
         };
         let time = match self.is_time_assumed {
             true => "-".to_owned(),

@@ -12,19 +12,14 @@ use engram_core::time::normalise_validity;
 use engram_core::types::{Values, check_parts_with_values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
-use prost::Message as _;
 
+use super::view::Cursor;
 use crate::api::base::failure::InputError;
 use crate::api::base::input::{self, Requester};
 use crate::api::memories::turns::turn::{Gist, Kind, derived_id};
 
 /// The key under which the command line names a message's file. It is stored in the property `engram`.
 const SOURCE_KEY: &str = "engram_source";
-/// The clients cut a transcript into requests with so many messages, or bytes.
-const CUT_AT_MESSAGES: usize = 128;
-const CUT_AT_BYTES: usize = 512 << 10;
-/// In a request that was cut, a session with less than this share of it is taken to be whole.
-const CUT_SHARE: usize = 8;
 /// Digits of the digest of a request's id.
 const REQUEST_DIGITS: usize = 12;
 
@@ -47,18 +42,20 @@ pub(super) struct Session {
     pub name: String,
     /// At least one.
     pub messages: Vec<Message>,
-    /// The id and, if the continuation has it, the position of the turn with which the previous request ended.
-    pub after: (String, Option<u32>),
-    pub is_cut: bool,
+    pub after: Option<Cursor>,
+    /// The list has no other message, in any request or session.
+    pub is_alone: bool,
     /// With `append`: for each message, the id that it has unless it keeps its own.
     pub appended_ids: Vec<String>,
-    /// The id that release 0.3 gave to the first turn after the prompts. It shows where to look in a long session.
-    pub first_id_of_0_3: Option<String>,
 }
 
 pub(super) struct Batch {
     pub sessions: Vec<Session>,
     pub append: bool,
+    /// Another request goes on with the list.
+    pub more: bool,
+    /// Messages of the request, with those that have no text.
+    pub count: usize,
     /// A digest of the request's id.
     pub request: String,
     scope: Option<Scope>,
@@ -79,7 +76,6 @@ impl Batch {
         scope: Option<Scope>,
     ) -> Result<Self, InputError> {
         let count = request.messages.len();
-        let is_cut = count >= CUT_AT_MESSAGES || request.encoded_len() >= CUT_AT_BYTES;
         let (mut sessions, mut seen) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
         for (place, given) in request.messages.into_iter().enumerate() {
             let given = v1::ChatMessage::from_json(given.to_json());
@@ -104,32 +100,32 @@ impl Batch {
         }
         let client = u128::from_be_bytes(requester.client.0);
         let seed = format!("{client:x}-{}", requester.counter);
+        let is_alone = !request.more && sessions.values().map(Vec::len).sum::<usize>() == 1;
         let session = |(name, messages): (String, Vec<Message>)| {
-            let continuation = request.continuation.remove(&name).unwrap_or_default();
-            let parts = continuation.split_once(':');
-            let after = parts.and_then(|(at, id)| Some((id.to_owned(), Some(at.parse().ok()?))));
-            let (mut appended_ids, mut chain) = (Vec::new(), continuation.clone());
+            let mut chain = request.continuation.remove(&name).unwrap_or_default();
+            let after = chain.split_once(':').and_then(|(position, id)| {
+                let id = stored_id(scope.as_ref().filter(|_| !id.is_empty()), id);
+                let position = position.parse().ok()?;
+                Some(Cursor { id, position })
+            });
+            let mut appended_ids = Vec::new();
             for message in messages.iter().filter(|_| request.append) {
                 chain = derived_id(message.id_parts(&chain, &seed));
                 appended_ids.push(stored_id(scope.as_ref(), &chain));
             }
-            let head = messages.iter().position(|it| it.gist.kind != Kind::System);
-            let first_id_of_0_3 = head.filter(|_| !request.append).map(|head| {
-                let link = |chain: String, it: &Message| derived_id(it.id_parts(&chain, ""));
-                stored_id(scope.as_ref(), &messages[..=head].iter().fold(chain, link))
-            });
             Session {
-                first_id_of_0_3,
                 name,
-                is_cut: is_cut && messages.len() * CUT_SHARE >= count,
                 messages,
-                after: after.unwrap_or((continuation, None)),
+                is_alone: is_alone && after.is_none(),
+                after: after.filter(|_| !request.append),
                 appended_ids,
             }
         };
         Ok(Self {
             sessions: sessions.into_iter().map(session).collect(),
             append: request.append,
+            more: request.more,
+            count,
             request: derived_id([seed.as_str()])[..REQUEST_DIGITS].to_owned(),
             scope,
         })
@@ -150,18 +146,26 @@ impl Batch {
         for session in &self.sessions {
             ids.extend(session.messages.iter().filter_map(|it| it.id.clone()));
             ids.extend_from_slice(&session.appended_ids);
-            ids.extend(session.first_id_of_0_3.clone());
-            let after = (!session.after.0.is_empty()).then(|| self.stored_id(&session.after.0));
+            let after = session.after.as_ref().map(|it| it.id.clone());
             ids.extend(after.filter(|it| input::memory_id("the continuation", it).is_ok()));
         }
         ids
     }
+
+    /// Whether the request ends with a message of the session, and another request follows.
+    pub fn is_cut_in(&self, session: &Session) -> bool {
+        self.more
+            && session
+                .messages
+                .last()
+                .is_some_and(|it| it.place + 1 == self.count)
+    }
 }
 
 impl Session {
-    /// The request has one message of it, with an id, and continues no other request.
-    pub fn is_alone(&self) -> bool {
-        matches!(&self.messages[..], [only] if only.id.is_some()) && self.after.0.is_empty()
+    /// A message that is sent alone under its id is no transcript, so it may bring a forgotten turn back.
+    pub fn is_restored(&self) -> bool {
+        self.is_alone && self.messages[0].id.is_some()
     }
 }
 
@@ -240,7 +244,6 @@ impl Message {
         ]
     }
 
-    /// All callers that send this turn after that one give it the same id, so it is stored once.
     pub fn id_after(&self, previous: &str) -> String {
         let time = self.millis().map(|it| it.to_string()).unwrap_or_default();
         derived_id(self.id_parts(previous, &time))

@@ -1,48 +1,93 @@
 //! AddMessages and ListMessages (ADR 0049).
 //!
-//! A call finds which of its messages their sessions have ([`locate`], [`align`]), gives the new ones their places
-//! ([`plan`]), and writes their links and then the messages. Each write is conditional, and the call starts again if
-//! another has come first. It keeps no state, so any repetition finishes the work.
+//! A call finds which of its messages their sessions have ([`locate`], [`align`]), refuses what is ambiguous ([`doubts`]),
+//! gives the new ones their places ([`place`], [`shift`]), and writes their links and then the messages ([`plan`]). Each
+//! write is conditional, and the call starts again if another has come first. Any repetition finishes the work.
 
 mod align;
 mod batch;
+mod doubts;
 mod locate;
+mod place;
 mod plan;
+mod shift;
 mod view;
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
 use engram_cluster::routing::Deadline;
-use engram_core::command::{Op, OpOutcome, Rejection};
+use engram_core::command::{OpOutcome, Rejection};
 use engram_core::conversation::{MESSAGE_LABEL, MessageMarks};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::text::document::PROPERTY;
-use engram_core::types::Release;
 use engram_core::value::join_properties;
 use engram_proto::convert::{properties_from_api, values_to_api};
-use engram_proto::v1;
+use engram_proto::v1::{self, MessageOutcome};
 use futures::future::try_join_all;
 
 use self::batch::Batch;
-use self::plan::Plan;
+use self::locate::{Attempt, Located, Stored};
+use self::plan::Step;
 use super::TextRoom;
+use crate::api::base::access::rules::stored_bytes;
+use crate::api::base::access::{Amount, Reservation};
 use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
+use crate::api::memories::turns::turn::Shift;
 use crate::api::memories::turns::{
     LastMessages, MESSAGE_ATTEMPTS_MAX, SESSIONS_PER_ROUND, contended,
 };
 use crate::api::memories::update::over_limit;
 
 /// Messages that one call adds.
-const MESSAGES_PER_ADD_MAX: usize = 1_024;
+const MESSAGES_PER_ADD_MAX: usize = 4_096;
+/// Parts of turns that are embedded and written first. While the embedder is fast, each round takes twice as many.
+const FIRST_ROUND_PARTS: usize = 64;
+const LARGEST_ROUND_PARTS: usize = 512;
+const FAST_ROUND: Duration = Duration::from_secs(2);
+/// A call that allows a partial answer begins no round after this time, or after a quarter of its own.
+const PARTIAL_ANSWER_AFTER: Duration = Duration::from_secs(10);
+/// Stored messages that are read at once.
+const MESSAGES_PER_READ: usize = 512;
 /// Messages of a listing that names no limit.
 const MESSAGES_LISTED_DEFAULT: u32 = 100;
 
 /// What the attempts of one call have done.
+#[derive(Default)]
 struct Progress {
-    plan: Plan,
+    response: v1::AddMessagesResponse,
+    /// The outcomes of the messages that were written, by their indexes in the request.
+    written: BTreeMap<usize, MessageOutcome>,
+    /// The ids that new turns could not get.
+    taken: BTreeSet<String>,
     positions: Positions,
     has_written: bool,
+    /// No round begins after this, except the first.
+    last_start: Option<Deadline>,
+}
+
+impl Progress {
+    /// Answers for the messages before the index `end`.
+    fn answer(&mut self, batch: &Batch, steps: &[Step], end: usize) {
+        let skipped = v1::AddedMessage {
+            id: String::new(),
+            outcome: MessageOutcome::Skipped.into(),
+        };
+        self.response.messages = vec![skipped; end];
+        for step in steps.iter().take_while(|it| it.index < end) {
+            let (id, position) = (step.place.id.clone(), step.place.position);
+            let continuation = format!("{position}:{}", batch.plain_id(&id));
+            let session = batch.sessions[step.session].name.clone();
+            self.response.continuation.insert(session, continuation);
+            let outcome = (*self.written.get(&step.index).unwrap_or(&step.outcome)).into();
+            self.response.messages[step.index] = v1::AddedMessage { id, outcome };
+        }
+        self.response.token = Some(self.positions.token());
+    }
 }
 
 impl TextRoom {
@@ -62,19 +107,21 @@ impl TextRoom {
         if space.as_of.is_some() {
             return Err(HistoryFailure::PastIsReadOnly(request.space).into());
         }
-        self.require_nodes_of(Release::THIRD, "a message")?;
-        let reading = Reading::new(&space, freshness, deadline);
+        let (reading, seams) = (
+            Reading::new(&space, freshness, deadline),
+            self.router().seams(),
+        );
+        let time = PARTIAL_ANSWER_AFTER.min(deadline.left(seams) / 4);
         let mut progress = Progress {
-            plan: Plan::new(request.messages.len()),
-            positions: Positions::default(),
-            has_written: false,
+            last_start: request.allow_partial.then(|| self.router().deadline(time)),
+            ..Progress::default()
         };
         let (requester, scope) = (
             self.requester(request.request.as_ref())?,
             space.scope().cloned(),
         );
         let read = move || Batch::read(request, requester, scope);
-        let batch = self.router().seams().blocking(read).await?;
+        let batch = Arc::new(seams.blocking(read).await?);
         let mut is_done = Ok(false);
         for _ in 0..MESSAGE_ATTEMPTS_MAX {
             is_done = Box::pin(self.try_to_add(&reading, &batch, &mut progress)).await;
@@ -83,10 +130,7 @@ impl TextRoom {
             }
         }
         let cause = match is_done {
-            Ok(true) => {
-                progress.plan.response.token = Some(progress.positions.token());
-                return Ok(progress.plan.response);
-            }
+            Ok(true) => return Ok(progress.response),
             Ok(false) => contended(),
             Err(failure) if !progress.has_written => return Err(failure),
             Err(failure) => failure,
@@ -101,57 +145,171 @@ impl TextRoom {
     async fn try_to_add(
         &self,
         reading: &Reading<'_>,
-        batch: &Batch,
+        batch: &Arc<Batch>,
         progress: &mut Progress,
     ) -> Result<bool, Failure> {
-        let (plan, positions) = (&mut progress.plan, &mut progress.positions);
-        let named = self.stored(reading, &batch.ids(), false, positions).await?;
-        for sessions in batch.sessions.chunks(SESSIONS_PER_ROUND) {
-            let mut asked = Vec::new();
-            for session in sessions {
-                asked.push(Box::pin(self.locate_messages(
-                    reading,
-                    (batch, session),
-                    &named,
-                )));
+        let mut steps = loop {
+            let (steps, shifts) = Box::pin(self.plan_messages(reading, batch, progress)).await?;
+            if shifts.is_empty() {
+                break steps;
             }
-            let found = try_join_all(asked).await?;
-            let now = self.router().seams().clock.wall_millis() as i64;
-            for (session, located) in sessions.iter().zip(found) {
-                positions.join(&located.positions);
-                plan.add((batch, session), (&located, &named), now)?;
+            for (number, shift) in shifts {
+                let key = &batch.sessions[number].messages[0].marks.turn;
+                Box::pin(self.shift_turns(reading, key, &shift)).await?;
+            }
+        };
+        steps.sort_by_key(|it| it.index);
+        let _room = Box::pin(self.reserve_turns(reading, &steps)).await?;
+        let (seams, mut done) = (self.router().seams(), 0);
+        let mut size = reading
+            .space
+            .embedder()
+            .map_or(usize::MAX, |_| FIRST_ROUND_PARTS);
+        while let Some(next) = steps[done..].iter().position(|it| it.write.is_some()) {
+            let (first, began) = (done + next, seams.clock.monotonic());
+            if done > 0 && progress.last_start.is_some_and(|it| it.has_passed(seams)) {
+                progress.answer(batch, &steps, steps[first].index);
+                return Ok(true);
+            }
+            let mut parts = 0;
+            let fits = |it: &&Step| {
+                parts += it.parts;
+                parts <= size
+            };
+            done = first + steps[first..].iter().take_while(fits).count().max(1);
+            let round = self.write_turns(reading, batch, &mut steps[first..done], progress);
+            if !Box::pin(round).await? {
+                return Ok(false);
+            }
+            if size < LARGEST_ROUND_PARTS
+                && seams.clock.monotonic().saturating_sub(began) < FAST_ROUND
+            {
+                size *= 2;
             }
         }
-        let (space, deadline) = (reading.space, reading.deadline);
-        // One partition applies its writes in order.
-        let closing = match space.partitions.len() {
-            1 => 0,
-            _ => plan.closing_writes.len(),
+        progress.answer(batch, &steps, batch.count);
+        Ok(true)
+    }
+
+    /// Also returns the moves that sessions need first, each with the index of its session.
+    async fn plan_messages(
+        &self,
+        reading: &Reading<'_>,
+        batch: &Arc<Batch>,
+        progress: &mut Progress,
+    ) -> Result<(Vec<Step>, Vec<(usize, Shift)>), Failure> {
+        let (mut stored, positions) = (Stored::new(), &mut progress.positions);
+        for ids in batch.ids().chunks(MESSAGES_PER_READ) {
+            stored.extend(self.stored(reading, ids, false, positions).await?);
+        }
+        let attempt = Attempt {
+            batch,
+            named: &stored,
+            taken: &progress.taken,
+            now: self.router().seams().clock.wall_millis() as i64,
         };
-        let writes = plan.writes.drain(..).chain(plan.closing_writes.drain(..));
-        let (places, writes): (Vec<usize>, Vec<Op>) = writes.unzip();
-        if space.embedder().is_some() && !writes.is_empty() {
+        let (mut placed, mut shifts) = (Vec::new(), Vec::new());
+        for numbers in Vec::from_iter(0..batch.sessions.len()).chunks(SESSIONS_PER_ROUND) {
+            let mut asked = Vec::new();
+            for number in numbers {
+                asked.push(Box::pin(self.locate_messages(reading, attempt, *number)));
+            }
+            for (number, located) in numbers.iter().zip(try_join_all(asked).await?) {
+                match located {
+                    Located::Places(places) => placed.push((*number, places)),
+                    Located::Blocked(shift) => shifts.push((*number, shift)),
+                }
+            }
+        }
+        let mut unread = Vec::new();
+        for place in placed.iter().flat_map(|it| &it.1) {
+            if place.new.is_none() && !place.id.is_empty() && !stored.contains_key(&place.id) {
+                unread.push(place.id.clone());
+            }
+        }
+        for ids in unread.chunks(MESSAGES_PER_READ) {
+            stored.extend(self.stored(reading, ids, false, positions).await?);
+        }
+        let mut steps = Vec::new();
+        for (number, places) in placed {
+            steps.extend(plan::steps((batch, number), places, &stored)?);
+        }
+        Ok((steps, shifts))
+    }
+
+    /// Holds room in the quota for the new turns alone, so that a full space can still be sent its own list.
+    async fn reserve_turns(
+        &self,
+        reading: &Reading<'_>,
+        steps: &[Step],
+    ) -> Result<Option<Reservation>, Failure> {
+        let (space, mut memories, mut bytes) = (reading.space, 0, 0);
+        let vector = space
+            .embedder()
+            .map_or(0, |_| space.config.dimension as usize * size_of::<f32>());
+        for step in steps {
+            memories += usize::from(step.place.new.is_some());
+            bytes += step
+                .write
+                .as_ref()
+                .map_or(0, |it| it.estimated_bytes() + vector);
+        }
+        if bytes == 0 || !self.has_quota(space) {
+            return Ok(None);
+        }
+        let added = Amount {
+            memories: memories as u64,
+            bytes: stored_bytes(memories, bytes),
+        };
+        self.reserve_planned(space, added, 0).await
+    }
+
+    /// False if another call has written one of the messages meanwhile.
+    async fn write_turns(
+        &self,
+        reading: &Reading<'_>,
+        batch: &Batch,
+        steps: &mut [Step],
+        progress: &mut Progress,
+    ) -> Result<bool, Failure> {
+        let (space, deadline) = (reading.space, reading.deadline);
+        let mut closing = BTreeSet::from_iter(plan::mark_runs(batch, steps));
+        // One partition applies its writes in order.
+        closing.retain(|_| space.partitions.len() > 1);
+        let (mut links, mut writes) = (Vec::new(), Vec::new());
+        for (at, step) in steps.iter_mut().enumerate() {
+            links.append(&mut step.links);
+            writes.extend(step.write.take().map(|it| (at, it)));
+        }
+        writes.sort_by_key(|it| closing.contains(&steps[it.0].index));
+        let (order, writes): (Vec<usize>, Vec<_>) = writes.into_iter().unzip();
+        if space.embedder().is_some() {
             self.inner.room.admit_embeddings().await?;
         }
         let mut prepared = Box::pin(self.prepare(space, writes, deadline)).await?;
-        plan.response.embedded += prepared.embedded;
-        plan.response.cache_hits += prepared.cache_hits;
+        progress.response.embedded += prepared.embedded;
+        progress.response.cache_hits += prepared.cache_hits;
         progress.has_written = true;
         // A stored message vouches for its link.
-        let links = std::mem::take(&mut plan.links);
+        let positions = &mut progress.positions;
         self.write_or_fail(reading, links, positions).await?;
-        let closing = prepared.ops.split_off(places.len() - closing);
-        let mut places = places.into_iter();
+        let closing = prepared.ops.split_off(order.len() - closing.len());
+        let mut order = order.into_iter();
         for ops in [prepared.ops, closing] {
             let mut is_done = true;
             let outcomes = self.write_all(space, ops, deadline, positions).await?;
-            for outcome in outcomes {
-                let place = places.next();
+            for (outcome, at) in outcomes.into_iter().zip(order.by_ref()) {
+                let step = &steps[at];
                 match outcome {
-                    OpOutcome::Remembered { .. } => plan.written.extend(place),
+                    OpOutcome::Remembered { .. } => {
+                        progress.written.insert(step.index, step.outcome);
+                    }
                     OpOutcome::OverLimit => return Err(over_limit().into()),
                     OpOutcome::NoSuchMemory
-                    | OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => is_done = false,
+                    | OpOutcome::Rejected(Rejection::VersionMismatch { .. }) => {
+                        progress.taken.insert(step.place.id.clone());
+                        is_done = false;
+                    }
                     OpOutcome::Rejected(rejection) => return Err(rejection.into()),
                     other => return Err(crate::api::base::writes::unfit(&other)),
                 }
@@ -171,7 +329,6 @@ impl TextRoom {
         input::at_most("limit", "messages", request.limit as usize, LIST_LIMIT_MAX)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        self.require_nodes_of(Release::THIRD, "a message")?;
         let (reading, mut positions) = (
             Reading::new(&space, &freshness, deadline),
             Positions::default(),

@@ -1,30 +1,79 @@
-//! The parts of a session that a call has read, as the row of slots with which a transcript is aligned. No I/O.
+//! The parts of a session that a call has read, as the row of turns with which a list is aligned. No I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::{Range, RangeInclusive};
 
 use engram_proto::v1;
 
-use crate::api::memories::turns::turn::Turn;
+use crate::api::memories::turns::turn::{Kind, Shift, Turn};
 
-/// Vacant positions that one alignment considers, beyond two for each gap.
-const VACANCIES_MAX: usize = 4_096;
-
-#[derive(Clone, Debug)]
-pub(super) enum Slot {
-    Turn(Turn),
-    /// Its turn was removed without a trace.
-    Forgotten(u32),
-    /// A call that has failed, or is still running, has yet to store its turn.
-    Awaited,
-    Unread,
-}
-
-/// The turn with which the previous request of a transcript ended.
+/// The turn with which the previous request of a list ended.
 #[derive(Clone, Debug)]
 pub(super) struct Cursor {
+    /// Empty if it is forgotten.
     pub id: String,
     pub position: u32,
+}
+
+/// The turns after the cursor and the traces of forgotten ones, in the order spoken. An index is a *slot*.
+#[derive(Default)]
+pub(super) struct Row {
+    pub turns: Vec<Turn>,
+    /// The one before each turn, and the one after the last.
+    pub gaps: Vec<Gap>,
+    /// The turns up to the cursor, by id.
+    pub passed: BTreeMap<String, Turn>,
+    /// The last of those, and a trace for the cursor if it is forgotten.
+    behind: Vec<Turn>,
+    /// No spoken turn follows this slot.
+    last_spoken: usize,
+}
+
+/// Positions without a turn or a trace.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Gap {
+    pub is_unread: bool,
+    /// Those that no turn has had. The others, on either side, are of forgotten turns.
+    pub free: Range<u32>,
+    start: u32,
+    end: u32,
+}
+
+impl Gap {
+    /// The first or the last position of a forgotten turn that is left.
+    pub fn take(&mut self, is_from_front: bool) -> Option<u32> {
+        if is_from_front {
+            let position = (self.start..self.free.start).next()?;
+            self.start += 1;
+            return Some(position);
+        }
+        if self.free.is_empty() && self.free.end == self.end && self.start < self.end {
+            self.free = self.end - 1..self.end - 1;
+        }
+        self.end = (self.free.end..self.end).next_back()?;
+        Some(self.end)
+    }
+}
+
+impl Row {
+    /// Whether no spoken turn follows the slot.
+    pub fn ends_at(&self, slot: usize) -> bool {
+        slot >= self.last_spoken
+    }
+
+    /// The spoken turns that are not forgotten.
+    pub fn spoken(&self, slots: Range<usize>) -> impl Iterator<Item = &Turn> {
+        self.turns[slots].iter().filter(|it| is_spoken(it))
+    }
+
+    /// The turns before a slot, the nearest first.
+    pub fn before(&self, slot: usize) -> impl Iterator<Item = &Turn> {
+        self.behind.iter().chain(&self.turns[..slot]).rev()
+    }
+}
+
+fn is_spoken(turn: &Turn) -> bool {
+    turn.id.is_some() && turn.gist.kind == Kind::Spoken
 }
 
 #[derive(Default)]
@@ -72,14 +121,17 @@ impl View {
         self.read.iter().any(|it| it.contains(&position))
     }
 
-    pub fn has(&self, id: &str) -> bool {
-        self.turns.contains_key(id)
+    pub fn ids(&self) -> impl Iterator<Item = &String> {
+        self.turns.keys()
     }
 
-    /// The last turn that exists before a position.
-    pub fn before(&self, position: u32) -> Option<&Turn> {
-        let earlier = self.turns.values().filter(|it| it.position < position);
-        earlier.max_by_key(|it| (it.position, it.millis))
+    pub fn position_of(&self, id: &str) -> Option<u32> {
+        Some(self.turns.get(id)?.position)
+    }
+
+    /// A move that another call has begun.
+    pub fn unfinished_shift(&self) -> Option<Shift> {
+        self.turns.values().find_map(|it| it.moving.clone())
     }
 
     /// The last position that a turn has or had.
@@ -99,32 +151,62 @@ impl View {
         all
     }
 
-    /// The slots after the cursor, for a transcript with `sent` turns.
-    pub fn slots(&self, cursor: Option<&Cursor>, sent: usize) -> Vec<Slot> {
-        let all = self.ordered();
-        let skipped = cursor.map_or(0, |cursor| {
-            let own = all.iter().position(|it| it.id.as_ref() == Some(&cursor.id));
-            let passed = || all.partition_point(|it| it.position <= cursor.position);
-            own.map_or_else(passed, |at| at + 1)
-        });
-        let is_gap = |pair: &&[&Turn]| pair[1].position - pair[0].position > 1;
-        let gaps = 1 + all.windows(2).filter(is_gap).count();
-        let kept = (VACANCIES_MAX / 2 / gaps).min(sent).max(1) as u32;
-        let mut next = cursor.map_or(0, |it| it.position.saturating_add(1));
-        let mut slots = Vec::new();
-        for turn in &all[skipped..] {
-            if next < turn.position {
-                let awaited = self.awaited_from(turn, &all).unwrap_or(u32::MAX);
-                self.add_gap(next..turn.position, awaited, kept, &mut slots);
+    pub fn row(&self, cursor: Option<&Cursor>) -> Row {
+        let (all, mut row) = (self.ordered(), Row::default());
+        let own = cursor.and_then(|own| all.iter().position(|it| it.id.as_ref() == Some(&own.id)));
+        let lost = cursor.filter(|_| own.is_none()).map(|it| it.position);
+        let passed = || all.partition_point(|it| Some(it.position) <= lost);
+        let (passed, turns) = all.split_at(own.map_or_else(passed, |at| at + 1));
+        let with_id = |it: &&Turn| Some((it.id.clone()?, (*it).clone()));
+        row.passed.extend(passed.iter().filter_map(with_id));
+        let last = passed.iter().rfind(|it| it.id.is_some());
+        row.behind.extend(last.map(|it| (*it).clone()));
+        row.behind.extend(lost.map(|position| Turn {
+            position,
+            ..Turn::default()
+        }));
+        let rooms = all.iter().filter_map(|it| it.room.as_ref());
+        let rooms = BTreeMap::from_iter(rooms.map(|it| (it.end, it.start)));
+        let mut next = (row.behind.last()).map_or(0, |it| it.position.saturating_add(1));
+        for (slot, turn) in turns.iter().enumerate() {
+            let (start, end) = (next.min(turn.position), turn.position);
+            let is_whole = |it: &RangeInclusive<u32>| {
+                *it.start() <= start && end <= it.end().saturating_add(1)
+            };
+            let is_unread = start < end && !self.read.iter().any(is_whole);
+            let start = if is_unread { end } else { start };
+            let room = rooms.range(..=end).next_back().filter(|it| *it.0 > start);
+            let free = match room {
+                Some((room_end, room_start)) => start.max(*room_start)..*room_end,
+                None if start == end => end..end,
+                None => {
+                    self.awaited_from(turn, &all, &rooms)
+                        .map_or(end, |it| it.clamp(start, end))..end
+                }
+            };
+            if is_spoken(turn) || is_unread {
+                row.last_spoken = slot;
             }
+            row.gaps.push(Gap {
+                is_unread,
+                free,
+                start,
+                end,
+            });
+            row.turns.push((*turn).clone());
             next = turn.position.saturating_add(1);
-            slots.push(Slot::Turn((*turn).clone()));
         }
-        slots
+        row.gaps.push(Gap {
+            is_unread: false,
+            free: next..u32::MAX,
+            start: next,
+            end: u32::MAX,
+        });
+        row
     }
 
-    /// Where the run of a turn begins, if its last turn is not stored.
-    fn awaited_from(&self, turn: &Turn, all: &[&Turn]) -> Option<u32> {
+    /// Where the run of a turn begins, if its last turn is not stored: that call has failed, or is still running.
+    fn awaited_from(&self, turn: &Turn, all: &[&Turn], rooms: &BTreeMap<u32, u32>) -> Option<u32> {
         let run = turn.run.as_ref()?;
         let from_last = &all[all.partition_point(|it| it.position < run.last)..];
         let mut at_last = from_last.iter().take_while(|it| it.position == run.last);
@@ -132,27 +214,9 @@ impl View {
             let bounds = it.run.as_ref().map(|it| (it.first, it.last));
             it.id.is_none() || bounds == Some((run.first, run.last))
         });
-        (!is_complete && self.is_read(run.last)).then_some(run.first)
-    }
-
-    /// Of each stretch of vacant positions, only `kept` at either end get a slot.
-    fn add_gap(&self, gap: Range<u32>, awaited: u32, kept: u32, slots: &mut Vec<Slot>) {
-        let mut next = gap.start;
-        for read in &self.read {
-            let start = next.max(*read.start());
-            let end = gap.end.min(read.end().saturating_add(1));
-            if start >= end {
-                continue;
-            }
-            slots.extend((next < start).then_some(Slot::Unread));
-            let middle = end.min(start.saturating_add(kept));
-            let vacant = (start..middle).chain(middle.max(end.saturating_sub(kept))..end);
-            slots.extend(vacant.map(|position| match position >= awaited {
-                true => Slot::Awaited,
-                false => Slot::Forgotten(position),
-            }));
-            next = end;
-        }
-        slots.extend((next < gap.end).then_some(Slot::Unread));
+        let has_moved = rooms
+            .values()
+            .any(|start| run.first < *start && *start <= run.last);
+        (!is_complete && !has_moved && self.is_read(run.last)).then_some(run.first)
     }
 }

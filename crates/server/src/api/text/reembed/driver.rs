@@ -19,7 +19,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, unfit};
 use crate::api::base::token::Freshness;
-use crate::api::memories::content::long_turns::{Content, TURN_PART_BYTES_MAX};
+use crate::api::memories::content::long_turns::{Content, TURN_PART_BYTES_MAX, parts_in};
 use crate::api::memories::content::vectors::Embedder;
 use crate::api::text::TextRoom;
 use crate::embedding::EmbedErrorKind;
@@ -37,6 +37,8 @@ const STEP_WAIT: Duration = Duration::from_secs(10);
 const EMBED_WAIT: Duration = Duration::from_secs(120);
 /// Contents that are embedded and staged together.
 const REEMBED_BATCH_MAX: planted::Limit = planted::limit(128, 2);
+/// About the parts of long contents in one batch.
+const REEMBED_BATCH_PARTS: usize = 512;
 /// A longer pause for a provider's rate limit is shown as a failure.
 const RATE_PAUSE_MAX: Duration = Duration::from_secs(120);
 /// Characters of a failure that the cluster map keeps.
@@ -145,9 +147,15 @@ impl Round<'_> {
                 let page = (self.services).unstaged(self.space, *place, query.clone(), deadline);
                 let page = page.await?;
                 tally.add(&page);
-                if !page.contents.is_empty() {
-                    self.stage(*place, &page.contents).await?;
-                    staged += page.contents.len();
+                // A long turn is embedded in parts, and all of a batch must fit into its deadline.
+                let parts = page.contents.iter().map(|it| parts_in(it.content.len()));
+                let batches = parts.sum::<usize>().div_ceil(REEMBED_BATCH_PARTS).max(1);
+                for contents in page
+                    .contents
+                    .chunks(page.contents.len().div_ceil(batches).max(1))
+                {
+                    self.stage(*place, contents).await?;
+                    staged += contents.len();
                     if self.has_failed() {
                         return Ok(staged);
                     }

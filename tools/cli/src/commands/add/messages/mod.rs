@@ -89,9 +89,6 @@ pub(super) async fn run(
     let sent = Box::pin(send::all((spool, &plan), &space, args.append, &bar)).await;
     bar.finish_and_clear();
     let (sent, output) = (sent?, client_args.output);
-    summary.warnings.extend(sent.order.broken.iter().map(|session| {
-        format!("the session {session:?} may be out of order, since new messages precede stored ones; to correct that, forget it and add it again")
-    }));
     (summary.warnings.iter()).for_each(|warning| output.warn(warning));
     let seconds = (seams.clock.monotonic() - began).as_secs_f64();
     let value = json!({
@@ -101,7 +98,7 @@ pub(super) async fn run(
         "changed": sent.changed,
         "unchanged": sent.unchanged,
         "skipped": sent.skipped,
-        "sessions": sent.continuation.len(),
+        "sessions": sent.sessions.len(),
         "embedded": sent.embedded,
         "cache_hits": sent.cache_hits,
         "warnings": summary.warnings,
@@ -199,6 +196,9 @@ impl Reading<'_> {
                 chatgpt::read(&value.text, outbox)
             } else if claude::is_conversation(&fields) {
                 claude::read(&value.text, outbox)
+            } else if claude::is_manifest(&fields) {
+                let reason = "it is the manifest of Claude's export, and has no chats; download the archives that it lists under export_url, and add those";
+                Err(Problem::new(None, reason))
             } else if slack::is_entry(&fields) && !is_mapped {
                 self.slack.read(&value.text, file, outbox)
             } else {

@@ -1,6 +1,6 @@
 //! The checked messages of all inputs, which wait to be sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 
@@ -8,8 +8,6 @@ use engram_client::types as v1;
 use engram_encoding::text::unix_lines;
 use engram_types::limits::{CONTENT_BYTES_MAX, INDEXED_TEXT_BYTES_MAX};
 use engram_types::text::document::is_blank;
-use engram_types::time;
-use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tempfile::SpooledTempFile;
@@ -26,7 +24,6 @@ pub(super) const ID_DIGITS: usize = 32;
 /// In WhatsApp, the digits of an id that depend on neither the speaker nor the session, since both can be renamed.
 pub(super) const STEM_DIGITS: usize = 20;
 
-/// The sessions of WhatsApp and Slack are in the order of their times, and grow at both ends.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) enum Kind {
     WhatsApp,
@@ -51,11 +48,11 @@ pub(super) struct Turn {
 }
 
 /// What one input has of a session.
+#[derive(Clone)]
 pub(super) struct Part {
     /// Ascends with the inputs.
-    pub number: usize,
+    number: usize,
     pub kind: Kind,
-    pub messages: u64,
     bytes: Vec<Range<u64>>,
 }
 
@@ -75,26 +72,16 @@ pub(super) struct Waiting {
     pub id: String,
     pub speaker: String,
     pub text: String,
-    time: Option<String>,
-    properties: WaitingProperties,
-}
-
-#[derive(Deserialize)]
-struct WaitingProperties {
-    thread: Option<IgnoredAny>,
-}
-
-impl Waiting {
-    pub fn millis(&self) -> Option<i64> {
-        time::parse(self.time.as_deref()?).ok()
-    }
-
-    pub fn is_reply(&self) -> bool {
-        self.properties.thread.is_some()
-    }
 }
 
 impl Spool {
+    /// The offsets at which another export of a session begins. Each is a list of its own.
+    pub fn restarts(&self) -> BTreeSet<u64> {
+        let later = self.parts.values().flat_map(|parts| &parts[1..]);
+        let exports = later.filter(|it| it.kind != Kind::Other);
+        exports.map(|it| it.bytes[0].start).collect()
+    }
+
     /// Visits the messages of a part that have a text, each with the bytes of its line.
     pub fn visit<E: From<io::Error>>(
         &mut self,
@@ -235,17 +222,13 @@ impl<'a> Outbox<'a> {
         self.bytes = bytes.end;
         let number = self.part_number;
         match parts.last_mut().filter(|it| it.number == number) {
-            Some(part) => {
-                part.messages += 1;
-                match part.bytes.last_mut().filter(|it| it.end == bytes.start) {
-                    Some(last) => last.end = bytes.end,
-                    None => part.bytes.push(bytes),
-                }
-            }
+            Some(part) => match part.bytes.last_mut().filter(|it| it.end == bytes.start) {
+                Some(last) => last.end = bytes.end,
+                None => part.bytes.push(bytes),
+            },
             None => parts.push(Part {
                 number,
                 kind,
-                messages: 1,
                 bytes: Vec::from([bytes]),
             }),
         }

@@ -6,7 +6,7 @@ use std::io;
 use engram_client::{Error, SpaceClient, types as v1};
 use engram_types::limits::LIST_LIMIT_MAX;
 
-use super::compare::{is_too_old, key_of};
+use super::compare::key_of;
 use super::outbox::{ID_DIGITS, Kind, Part, STEM_DIGITS, Spool};
 use super::whatsapp::PRODUCT;
 use crate::terminal::failure::Failure;
@@ -33,10 +33,7 @@ pub(super) async fn chats(
     if chats.is_empty() {
         return Ok(renamed);
     }
-    let stored = match Box::pin(stored_names(space)).await {
-        Err(error) if is_too_old(&error) => BTreeSet::new(),
-        names => names?,
-    };
+    let stored = Box::pin(stored_names(space)).await?;
     chats.retain(|(name, _)| !stored.contains(*name));
     if chats.is_empty() || stored.is_empty() {
         return Ok(renamed);

@@ -1,6 +1,6 @@
 //! Sends the messages that wait, some thousands at a time.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{HashMap, HashSet};
 use std::io::{self, BufRead as _, Seek as _};
 
 use engram_client::types::{self as v1, MessageOutcome};
@@ -25,39 +25,15 @@ pub(super) struct Sent {
     pub embedded: u64,
     pub cache_hits: u64,
     /// By session.
-    pub continuation: HashMap<String, String>,
-    pub order: Order,
-}
-
-/// Notices the disorder that [`super::compare`] cannot foresee, as in a transcript without ids and times.
-#[derive(Default)]
-pub(super) struct Order {
-    appended: HashSet<String>,
-    /// The sessions in which a stored message came after appended ones.
-    pub broken: BTreeSet<String>,
-}
-
-impl Order {
-    fn note_request(&mut self, sessions: &[String], answers: &[v1::AddedMessage]) {
-        let mut ending_new = HashSet::new();
-        for (session, answer) in sessions.iter().zip(answers) {
-            match answer.outcome() {
-                MessageOutcome::Added => drop(ending_new.insert(session)),
-                MessageOutcome::Changed | MessageOutcome::Unchanged => {
-                    ending_new.remove(session);
-                    self.broken.extend(self.appended.take(session));
-                }
-                MessageOutcome::Skipped | MessageOutcome::Unspecified => {}
-            }
-        }
-        self.appended.extend(ending_new.into_iter().cloned());
-    }
+    continuation: HashMap<String, String>,
+    pub sessions: HashSet<String>,
 }
 
 #[derive(Default)]
 struct Round {
     messages: Vec<v1::Value>,
-    sessions: Vec<String>,
+    /// The next round goes on with its lists.
+    more: bool,
     bytes: usize,
     ids: HashSet<String>,
 }
@@ -69,7 +45,7 @@ pub(super) async fn all(
     bar: &ProgressBar,
 ) -> Result<Sent, Failure> {
     let (mut sent, mut round) = (Sent::default(), Round::default());
-    let mut offset = 0;
+    let (mut offset, restarts) = (0, spool.restarts());
     spool.lines.rewind()?;
     for line in spool.lines.lines() {
         let line = line?;
@@ -81,20 +57,21 @@ pub(super) async fn all(
         if let Some(id) = plan.ids.get(&offset) {
             message["id"] = format!("{id:0ID_DIGITS$x}").into();
         }
-        let is_cut = plan.cuts.contains(&offset);
+        let is_restart = restarts.contains(&offset);
         offset += line.len() as u64 + 1;
         let has_id = |id: &&str| !append && !id.is_empty() && message["text"] != "";
         let id = message["id"].as_str().filter(has_id).map(str::to_owned);
         // Two exports may have the same turn, but one request may not.
         let is_repeated = id.as_ref().is_some_and(|it| round.ids.contains(it));
         let is_full = round.messages.len() == ROUND_MESSAGES || round.bytes >= ROUND_BYTES;
-        if is_repeated || is_cut || is_full {
+        if is_repeated || is_restart || is_full {
+            round.more = is_full && !is_restart;
             Box::pin(sent.send(std::mem::take(&mut round), space, append, bar)).await?;
         }
-        if is_repeated || is_cut {
-            sent.order.appended.clear();
+        if is_repeated || is_restart {
+            sent.continuation.remove(&session);
         }
-        round.sessions.push(session);
+        sent.sessions.insert(session);
         round.ids.extend(id);
         round.bytes += line.len();
         round.messages.push(message.into());
@@ -116,16 +93,12 @@ impl Sent {
         let request = v1::AddMessagesRequest {
             messages: round.messages,
             append,
+            more: round.more,
             continuation: std::mem::take(&mut self.continuation),
             ..Default::default()
         };
-        let mut done = 0;
-        let show = |it: &v1::AddMessagesResponse| {
-            let sessions = round.sessions.get(done..).unwrap_or_default();
-            self.order.note_request(sessions, &it.messages[done..]);
-            done = it.messages.len();
-            bar.set_position(before + done as u64);
-        };
+        let show =
+            |it: &v1::AddMessagesResponse| bar.set_position(before + it.messages.len() as u64);
         let answer = space.add_messages_with_progress(request, show).await;
         let answer = answer.map_err(|mut error| {
             if before > 0 {

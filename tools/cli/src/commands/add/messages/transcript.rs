@@ -2,7 +2,7 @@
 //!
 //! Each list or request is a session.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 
 use engram_client::types as v1;
 use serde_json::value::RawValue;
@@ -28,6 +28,8 @@ pub(super) struct Transcript<'a> {
     /// The session of the present file, and a digest of its path if that has named the session.
     session: String,
     source: Option<String>,
+    /// The digest of the path of the file that has named each session.
+    sources: HashMap<String, String>,
     /// Lists and requests of the file so far.
     lists: usize,
     /// The session of the list at the top.
@@ -42,6 +44,7 @@ impl<'a> Transcript<'a> {
             ids: HashSet::new(),
             session: String::new(),
             source: None,
+            sources: HashMap::new(),
             lists: 0,
             list_session: String::new(),
         }
@@ -111,7 +114,8 @@ impl<'a> Transcript<'a> {
     ) -> Result<(), Problem> {
         let message = self.keys.read(given, shared);
         let mut message: v1::ChatMessage = message.map_err(|reason| Problem::new(None, reason))?;
-        if message.session.is_empty() {
+        let is_named = !message.session.is_empty();
+        if !is_named {
             session.clone_into(&mut message.session);
         }
         // An item that only refers to another has no text.
@@ -122,10 +126,19 @@ impl<'a> Transcript<'a> {
                 let reason = format!("an earlier message has its id, {:?}", message.id);
                 return Err(Problem::new(None, reason));
             }
-            let rest = message.session.strip_prefix(&self.session);
-            let is_of_file = rest.is_some_and(|it| it.is_empty() || it.starts_with('#'));
-            let source = self.source.as_ref().filter(|_| is_of_file);
-            (message.properties).extend(source.map(|it| (SOURCE_KEY.to_owned(), json!(it).into())));
+        }
+        let rest = message.session.strip_prefix(&self.session);
+        let is_of_file = !is_named && rest.is_some_and(|it| it.is_empty() || it.starts_with('#'));
+        if let Some(source) = self.source.as_ref().filter(|_| is_of_file) {
+            let first = self.sources.entry(self.session.clone());
+            if first.or_insert_with(|| source.clone()) != source {
+                let reason = format!(
+                    "another file has its name, and both would be the session {:?}; add the directory that has both, or each with its own --session",
+                    self.session
+                );
+                return Err(Problem::new(None, reason));
+            }
+            (message.properties).insert(SOURCE_KEY.to_owned(), json!(source).into());
         }
         Ok(outbox.push(message)?)
     }
