@@ -27,6 +27,12 @@ async def test_a_directory_is_added_and_kept_current(database, empty_space, tmp_
     with pytest.raises(eg.InvalidError, match="damaged"):
         await space.add_files(tmp_path / "cut.xlsx")
 
+    for file in tmp_path.iterdir():
+        file.unlink()
+    with pytest.raises(eg.EngramError, match="has become empty"):
+        await space.add_files(tmp_path)
+    assert (await space.add_files(tmp_path, confirm=True)).removed == 1
+
 
 def test_a_file_goes_to_a_scope_of_an_open_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)

@@ -83,6 +83,22 @@ async def test_items_come_back_exactly(space):
     assert await session.get_items() == items
 
 
+async def test_the_parts_of_a_large_item_go_with_it(space):
+    from engram_graph.openai_agents import EngramSession
+
+    ann = space.scope("ann")
+    item = {"type": "reasoning", "summary": [], "encrypted_content": "A" * 500_000}
+    for remove in (
+        lambda id: ann.forget(id, purge=True),
+        lambda id: ann.forget_where('property.engram.session = "s"', purge=True),
+        lambda id: ann.query("MATCH (n {_id: $id}) DETACH DELETE n", {"id": id}),
+    ):
+        await EngramSession(ann, "s").add_items([item])
+        assert ann.count() == 4
+        remove(ann.messages("s")[0].id)
+        assert ann.count() == 0
+
+
 async def test_an_adk_agent_remembers_an_earlier_session(space):
     from google.adk import Agent, Runner
     from google.adk.models import BaseLlm, LlmResponse

@@ -2,7 +2,7 @@
 
 An item is a message, whose text is what a search finds, and whose property `openai_item` is the
 item as JSON. An item that is too large for a property, such as one with an image, is cut into
-*parts*: memories without content, which are written before their message and forgotten after it.
+*parts*: memories without content, which are written before their message and removed with it.
 """
 
 import asyncio
@@ -23,6 +23,7 @@ PART_BYTES_MAX = 192 << 10
 """JSON in one memory, which keeps it within the limit of its properties."""
 
 _ITEM, _PARTS, _PART_LABEL = "openai_item", "openai_parts", "openai:part"
+_PART_OF = "openai_part_of"
 _TEXT_KEYS = ("text", "content", "refusal", "transcript", "output", "stdout", "stderr")
 _ARGUMENT_KEYS = ("arguments", "input", "action", "queries", "code")
 _ROLES = ("user", "assistant", "system", "developer")
@@ -69,17 +70,17 @@ class EngramSession(SessionABC):
         self.space.add_messages(turns, session=self.session_id, append=True)
 
     def _payload(self, encoded: str) -> dict[str, Any]:
-        """Returns the property that gives the item back, after it has written any parts."""
+        """Returns the keys that give the item back, after it has written any parts."""
         if len(encoded) <= PART_BYTES_MAX:
             return {_ITEM: encoded}
-        ids = []
+        ids, message = [], new_memory_id()
         for start in range(0, len(encoded), PART_BYTES_MAX):
-            properties = {_ITEM: encoded[start : start + PART_BYTES_MAX]}
+            properties = {_ITEM: encoded[start : start + PART_BYTES_MAX], _PART_OF: message}
             part = self.space.remember(
                 id=new_memory_id(), labels=[_PART_LABEL], properties=properties
             )
             ids.append(part.id)
-        return {_PARTS: ids}
+        return {"id": message, _PARTS: ids}
 
     def _item_of(self, message: Message) -> TResponseInputItem:
         item: Any
@@ -100,21 +101,14 @@ class EngramSession(SessionABC):
     def _pop(self) -> TResponseInputItem | None:
         while last := self.space.messages(self.session_id, last=1):
             item = self._item_of(last[0])
-            if self._forget(last[0]):
+            if self.space.forget(last[0].id):
                 return item
         return None
 
     def _clear(self) -> None:
         # A filter would also match the sessions of this name in every scope.
         for message in self.space.messages(self.session_id):
-            self._forget(message)
-
-    def _forget(self, message: Message) -> bool:
-        """False if another caller came first."""
-        existed = self.space.forget(message.id)
-        for id in message.properties.get(_PARTS, ()):
-            self.space.forget(id)
-        return existed
+            self.space.forget(message.id)
 
 
 def _turn(item: Mapping[str, Any]) -> dict[str, Any]:

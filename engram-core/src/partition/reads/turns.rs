@@ -10,7 +10,7 @@ use crate::partition::indexes::attributes::Attributes;
 use crate::scope::Scope;
 use crate::text::document::PROPERTY;
 use crate::text::{Statistics, Term};
-use crate::types::{Memory, MemoryHash};
+use crate::types::{Memory, MemoryHash, MemoryId};
 
 /// Gives the terms that ask about the partition their frequencies.
 pub(super) fn answer_probes(
@@ -90,6 +90,16 @@ impl Partition {
         }
         self.health.check()?;
         Ok(found.into_values().collect())
+    }
+
+    /// A stored memory, also if reads hide it.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn memory_even_if_expired(&self, id: &MemoryId) -> Result<Option<Memory>, ReadError> {
+        let record = self.view().record(id.hash())?;
+        self.health.check()?;
+        Ok(record.map(|it| it.memory))
     }
 
     pub(super) fn view_and_attributes(&self) -> (PartitionView, Arc<Attributes>) {

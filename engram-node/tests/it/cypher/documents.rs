@@ -79,10 +79,6 @@ async fn a_write_reaches_all_chunks_of_a_document_or_is_refused() {
     add(&space, "long", &["Lisbon", "Porto"]).await;
     for (statement, code) in [
         (
-            "MATCH (n {_id: 'long'}) SET n.private = true",
-            "CHUNKED_DOCUMENT",
-        ),
-        (
             "MATCH (n {_id: 'long'}) SET n._content = 'new'",
             "CHUNKED_DOCUMENT",
         ),
@@ -97,6 +93,10 @@ async fn a_write_reaches_all_chunks_of_a_document_or_is_refused() {
         .run("CALL engram.pageRank() YIELD node, score SET node.rank = score")
         .await;
     assert_eq!(listed(&space, "property.rank > 0").await.len(), 2);
+    space
+        .run("MATCH (n {_id: 'long'}) SET n.private = true")
+        .await;
+    assert_eq!(listed(&space, "property.private = true").await.len(), 2);
     assert_eq!(found(&space, "Lisbon").await, ["long"]);
     node.close().await;
 }

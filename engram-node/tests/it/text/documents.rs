@@ -20,8 +20,7 @@ fn a_write_to_one_chunk_of_several_is_refused() {
     let (project, later) = with_long_document();
     let before = project.list("");
     for words in [
-        &["update", "s", "a.md", "--property", "owner=u2"][..],
-        &["update", "s", &later[0], "--content", "other"],
+        &["update", "s", &later[0], "--content", "other"][..],
         &["remember", "s", "redacted", "--id", "a.md"],
     ] {
         let output = project.run_with(words, "");
@@ -30,6 +29,73 @@ fn a_write_to_one_chunk_of_several_is_refused() {
         assert!(said.contains("CHUNKED_DOCUMENT"), "{words:?}: {said}");
     }
     assert_eq!(project.list(""), before);
+}
+
+#[test]
+fn what_users_set_reaches_all_chunks_and_outlasts_an_edit() {
+    let project = Project::new();
+    project.json(&["space", "create", "s", "--keywords", "--partitions", "3"]);
+    for scope in [&[][..], &["--scope", "ann"]] {
+        let run = |words: &[&str]| project.json(&[words, scope].concat());
+        let count = |filter: &str| run(&["count", "s", "--filter", filter])["count"].as_u64();
+        let write = |matter: &str, count| {
+            project.write(
+                "pay.md",
+                format!("---\n{matter}\n---\n{}", sections("pay", count)),
+            )
+        };
+        let set = r#"label = "private" and label = "hr" and property.owner = "ann""#;
+        write("status: open\ndraft: true", 3);
+        run(&["add", "s", "pay.md", "--label", "hr"]);
+        run(&[
+            "update",
+            "s",
+            "pay.md",
+            "--label",
+            "private",
+            "--property",
+            "owner=ann",
+            "--expires-in",
+            "30d",
+        ]);
+        assert_eq!(count(set), count("property.draft = true"));
+        for sections in [6, 1, 4] {
+            write("status: done", sections);
+            let chunks = run(&["add", "s", "pay.md"])["chunks"].as_u64();
+            assert_eq!(
+                count(&format!(r#"{set} and property.status = "done""#)),
+                chunks
+            );
+            assert_eq!(count("exists(property.draft)"), Some(0));
+            let stored = list(&run(&["list", "s", "--all"])["memories"]);
+            assert!(
+                stored.iter().all(|it| it["expires_at_millis"].is_u64()),
+                "{stored:?}"
+            );
+        }
+        run(&["update", "s", "pay.md", "--remove-label", "private"]);
+        assert_eq!(count(r#"label = "private""#), Some(0));
+        run(&["forget", "s", "pay.md"]);
+    }
+}
+
+#[test]
+fn a_directory_that_has_become_empty_removes_nothing_until_confirmed() {
+    let project = Project::new();
+    project.write("disk/a.txt", "the ferry leaves at seven");
+    project.write("other/b.txt", "the lock opens at eight");
+    project.add(&["disk", "other"]);
+    fs::remove_file(project.at("disk/a.txt")).unwrap();
+    project.write("other/c.txt", "the quay is closed");
+    for flags in [&[][..], &["--watch"]] {
+        let refusal = project.error(&[&["add", "s", "disk", "other"], flags].concat(), 4);
+        assert!(refusal.contains("disk has become empty"), "{refusal}");
+    }
+    assert_eq!(project.documents(), ["disk/a.txt", "other/b.txt"]);
+    assert_eq!(
+        counts(&project.add(&["disk", "other", "--yes"])),
+        [1, 1, 1, 0]
+    );
 }
 
 #[test]

@@ -246,3 +246,65 @@ async fn in_200_histories_only_the_version_of_the_asked_time_is_found() {
     }
     local.close().await;
 }
+
+#[test]
+fn an_expired_version_gives_way_and_an_expired_turn_stays_away() {
+    let project = Project::new();
+    project.json(&["space", "create", "s", "--keywords", "--partitions", "3"]);
+    project.write("lisbon.md", super::sections("Lisbon", 3));
+    project.add(&["lisbon.md", "--valid-from", "2020"]);
+    for (id, from, old) in [("oslo", "2022", "lisbon.md"), ("paris", "2024", "oslo")] {
+        project.json_with(
+            &[
+                "add",
+                "s",
+                "--id",
+                id,
+                "--valid-from",
+                from,
+                "--supersedes",
+                old,
+            ],
+            id,
+        );
+    }
+    project.write(
+        "chat.jsonl",
+        r#"[{"id": 1, "text": "Hi"}, {"id": 2, "text": "Bye"}]"#,
+    );
+    project.add(&["--messages", "chat.jsonl"]);
+    for id in ["2", "oslo"] {
+        project.json(&["update", "s", id, "--expires-in", "1s"]);
+    }
+    let chunks = project
+        .list(r#"property.engram.document = "lisbon.md""#)
+        .len();
+    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
+    runtime.block_on(async {
+        // The sweep runs only while the database is open.
+        let local = engram_node::local::open(project.at("memory"))
+            .await
+            .expect("it opens");
+        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+        for _ in 0..100 {
+            if project
+                .list("property.engram_valid_to = 1704067200000")
+                .len()
+                == chunks
+            {
+                break;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
+        }
+        local.close().await;
+    });
+    assert_eq!(
+        project
+            .list("property.engram_valid_to = 1704067200000")
+            .len(),
+        chunks
+    );
+    assert_eq!(project.add(&["--messages", "chat.jsonl"])["skipped"], 1);
+    project.json(&["forget", "s", "paris", "--purge"]);
+    assert!(project.list("exists(property.engram_valid_to)").is_empty());
+}

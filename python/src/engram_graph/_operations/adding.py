@@ -29,13 +29,16 @@ class Adding(SpaceBase):
         format: str | None = None,
         links: bool = True,
         remove: bool = True,
+        confirm: bool = False,
         valid_from: Time | None = None,
         valid_to: Time | None = None,
     ) -> AddedFiles:
         """Adds files and directories as `engram add` does. It needs the `engram` binary.
 
         Adding them again writes only what changed. Unless `remove` is False, it also removes the
-        documents whose files are gone from these paths. `id` and `title` apply to a single file.
+        documents whose files are gone from these paths. A directory that has become empty, or a
+        record with the id of another memory, is refused unless you `confirm`.
+        `id` and `title` apply to a single file.
         """
         named = [paths] if isinstance(paths, str | os.PathLike) else list(paths)
         if not named:
@@ -49,6 +52,7 @@ class Adding(SpaceBase):
             "format": format,
             "no-links": not links,
             "no-remove": not remove,
+            "yes": confirm,
             "valid-from": time_text(valid_from) or None,
             "valid-to": time_text(valid_to) or None,
         }

@@ -72,6 +72,11 @@ impl MemoriesRoom {
             return Ok(0);
         };
         let has_text = space.text.is_some();
+        if has_text {
+            let due = (now_millis, EXPIRED_PER_SWEEP_MAX);
+            let prepared = Box::pin(self.prepare_expiry(space, Arc::clone(&partition), due)).await;
+            prepared.inspect_err(|_| stalled.extend([space.config.space]))?;
+        }
         let find = move || {
             let ids = partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX)?;
             let (mut plain, mut linking, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());

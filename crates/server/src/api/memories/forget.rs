@@ -83,7 +83,7 @@ impl MemoriesRoom {
             Box::pin(self.purge_in_branches(&reading, &request.id, &mut branches)).await?;
             Box::pin(self.purge_former_names(&reading, (&former_names, &[]), &spared)).await?;
         }
-        let may_have_marks = Box::pin(self.trace_message(&reading, &request)).await;
+        let may_have_marks = Box::pin(self.prepare_forget(&reading, &request)).await?;
         let newest_millis = match may_have_marks && !purge {
             true => self.newest_chunk_millis(&reading, &request.id).await?,
             false => None,

@@ -117,6 +117,7 @@ impl MemoriesRoom {
             let hash = |memory: &v1::Memory| input::memory_id("id", &memory.id).map(|id| id.hash());
             let hashes: Vec<_> = page.memories.iter().map(hash).collect::<Result<_, _>>()?;
             let ids = Vec::from_iter(page.memories.iter().map(|memory| memory.id.clone()));
+            Box::pin(self.prepare_removal(reading, &page.memories, request.purge)).await?;
             let targets = self.targets_of(reading, &hashes).await?;
             if request.purge {
                 // Also before: a repetition cannot find the names of a memory that is gone.
@@ -134,7 +135,6 @@ impl MemoriesRoom {
                 self.detach_listed(reading, request, &hashes, progress)
                     .await?;
             }
-            Box::pin(self.trace_messages(reading, &page.memories)).await;
             let mut repair = Repair::of_names(targets);
             repair.purge = request.purge;
             let intent = match !request.purge && page.memories.iter().any(has_marks) {

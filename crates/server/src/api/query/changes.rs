@@ -11,6 +11,7 @@ use engram_core::limits::{
     COMMAND_BYTES_MAX, EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, INDEXED_VALUES_MAX,
 };
 use engram_core::text::document::PROPERTY;
+use engram_core::time::SUPERSEDES;
 use engram_core::transaction::{EdgeEdit, SCHEMA_ID, SCHEMA_LABEL};
 use engram_core::types::{
     EdgeKey, Embedding, MemoryHash, MemoryId, Relation, Unit, Value as Stored, Values,
@@ -62,7 +63,7 @@ pub struct Draft {
 pub struct Orphans {
     /// Their later chunks.
     pub documents: BTreeSet<MemoryId>,
-    /// Unless something else links to them.
+    /// Unless something else links to them. Also the versions that the nodes have superseded, which hold again.
     pub names: BTreeSet<MemoryHash>,
 }
 
@@ -200,7 +201,8 @@ impl Builder<'_> {
             let [from, to] = [ends.start, ends.end].map(|it| self.store.place_of(it).1);
             if deleted.contains(&from)
                 && !deleted.contains(&to)
-                && is_name_id(&self.store.element_id(ends.end)?)
+                && (self.store.key_of(it.handle)?.1.relation.type_name() == SUPERSEDES
+                    || is_name_id(&self.store.element_id(ends.end)?))
             {
                 self.draft.orphans.names.insert(to);
             }

@@ -101,14 +101,18 @@ impl QueryRoom {
             repair.chunks.push(Chunks::Forgotten(first));
         }
         repair.unlinked.extend(&draft.orphans.names);
+        let departure = Box::pin(self.departure_by(&reading, &draft.ops)).await?;
         let mut intent = self.intend(&space, &repair).await;
         let committed = propose(link, draft).await;
         self.discard_if_refused(&mut intent, committed.as_ref().err())
             .await;
         let mut positions = committed?;
+        // Only now: a write to the turns beside the deleted ones would conflict with the transaction.
+        let departed = Box::pin(self.settle_departure(&reading, departure, false)).await;
         let repaired = self
             .fulfil(&reading, (repair, intent), &mut positions)
-            .await;
+            .await
+            .and(departed);
         repaired.map(|()| positions).map_err(|cause| {
             let what = "the transaction was committed, but the chunks and names of its documents are not up to date";
             let cause = cause.to_string();

@@ -4,14 +4,14 @@
 //! of their validity and links itself there. After each link it reads the links beside it, and orders their versions
 //! too: of two calls at once, at least one sees the other.
 //!
-//! What must hold: an end only ever moves earlier, so steps can be repeated in any order.
+//! What must hold: a call only ever moves an end earlier, so steps can be repeated in any order.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use engram_cluster::routing::Deadline;
-use engram_core::command::{Op, OpOutcome, PutEdge, Rejection, Update};
+use engram_core::command::{Op, OpOutcome, Rejection, Update};
 use engram_core::time::{Now, SUPERSEDES, Validity};
-use engram_core::types::{Release, Values};
+use engram_core::types::{Release, Value};
 use engram_proto::v1::{self, neighbors_request::Direction};
 
 use super::TextRoom;
@@ -21,6 +21,7 @@ use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
 use crate::api::memories::consolidate::validity::properties_of;
 use crate::api::memories::documents::{document_of, is_part_of_document};
+use crate::api::memories::fact_versions::{OWN_END, version_link};
 use crate::api::memories::update::over_limit;
 
 /// Versions of a fact that one call passes on its way from the one that it names to its own place.
@@ -262,17 +263,7 @@ impl Chain<'_> {
 
     async fn link(&mut self, earlier: &Version, later: &Version) -> Result<(), Failure> {
         self.begin(later).await?;
-        let edge = v1::OutEdge {
-            to: earlier.id.clone(),
-            relation: SUPERSEDES.to_owned(),
-            ..Default::default()
-        };
-        let link = Op::PutEdge(PutEdge {
-            from: input::memory_id("id", &later.id)?,
-            edge: input::out_edge(&edge)?,
-            properties: Values::new(),
-            replace: true,
-        });
+        let link = version_link(&later.id, &earlier.id)?;
         self.has_written = true;
         (self
             .services
@@ -314,6 +305,12 @@ impl Chain<'_> {
                     let mut update = Update::new(input::memory_id("id", &memory.id)?);
                     update.expected = input::expected(Some(memory.version));
                     update.set_properties = properties;
+                    let stored = memory.validity();
+                    let own = stored
+                        .to
+                        .filter(|_| bounds.is_superseded && !stored.is_superseded);
+                    (update.set_properties)
+                        .extend(own.map(|it| (OWN_END.to_owned(), Value::Integer(it.into()))));
                     updates.push(Op::Update(update));
                 }
             }

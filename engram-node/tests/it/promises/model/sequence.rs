@@ -335,6 +335,39 @@ impl Sequence {
     }
 
     async fn step(&mut self, nodes: &Nodes, step: Step) -> Checked {
+        let (Step::Forget(_, id) | Step::Expire(_, id) | Step::Purge(_, id)) = &step else {
+            return Box::pin(self.take(nodes, step)).await;
+        };
+        let [old, new] = MESSAGES;
+        if id != new || !self.is_message(id) {
+            return Box::pin(self.take(nodes, step)).await;
+        }
+        // The removal of a later version changes the one that it has superseded.
+        let before = self.ended_at(nodes, old).await?;
+        Box::pin(self.take(nodes, step)).await?;
+        let after = self.ended_at(nodes, old).await?;
+        for place in before.into_iter().filter(|it| !after.contains(it)) {
+            let markers = self.states[&place].markers_of(old);
+            self.oracle.record(place, old, Change::Version(markers));
+        }
+        Ok(())
+    }
+
+    /// The places at which the memory is superseded.
+    async fn ended_at(&self, nodes: &Nodes, id: &str) -> Result<Vec<Place>, Error> {
+        let mut places = Vec::new();
+        for place in self.oracle.places() {
+            let memory = self.space(nodes, place).get(id).await?;
+            places.extend(
+                memory
+                    .filter(|it| it.validity().is_superseded)
+                    .map(|_| place),
+            );
+        }
+        Ok(places)
+    }
+
+    async fn take(&mut self, nodes: &Nodes, step: Step) -> Checked {
         self.log.push(format!("{step:?}"));
         match step {
             Step::Write(at, id, marker) => Box::pin(self.write(nodes, at, &id, marker)).await,

@@ -39,11 +39,19 @@ pub(super) struct Found {
     set_aside: BTreeSet<String>,
     /// The origins of the changed and the missing files, if all others are known to be stored as they are.
     pub touched: Option<BTreeSet<String>>,
+    /// The origins of the roots that have files outside a limited walk.
+    pub occupied: BTreeSet<String>,
 }
 
 impl Found {
     pub fn has(&self, origin: &str) -> bool {
         self.positions.contains_key(origin) || self.set_aside.contains(origin)
+    }
+
+    pub fn has_any_beneath(&self, root: &Root) -> bool {
+        let mut origins = self.positions.keys().chain(&self.set_aside);
+        self.occupied.contains(&root.origin)
+            || origins.any(|it| Path::new(it).starts_with(&root.origin))
     }
 
     /// Takes files out of `inputs`, which must have no pipe.

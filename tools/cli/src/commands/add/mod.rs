@@ -43,6 +43,8 @@ use crate::terminal::output::hex;
 use crate::terminal::progress::{Progress, counted};
 use crate::terminal::text::shell_word;
 
+/// The property that tells the server which labels and properties come from options.
+const OPTIONS: &str = "engram_options";
 const BAR_TICK: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
@@ -103,6 +105,10 @@ pub struct AddArgs {
     /// Keep the documents that came from these paths earlier and are gone
     #[arg(long)]
     no_remove: bool,
+    /// Confirm the removal of all documents of a directory that has become empty, and that records
+    /// replace memories from another source
+    #[arg(long, conflicts_with = "messages")]
+    yes: bool,
     /// Keep running, and add each change in the directories as it is saved. With --output json, each
     /// run is one line
     #[arg(long, requires = "paths", conflicts_with_all = ["messages", "id", "title", "supersedes"])]
@@ -172,7 +178,10 @@ async fn store(
     if let Some(id) = &args.supersedes {
         check_superseded(&space, id, &checked).await?;
     }
-    let stored = compare(&space, &mut found, &checked, summary).await?;
+    let stored = compare(&space, &mut found, (&checked, args.yes), summary).await?;
+    if !(args.yes || args.no_remove) {
+        stored.check_emptied(&found)?;
+    }
     linker.cover(&found);
     let touched = found.touched.take();
     let bar = Progress::Shown.bar("add", Some(checked.documents));
@@ -315,11 +324,11 @@ async fn prepare_space(
     Ok(())
 }
 
-/// Settles the ids of the files, and warns of what would be replaced unexpectedly.
+/// Settles the ids of the files, and refuses what would be replaced unexpectedly.
 async fn compare(
     space: &SpaceClient,
     found: &mut Found,
-    checked: &Checked,
+    (checked, is_confirmed): (&Checked, bool),
     summary: &mut Summary,
 ) -> Result<Stored, Failure> {
     let stored = Stored::list(space, found).await?;
@@ -335,10 +344,16 @@ async fn compare(
     let replaced = stored
         .replaced_by_records(space, &found.inputs, checked)
         .await?;
-    if replaced > 0 {
-        let count = counted(replaced, "record replaces", "records replace");
-        let warning = format!("{count} a memory with the same id from another source");
-        summary.warnings.push(warning);
+    if replaced > 0 && !is_confirmed {
+        let count = counted(replaced, "record has", "records have");
+        let message = format!(
+            "{count} the id of a memory from another source, and would replace it; nothing was stored"
+        );
+        return Err(Failure::new(
+            Exit::Refused,
+            message,
+            "other ids or another --scope; or the same command with --yes",
+        ));
     }
     Ok(stored)
 }
@@ -407,6 +422,7 @@ impl Adding<'_> {
                 return Err(Failure::usage(message, "the same command with --id"));
             }
             document.origin.clone_from(&origin);
+            self.name_options(&mut document);
             let directory = directory
                 .as_deref()
                 .map(|it| (DIRECTORY.to_owned(), Value::from(it).into()));
@@ -424,6 +440,16 @@ impl Adding<'_> {
         document.labels.extend(self.args.labels.iter().cloned());
         if let Some(title) = &self.args.title {
             document.title.clone_from(title);
+        }
+    }
+
+    /// What options have set stays when the document is added again without them.
+    fn name_options(&self, document: &mut v1::Document) {
+        let labels = self.args.labels.iter().map(|it| format!(":{it}"));
+        let keys = self.properties.keys().map(|it| format!(".{it}"));
+        let names = Vec::from_iter(labels.chain(keys));
+        if !names.is_empty() {
+            (document.properties).insert(OPTIONS.to_owned(), Value::from(names).into());
         }
     }
 

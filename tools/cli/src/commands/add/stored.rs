@@ -15,6 +15,8 @@ use engram_types::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT};
 use super::check::Checked;
 use super::find::{Found, Root};
 use super::input::Input;
+use crate::terminal::failure::{Exit, Failure};
+use crate::terminal::progress::counted;
 
 /// The property with the directory in which a file was first found.
 pub(super) const DIRECTORY: &str = "engram_directory";
@@ -88,7 +90,7 @@ impl Stored {
         Ok(moved)
     }
 
-    /// How many records have the id of a memory that came from elsewhere.
+    /// How many records have the id of a memory that came from elsewhere, except from a file of records that is gone.
     pub async fn replaced_by_records(
         &self,
         space: &SpaceClient,
@@ -104,13 +106,36 @@ impl Stored {
         let taken = origins(space, &ids).await?;
         let is_foreign = |(id, stored): &(String, Option<StoredDocument>)| {
             let origin = stored.as_ref().map_or("", |stored| &stored.origin);
-            new.get(id.as_str()).is_some_and(|own| *own != origin)
+            let has_moved = stored.as_ref().is_some_and(|it| it.is_record) && is_gone(origin);
+            !has_moved && new.get(id.as_str()).is_some_and(|own| *own != origin)
         };
         Ok(taken.into_iter().filter(is_foreign).count() as u64)
     }
 
     fn has(&self, id: &str, origin: &str) -> bool {
         self.0.get(id).is_some_and(|stored| stored.origin == origin)
+    }
+
+    /// A directory without any file may be a disk that is not mounted.
+    pub fn check_emptied(&self, found: &Found) -> Result<(), Failure> {
+        let roots = found.roots.iter();
+        for root in roots.filter(|it| it.is_directory && !found.has_any_beneath(it)) {
+            let is_lost = |it: &&StoredDocument| {
+                Path::new(&it.origin).starts_with(&root.origin) && is_gone(&it.origin)
+            };
+            let count = self.0.values().filter(is_lost).count() as u64;
+            if count > 0 {
+                let (path, count) = (&root.origin, counted(count, "document", "documents"));
+                return Err(Failure::new(
+                    Exit::Refused,
+                    format!(
+                        "{path} has become empty, as a disk that is not mounted does; adding it would remove {count}, so nothing was changed"
+                    ),
+                    "the same command once the files are back; or with --yes, to remove them",
+                ));
+            }
+        }
+        Ok(())
     }
 
     /// The documents that were not `added`, and whose file was `read` to its end, was deleted, or is now

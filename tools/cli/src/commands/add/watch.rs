@@ -193,6 +193,11 @@ impl Watch<'_> {
                 self.is_current = true;
                 return Ok(Summary::default());
             }
+            let gone = BTreeSet::from_iter(&missing);
+            let has_files = |root: &&String| {
+                origins_within(known, Path::new(root)).any(|it| !gone.contains(it))
+            };
+            found.occupied = self.roots.iter().filter(has_files).cloned().collect();
             let changed = found.inputs.iter().map(|it| &it.origin);
             let touched = BTreeSet::from_iter(changed.chain(&missing).cloned());
             // After a failure, what is stored of these files is unknown.

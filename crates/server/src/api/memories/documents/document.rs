@@ -17,6 +17,7 @@ use engram_core::value::split_properties;
 use engram_proto::convert::{DecodeError, values_from_api, values_to_api};
 use engram_proto::v1;
 
+use super::kept::{GIVEN, take_given};
 use super::pages::Pages;
 use crate::api::base::failure::InputError;
 use crate::api::base::input;
@@ -102,6 +103,8 @@ pub(in crate::api) struct Document {
     pub digest: String,
     labels: BTreeSet<String>,
     properties: Values,
+    /// The mark [`GIVEN`].
+    given: Option<Value>,
     pages: Pages,
     single_hit: bool,
     origin: String,
@@ -272,6 +275,7 @@ impl Document {
         if labels.contains(NAME_LABEL) {
             return Err(InputError::Reserved(format!("the label {NAME_LABEL:?}")));
         }
+        let names = take_given(&labels, &mut properties);
         input::check_values(&properties)?;
         let id = match given.id.is_empty() {
             true => digest(&(&given.title, &given.text, &labels, &properties)),
@@ -307,6 +311,7 @@ impl Document {
             format_number: given.format,
             labels,
             properties,
+            given: Some(names),
             single_hit: given.single_hit,
             origin: given.origin,
             entities,
@@ -342,6 +347,7 @@ impl Document {
             ..Default::default()
         };
         let mut document = Self::new(given, links != Links::Off, scope.as_ref())?;
+        document.given = mark(first, GIVEN);
         // Given names hold for the text that they came with.
         if first.content == content {
             document.links = links;
@@ -426,6 +432,7 @@ impl Document {
         marks.insert(CHUNK_DIGEST.into(), Value::Text(digest.clone()));
         // After the digest, which stays valid when a scope is exported and imported elsewhere.
         marks.insert(DOCUMENT.into(), Value::Text(self.id.to_string()));
+        marks.extend(self.given.clone().map(|it| (GIVEN.to_owned(), it)));
         marks.extend(scope.map(|_| (SCOPED.to_owned(), Value::Boolean(true))));
         if place == 0 {
             marks.extend((self.links.mark()).map(|it| (LINKS.to_owned(), Value::Text(it.into()))));

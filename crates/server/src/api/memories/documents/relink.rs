@@ -25,7 +25,7 @@ use crate::api::memories::pipeline::Repair;
 /// Memories that one read takes, so that its answer fits a message.
 pub(super) const MEMORIES_PER_READ: usize = 32;
 /// Times that a document is linked while other calls keep changing it.
-const LINK_ATTEMPTS_MAX: usize = 4;
+pub(super) const LINK_ATTEMPTS_MAX: usize = 4;
 /// Associations of a first chunk that are checked for stale links.
 const CHECKED_EDGES_MAX: usize = 1_024;
 

@@ -2,7 +2,7 @@
 //!
 //! A new content is chunked and linked as `add` would. The caller's own write stores the first chunk,
 //! so its request id and its expected version decide; the other chunks and the links follow.
-//! A write that would reach only one chunk of several is refused.
+//! An update of a first chunk's labels or properties reaches all chunks. A new content for one chunk of several is refused.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,9 +16,10 @@ use prost::Message as _;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::document::{Document, is_part_of_document, mark, marks_of};
+use super::document::{Document, is_first_chunk, is_part_of_document, mark, marks_of};
 use super::forgotten::Forgotten;
 use super::imported::{exported_document, is_stored_as};
+use super::kept::Spread;
 use super::relink::MEMORIES_PER_READ;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -34,6 +35,7 @@ pub(in crate::api) struct Revisions {
     /// By the index of the operation.
     pub refused: BTreeMap<u32, Failure>,
     pub documents: Vec<Revision>,
+    pub spreads: Vec<Spread>,
     /// The exported chunks that were not stored like this, each with its document.
     pub imported: BTreeMap<String, String>,
 }
@@ -197,6 +199,7 @@ impl MemoriesRoom {
                 (revisions.imported).insert(memory.id.to_string(), document.to_owned());
             }
         }
+        let written = BTreeSet::from_iter(wanted.iter().map(|(_, id)| id.clone()));
         // Most memories of a large batch are new.
         if wanted.len() > MEMORIES_PER_READ {
             let ids = Vec::from_iter(wanted.iter().map(|(_, id)| id.clone()));
@@ -218,7 +221,15 @@ impl MemoriesRoom {
                     continue;
                 }
                 match Box::pin(self.revision_of(reading, op, before)).await {
-                    Ok(revision) => revisions.documents.extend(revision),
+                    Ok(Some(revision)) => revisions.documents.push(revision),
+                    Ok(None) => {
+                        if let Op::Update(update) = op
+                            && is_first_chunk(before)
+                            && is_part_of_document(before)
+                        {
+                            revisions.spreads.push(Spread::of(update, before, &written));
+                        }
+                    }
                     Err(why @ (Failure::Input(_) | Failure::ChunkedDocument { .. })) => {
                         revisions.refused.insert(*index, why);
                     }
@@ -243,7 +254,7 @@ impl MemoriesRoom {
         match Written::by(op, before)? {
             Some(written) if is_first => self.rewrite(reading, op, before, written).await.map(Some),
             // A later chunk may get labels and properties of its own, but its id follows its text.
-            None if !is_first || is_single => Ok(keep_marks(op, before).map(|()| None)?),
+            None => Ok(keep_marks(op, before).map(|()| None)?),
             _ if is_single => Ok(None),
             _ => Err(Failure::ChunkedDocument { document }),
         }

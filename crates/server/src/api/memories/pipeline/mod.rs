@@ -111,6 +111,7 @@ impl MemoriesRoom {
         if !revisions.documents.is_empty() {
             repair.chunks.push(Chunks::Revised(revisions.documents));
         }
+        (repair.chunks).extend(revisions.spreads.into_iter().map(Chunks::Spread));
         if !revisions.imported.is_empty() {
             let documents = revisions.imported.into_values().collect();
             repair.chunks.push(Chunks::Imported(documents));
@@ -166,6 +167,8 @@ impl MemoriesRoom {
         targets: Vec<MemoryHash>,
         positions: &mut Positions,
     ) -> Result<Vec<OpOutcome>, Failure> {
+        let departure = Box::pin(self.departure_by(reading, &ops)).await?;
+        Box::pin(self.settle_departure(reading, departure, false)).await?;
         let repair = Repair::of_names(targets);
         let intent = self.intend(reading.space, &repair).await;
         let outcomes = self

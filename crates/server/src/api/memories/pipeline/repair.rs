@@ -16,7 +16,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::documents::{Forgotten, Merged, Revision};
+use crate::api::memories::documents::{Forgotten, Merged, Revision, Spread};
 
 /// What decides which chunks some documents should have.
 #[derive(Serialize, Deserialize)]
@@ -27,6 +27,8 @@ pub(in crate::api) enum Chunks<'a> {
     Imported(BTreeSet<String>),
     /// The first chunk is gone, so all go.
     Forgotten(Forgotten),
+    /// The first chunk, for the labels and properties that an update has named.
+    Spread(Spread),
     /// The side that has won the conflict over the first chunk. It needs no intent: the merge job resumes it.
     #[serde(skip)]
     Merged(Merged<'a>),
@@ -53,7 +55,7 @@ pub(in crate::api) struct Repair<'a> {
     pub wanted_names: BTreeSet<MemoryId>,
     /// As `unlinked`, but only the names that the hub has written go.
     pub unlinked_by_push: BTreeSet<MemoryHash>,
-    /// The targets of removed links. Those that are names go, unless another memory links to them.
+    /// The targets of removed links. Those that are names go, unless another memory links to them. Superseded ones may hold again.
     pub unlinked: Vec<MemoryHash>,
     /// Whether these names are purged.
     pub purge: bool,
@@ -128,6 +130,7 @@ impl MemoriesRoom {
                 repair.unlinked.extend(own);
             }
             if !repair.unlinked.is_empty() {
+                Box::pin(self.reopen_versions(reading, &repair.unlinked, positions)).await?;
                 let names = (&repair.unlinked[..], &[][..]);
                 Box::pin(self.forget_unused_names(reading, names, repair.purge, positions)).await?;
             }
@@ -154,6 +157,9 @@ impl MemoriesRoom {
                     Box::pin(self.settle_merged(reading, &merged, stale, positions)).await?;
                     let targets = Box::pin(self.targets_in_sides(&merged)).await?;
                     repair.unlinked.extend(targets);
+                }
+                Chunks::Spread(spread) => {
+                    Box::pin(self.settle_spread(reading, &spread, positions)).await?;
                 }
                 Chunks::Listed(hashes) => {
                     incomplete.extend(Box::pin(self.settle_listed(reading, hashes, stale)).await?);
@@ -190,7 +196,8 @@ impl MemoriesRoom {
                         continue;
                     }
                 }
-                Chunks::Imported(_) | Chunks::Merged(_) | Chunks::Listed(_) => {}
+                Chunks::Imported(_) | Chunks::Spread(_) | Chunks::Merged(_) | Chunks::Listed(_) => {
+                }
             }
             repair.chunks.push(chunks);
         }

@@ -4,22 +4,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_core::command::{Op, OpOutcome, Rejection, Update};
+use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::conversation::{MessageMarks, TurnKey};
 use engram_core::scope::split_id;
-use engram_core::text::document::PROPERTY;
 use engram_core::types::Value;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
-use super::turn::{FORGOTTEN, RUN, Turn, fields_of, is_derived_id};
+use super::turn::{FORGOTTEN, RUN, Turn, fields_of, is_derived_id, with_fields};
 use super::{MESSAGE_ATTEMPTS_MAX, SESSIONS_PER_ROUND};
 use crate::api::base::failure::Failure;
-use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
-use crate::api::memories::documents::has_marks;
 use crate::api::memories::update::over_limit;
 
 /// Traces that one message holds. It keeps the first and the last, and the positions between those are vacant.
@@ -41,31 +38,6 @@ fn needs_trace(memory: &v1::Memory, marks: &MessageMarks) -> bool {
 }
 
 impl MemoriesRoom {
-    /// As [`Self::trace_messages`], for the memory that a request forgets. Returns whether that may be a chunk or a
-    /// message, which saves the caller a read.
-    pub(in crate::api) async fn trace_message(
-        &self,
-        reading: &Reading<'_>,
-        request: &v1::ForgetRequest,
-    ) -> bool {
-        if reading.space.text.is_none() {
-            return false;
-        }
-        let (ids, mut positions) = ([request.id.clone()], Positions::default());
-        let found = self.stored(reading, &ids, false, &mut positions).await;
-        let Ok(found) = found else {
-            return true;
-        };
-        let mut found = Vec::from_iter(found.into_values());
-        found.retain(|it| {
-            request
-                .expected_version
-                .is_none_or(|version| version == it.version)
-        });
-        self.trace_messages(reading, &found).await;
-        found.iter().any(has_marks)
-    }
-
     /// Forgetting must work on a full disk and while other partitions are down, so a failure is only logged.
     pub(in crate::api) async fn trace_messages(
         &self,
@@ -179,8 +151,5 @@ fn with_traces(holder: &v1::Memory, turns: &[Turn]) -> Result<Op, Failure> {
     }
     let mut fields = fields_of(holder);
     fields.insert(FORGOTTEN.to_owned(), Value::List(traces));
-    let mut update = Update::new(input::memory_id("id", &holder.id)?);
-    update.expected = input::expected(Some(holder.version));
-    (update.set_properties).insert(PROPERTY.to_owned(), Value::Object(fields));
-    Ok(Op::Update(update))
+    Ok(with_fields(holder, fields)?)
 }

@@ -6,7 +6,7 @@
 //! 4. The mark, under compare-and-set: if another call has begun to write the document meanwhile,
 //!    it is not done.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, HashMap};
 
 use engram_core::command::{Expected, Op, OpOutcome, Rejection, Update};
 use engram_core::text::document::PROPERTY;
@@ -21,8 +21,12 @@ use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::base::writes::unfit;
+use crate::api::memories::documents::keep;
 use crate::api::memories::pipeline::Repair;
 use crate::api::text::TextRoom;
+
+/// Stored chunks that are read at once for what users have set on them.
+const KEPT_PER_READ: usize = 64;
 
 /// The operations of steps 1 to 3.
 #[derive(Default)]
@@ -114,6 +118,9 @@ impl TextRoom {
         positions: &mut Positions,
     ) -> Result<(), Failure> {
         let (mut steps, mut places) = (Steps::default(), Vec::new());
+        for part in changes.chunks_mut(KEPT_PER_READ) {
+            Box::pin(self.keep_what_users_set(reading, part, positions)).await?;
+        }
         for change in changes.iter_mut() {
             places.push(steps.take(change)?);
         }
@@ -153,6 +160,45 @@ impl TextRoom {
         Ok(())
     }
 
+    /// Reads the stored chunks as late as it can, since embedding takes long and an update may come meanwhile.
+    async fn keep_what_users_set(
+        &self,
+        reading: &Reading<'_>,
+        changes: &mut [Change],
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        let mut ids = Vec::new();
+        for change in changes.iter().filter(|it| !it.ready.is_empty()) {
+            let own = change
+                .ready
+                .iter()
+                .map(|it| &it.0.id)
+                .chain([&change.document.id]);
+            ids.extend(
+                own.filter(|id| change.stored.contains(*id))
+                    .map(MemoryId::to_string),
+            );
+        }
+        let mut stored = HashMap::new();
+        for ids in ids.chunks(KEPT_PER_READ) {
+            stored.extend(self.stored(reading, ids, false, positions).await?);
+        }
+        for change in changes {
+            let first = stored.get(change.document.id.as_str());
+            for (chunk, op) in &mut change.ready {
+                let own = stored
+                    .get(chunk.id.as_str())
+                    .filter(|_| chunk.id != change.document.id);
+                if let Op::RememberText(memory, _) = op {
+                    own.into_iter()
+                        .chain(first)
+                        .try_for_each(|it| keep(memory, it))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn remove_documents(
         &self,
         reading: &Reading<'_>,
@@ -167,6 +213,8 @@ impl TextRoom {
             steps.forget(document, &chunks)?;
             steps.replaced.extend(chunks);
         }
+        let departure = Box::pin(self.departure_by(reading, &steps.first)).await?;
+        Box::pin(self.settle_departure(reading, departure, false)).await?;
         self.write_steps(reading, steps, response, positions)
             .await?;
         Ok(())
