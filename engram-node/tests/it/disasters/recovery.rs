@@ -128,6 +128,26 @@ async fn one_of_three_nodes_keeps_all_that_it_had_and_grows_back() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_transfers_during_a_split_are_not_called_partial() {
+    let mut rig = rig::rig(3, 3, &[]).await;
+    let db = Db::of(&rig);
+    let bank = Bank::open(&create(&rig.client, "bank", 3, 3).await, &rig.seams).await;
+    db.run("space alter bank --partitions 6");
+    drop(bank);
+    // It waits for the locks of the last transfers.
+    let accounts = rig.client.with_deadline(LIMIT).space("bank");
+    accounts
+        .run("MATCH (a:Account) SET a.is_checked = true")
+        .await;
+    db.run("verify bank");
+    for node in 0..3 {
+        rig.kill(node);
+    }
+    let report = db.json(&recover(&rig, &[2], ""));
+    assert_eq!(report["transactions"], json!([]));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn watchers_and_devices_notice_lost_writes_and_an_old_node_stays_out() {
     let mut rig = rig::rig(3, 3, &[]).await;
     let db = Db::of(&rig);

@@ -38,6 +38,8 @@ struct Steps {
     /// The partitions that have any of its steps, and those of them that still hold its lock.
     seen: BTreeSet<PartitionId>,
     locked: BTreeSet<PartitionId>,
+    /// The partitions where it has ended, so that a repeated `Prepare` takes no lock.
+    ended: BTreeSet<PartitionId>,
     /// The first decision stands.
     commits: Option<bool>,
     is_decision_kept: bool,
@@ -103,25 +105,37 @@ impl<'a> Evidence<'a> {
     }
 
     pub fn note(&mut self, partition: PartitionId, command: &PartitionCommand, is_applied: bool) {
-        if let PartitionCommand::Write(write) = command {
-            return self.note_write(partition, write.stamp);
-        }
-        let Some((stamp, command)) = command.internal() else {
+        let internal = command.internal();
+        // The leader stamps the write of a command that has one, and not the command.
+        let Some(stamp) = (command.write().map(|it| it.stamp)).or(internal.as_ref().map(|it| it.0))
+        else {
             return;
         };
-        self.note_write(partition, stamp);
+        let span = self.spans.entry(partition).or_insert((stamp, stamp));
+        span.1 = span.1.max(stamp);
+        let Some((_, command)) = internal else {
+            return;
+        };
+        // A parent has ended its transactions before its split. They name it by the slot that its first child has now.
+        let (partition, is_applied) = match self.map.replaced(partition) {
+            Some((space, parent)) => (space.partition_of(HashSlot(parent.slots.start)).id, true),
+            None => (partition, is_applied),
+        };
         match &*command {
             // One without writes only reserves unique values.
             InternalCommand::Prepare(it) if !(it.write.ops.is_empty() && it.edges.is_empty()) => {
                 let id = TransactionId::of(&it.write);
                 let steps = self.describe((id, partition, stamp), Some(it.home), &it.others);
-                steps.locked.extend(Some(partition).filter(|_| !is_applied));
+                if !is_applied && !steps.ended.contains(&partition) {
+                    steps.locked.insert(partition);
+                }
             }
             InternalCommand::Decide { id, commit } | InternalCommand::Resolve { id, commit } => {
                 let steps = self.transactions.entry(*id).or_default();
                 let commits = *steps.commits.get_or_insert(*commit);
                 steps.seen.insert(partition);
                 steps.locked.remove(&partition);
+                steps.ended.insert(partition);
                 steps.is_decision_kept |= commits && !is_applied && steps.home == Some(partition);
             }
             InternalCommand::DeleteDecisions(ids) => {
@@ -134,11 +148,6 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    fn note_write(&mut self, partition: PartitionId, stamp: Hlc) {
-        let span = self.spans.entry(partition).or_insert((stamp, stamp));
-        span.1 = span.1.max(stamp);
-    }
-
     pub fn note_complete(&mut self, group: GroupId) {
         self.complete.insert(group);
     }
@@ -149,11 +158,17 @@ impl<'a> Evidence<'a> {
 
     /// Whether a step with this stamp would still be in the partition's log.
     fn would_show(&self, partition: PartitionId, stamp: Hlc) -> bool {
-        let group = self.map.partition(partition).map(|it| it.1.group);
-        let span = self.spans.get(&partition);
-        span.map_or(group.is_some_and(|it| self.complete.contains(&it)), |it| {
-            it.0 <= stamp
-        })
+        let Some((space, place)) = self.map.partition(partition) else {
+            return false;
+        };
+        let served = |it: PartitionId| self.spans.get(&it).is_some_and(|it| it.0 <= stamp);
+        if !self.complete.contains(&place.group) {
+            return served(partition);
+        }
+        // Until a split, the first slot of its first child stood for the parent, whose writes the child has as records.
+        let mut replaced = space.splits().replaced.iter();
+        let parent = replaced.rfind(|it| it.slots.start == place.slots.start);
+        parent.is_none_or(|it| space.partitions_within(it.slots).any(|it| served(it.id)))
     }
 
     pub fn in_doubt(&self) -> Vec<InDoubt> {
@@ -189,10 +204,11 @@ impl<'a> Evidence<'a> {
 mod tests {
     use engram_core::command::{Op, Write};
     use engram_core::transaction::{Prepare, WriteKeys};
-    use engram_core::types::{ClientId, MemoryId};
+    use engram_core::types::{ClientId, MemoryId, NodeId, Release};
 
     use super::*;
     use crate::control::apply::apply;
+    use crate::control::splits::SplitChange;
     use crate::control::{ControlCommand, samples};
 
     #[derive(Clone, Copy)]
@@ -201,24 +217,45 @@ mod tests {
         Decide(bool),
         Resolve,
         DeleteDecision,
+        /// Another write, at this time.
+        Write(u64),
     }
 
+    /// The time of the transaction.
+    const MILLIS: u64 = 1_800_000_000_000;
+
     /// The fate of a transaction of which its home and one other partition have these steps, and how many lack it.
-    fn fate(logs: [&[Step]; 2]) -> Option<(Fate, usize)> {
+    /// With a third log, the other partition has been split, and the last two logs are those of its children.
+    fn fate<const N: usize>(logs: [&[Step]; N]) -> Option<(Fate, usize)> {
         let mut map = ClusterMap::default();
         let space = ControlCommand::CreateSpace(samples::space("s", &[&[1], &[1]]));
         for command in [samples::init(), space] {
             apply(&mut map, &command).outcome.expect("accepted");
         }
+        let space = map.space("s").expect("created");
+        let (space, parent) = (space.config.space, space.partitions[1]);
+        let cut = SplitChange::Cut(
+            parent.id,
+            parent.slots.start + 9,
+            [vec![NodeId(1)], vec![NodeId(1)]],
+        );
+        for change in [cut, SplitChange::Switch(parent.id)]
+            .into_iter()
+            .filter(|_| N == 3)
+        {
+            map.release = Release::FOURTH;
+            let command = ControlCommand::Split(space, change);
+            apply(&mut map, &command).outcome.expect("accepted");
+        }
         let partitions = &map.space("s").expect("created").partitions;
-        let write = Write {
+        let write = |millis| Write {
             client: ClientId::default(),
             counter: 1,
             retried: false,
-            stamp: Hlc::default(),
+            stamp: Hlc::from_millis(millis),
             ops: vec![(0, Op::Expire(MemoryId::new("m").expect("an id")))],
         };
-        let (id, mut evidence) = (TransactionId::of(&write), Evidence::new(&map));
+        let (id, mut evidence) = (TransactionId::of(&write(0)), Evidence::new(&map));
         for (partition, steps) in partitions.iter().zip(logs) {
             evidence.note_complete(partition.group);
             for step in steps {
@@ -229,19 +266,46 @@ mod tests {
                         others: vec![HashSlot(partitions[1].slots.start)],
                         reserved: WriteKeys::default(),
                         edges: Vec::new(),
-                        write: write.clone(),
-                    })),
-                    Step::Decide(commit) => InternalCommand::Decide { id, commit },
-                    Step::Resolve => InternalCommand::Resolve { id, commit: true },
-                    Step::DeleteDecision => InternalCommand::DeleteDecisions(vec![id]),
+                        write: write(0),
+                    }))
+                    .into(),
+                    Step::Decide(commit) => InternalCommand::Decide { id, commit }.into(),
+                    Step::Resolve => InternalCommand::Resolve { id, commit: true }.into(),
+                    Step::DeleteDecision => InternalCommand::DeleteDecisions(vec![id]).into(),
+                    Step::Write(_) => PartitionCommand::Write(write(0)),
                 };
-                evidence.note(partition.id, &command.into(), false);
+                let millis = if let Step::Write(millis) = *step {
+                    millis
+                } else {
+                    MILLIS
+                };
+                evidence.note(partition.id, &stamped(command, millis), false);
             }
         }
-        evidence
-            .in_doubt()
-            .pop()
-            .map(|it| (it.fate, it.missing.len()))
+        let found = evidence.in_doubt().pop()?;
+        assert_eq!(found.millis, MILLIS);
+        Some((found.fate, found.missing.len()))
+    }
+
+    /// As a leader proposes it.
+    fn stamped(mut command: PartitionCommand, millis: u64) -> PartitionCommand {
+        if let Some(write) = command.write_mut() {
+            write.stamp = Hlc::from_millis(millis);
+        } else if let PartitionCommand::History { stamp, .. } = &mut command {
+            *stamp = Hlc::from_millis(millis);
+        }
+        command
+    }
+
+    #[test]
+    fn the_children_of_a_split_lack_only_later_transactions() {
+        use Step::{Decide, Prepare, Write};
+        let (committed, partial) = (&[Prepare, Decide(true)][..], Some((Fate::Partial, 1)));
+        let (earlier, later) = (&[Write(MILLIS - 5)][..], &[Write(MILLIS + 5)][..]);
+        assert_eq!(fate([committed, &[], &[]]), None);
+        assert_eq!(fate([committed, later, later]), None);
+        assert_eq!(fate([committed, earlier, &[]]), partial);
+        assert_eq!(fate([committed, &[], earlier]), partial);
     }
 
     #[test]
@@ -256,6 +320,8 @@ mod tests {
         );
         assert_eq!(fate([&[Prepare], &[Prepare]]), Some((Fate::RolledBack, 2)));
         assert_eq!(fate([&[], &[Prepare]]), Some((Fate::RolledBack, 2)));
+        let finished = &[Prepare, Decide(true), DeleteDecision][..];
+        assert_eq!(fate([finished, &[Prepare, Resolve, Prepare]]), None);
         assert_eq!(fate([committed, &[]]), partial);
         assert_eq!(fate([&[Prepare], &[Prepare, Resolve]]), partial);
         assert_eq!(fate([&[], &[Prepare, Resolve]]), partial);
