@@ -210,7 +210,10 @@ impl Comparison<'_> {
         for ours in &page.memories {
             let theirs = fetched.memories.get(&ours.hash);
             let (theirs, created) = theirs.ok_or_else(|| Error::unfit("a fetch"))?;
-            let standing = ours.standing_by_descent(&theirs.version, horizon, Standing::Behind);
+            // Only up to its check-in has the device certainly been offered the hub's writes.
+            let is_behind = ours.standing(&theirs.version, seen) == Standing::Behind;
+            let tick = if is_behind { seen } else { horizon };
+            let standing = ours.standing_by_descent(&theirs.version, tick, Standing::Diverged);
             let (here, there) = (ours.version.purged_millis, theirs.version.purged_millis);
             if there > here || here > there && ours.times.is_none() {
                 yielding.purged.insert(ours.hash);
@@ -220,9 +223,6 @@ impl Comparison<'_> {
                 yielding.forgotten.insert(ours.hash);
             }
             if standing != Standing::Kept || ours.has_lost_offer(&theirs.version, horizon) {
-                // Only up to its check-in has the device certainly been offered the hub's writes.
-                let is_behind = ours.standing(&theirs.version, seen) == Standing::Behind;
-                let tick = if is_behind { seen } else { horizon };
                 let memories = by_horizon.entry(tick).or_default();
                 memories.push((ours.hash, ours.slot, theirs.version.clone()));
             }

@@ -200,7 +200,13 @@ impl Syncing<'_, '_> {
         };
         let mut policy = Cow::Borrowed(policy);
         let image = ours.or(theirs.image.as_ref());
-        if self.step.release >= Release::FOURTH && image.is_some_and(|it| is_schema(&it.memory)) {
+        // Without the common version, a definition that one side has dropped looks like one that the other has created.
+        let is_unclear =
+            self.step.release >= Release::FIFTH && matches!(ancestor, Ancestor::Unknown);
+        if self.step.release >= Release::FOURTH
+            && !is_unclear
+            && image.is_some_and(|it| is_schema(&it.memory))
+        {
             policy.to_mut().combine_schemas();
         }
         let reconciled = match reconcile(hash, ancestor, sides, &policy) {

@@ -61,7 +61,9 @@ impl Syncing<'_, '_> {
         if self.step.release < Release::FOURTH {
             return Ok(known.standing(hub, horizon));
         }
-        // A conflict between schemas keeps the definitions of both, and losing a constraint is worse than dropping it twice.
+        if self.step.release >= Release::FIFTH {
+            return Ok(known.standing_by_descent(hub, horizon, Standing::Diverged));
+        }
         let is_schema = known.hash == schema_hash(None)
             || (self.step.memory(known.hash)?).is_some_and(|it| is_schema(&it.memory));
         let in_doubt = if is_schema {

@@ -184,6 +184,54 @@ async fn a_second_restore_does_not_hide_what_the_first_has_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn what_was_written_between_two_restores_conflicts_with_the_second() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run("space create s --partitions 2\n remember s monday --id a");
+    let laptop = device(&hub, "s", "--name laptop");
+    laptop.run("sync all s");
+    hub.run(
+        "backup create saved --space s --id monday
+         update s a --content tuesday
+         backup create saved --space s --id tuesday
+         space drop s --yes
+         restore saved --id monday
+         update s a --content hub",
+    );
+    laptop.run("sync all s\n update s a --content laptop\n sync all s");
+    hub.run("space drop s --yes\n restore saved --id tuesday");
+    assert_eq!(laptop.answer("sync all s", 1)["conflicts"], 1);
+    let contents = [&hub, &laptop].map(|it| it.memory("s", "a")["content"].take());
+    assert_eq!(contents, ["tuesday", "laptop"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_brings_no_dropped_constraint_back_to_a_device() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let hub = Db::of(&rig);
+    hub.run("space create s --partitions 2\n remember s old --id a");
+    let laptop = device(&hub, "s", "--name laptop");
+    laptop.run("sync all s");
+    let statement = |text: &str| hub.run(&format!("query s \"{text}\""));
+    statement("CREATE CONSTRAINT one FOR (n:N) REQUIRE n.key IS UNIQUE");
+    hub.run("backup create saved --space s");
+    for number in 0..10 {
+        statement(&format!("CREATE INDEX FOR (n:N) ON (n.p{number})"));
+    }
+    statement("DROP CONSTRAINT one");
+    laptop.run("sync all s");
+    hub.run("space drop s --yes\n restore saved");
+    let has_constraint = |side: &Db| {
+        side.stdout("query s \"SHOW CONSTRAINTS YIELD name\"", 0)
+            .contains("\"one\"")
+    };
+    assert_eq!(laptop.answer("sync all s", 1)["conflicts"], 1);
+    assert_eq!([&hub, &laptop].map(has_constraint), [true, false]);
+    laptop.run("sync resolve s --ours\n sync all s");
+    assert_eq!([&hub, &laptop].map(has_constraint), [false, false]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_device_recognises_the_same_backup_twice() {
     let rig = rig::rig(1, 1, &[]).await;
     let hub = Db::of(&rig);
