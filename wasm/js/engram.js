@@ -6,7 +6,7 @@ import { OverBudget, Ranges } from "./ranges.js";
 /**
  * @typedef {object} Exports
  * @property {WebAssembly.Memory} memory
- * @property {(cacheBytes: number) => void} open
+ * @property {(cacheBytes: number, nowMillis: number) => void} open
  * @property {(length: number) => number} input
  * @property {(nowMillis: number) => void} begin
  * @property {() => number} step
@@ -64,7 +64,7 @@ class Runner {
 
   async open() {
     const exports = /** @type {Exports} */ (/** @type {unknown} */ ((await WebAssembly.instantiate(this.module)).exports));
-    const info = await this.#run(exports, () => exports.open(this.cacheBytes));
+    const info = await this.#run(exports, () => exports.open(this.cacheBytes, Date.now()));
     if ((this.#id ??= info.id) !== info.id) throw new EngramError("PACK_UNREADABLE", "the pack was replaced; open it again");
     this.#exports = exports;
     return { exports, info };

@@ -146,7 +146,7 @@ pub fn reply(outcome: Result<impl Serialize, impl Into<Failure>>) -> String {
     text.unwrap_or_else(|error| unreachable!("plain data is JSON: {error}"))
 }
 
-pub fn describe(pack: &Pack, memories: u64) -> Value {
+pub fn describe(pack: &Pack, (memories, edges): (u64, u64)) -> Value {
     let origin = pack.origin();
     json!({
         "id": origin.salt,
@@ -154,7 +154,7 @@ pub fn describe(pack: &Pack, memories: u64) -> Value {
         "revision": origin.revision,
         "state_millis": origin.millis,
         "memories": memories,
-        "edges": pack.edge_count(),
+        "edges": edges,
         "dimension": origin.config.dimension,
         "embedding_model": origin.config.embedding_model,
         "keywords": origin.analyser.is_some(),
@@ -177,6 +177,9 @@ pub async fn answer(pack: Arc<Pack>, request: &[u8], now_millis: u64) -> String 
             )));
         }
     };
+    if let Err(error) = pack.set_time(now_millis).await {
+        return reply(Err::<(), _>(error));
+    }
     let reader = Arc::new(Reader { pack, now_millis });
     let code = Questions::new(Arc::clone(&reader) as _, &reader.pack.origin().config.name);
     match call {

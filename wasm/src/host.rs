@@ -1,7 +1,7 @@
 //! The exports of the module. It imports nothing: a query runs until it needs bytes, and JavaScript fetches them.
 //!
 //! ```text
-//! open(cache bytes)  or  input(length), begin(now)
+//! open(cache bytes, now)  or  input(length), begin(now)
 //! while step() is 0: the output lists ranges; for each, input(length) and supply(file size)
 //! the output is {"answer": ...} or {"error": ...}
 //! ```
@@ -85,14 +85,14 @@ extern "C" fn input(length: usize) -> *mut u8 {
 }
 
 #[cfg_attr(target_family = "wasm", unsafe(no_mangle))]
-extern "C" fn open(cache_bytes: usize) {
+extern "C" fn open(cache_bytes: usize, now_millis: f64) {
     start(Box::pin(async move {
         let pack = Pack::open(Box::new(Host), cache_bytes).await.map(Arc::new);
         PACK.set(pack.clone().ok());
         let described = async {
             let pack = pack?;
-            let memories = pack.count(None).await?;
-            Ok::<_, Error>(calls::describe(&pack, memories))
+            pack.set_time(now_millis as u64).await?;
+            Ok::<_, Error>(calls::describe(&pack, pack.size_of(None).await?))
         };
         calls::reply(described.await)
     }));

@@ -21,6 +21,8 @@ pub enum Kind {
     Exists = 6,
     Value = 7,
     Member = 8,
+    /// The time at which memories expire, big-endian. Packs before 0.5 lack it.
+    Expiry = 9,
 }
 
 /// Ends a path. UTF-8 has no such byte.

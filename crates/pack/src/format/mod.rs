@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! header     "ENGRPACK"  version(4)  salt(4)  directory bytes(4)  body bytes(8)  CRC-32C(4)
-//! directory  one page. A byte 1 after the structure says that Cypher's ids have 53 bits; release 0.3 ignores it
+//! directory  one page. After the structure, since 0.4: whether Cypher's ids have 53 bits; since 0.5: the first expiry
 //! body       tables, each a run of blocks
 //!
 //! block      bytes  CRC-32C of the salt, the block's offset in the body, and the bytes(4)

@@ -146,7 +146,7 @@ impl Pack {
         };
         let weight = |link: &Link| link.weight(&self.origin.config.decay, query.now_millis);
         let mut links = self.links(row, query.direction).await?;
-        links.retain(|link| !link.kind.lacks_target && link.is_among(query.relations));
+        links.retain(|link| !link.lacks_target && link.is_among(query.relations));
         links.sort_by_cached_key(|link| Reverse(weight(link)));
         let ends = Vec::from_iter(links.iter().take(query.limit).map(|link| link.other));
         let (ids, ()) = try_join!(
@@ -168,7 +168,10 @@ impl Pack {
     /// The numbers of memories and associations, of the whole pack or within a scope.
     pub async fn size_of(&self, scope: Option<&Scope>) -> Result<(u64, u64)> {
         let Some(members) = self.members(scope).await? else {
-            return Ok((self.count(None).await?, self.edge_count()));
+            let expired = Vec::from_iter(&*self.expired());
+            let gone = self.map_vertices(&expired, |_, it| u64::from(it.packed_degree()));
+            let edges = (self.edge_count()).saturating_sub(gone.await?.into_iter().sum());
+            return Ok((self.count(None).await?, edges));
         };
         let rows = Vec::from_iter(&*members);
         let degrees = self.map_vertices(&rows, |_, vertex| {

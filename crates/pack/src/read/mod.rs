@@ -4,6 +4,7 @@
 
 mod blocks;
 mod entries;
+mod expiry;
 mod graph;
 mod hashes;
 mod memories;
@@ -25,6 +26,7 @@ use parking_lot::Mutex;
 use rustc_hash::FxHashMap;
 
 use self::blocks::Pages;
+use self::expiry::Expiries;
 pub use self::graph::{Follow, Neighbors};
 pub use self::unpack::UNPACKED_PACK_BYTES_MAX;
 use crate::format::{
@@ -47,6 +49,7 @@ pub struct Pack {
     start: Vec<u8>,
     origin: Origin,
     has_short_ids: bool,
+    expiries: Mutex<Expiries>,
     totals: Totals,
     first_rows: Vec<Row>,
     records: Pages,
@@ -79,7 +82,8 @@ impl Pack {
         if source.size().is_some_and(|size| size < end) {
             return Err(Error::Cut(end));
         }
-        let (directory, has_short_ids) = read_directory(&*source, &header, &start).await?;
+        let (directory, has_short_ids, first_expiry) =
+            read_directory(&*source, &header, &start).await?;
         let config = &directory.origin.config;
         let shape = IndexShape::new(config.index, config.dimension.max(1), config.metric);
         Ok(Self {
@@ -89,6 +93,7 @@ impl Pack {
             start,
             origin: directory.origin,
             has_short_ids,
+            expiries: Mutex::new(Expiries::new(first_expiry)),
             totals: directory.totals,
             first_rows: directory.first_rows,
             records: directory.records.into(),
@@ -129,7 +134,7 @@ async fn read_directory(
     source: &dyn Source,
     header: &Header,
     start: &[u8],
-) -> Result<(Directory, bool)> {
+) -> Result<(Directory, bool, Option<u64>)> {
     let (mut bytes, rest) = (start.to_vec(), start.len() as u64..header.body_start());
     if !rest.is_empty() {
         bytes.extend(source.read(std::slice::from_ref(&rest)).await?.concat());
@@ -145,5 +150,7 @@ async fn read_directory(
     ensure(rows.is_sorted() && rows.len() == directory.vertices.keys.len())?;
     ensure(rows.first().copied() == (directory.totals.rows > 0).then_some(0))?;
     ensure(head.slots <= directory.totals.rows && head.entry.is_none_or(|it| it.0 < head.slots))?;
-    Ok((directory, rest.first() == Some(&1)))
+    let first_expiry = rest.get(1..).filter(|it| !it.is_empty());
+    let first_expiry = first_expiry.map(postcard::from_bytes).transpose()?;
+    Ok((directory, rest.first() == Some(&1), first_expiry))
 }

@@ -15,7 +15,7 @@ use super::Pack;
 use super::memories::SCANNED_MEMORIES;
 use super::vertices::Link;
 use crate::format::keys::{self, Kind};
-use crate::format::pages::Presence;
+use crate::format::pages::{Presence, counted_rows};
 use crate::{Error, Result};
 
 impl Pack {
@@ -154,8 +154,13 @@ impl Pack {
     async fn labels(&self) -> Result<Vec<String>> {
         let (prefix, mut labels) = (keys::named(Kind::Label, ""), Vec::new());
         let all = prefix.clone()..prefix_end(&prefix);
-        self.visit_attributes(&[all], |key, _| {
-            labels.push(String::from_utf8_lossy(&key[prefix.len()..]).into_owned())
+        let expired = self.expired();
+        self.visit_attributes(&[all], |key, runs| {
+            let mut runs =
+                counted_rows(runs).map(|(first, length)| first..first.saturating_add(length));
+            if runs.any(|it| !expired.contains_range(it)) {
+                labels.push(String::from_utf8_lossy(&key[prefix.len()..]).into_owned());
+            }
         })
         .await?;
         labels.sort_unstable();

@@ -80,7 +80,7 @@ impl Pack {
         };
         let read = async {
             let (rows, schemas) = try_join!(passing, self.schemas())?;
-            Ok(rows - &*schemas)
+            Ok(rows - &*schemas - &*self.expired())
         };
         self.kept(format!("{filter:?}"), Box::pin(read)).await
     }
@@ -98,6 +98,17 @@ impl Pack {
             Some(_) => Some(self.select(filter).await?),
             None => None,
         })
+    }
+
+    /// What a search in an index may find. `None` if that is all that the index has.
+    pub(super) async fn searchable(
+        &self,
+        filter: Option<&Filter>,
+    ) -> Result<Option<Arc<RoaringBitmap>>> {
+        match self.expired().is_empty() {
+            true => self.selection(filter).await,
+            false => self.select(filter).await.map(Some),
+        }
     }
 
     pub(super) async fn members(
@@ -121,7 +132,7 @@ impl Pack {
             if self.totals.memories < self.totals.rows {
                 rows -= self.rows_named(Kind::Missing, "").await?;
             }
-            Ok(rows)
+            Ok(rows - &*self.expired())
         };
         self.kept(String::new(), Box::pin(read)).await
     }
@@ -131,6 +142,7 @@ impl Pack {
         name: String,
         read: BoxFuture<'_, Result<RoaringBitmap>>,
     ) -> Result<Arc<RoaringBitmap>> {
+        let name = format!("{} {name}", self.expired().len());
         if let Some(rows) = self.selections.lock().get(&name) {
             return Ok(rows);
         }

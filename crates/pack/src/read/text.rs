@@ -151,7 +151,7 @@ impl Pack {
         limit: usize,
         filter: Option<&Filter>,
     ) -> Result<Vec<(MemoryHash, f64)>> {
-        let (lists, selection) = try_join!(self.postings_of(query), self.selection(filter))?;
+        let (lists, selection) = try_join!(self.postings_of(query), self.searchable(filter))?;
         let mut best = self
             .best((query, &lists), limit, selection.as_deref())
             .await?;
@@ -295,7 +295,9 @@ impl Pack {
                 .map(|(low, high)| key(low)..keys::behind(&key(high))),
         );
         let (rows, messages) = try_join!(self.rows_in(&ranges), self.labelled(&[MESSAGE_LABEL]))?;
-        let memories = self.memories(&Vec::from_iter(rows & &*messages)).await?;
+        let memories = self
+            .memories(&Vec::from_iter((rows & &*messages) - &*self.expired()))
+            .await?;
         Ok(memories
             .into_iter()
             .map(|it| it.0)

@@ -205,7 +205,7 @@ impl Pack {
             .map_err(Error::invalid)?;
         let excluded = Vec::from_iter(query.exclude.cloned());
         let (selection, excluded) =
-            try_join!(self.selection(query.filter), self.rows_of_ids(&excluded))?;
+            try_join!(self.searchable(query.filter), self.rows_of_ids(&excluded))?;
         let accept =
             |row| excluded != [Some(row)] && selection.as_ref().is_none_or(|it| it.contains(row));
         let question = Question {

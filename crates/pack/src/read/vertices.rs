@@ -8,6 +8,8 @@ use engram_core::partition::Direction;
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{Decay, Hlc, MemoryHash, MemoryId, Relation, Unit, Values};
 
+use roaring::RoaringBitmap;
+
 use super::Pack;
 use super::blocks::Block;
 use crate::format::pages::{self, Presence};
@@ -33,7 +35,7 @@ pub struct VertexPage {
 /// What associations share.
 pub struct Kind {
     pub relation: Relation,
-    pub lacks_target: bool,
+    lacks_target: bool,
     /// Without their time.
     sums: EvidenceSums,
     mean: Unit,
@@ -45,6 +47,7 @@ pub struct Kind {
 pub struct Link {
     pub other: Row,
     pub kind: Arc<Kind>,
+    pub lacks_target: bool,
     newest: Hlc,
 }
 
@@ -53,6 +56,7 @@ pub struct Vertex<'a> {
     pub row: Row,
     page: &'a VertexPage,
     at: usize,
+    expired: &'a RoaringBitmap,
 }
 
 impl Block for VertexPage {
@@ -156,7 +160,15 @@ impl<'a> Vertex<'a> {
     }
 
     pub fn presence(self) -> Presence {
-        self.page.presences[self.at]
+        match self.expired.contains(self.row) {
+            true => Presence::Missing,
+            false => self.page.presences[self.at],
+        }
+    }
+
+    /// The out-edges that were packed, even if it has expired since.
+    pub fn packed_degree(self) -> u32 {
+        self.page.starts[2 * self.at + 1] - self.page.starts[2 * self.at]
     }
 
     /// In the order of the other end's hash, and then of the relation.
@@ -166,10 +178,21 @@ impl<'a> Vertex<'a> {
             2 * self.at + usize::from(direction == Direction::In),
         );
         let edges = &page.edges[page.starts[list] as usize..page.starts[list + 1] as usize];
-        edges.iter().map(move |(other, kind, time)| Link {
-            other: self.row.wrapping_add_signed(*other),
-            kind: Arc::clone(&page.kinds[*kind as usize]),
-            newest: page.times[*time as usize],
+        edges.iter().filter_map(move |(other, kind, time)| {
+            let (other, kind) = (
+                self.row.wrapping_add_signed(*other),
+                &page.kinds[*kind as usize],
+            );
+            let (source, target) = match direction {
+                Direction::Out => (self.row, other),
+                Direction::In => (other, self.row),
+            };
+            (!self.expired.contains(source)).then(|| Link {
+                other,
+                kind: Arc::clone(kind),
+                lacks_target: kind.lacks_target || self.expired.contains(target),
+                newest: page.times[*time as usize],
+            })
         })
     }
 }
@@ -193,12 +216,21 @@ impl Pack {
         rows: &[Row],
         mut take: impl FnMut(usize, Vertex<'_>) -> T + Send,
     ) -> Result<Vec<T>> {
+        let expired = &*self.expired();
         let places = Vec::from_iter(rows.iter().map(|row| self.place_of(*row)));
         let extents = self.vertices.extents(places.iter().map(|place| place.0));
         self.map(&extents, |number, page: &Arc<VertexPage>| {
             let (row, at) = (rows[number], places[number].1);
             ensure(at < page.ids.len())?;
-            Ok(take(number, Vertex { row, page, at }))
+            Ok(take(
+                number,
+                Vertex {
+                    row,
+                    page,
+                    at,
+                    expired,
+                },
+            ))
         })
         .await
     }
@@ -223,7 +255,7 @@ impl Pack {
 
     /// The row of each id, also where it is only the target of an association.
     pub(super) async fn locate(&self, ids: &[MemoryId]) -> Result<Vec<Option<(Row, Presence)>>> {
-        let pages = self.pages_of_ids(ids);
+        let (pages, expired) = (self.pages_of_ids(ids), &*self.expired());
         let extents = self.vertices.extents(pages.iter().copied());
         let find = |number: usize, page: &Arc<VertexPage>| {
             let found = page
@@ -231,8 +263,14 @@ impl Pack {
                 .binary_search_by(|id| id.as_str().cmp(ids[number].as_str()));
             Ok(found.ok().map(|at| {
                 let row = self.first_rows[pages[number]].wrapping_add(at as Row);
-                self.name(Vertex { row, page, at });
-                (row, page.presences[at])
+                let vertex = Vertex {
+                    row,
+                    page,
+                    at,
+                    expired,
+                };
+                self.name(vertex);
+                (row, vertex.presence())
             }))
         };
         let mut found = self.map(&extents, find).await?;

@@ -140,7 +140,7 @@ fn a_pack_answers_as_its_partition_before_and_after_unpacking() {
         );
         assert!(pack.edge_count() > 200);
         let copy = unpacked(&pack, UNPACKED_PACK_BYTES_MAX).unwrap();
-        let view = copy.view(name.map(String::from), NOW_MILLIS).unwrap();
+        let view = copy.view(name.map(String::from), NOW_MILLIS);
         assert!(view.columns().unwrap().is_some());
         let original = partition.graph_view(name.map(String::from));
         for question in questions(name, &keys) {
@@ -153,13 +153,18 @@ fn a_pack_answers_as_its_partition_before_and_after_unpacking() {
 }
 
 #[test]
-fn nothing_expires_in_an_unpacked_pack() {
-    for (decay, exists) in [(Decay::None, Some(true)), (HALVING, None)] {
-        let pack = Arc::new(open(&graph(decay).1).unwrap());
-        let view = unpacked(&pack, UNPACKED_PACK_BYTES_MAX)
-            .unwrap()
-            .view(None, 2 * EXPIRY_MILLIS);
-        assert_eq!(view.map(|it| it.exists(id(7).hash())), exists);
+fn an_expired_memory_is_hidden_before_and_after_unpacking() {
+    let (pack, ids) = (Arc::new(open(&graph(HALVING).1).unwrap()), [id(7)]);
+    let copy = unpacked(&pack, UNPACKED_PACK_BYTES_MAX).unwrap();
+    for (millis, exists) in [(EXPIRY_MILLIS - 1, true), (EXPIRY_MILLIS, false)] {
+        now(pack.set_time(millis)).unwrap();
+        assert_eq!(copy.view(None, millis).exists(ids[0].hash()), exists);
+        assert_eq!(
+            now(pack.get(&ids, false)).unwrap().len(),
+            usize::from(exists)
+        );
+        let count = now(pack.count(None)).unwrap();
+        assert_eq!(count + u64::from(!exists), u64::from(MEMORIES));
     }
 }
 

@@ -163,7 +163,7 @@ impl Body {
     /// Writes the whole file, and returns its size.
     pub fn finish(
         mut self,
-        directory: &(Directory, bool),
+        directory: &(Directory, bool, u64),
         output: &mut dyn Write,
     ) -> io::Result<u64> {
         let mut page = self.packed(&encode(directory)?)?;

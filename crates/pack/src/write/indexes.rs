@@ -22,6 +22,8 @@ pub struct Indexes {
     attributes: Sorter,
     postings: Sorter,
     pub has_unindexed: bool,
+    /// `u64::MAX` if nothing expires.
+    pub first_expiry_millis: u64,
 }
 
 /// The keys of one top-level property. A method returns `None` if it is not to be indexed.
@@ -61,6 +63,7 @@ impl Indexes {
             attributes: Sorter::new(directory),
             postings: Sorter::new(directory),
             has_unindexed: false,
+            first_expiry_millis: u64::MAX,
         }
     }
 
@@ -76,6 +79,10 @@ impl Indexes {
             record.confidence.bits().to_be_bytes(),
             row,
         )?;
+        if let Some(millis) = record.expires_at_millis {
+            self.first_expiry_millis = self.first_expiry_millis.min(millis);
+            self.add(Kind::Expiry, millis.to_be_bytes(), row)?;
+        }
         split_id(id)
             .0
             .iter()

@@ -121,6 +121,7 @@ impl Writer {
         let mut rows = Rows::write(self.ids, (&mut indexes, &mut self.vertices), &mut body)?;
         let vertices = self.vertices.write(&mut rows, &mut indexes, &mut body)?;
         let (hashes, lengths) = (rows.write_hashes(&mut body)?, body.column(&rows.lengths)?);
+        let first_expiry_millis = indexes.first_expiry_millis;
         let [attributes, postings] = indexes.write(&mut body)?;
         let (vectors, slots) = vectors::write(self.vectors, &self.origin.config, &rows, &mut body)?;
         let tables = [
@@ -148,7 +149,7 @@ impl Writer {
         };
         Ok(Finished {
             body,
-            directory: (directory, self.has_short_ids),
+            directory: (directory, self.has_short_ids, first_expiry_millis),
             parts,
             schemas: self.schemas,
         })
@@ -158,8 +159,8 @@ impl Writer {
 /// A whole pack in a temporary file.
 pub struct Finished {
     body: Body,
-    /// With whether the ids are short.
-    directory: (Directory, bool),
+    /// With whether the ids are short, and the first expiry.
+    directory: (Directory, bool, u64),
     parts: Vec<(&'static str, u64)>,
     schemas: u64,
 }

@@ -14,8 +14,7 @@ use crate::partition::records::{MemoryRecord, VectorRecord, read};
 use crate::partition::{GraphView, Partition};
 use crate::storage::{Batch, Family, MemoryStorage, Order, Reader, Records, StorageError};
 use crate::types::{
-    Decay, EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Sequence, SlotRange, SpaceConfig,
-    Values,
+    EdgeKey, Memory, MemoryHash, MemoryId, PartitionId, Sequence, SlotRange, SpaceConfig, Values,
 };
 
 const PARTITION: PartitionId = PartitionId(1);
@@ -154,15 +153,9 @@ impl Reader for UnpackedRecords {
 pub struct Unpacked(Arc<Partition>);
 
 impl Unpacked {
-    /// Weights decay in a pack, but nothing expires there. A view has one time for both, so there is none if weights
-    /// decay and a memory is past its expiry.
     #[must_use]
-    pub fn view(&self, scope: Option<String>, now_millis: u64) -> Option<GraphView> {
-        let decays = self.0.published.read().state.config.decay != Decay::None;
-        let now_millis = if decays { now_millis } else { 0 };
-        (!self.0.has_expired(now_millis)).then(|| {
-            self.0.now_millis.store(now_millis, Ordering::Relaxed);
-            self.0.graph_view(scope)
-        })
+    pub fn view(&self, scope: Option<String>, now_millis: u64) -> GraphView {
+        self.0.now_millis.fetch_max(now_millis, Ordering::Relaxed);
+        self.0.graph_view(scope)
     }
 }

@@ -104,14 +104,23 @@ impl Base {
         let served = self.state.pack.get()?;
         let (seams, room) = (self.router().seams(), self.inner.room.open_bytes_max());
         let unpacked = served.unpacking.get(&served.pack, seams, room)?;
-        unpacked.view(space.scope().map(|it| it.name().to_owned()), now_millis)
+        Some(unpacked.view(space.scope().map(|it| it.name().to_owned()), now_millis))
     }
 
-    pub(super) fn check_pack(&self, operation: &str, only_reads: bool) -> Result<(), PackFailure> {
-        match self.pack().is_none() || only_reads && ANSWERED.contains(&operation) {
-            true => Ok(()),
-            false => Err(PackFailure::NotSupported),
+    /// Refuses what a pack cannot answer, and tells it the time of the call.
+    pub(super) async fn check_pack(
+        &self,
+        operation: &str,
+        only_reads: bool,
+    ) -> Result<(), Failure> {
+        let Some(pack) = self.pack() else {
+            return Ok(());
+        };
+        if !only_reads || !ANSWERED.contains(&operation) {
+            return Err(PackFailure::NotSupported.into());
         }
+        let now_millis = self.router().seams().clock.wall_millis();
+        Ok(Box::pin(pack.set_time(now_millis)).await?)
     }
 
     pub(super) fn check_packed_name(&self, name: &str) -> Result<(), Failure> {

@@ -52,11 +52,7 @@ async fn unpack(pack: Arc<Pack>, seams: Seams, bytes_max: usize) -> Result<Unpac
     })?;
     let config = pack.origin().config.clone();
     let finished = seams.blocking(move || records.finish(config)).await;
-    let unpacked = finished.map_err(|it| it.to_string())?;
-    if unpacked.view(None, seams.clock.wall_millis()).is_none() {
-        return Err("its weights decay and a memory has expired; pack the space again".into());
-    }
-    Ok(unpacked)
+    finished.map_err(|it| it.to_string())
 }
 
 /// The function blocks the thread of a statement until the embedding is read. A read from a server needs a task.

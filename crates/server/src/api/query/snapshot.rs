@@ -63,7 +63,8 @@ impl Snapshot {
     pub async fn open(link: &Link, space: SpaceRecord, settle: Settle) -> Result<Self, Failure> {
         let (services, deadline) = (&link.services, link.deadline());
         if let Some(pack) = services.pack() {
-            let now_millis = link.seams().clock.wall_millis();
+            let past_millis = pack.origin().past_millis();
+            let now_millis = past_millis.unwrap_or_else(|| link.seams().clock.wall_millis());
             let mut snapshot = Self::of_pack(pack, space, now_millis);
             if let Some(view) = services.unpacked_view(&snapshot.space, now_millis) {
                 snapshot.parts[0].home = Home::Unpacked(Arc::new(view));
