@@ -38,7 +38,6 @@ pub struct SpreadStream {
 #[derive(Debug)]
 pub struct ExportStream {
     batches: Streaming<v1::ExportBatch>,
-    was_last_empty: bool,
     space: SpaceClient,
 }
 
@@ -89,27 +88,12 @@ fn upgrade_pending(message: &str) -> Error {
 }
 
 impl ExportStream {
-    /// The next batch; none at the end. An empty last batch means that the export does not show one moment.
+    /// The next batch; none at the end.
     ///
     /// # Errors
-    /// See [`Error`].
+    /// See [`Error`]; among them `SNAPSHOT_LOST`, after which the export must begin again.
     pub async fn next(&mut self) -> Result<Option<v1::ExportBatch>, Error> {
-        let batch = next(&mut self.batches, &self.space, "export").await?;
-        if let Some(batch) = &batch {
-            self.was_last_empty = batch.memories.is_empty() && batch.edges.is_empty();
-        }
-        Ok(batch)
-    }
-
-    /// After the last batch: fails if the node has reported that the export does not show one moment.
-    #[doc(hidden)]
-    pub fn check_one_moment(&self) -> Result<(), Error> {
-        let message =
-            "the export lost its snapshot, so it may hold a part of a concurrent transaction";
-        match self.was_last_empty {
-            true => Err(Error::new(ErrorKind::Unavailable, "UNAVAILABLE", message)),
-            false => Ok(()),
-        }
+        next(&mut self.batches, &self.space, "export").await
     }
 }
 
@@ -246,7 +230,6 @@ impl SpaceClient {
             .await?;
         Ok(ExportStream {
             batches,
-            was_last_empty: false,
             space: self.clone(),
         })
     }

@@ -1,11 +1,10 @@
 import pickle
-import warnings
 
 import numpy
 import pytest
 
 import engram_graph as eg
-from engram_graph._operations import base, batches
+from engram_graph._operations import batches
 
 
 @pytest.fixture
@@ -66,19 +65,6 @@ async def test_a_missing_space_stores_nothing(database):
     assert raised.value.outcome is eg.Outcome.NOT_APPLIED
     with pytest.raises(eg.NotFoundError):
         await anext((await database.space("absent")).export())
-
-
-async def test_each_export_that_loses_its_snapshot_warns(vector_space, monkeypatch):
-    async def only_an_empty_batch(*_):
-        yield b""
-
-    monkeypatch.setattr(base.SpaceBase, "_read_stream", only_an_empty_batch)
-    with warnings.catch_warnings(record=True) as caught:
-        warnings.simplefilter("default")
-        for _ in range(2):
-            assert [it async for it in vector_space.export()] == []
-    ours = [it.category for it in caught if vector_space.name in str(it.message)]
-    assert ours == [RuntimeWarning] * 2
 
 
 async def test_an_export_copies_a_space(database, vector_space, small_batches):

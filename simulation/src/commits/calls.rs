@@ -364,7 +364,6 @@ impl Caller {
                 .filter(|it| it.labels.contains(&self.label));
             values.extend(cells.map(|it| value_of(it.properties.get(VALUE))));
         }
-        stream.check_one_moment()?;
         values.sort_unstable();
         Ok(values)
     }

@@ -76,14 +76,21 @@ fn memory(id: &str, bytes: usize) -> v1::Memory {
     }
 }
 
-/// Reads an export to its end, and returns whether it shows one moment.
+/// Reads an export to its end, and returns whether it has kept its moment.
 async fn finish(mut stream: ExportStream) -> bool {
-    let mut large = 0;
-    while let Some(batch) = stream.next().await.expect("a batch") {
-        large += batch.memories.iter().filter(|it| it.id != "late").count();
+    let mut memories = 0;
+    loop {
+        match stream.next().await {
+            Ok(Some(batch)) => memories += batch.memories.len(),
+            Ok(None) => break,
+            Err(error) => {
+                assert_eq!(error.code, "SNAPSHOT_LOST");
+                return false;
+            }
+        }
     }
-    assert_eq!(large, LARGE_MEMORIES);
-    stream.check_one_moment().is_ok()
+    assert_eq!(memories, LARGE_MEMORIES);
+    true
 }
 
 #[test]

@@ -106,12 +106,17 @@ async fn an_export_outlasts_the_loss_of_its_states(rig: &mut rig::Rig) {
         rig.cluster.kill(1).expect("killed");
         rig.cluster.restart(1).await.expect("back");
         let mut exported = 0;
-        while let Some(batch) = stream.next().await.expect("a batch") {
-            exported += batch.memories.len();
+        let ended = loop {
+            match stream.next().await {
+                Ok(Some(batch)) => exported += batch.memories.len(),
+                Ok(None) => break Ok(exported),
+                Err(error) => break Err(error.code),
+            }
+        };
+        match has_history {
+            true => assert_eq!(ended, Ok(LARGE_MEMORIES)),
+            false => assert_eq!(ended, Err("SNAPSHOT_LOST".into())),
         }
-        let counters = if has_history { 0 } else { RECORDS as usize };
-        assert_eq!(exported, LARGE_MEMORIES + counters);
-        assert!(!has_history || stream.check_one_moment().is_ok());
     }
 }
 

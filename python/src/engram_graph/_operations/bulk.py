@@ -1,7 +1,6 @@
 """Writes and reads of many memories and associations."""
 
 import os
-import warnings
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator
 from contextlib import aclosing
 from itertools import chain
@@ -172,14 +171,14 @@ class Bulk(SpaceBase):
         """Yields the memories and associations of the space. The timeout applies to each batch.
 
         `dangling_edges` includes associations whose target does not exist.
-        A `RuntimeWarning` at the end says that the items are not all of one moment.
+        All items are of one moment. If the nodes lose it, an error with the code `SNAPSHOT_LOST`
+        ends the export.
         """
         request = pb.ExportRequest(
             space=self.name, memories=memories, edges=edges, embeddings=memories and with_embedding
         )
         headers = (("engram-export-dangling-edges", "true"),) if dangling_edges else ()
         batches = self._read_stream("Memories/Export", request, self._timeout, headers)
-        raw: bytes | None = None
         async with aclosing(batches):
             async for raw in batches:
                 batch = pb.ExportBatch.FromString(raw)
@@ -187,13 +186,6 @@ class Bulk(SpaceBase):
                     yield memory_of(memory)
                 for edge in batch.edges:
                     yield edge_of(edge)
-        if raw == b"":
-            message = (
-                f"the export of {self.name!r} lost its snapshot, so it may hold a part of a "
-                "transaction; export the space again"
-            )
-            # `warnings.warn` would report only the first such export of a process.
-            warnings.warn_explicit(message, RuntimeWarning, __file__, 0, __name__)
 
 
 _REFUSALS = {

@@ -27,7 +27,7 @@ use crate::terminal::progress::{Progress, count_associations, count_memories, ra
 use crate::terminal::text::shell_word;
 use engram_seams::Seams;
 
-/// How often an export starts again to get one moment. Then it keeps what it has, with a warning.
+/// How often an export starts again to get one moment. Then it fails.
 const EXPORT_RESTARTS_MAX: u32 = 2;
 
 #[derive(Clone, Debug, Args)]
@@ -60,12 +60,21 @@ pub async fn run(
     let is_present = space.name() == without_point(space.name());
     let total = is_present.then_some(described.memories + described.edges);
     let mut restarts = 0;
-    let (written, warning) = loop {
-        let overwrites = args.force || restarts > 0;
-        let mut writer = Writer::new(&args.output_dir, &settings, args.format, overwrites)?;
-        let warning = copy(&space, &mut writer, total).await?;
-        if warning.is_none() || restarts == EXPORT_RESTARTS_MAX {
-            break (writer.finish()?, warning);
+    let written = loop {
+        let mut writer = Writer::new(&args.output_dir, &settings, args.format, args.force)?;
+        let failure = match copy(&space, &mut writer, total)
+            .await
+            .and_then(|()| writer.finish())
+        {
+            Ok(written) => break written,
+            Err(failure) => failure,
+        };
+        // Other programs would take the files for a whole export.
+        for name in files_of(args.format) {
+            drop(std::fs::remove_file(args.output_dir.join(name)));
+        }
+        if failure.code != "SNAPSHOT_LOST" || restarts == EXPORT_RESTARTS_MAX {
+            return Err(failure);
         }
         client_args
             .output
@@ -75,7 +84,7 @@ pub async fn run(
     let time = seams.clock.monotonic() - started;
     let directory = args.output_dir.display().to_string();
     let command = import_command(&directory);
-    let mut value = json!({
+    let value = json!({
         "directory": directory,
         "memories": written.memories + written.bare,
         "edges": written.edges,
@@ -83,22 +92,21 @@ pub async fn run(
         "import_command": command,
         "seconds": time.as_secs_f64(),
     });
-    if let Some(warning) = warning {
-        client_args.output.warn(&warning);
-        value["warning"] = warning.into();
-    }
     client_args
         .output
         .print(&value, || summary(&command, &written, time))?;
     Ok(Exit::Ok)
 }
 
-/// Writes all records. Returns a warning if they are not of one moment.
-async fn copy(
-    space: &SpaceClient,
-    writer: &mut Writer,
-    total: Option<u64>,
-) -> Result<Option<String>, Failure> {
+fn files_of(format: ExportFormat) -> Vec<&'static str> {
+    [
+        format.files(),
+        &[BARE_MEMORIES, DANGLING_EDGES, SCHEMAS, MANIFEST],
+    ]
+    .concat()
+}
+
+async fn copy(space: &SpaceClient, writer: &mut Writer, total: Option<u64>) -> Result<(), Failure> {
     let request = v1::ExportRequest {
         memories: true,
         embeddings: true,
@@ -124,7 +132,7 @@ async fn copy(
         }
     }
     bar.finish();
-    Ok(stream.check_one_moment().err().map(|it| it.message))
+    Ok(())
 }
 
 fn import_command(directory: &str) -> String {
@@ -206,12 +214,7 @@ impl Writer {
         force: bool,
     ) -> Result<Self, Failure> {
         std::fs::create_dir_all(directory).map_err(|error| at(directory, &error))?;
-        for name in [
-            format.files(),
-            &[BARE_MEMORIES, DANGLING_EDGES, SCHEMAS, MANIFEST],
-        ]
-        .concat()
-        {
+        for name in files_of(format) {
             let path = directory.join(name);
             if path.exists() && !force {
                 let message = format!("{} already exists", path.display());

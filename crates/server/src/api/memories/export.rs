@@ -1,7 +1,6 @@
 //! Export: all memories and associations of a space, as a stream.
 //!
-//! What must hold: a lost snapshot does not end an export. One that then lacks a single moment ends with an empty batch,
-//! and no other batch is empty.
+//! What must hold: all batches show one moment. After a lost snapshot, an export goes on only if it finds that moment again.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -49,9 +48,6 @@ enum Source {
     Cut(KeptCut, Cursor),
     /// That point, after a state was lost.
     History,
-    /// The newest state for each page, after that point was lost too.
-    Newest,
-    Finished,
 }
 
 impl MemoriesRoom {
@@ -116,16 +112,17 @@ impl MemoriesRoom {
         is_unchanged(self.standings(space, deadline).await.ok()?).then_some(kept)
     }
 
-    /// Chooses the next best source after a page has failed. Returns false if there is none.
+    /// Finds the same moment elsewhere after a page has failed. Returns false if there is none.
     async fn recover_export(&self, export: &mut Export, may_cut: bool) -> bool {
         if let Source::Cut(_, cursor) = &export.source {
             let cursor = cursor.clone();
-            export.source = Source::Newest;
             if may_cut && let Some(kept) = self.same_cut(&export.space, &cursor).await {
                 export.source = Source::Cut(kept, cursor);
             } else if export.space.history.is_some() {
                 export.space.as_of = Some(Arc::new(Point { cursor, pin: None }));
                 export.source = Source::History;
+            } else {
+                return false;
             }
         } else if let Some(space) = self.after_split(&export.space) {
             // A child has the keys of its parent, so it goes on behind the same one.
@@ -135,29 +132,10 @@ impl MemoriesRoom {
             });
             export.left = children.collect();
             export.space = space;
-        } else if matches!(export.source, Source::History) {
-            (export.space.as_of, export.source) = (None, Source::Newest);
         } else {
             return false;
         }
         true
-    }
-
-    /// Returns the empty batch, once, if the export lacks one moment.
-    async fn end_export(&self, export: &mut Export) -> Result<Option<v1::ExportBatch>, Failure> {
-        let lacks_moment = match std::mem::replace(&mut export.source, Source::Finished) {
-            Source::Newest => true,
-            Source::Named => {
-                let deadline = self.router().deadline(BATCH_WAIT);
-                self.learn_of_upgrade(&export.space, deadline).await?;
-                self.takes_cuts(&export.space)
-            }
-            Source::Cut(..) | Source::History | Source::Finished => false,
-        };
-        if lacks_moment {
-            tracing::warn!(space = %export.space.config.name, "an export does not show one moment");
-        }
-        Ok(lacks_moment.then(v1::ExportBatch::default))
     }
 
     async fn next_export_page(
@@ -194,12 +172,15 @@ impl MemoriesRoom {
                 Err(failure) => {
                     losses += 1;
                     if !Box::pin(self.recover_export(export, losses <= CUTS_LOST_MAX)).await {
-                        return Err(failure);
+                        return Err(match export.source {
+                            Source::Named => failure,
+                            _ => Failure::SnapshotLost(failure.to_string()),
+                        });
                     }
                 }
             }
         }
-        Box::pin(self.end_export(export)).await
+        Ok(None)
     }
 
     /// A page of one partition, and its cursor behind that page, which is empty at the end.
