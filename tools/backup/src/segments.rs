@@ -76,6 +76,9 @@ pub struct Moment {
     pub lines: BTreeMap<ChunkHash, LineState>,
     /// It has a line for each space and branch that existed at this time.
     pub listed_millis: u64,
+    /// The follower has read the cluster without a pause since this time. Release 0.4 did not write it.
+    #[serde(default)]
+    pub since_millis: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

@@ -19,6 +19,11 @@ fn timestamp(millis: u64) -> String {
     seconds.replace('Z', &format!(".{:03}Z", millis % 1_000))
 }
 
+fn last_moment(db: &Db) -> u64 {
+    let listed = db.json("backup list repository");
+    listed["followed"]["last_millis"].as_u64().unwrap()
+}
+
 /// Killed when it is dropped.
 pub struct Follower(pub Child);
 
@@ -110,10 +115,13 @@ async fn all_nodes_are_lost_and_a_bucket_has_all_but_the_last_seconds() {
             .status
             .success()
     );
-    for (name, millis) in [("newest", lost_millis + 60_000), ("earlier", split_millis)] {
-        let time = timestamp(millis);
+    for (name, millis) in [("newest", lost_millis), ("earlier", split_millis)] {
+        let as_of = match name {
+            "newest" => String::new(),
+            _ => format!("--as-of {}", timestamp(millis)),
+        };
         let restored = run(&format!(
-            "restore s3://b/p --identity identity --space bank --as {name} --replicas 1 --as-of {time}"
+            "restore s3://b/p --identity identity --space bank --as {name} --replicas 1 {as_of}"
         ));
         assert!(restored.status.success(), "{restored:?}");
         let space = new.client.with_deadline(LIMIT).space(name);
@@ -124,8 +132,7 @@ async fn all_nodes_are_lost_and_a_bucket_has_all_but_the_last_seconds() {
             transfers.len()
         );
         let first_missing = acknowledged.iter().find(|it| !transfers.contains(&it.0));
-        let missing_millis =
-            first_missing.map_or(0, |it| millis.min(lost_millis).saturating_sub(it.1));
+        let missing_millis = first_missing.map_or(0, |it| millis.saturating_sub(it.1));
         assert!(
             missing_millis <= MISSING_MILLIS_MAX,
             "{name}: {missing_millis} ms"
@@ -156,7 +163,8 @@ async fn a_moment_has_the_records_and_settings_of_its_time() {
             follower = follow();
         }
         space.run(text).await;
-        moments.push((follower.catch_up(&rig, &[0]).await, space.graph().await));
+        follower.catch_up(&rig, &[0]).await;
+        moments.push((last_moment(&db), space.graph().await));
     }
     drop(follower);
     for (number, (millis, graph)) in moments.into_iter().enumerate() {
@@ -180,6 +188,48 @@ async fn a_moment_has_the_records_and_settings_of_its_time() {
         "{early}"
     );
     db.run("backup verify repository");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_time_without_a_follower_is_refused_and_an_idle_time_is_not() {
+    let rig = rig::rig(1, 1, &[]).await;
+    let (db, now) = (Db::of(&rig), || rig.seams.clock.wall_millis());
+    let restore = |name: &str, millis| {
+        format!(
+            "restore repository --space test --as {name} --as-of {}",
+            timestamp(millis)
+        )
+    };
+    let follow = || Follower::start(db.command("backup create repository --follow"));
+    db.run("remember test first --id a");
+    let mut follower = follow();
+    follower.catch_up(&rig, &[0]).await;
+    db.run(&restore("idle", now()));
+    assert_eq!(db.ids("idle"), ["a"]);
+    follower.catch_up(&rig, &[0]).await;
+    drop(follower);
+    let before = last_moment(&db);
+    db.run("remember test second --id b");
+    let paused = now();
+
+    let refusal = |moments: &[u64]| {
+        let message = db.error(&restore("gap", paused), 4)["message"].to_string();
+        for millis in moments {
+            let time = engram_core::time::format(*millis as i64);
+            assert!(message.contains(&time), "{message}");
+        }
+    };
+    refusal(&[before]);
+    let mut follower = follow();
+    follower.catch_up(&rig, &[0]).await;
+    let gaps = db.json("backup list repository")["followed"]["gaps"].take();
+    let mut all = gaps.as_array().unwrap().iter();
+    let gap = all.find(|it| it["from_millis"] == before).expect("the gap");
+    let after = gap["to_millis"].as_u64().unwrap();
+    refusal(&[before, after]);
+    db.run(&[restore("before", before), restore("after", after)].join("\n"));
+    assert_eq!([db.ids("before").len(), db.ids("after").len()], [1, 2]);
+    assert_eq!(db.error("get gap a", 4)["code"], "UNKNOWN_SPACE");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -121,11 +121,20 @@ pub fn list(
     let (mut value, span) = (json!({ "backups": values }), follow::span(repository)?);
     let mut followed = String::new();
     if let Some([first, last]) = span {
-        value["followed"] = json!({ "first_millis": first, "last_millis": last });
+        let gaps = follow::gaps(repository, first)?;
+        let listed = gaps
+            .iter()
+            .map(|[from, to]| json!({ "from_millis": from, "to_millis": to }));
+        let listed = Vec::from_iter(listed);
+        value["followed"] = json!({ "first_millis": first, "last_millis": last, "gaps": listed });
         let [first, last] = [first, last].map(time_text);
         followed = format!(
             "\n\nfollowed from {first} to {last}; engram restore PLACE --as-of TIME chooses a moment"
         );
+        followed.extend(gaps.into_iter().map(|gap| {
+            let [from, to] = gap.map(time_text);
+            format!("\ngap: no moments between {from} and {to}")
+        }));
     }
     let value = with_credentials(value, repository);
     client_args.output.print(&value, || {

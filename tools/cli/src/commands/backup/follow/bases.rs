@@ -18,7 +18,8 @@ use parking_lot::Mutex;
 use super::log::{Base, Log, Pulled};
 use super::{BASE_PREFIX, ROUND_PERIOD, another_cluster, is_base};
 use crate::commands::backup::capture::Capture;
-use crate::commands::backup::create::{CreateArgs, earlier};
+use crate::commands::backup::create::{CreateArgs, earlier, omissions_of};
+use crate::commands::backup::restoring::is_unfinished;
 use crate::commands::backup::{remove_backups, system};
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -28,7 +29,7 @@ const FOLLOWED_LINES_MAX: usize = 1_024;
 /// A space is pulled again after this time, or after the retention if that is shorter. A purge waits for that.
 const PULL_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 /// The same for a space without history, whose changes cannot be read.
-const PULL_PERIOD_WITHOUT_HISTORY: Duration = Duration::from_secs(300);
+pub(super) const PULL_PERIOD_WITHOUT_HISTORY: Duration = Duration::from_secs(300);
 /// It is also pulled again when its changes have half its size, or so many bytes if that is more.
 const CHANGES_BYTES_MIN: u64 = 64 << 20;
 /// The changes of all spaces since their pulls, which a restore holds in memory.
@@ -137,7 +138,7 @@ impl Bases {
         let listed_millis = self.seams.clock.wall_millis();
         let mut spaces = self.client.list_spaces().await?;
         let chosen = &self.args.spaces;
-        spaces.retain(|it| chosen.is_empty() || chosen.contains(&it.name));
+        spaces.retain(|it| (chosen.is_empty() || chosen.contains(&it.name)) && !is_unfinished(it));
         let is_missing = |name: &&String| spaces.iter().all(|it| it.name != **name);
         if let Some(name) = chosen
             .iter()
@@ -393,6 +394,7 @@ impl Bases {
         let lines = BTreeSet::from_iter(source.lines().map(|(name, _)| name));
         system.lines.retain(|name, _| lines.contains(name.as_str()));
         system.left_out.extend(source.omissions());
+        system.left_out.extend(omissions_of(&outline.space));
         let line = system.lines.entry(name.clone()).or_default();
         line.slot_starts.clone_from(&source.slot_starts);
         Ok(Some(Part {

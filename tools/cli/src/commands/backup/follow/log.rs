@@ -99,6 +99,11 @@ impl Log {
         lines.any(|it| it.records_end > it.state.segments.end)
     }
 
+    /// Whether the changes of any line can be read.
+    pub fn follows_any(&self) -> bool {
+        self.lines.values().any(|it| it.state.cursor.is_some())
+    }
+
     fn line(&self, name: &str) -> Option<&Line> {
         self.lines.get(&line_tag(&self.cluster, name))
     }
@@ -246,6 +251,7 @@ impl Log {
             } else {
                 millis
             },
+            since_millis: None,
         })
     }
 

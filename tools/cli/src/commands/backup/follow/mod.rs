@@ -5,10 +5,12 @@
 //! rounds    every few seconds, appends the changes up to a cut
 //! bases     on a thread of its own, pulls whole spaces when they need it, and prunes
 //! moments   finds what to restore, and checks the segments
+//! gaps      finds the times for which there is no moment
 //! patches   lays the changes over the chunks of the base
 //! ```
 
 mod bases;
+mod gaps;
 mod log;
 mod moments;
 mod patches;
@@ -24,8 +26,11 @@ use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 
 use self::bases::Bases;
+pub use self::gaps::gaps;
 use self::log::Log;
-pub use self::moments::{as_of_arg, as_of_in, check_segments, open, refuse_removing_base, span};
+pub use self::moments::{
+    as_of_arg, as_of_in, as_of_text, check_segments, open, refuse_removing_base, span,
+};
 use self::rounds::Rounds;
 use super::create::CreateArgs;
 use crate::context::ClientArgs;

@@ -7,9 +7,10 @@ use engram_backup::segments::{Header, Moment, Segment, line_tag, segment_id, seg
 use engram_backup::{
     Backup, BackupId, Identities, Manifest, Repository, RepositoryError, SpaceEntry, Stored,
 };
+use engram_seams::Seams;
 use engram_types::time;
 
-use super::rounds::IDLE_SEGMENT_MILLIS;
+use super::gaps::{self, Needed, OLD_IDLE_SEGMENT_MILLIS};
 use super::{is_base, patches};
 use crate::commands::backup::{RestoreArgs, backup_id};
 use crate::options::point::parse_millis;
@@ -29,6 +30,11 @@ pub fn as_of_arg() -> Arg {
 
 pub fn as_of_in(matches: Option<&ArgMatches>) -> Option<u64> {
     matches?.try_get_one::<u64>(AS_OF).ok()?.copied()
+}
+
+/// As it was written: an age means another time when the command is repeated.
+pub fn as_of_text(matches: Option<&ArgMatches>) -> Option<&std::ffi::OsStr> {
+    matches?.try_get_raw(AS_OF).ok()??.next()
 }
 
 /// The times of the first and the last moment that can be restored.
@@ -91,11 +97,11 @@ pub fn refuse_removing_base(repository: &dyn Repository, id: &BackupId) -> Resul
 }
 
 /// Opens what a restore asks for. For a followed moment, it also returns the time before which that has every write.
-pub fn open<'a>(
-    repository: &'a dyn Repository,
-    identities: &'a Identities,
+pub async fn open<'a>(
+    (repository, identities): (&'a dyn Repository, &'a Identities),
     args: &RestoreArgs,
     as_of: Option<u64>,
+    seams: &Seams,
 ) -> Result<(Backup<'a>, Option<u64>), Failure> {
     let plain = |stored: &Stored| Ok((stored.open(repository, identities)?, None));
     if let Some(id) = args.id.as_deref().map(backup_id).transpose()? {
@@ -103,14 +109,14 @@ pub fn open<'a>(
             (Err(RepositoryError::NoBackup { .. }), Some(number)) => open_moment(
                 repository,
                 identities,
-                Segment::read(repository, number)?.header,
-                args,
+                &Segment::read(repository, number)?.header,
+                (args, None),
             ),
             (stored, _) => plain(&stored?),
         };
     }
-    let (millis, numbers) = (as_of.unwrap_or(u64::MAX), repository.segments()?);
-    let moment = Segment::last_moment(repository, &numbers, millis)?;
+    let millis = as_of.unwrap_or(u64::MAX);
+    let (moment, numbers) = gaps::last_moment(repository, millis, seams).await?;
     // By their times: names need not follow those. One that cannot be read may be the newest.
     let mut ids = repository.backups()?;
     ids.retain(|it| numbers.is_empty() || !is_base(it));
@@ -142,8 +148,11 @@ pub fn open<'a>(
         }
     }
     match (moment, as_of) {
-        (Some(header), _) => open_moment(repository, identities, header, args),
-        (None, Some(millis)) => Err(too_early(millis)),
+        (Some(header), _) => {
+            let as_of = as_of.map(|it| (it, &numbers[..]));
+            open_moment(repository, identities, &header, (args, as_of))
+        }
+        (None, Some(millis)) => Err(too_early(repository, millis)),
         (None, None) => {
             let message = "the repository contains no backups";
             Err(Failure::new(
@@ -171,16 +180,19 @@ fn has_more(header: &Header, backup: &Manifest) -> bool {
         .iter()
         .flat_map(|it| branches(it).into_iter().chain([tag(&it.name)]));
     let lines = BTreeSet::from_iter(lines);
-    backup.started_millis <= header.written_millis + 2 * IDLE_SEGMENT_MILLIS
+    backup.started_millis <= header.written_millis + 2 * OLD_IDLE_SEGMENT_MILLIS
         && header.moment.as_ref().is_some_and(|it| {
             it.cluster == tag("") && it.lines.keys().any(|it| !lines.contains(it))
         })
 }
 
-fn too_early(millis: u64) -> Failure {
+fn too_early(repository: &dyn Repository, millis: u64) -> Failure {
+    let first = span(repository).ok().flatten();
+    let first = first.map(|it| format!("; its first moment is {}", time::format(it[0] as i64)));
     let message = format!(
-        "the repository has no complete state from {} or before",
-        time::format(millis as i64)
+        "the repository has no complete state from {} or before{}",
+        time::format(millis as i64),
+        first.unwrap_or_default()
     );
     Failure::new(
         Exit::Refused,
@@ -189,23 +201,26 @@ fn too_early(millis: u64) -> Failure {
     )
 }
 
+/// `as_of` is the time that was asked for, with the numbers of all segments.
 fn open_moment<'a>(
     repository: &'a dyn Repository,
     identities: &'a Identities,
-    header: Header,
-    args: &RestoreArgs,
+    header: &Header,
+    (args, as_of): (&RestoreArgs, Option<(u64, &[u64])>),
 ) -> Result<(Backup<'a>, Option<u64>), Failure> {
     let id = segment_id(header.number);
-    let Some(moment) = header.moment else {
+    let Some(moment) = &header.moment else {
         return Err(RepositoryError::NoBackup { id }.into());
     };
     let mut backup = match Stored::read(repository, &moment.base) {
-        Err(RepositoryError::NoBackup { .. }) => return Err(too_early(header.written_millis)),
+        Err(RepositoryError::NoBackup { .. }) => {
+            return Err(too_early(repository, header.written_millis));
+        }
         stored => stored?.open(repository, identities)?,
     };
     let manifest = &backup.contents.manifest;
     let is_chosen = |name: &String| args.spaces.is_empty() || args.spaces.contains(name);
-    let mut lines = Vec::new();
+    let (mut lines, mut names) = (Vec::new(), Vec::new());
     for space in manifest.spaces.iter().filter(|it| is_chosen(&it.name)) {
         for branch in [None]
             .into_iter()
@@ -215,6 +230,7 @@ fn open_moment<'a>(
                 .as_ref()
                 .map_or(space.name.clone(), |it| format!("{}@{it}", space.name));
             let tag = line_tag(&manifest.cluster, &name);
+            names.push((name, tag));
             lines.extend(moment.lines.get(&tag).map(|state| patches::Line {
                 space: space.name.clone(),
                 branch,
@@ -222,6 +238,15 @@ fn open_moment<'a>(
                 state,
             }));
         }
+    }
+    if let Some((millis, numbers)) = as_of {
+        let needed = Needed {
+            lines: names,
+            is_whole: args.spaces.is_empty(),
+            repository,
+            numbers,
+        };
+        needed.check(header, millis)?;
     }
     let current = (lines.iter().map(|it| it.state.millis)).fold(moment.listed_millis, u64::min);
     patches::apply((repository, identities), &mut backup, &lines)?;

@@ -2,6 +2,7 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +16,7 @@ use serde_json::json;
 
 use super::log::Log;
 use super::{ROUND_PERIOD, another_cluster};
+use crate::commands::backup::restoring::is_unfinished;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::Output;
 
@@ -25,7 +27,9 @@ const LINES_IN_FLIGHT: usize = 8;
 const CALL_WAIT: Duration = Duration::from_secs(5);
 const REPORT_WAIT: Duration = Duration::from_secs(1);
 /// Without changes, a segment is written this often, so that the repository shows how current it is.
-pub(super) const IDLE_SEGMENT_MILLIS: u64 = 60_000;
+pub(super) const IDLE_SEGMENT_MILLIS: u64 = 10_000;
+/// A longer time between two rounds that reach the cluster is a gap, in which nothing can be restored.
+pub(super) const PAUSE_MILLIS_MAX: u64 = 10_000;
 
 pub struct Rounds<'a> {
     pub client: &'a Client,
@@ -45,6 +49,8 @@ struct Tail {
     written_millis: u64,
     /// Of the last moment that this run has written.
     base: Option<engram_backup::BackupId>,
+    /// The ends of the first and the last round since the last gap.
+    unbroken: Option<Range<u64>>,
     /// Another cluster has answered.
     is_astray: bool,
 }
@@ -57,6 +63,7 @@ impl Rounds<'_> {
             sections: Vec::new(),
             written_millis,
             base: None,
+            unbroken: None,
             is_astray: false,
         });
         let mut is_unsure = false;
@@ -72,6 +79,7 @@ impl Rounds<'_> {
                 Err(error) => {
                     self.output
                         .warn(&format!("cannot append to the repository: {error}"));
+                    tail.borrow_mut().unbroken = None;
                     is_unsure = true;
                 }
             }
@@ -100,7 +108,13 @@ impl Rounds<'_> {
         if tail.borrow().is_astray {
             return Ok(());
         }
-        self.look_for_new_spaces().await;
+        let is_listed = self.look_for_new_spaces().await;
+        if cursors.is_empty() && (!is_listed || self.log.lock().follows_any()) {
+            // No line has reached a cut, so no moment needs what this round has read.
+            let mut tail = tail.borrow_mut();
+            tail.sections.clear();
+            return Ok(());
+        }
         let Some(current) = self.finish(&mut tail.borrow_mut(), first, (&cursors, millis))? else {
             return Ok(());
         };
@@ -114,15 +128,17 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    /// The thread of the bases does not notice them while it pulls.
-    async fn look_for_new_spaces(&self) {
+    /// The thread of the bases does not notice them while it pulls. Returns whether the cluster has answered.
+    async fn look_for_new_spaces(&self) -> bool {
         let listed = self.client.with_deadline(REPORT_WAIT).list_spaces().await;
-        let (mut names, mut log) = (listed.iter().flatten().map(|it| &it.name), self.log.lock());
+        let spaces = listed.iter().flatten().filter(|it| !is_unfinished(it));
+        let (mut names, mut log) = (spaces.map(|it| &it.name), self.log.lock());
         if names.any(|it| {
             (self.spaces.is_empty() || self.spaces.contains(it)) && log.backlog(it).is_none()
         }) {
             log.note_listing(None);
         }
+        listed.is_ok()
     }
 
     /// Returns the time up to which the repository has all lines.
@@ -133,7 +149,7 @@ impl Rounds<'_> {
         (cursors, millis): (&BTreeMap<ChunkHash, String>, u64),
     ) -> Result<Option<u64>, RepositoryError> {
         let has_records = tail.number > first || !tail.sections.is_empty();
-        let Some(moment) = self.log.lock().moment(cursors, tail.number + 1, millis) else {
+        let Some(mut moment) = self.log.lock().moment(cursors, tail.number + 1, millis) else {
             return Ok(None);
         };
         let current = moment
@@ -141,9 +157,12 @@ impl Rounds<'_> {
             .values()
             .map(|it| it.millis)
             .fold(moment.listed_millis, u64::min);
-        let is_idle_for_long =
-            millis >= tail.written_millis + IDLE_SEGMENT_MILLIS && !cursors.is_empty();
-        let is_news = has_records || self.log.lock().is_unsaved(cursors);
+        let now = self.seams.clock.wall_millis();
+        let before = (tail.unbroken.take()).filter(|it| now <= it.end + PAUSE_MILLIS_MAX);
+        let since = before.as_ref().map_or(now, |it| it.start);
+        (tail.unbroken, moment.since_millis) = (Some(since..now), Some(since));
+        let is_idle_for_long = now >= tail.written_millis + IDLE_SEGMENT_MILLIS;
+        let is_news = has_records || before.is_none() || self.log.lock().is_unsaved(cursors);
         if is_news || is_idle_for_long || tail.base.as_ref() != Some(&moment.base) {
             self.write(tail, Some(moment.clone()))?;
             if tail.base.replace(moment.base.clone()).as_ref() != Some(&moment.base) {
