@@ -177,6 +177,7 @@ impl ClientBuilder {
             pool,
             pipelines: Pipelines::default(),
             authorization,
+            restore_run: std::sync::OnceLock::new(),
             ids: RequestIds::new(source.clone()),
             routes: Routes::default(),
             contact: LatestContact::default(),

@@ -281,7 +281,8 @@ impl Client {
         request: Box<dyn Fn(bool) -> Asked + Send + Sync + 'a>,
     ) -> BoxFuture<'a, Result<Answered, Error>> {
         let inner = &*self.inner;
-        let pipelined = self.settings.pipelined;
+        // A stream that is open already lacks the header of a restore.
+        let pipelined = self.settings.pipelined && inner.restore_run.get().is_none();
         Box::pin(self.attempts(call, move |target, limit, retried| {
             let request = request(retried);
             async move {
@@ -566,6 +567,9 @@ impl Inner {
             request
                 .metadata_mut()
                 .insert("authorization", authorization.clone());
+        }
+        if let Some(run) = self.restore_run.get() {
+            (request.metadata_mut()).insert(crate::RESTORE_HEADER, (*run).into());
         }
         request
     }

@@ -1,7 +1,7 @@
 //! The client itself: what it shares between calls, and the calls on spaces and the cluster.
 
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use engram_proto::v1;
@@ -37,6 +37,8 @@ pub(crate) struct Inner {
     pub(crate) pool: Pool,
     pub(crate) pipelines: Pipelines,
     pub(crate) authorization: Option<MetadataValue<Ascii>>,
+    /// The run of the restore whose steps all calls are.
+    pub(crate) restore_run: OnceLock<u64>,
     pub(crate) ids: Arc<RequestIds>,
     pub(crate) routes: Routes,
     pub(crate) budget: Budget,

@@ -63,10 +63,24 @@ impl SpaceClient {
         every_millis: u64,
         rules: v1::ConsolidationRules,
     ) -> Result<v1::ConsolidationSchedule, Error> {
+        self.set_schedule(every_millis, rules, false).await
+    }
+
+    /// As [`Self::set_consolidation_schedule`]. A schedule that is `paused` does not run until it is set again.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn set_schedule(
+        &self,
+        every_millis: u64,
+        rules: v1::ConsolidationRules,
+        paused: bool,
+    ) -> Result<v1::ConsolidationSchedule, Error> {
         let request = v1::SetScheduleRequest {
             space: self.name.clone(),
             every_millis,
             rules: Some(rules),
+            paused,
         };
         let call = Call::write("set schedule", Route::Any);
         send!(self.client, request, call, consolidation.set_schedule).await

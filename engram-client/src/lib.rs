@@ -84,6 +84,7 @@ pub use machine::{AnyMessage, Direct};
 pub use machine::{Connecting, Connection, InProcess, Machine};
 pub use memories::SpaceClient;
 pub use purges::Purges;
+pub use recovery::RESTORE_HEADER;
 #[doc(hidden)]
 pub use streams::{BACKUP_SNAPSHOT_HEADER, BackupSnapshot, NEW_BACKUP_SNAPSHOT};
 pub use streams::{BackUpStream, DANGLING_EDGES_HEADER, ExportStream, PackInputs, SpreadStream};

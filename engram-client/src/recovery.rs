@@ -10,11 +10,43 @@ use crate::client::Client;
 use crate::error::Error;
 use crate::memories::SpaceClient;
 
+/// Has the `run` of a [`v1::Restore`] in the calls of that restore.
+pub const RESTORE_HEADER: &str = "engram-restore";
+
 fn recovery(channel: Channel) -> RecoveryClient<Channel> {
     RecoveryClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
 impl Client {
+    /// Makes all later calls of this client and its clones steps of one restore, and returns its `run`. They then reach
+    /// only the spaces that this restore is filling.
+    #[must_use]
+    pub fn start_restoring(&self) -> u64 {
+        *(self.inner.restore_run).get_or_init(|| self.inner.source.random())
+    }
+
+    /// Begins the restore of a scope, or takes over an unfinished restore with the same source.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn begin_restore(&self, space: &str, restore: v1::Restore) -> Result<(), Error> {
+        let (space, restore) = (space.to_owned(), Some(restore));
+        let request = v1::RestoreRequest { space, restore };
+        let call = Call::write("begin restore", Route::Any);
+        (send!(self, request, call, recovery.begin_restore).await).map(drop)
+    }
+
+    /// Makes what a restore has filled usable.
+    ///
+    /// # Errors
+    /// See [`Error`].
+    pub async fn finish_restore(&self, space: &str, restore: v1::Restore) -> Result<(), Error> {
+        let (space, restore) = (space.to_owned(), Some(restore));
+        let request = v1::RestoreRequest { space, restore };
+        let call = Call::write("finish restore", Route::Any);
+        (send!(self, request, call, recovery.finish_restore).await).map(drop)
+    }
+
     /// All keys with the hashes of their secrets, and all quotas.
     ///
     /// # Errors

@@ -61,9 +61,10 @@ pub fn apply(map: &mut ClusterMap, command: &ControlCommand) -> ControlReply {
         }
         ControlCommand::ChangeHistory(space, change) => history::change(map, *space, change),
         ControlCommand::Split(space, change) => splits::change(map, *space, change),
-        ControlCommand::CreateRefractorySpace(space, text, retention, millis) => {
-            create_space(map, space, text.as_ref(), *retention)
-                .and_then(|created| extensions::with_refractory(map, created, *millis))
+        ControlCommand::CreateRefractorySpace(space, text, retention, millis, restore) => {
+            create_space(map, space, text.as_ref(), *retention).and_then(|created| {
+                extensions::of_new_space(map, created, (*millis, restore.as_ref()))
+            })
         }
         ControlCommand::ChangeExtensions(space, change) => extensions::change(map, *space, change),
         ControlCommand::ChangeTenancy(change) => tenancy::change(map, change),
@@ -545,6 +546,9 @@ fn drop_space(map: &mut ClusterMap, name: &str) -> Outcome {
     }
     history::check_drop(map, space)?;
     let id = space.config.space;
+    if space.parent().is_some() {
+        extensions::abandon_restore(map, id);
+    }
     let dropped = map.spaces.remove_entry(&id);
     if !planted!("name-free-at-once") {
         map.dropping.extend(dropped);

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use engram_core::command::ReembedPhase;
 use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release, SpaceConfig, SpaceId};
 
-use super::extensions::ExtensionChange;
+use super::extensions::{ExtensionChange, Restore};
 use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
@@ -34,8 +34,14 @@ pub enum ControlCommand {
     CreateSpaceWithHistory(NewSpace, Option<TextSettings>, u64),
     ChangeHistory(SpaceId, HistoryChange),
     Split(SpaceId, SplitChange),
-    /// A space with text settings, a retention of history, and a refractory period in milliseconds.
-    CreateRefractorySpace(NewSpace, Option<TextSettings>, Option<u64>, u64),
+    /// A space with text settings, a retention of history, a refractory period in milliseconds, and a restore.
+    CreateRefractorySpace(
+        NewSpace,
+        Option<TextSettings>,
+        Option<u64>,
+        u64,
+        Option<Restore>,
+    ),
     ChangeExtensions(SpaceId, ExtensionChange),
     ChangeTenancy(TenancyChange),
     /// The space has a keyword index from now on.

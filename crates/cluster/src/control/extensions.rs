@@ -28,9 +28,28 @@ pub struct SpaceExtensions {
     #[serde(skip)]
     #[doc(hidden)]
     pub has_short_ids: bool,
+    /// The unfinished restores of a root space: one of the space, or some of scopes. The map encodes this apart.
+    #[serde(skip)]
+    pub restores: Vec<Restore>,
+    /// The schedule does not run. The map encodes this apart.
+    #[serde(skip)]
+    pub is_schedule_paused: bool,
     /// Never in the map: set in the copy of a call in one scope.
     #[serde(skip)]
     pub(super) scope: Option<Scope>,
+}
+
+/// Unfinished restores of the scopes of one space.
+pub const RESTORES_PER_SPACE_MAX: usize = 64;
+
+/// An unfinished restore. The fields are those of the API's message.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Restore {
+    pub scope: String,
+    pub origin: String,
+    pub source: String,
+    pub command: String,
+    pub run: u64,
 }
 
 /// When and how a space is consolidated (ADR 0031).
@@ -67,4 +86,7 @@ pub enum ExtensionChange {
     /// For a copy of a space from before 0.4. Those releases do not read it.
     #[doc(hidden)]
     KeepLongIds,
+    SetPausedSchedule(Schedule),
+    BeginRestore(Restore),
+    FinishRestore(Restore),
 }

@@ -16,7 +16,7 @@ use engram_core::types::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::extensions::SpaceExtensions;
+use super::extensions::{Restore, SpaceExtensions};
 use super::history::{BRANCH_SEPARATOR, MergeJob, Pinned, SpaceHistory};
 use super::scaling::Scaling;
 use super::tenancy::Tenancy;
@@ -44,6 +44,8 @@ const FORMAT_WITH_ANALYSERS: u8 = 9;
 const FORMAT_WITH_SCALING: u8 = 10;
 /// [`FORMAT_WITH_SCALING`], then the protected spaces and those with short ids. Written only if there are some.
 const FORMAT_WITH_PROTECTION: u8 = 11;
+/// The unfinished restores and paused schedules, then the map in another format. Written only if there are some.
+const FORMAT_WITH_RESTORES: u8 = 12;
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -53,9 +55,7 @@ const NEW_FIELDS: [u8; 2] = [0, 1];
 pub enum MapError {
     #[error("the cluster map is empty")]
     Empty,
-    #[error(
-        "the cluster map has format {0}, but this version reads up to {FORMAT_WITH_PROTECTION}"
-    )]
+    #[error("the cluster map has format {0}, but this version reads up to {FORMAT_WITH_RESTORES}")]
     Format(u8),
     #[error("the cluster map is damaged: {0}")]
     Damaged(String),
@@ -293,6 +293,25 @@ impl ClusterMap {
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let spaces = self.spaces.iter().chain(&self.dropping);
+        let restores = spaces
+            .map(|(id, it)| {
+                (
+                    id,
+                    &it.extensions.restores,
+                    it.extensions.is_schedule_paused,
+                )
+            })
+            .filter(|(_, restores, is_paused)| !restores.is_empty() || *is_paused);
+        let (restores, rest) = (Vec::from_iter(restores), self.encode_without_restores());
+        if restores.is_empty() {
+            return rest;
+        }
+        postcard::to_extend(&(restores, rest), vec![FORMAT_WITH_RESTORES])
+            .unwrap_or_else(|error| panic!("a map of plain values is encodable: {error}"))
+    }
+
+    fn encode_without_restores(&self) -> Vec<u8> {
+        let spaces = self.spaces.iter().chain(&self.dropping);
         let texts: Vec<(SpaceId, &TextSettings)> = (spaces.clone())
             .filter_map(|(id, space)| Some((*id, space.text.as_ref()?)))
             .collect();
@@ -350,6 +369,22 @@ impl ClusterMap {
     /// # Errors
     /// When the bytes are of another format or damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, MapError> {
+        let Some(bytes) = bytes.strip_prefix(&[FORMAT_WITH_RESTORES]) else {
+            return Self::decode_without_restores(bytes);
+        };
+        let (restores, rest): (Vec<(SpaceId, Vec<Restore>, bool)>, &[u8]) =
+            postcard::from_bytes(bytes).map_err(|error| MapError::Damaged(error.to_string()))?;
+        let mut map = Self::decode_without_restores(rest)?;
+        for (id, restores, is_paused) in restores {
+            if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {
+                let extensions = Arc::make_mut(&mut space.extensions);
+                (extensions.restores, extensions.is_schedule_paused) = (restores, is_paused);
+            }
+        }
+        Ok(map)
+    }
+
+    fn decode_without_restores(bytes: &[u8]) -> Result<Self, MapError> {
         let (format, rest) = bytes.split_first().ok_or(MapError::Empty)?;
         let damaged = |error: postcard::Error| MapError::Damaged(error.to_string());
         let with_texts = |(mut map, texts): (Self, Vec<(SpaceId, TextSettings)>)| {

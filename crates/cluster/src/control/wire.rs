@@ -17,7 +17,7 @@ use super::command::{
     ControlCommand, ControlOutcome, ControlRefusal, ControlReply, NewMove, NewSpace,
     NodeDescription,
 };
-use super::extensions::ExtensionChange;
+use super::extensions::{ExtensionChange, Restore};
 use super::history::HistoryChange;
 use super::map::{
     ClusterId, LocalFallback, MoveCause, MoveId, NodeState, ReembedTarget, TextSettings,
@@ -64,7 +64,7 @@ oneof! { ControlCommand as Command {
     InitCluster { cluster, founder } in InitCluster,
     CreateTextSpace(space, embedder) in CreateTextSpace,
     CreateSpaceWithHistory(space, embedder, retention_millis) in CreateSpaceWithHistory,
-    CreateRefractorySpace(space, embedder, retention_millis, refractory_millis) in CreateRefractorySpace,
+    CreateRefractorySpace(space, embedder, retention_millis, refractory_millis, restore) in CreateRefractorySpace,
     ChangeHistory(space, change) in ChangeHistory,
     Split(space, change) in Split,
     ChangeExtensions(space, change) in ChangeExtensions,
@@ -120,6 +120,9 @@ fields! {
     ExtensionChange, HistoryChange, SplitChange, TenancyChange as Bytes:
         |it| encode_record(it),
         |_, it| decode_record(&it).map_err(malformed);
+    Option<Restore> as Option<Bytes>:
+        |it| it.as_ref().map(encode_record),
+        |_, it| it.map(|it| decode_record(&it)).transpose().map_err(malformed);
     TextSettings as String:
         |it| it.embedder.clone().unwrap_or_default(),
         |_, it| Ok(Self::new(Some(it).filter(|name| !name.is_empty())));

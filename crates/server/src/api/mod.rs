@@ -314,6 +314,8 @@ macro_rules! operations {
             GetMergeBase: Admin, repeatable get_merge_base(it: GetMergeBaseRequest) -> MergeBase = reads(&it.space);
             MarkRestore: Admin, repeatable mark_restore(it: MarkRestoreRequest) -> MarkRestoreResponse
                 = administers(&it.space).about(it.mark().as_str_name().to_owned());
+            BeginRestore: Admin, once begin_restore(it: RestoreRequest) -> Space = administers(&it.space);
+            FinishRestore: Admin, once finish_restore(it: RestoreRequest) -> Space = administers(&it.space);
         }
 
         following_server::{Following, FollowingServer} with max_encoding_message_size {

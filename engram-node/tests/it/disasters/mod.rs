@@ -4,3 +4,4 @@ mod bank;
 mod following;
 mod recovery;
 mod scopes;
+mod unfinished;

@@ -125,8 +125,8 @@ async fn keys_quotas_schedules_and_devices_come_back() {
     );
     assert!(text.contains("1 schedule, 1 quota"), "{text}");
 
-    // A tenant restores its space, but no key; and no restore undoes a revocation.
-    let resume = format!("restore {place} --id all --resume");
+    // A tenant restores no key; and no restore undoes a revocation.
+    let resume = format!("restore {place} --only keys");
     let by_tenant = new.json(&format!("{resume} {app}"));
     assert_eq!(by_tenant["state"]["keys"], 0, "{by_tenant}");
     root(&new, "key revoke app");
@@ -281,7 +281,7 @@ async fn an_encrypted_backup_needs_its_identity_only_to_be_read() {
 }
 
 #[test]
-fn what_a_restore_left_out_is_added_without_records_and_no_resume_undoes_a_purge() {
+fn what_a_restore_left_out_is_added_without_records() {
     let db = Db::local();
     db.run(
         "space create s --dimension 2
@@ -297,8 +297,8 @@ fn what_a_restore_left_out_is_added_without_records_and_no_resume_undoes_a_purge
     let first = db.json("restore r --without quotas --without schedules");
     assert_eq!(left_out(&first), ["quotas", "schedules"]);
     db.run("forget s p --purge\n forget s f");
-    let refusal = db.error("restore r --id one --resume", 4);
-    assert!(refusal.to_string().contains("has had a purge"), "{refusal}");
+    let refusal = db.error("restore r", 4);
+    assert!(refusal.to_string().contains("already exists"), "{refusal}");
     let added = db.json("restore r --only quotas");
     assert_eq!(
         [&added["state"]["quotas"], &added["state"]["schedules"]],
@@ -316,7 +316,7 @@ fn what_a_restore_left_out_is_added_without_records_and_no_resume_undoes_a_purge
 }
 
 #[test]
-fn a_copy_gets_no_schedule_that_forgets_and_dangling_associations_are_named() {
+fn a_schedule_that_forgets_is_restored_paused_and_dangling_associations_are_named() {
     let db = Db::local();
     db.run(
         "space create s --dimension 2
@@ -325,9 +325,22 @@ fn a_copy_gets_no_schedule_that_forgets_and_dangling_associations_are_named() {
          consolidate s --every 24h --forget-older-than 1s",
     );
     assert_eq!(left_out(&db.json("backup create r")), ["associations"]);
-    let copy = db.json("restore r --space s --as copy");
-    assert_eq!(left_out(&copy), ["schedules", "associations"]);
-    assert_eq!(copy["state"]["schedules"], 0);
+    db.run("space drop s --yes");
+    for (name, restore) in [
+        ("s", "restore r"),
+        ("copy", "restore r --space s --as copy"),
+    ] {
+        let report = db.json(restore);
+        assert_eq!(left_out(&report), ["associations"]);
+        assert_eq!(report["paused_schedules"], json!([name]));
+        let shown = db.json(&format!("consolidate {name} --show-schedule"));
+        assert_eq!(
+            (&shown["paused"], &shown["every_millis"]),
+            (&json!(true), &json!(86_400_000))
+        );
+    }
+    assert_eq!(db.json("consolidate s --resume-schedule")["paused"], false);
+    assert_eq!(db.json("consolidate copy --show-schedule")["paused"], true);
 }
 
 #[test]
@@ -357,7 +370,7 @@ fn a_space_that_fills_its_quota_is_restored_under_it() {
         refusal.contains("engram quota s --memories none"),
         "{refusal}"
     );
-    db.run("quota s --memories none\n restore r --id one --resume");
+    db.run("quota s --memories none\n restore r");
     assert_eq!(db.ids("s").len(), 19);
 }
 
@@ -511,10 +524,14 @@ fn a_restore_that_lacks_an_embedder_says_where_it_stopped_and_resumes() {
     );
     db.target.1 = "new".to_owned();
     let error = db.error("restore r", 4).to_string();
-    for part in ["space second: ", "up to first", "--id whole --resume"] {
+    for part in [
+        "space second: ",
+        "first is unusable",
+        "the same command again",
+    ] {
         assert!(error.contains(part), "{error}");
     }
     db.write("new/engram.toml", &provider.config);
-    db.run("restore r --id whole --resume");
+    db.run("restore r");
     assert_eq!([db.ids("first"), db.ids("second")], [["a"], ["b"]]);
 }

@@ -89,14 +89,16 @@ class ConsolidationReport(_message.Message):
     def __init__(self, episodes: _Optional[int] = ..., skipped: _Optional[int] = ..., created: _Optional[int] = ..., extended: _Optional[int] = ..., consolidated: _Optional[int] = ..., forgotten: _Optional[int] = ..., summarized: _Optional[int] = ..., unused_summaries: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
 
 class SetScheduleRequest(_message.Message):
-    __slots__ = ("space", "every_millis", "rules")
+    __slots__ = ("space", "every_millis", "rules", "paused")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     EVERY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     space: str
     every_millis: int
     rules: ConsolidationRules
-    def __init__(self, space: _Optional[str] = ..., every_millis: _Optional[int] = ..., rules: _Optional[_Union[ConsolidationRules, _Mapping]] = ...) -> None: ...
+    paused: bool
+    def __init__(self, space: _Optional[str] = ..., every_millis: _Optional[int] = ..., rules: _Optional[_Union[ConsolidationRules, _Mapping]] = ..., paused: _Optional[bool] = ...) -> None: ...
 
 class GetScheduleRequest(_message.Message):
     __slots__ = ("space",)
@@ -105,13 +107,15 @@ class GetScheduleRequest(_message.Message):
     def __init__(self, space: _Optional[str] = ...) -> None: ...
 
 class ConsolidationSchedule(_message.Message):
-    __slots__ = ("every_millis", "rules", "last_run_millis", "failure")
+    __slots__ = ("every_millis", "rules", "last_run_millis", "failure", "paused")
     EVERY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     RULES_FIELD_NUMBER: _ClassVar[int]
     LAST_RUN_MILLIS_FIELD_NUMBER: _ClassVar[int]
     FAILURE_FIELD_NUMBER: _ClassVar[int]
+    PAUSED_FIELD_NUMBER: _ClassVar[int]
     every_millis: int
     rules: ConsolidationRules
     last_run_millis: int
     failure: str
-    def __init__(self, every_millis: _Optional[int] = ..., rules: _Optional[_Union[ConsolidationRules, _Mapping]] = ..., last_run_millis: _Optional[int] = ..., failure: _Optional[str] = ...) -> None: ...
+    paused: bool
+    def __init__(self, every_millis: _Optional[int] = ..., rules: _Optional[_Union[ConsolidationRules, _Mapping]] = ..., last_run_millis: _Optional[int] = ..., failure: _Optional[str] = ..., paused: _Optional[bool] = ...) -> None: ...

@@ -1065,7 +1065,7 @@ class BackUpDone(_message.Message):
     def __init__(self, memories: _Optional[int] = ..., edges: _Optional[int] = ..., edges_without_source: _Optional[int] = ...) -> None: ...
 
 class Space(_message.Message):
-    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis")
+    __slots__ = ("id", "name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis", "restores")
     ID_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
@@ -1082,6 +1082,7 @@ class Space(_message.Message):
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     REFRACTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    RESTORES_FIELD_NUMBER: _ClassVar[int]
     id: int
     name: str
     dimension: int
@@ -1098,7 +1099,8 @@ class Space(_message.Message):
     keywords: bool
     history_millis: int
     refractory_millis: int
-    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ...) -> None: ...
+    restores: _containers.RepeatedCompositeFieldContainer[Restore]
+    def __init__(self, id: _Optional[int] = ..., name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ..., restores: _Optional[_Iterable[_Union[Restore, _Mapping]]] = ...) -> None: ...
 
 class Decay(_message.Message):
     __slots__ = ("exponential", "power_law")
@@ -1121,7 +1123,7 @@ class Decay(_message.Message):
     def __init__(self, exponential: _Optional[_Union[Decay.Exponential, _Mapping]] = ..., power_law: _Optional[_Union[Decay.PowerLaw, _Mapping]] = ...) -> None: ...
 
 class CreateSpaceRequest(_message.Message):
-    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis")
+    __slots__ = ("name", "dimension", "metric", "partitions", "replicas", "m", "ef_construction", "embedding_model", "decay", "if_not_exists", "quantization", "local_fallback", "embedder", "keywords", "history_millis", "refractory_millis", "restore")
     NAME_FIELD_NUMBER: _ClassVar[int]
     DIMENSION_FIELD_NUMBER: _ClassVar[int]
     METRIC_FIELD_NUMBER: _ClassVar[int]
@@ -1138,6 +1140,7 @@ class CreateSpaceRequest(_message.Message):
     KEYWORDS_FIELD_NUMBER: _ClassVar[int]
     HISTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
     REFRACTORY_MILLIS_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
     name: str
     dimension: int
     metric: Metric
@@ -1154,7 +1157,22 @@ class CreateSpaceRequest(_message.Message):
     keywords: bool
     history_millis: int
     refractory_millis: int
-    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ...) -> None: ...
+    restore: Restore
+    def __init__(self, name: _Optional[str] = ..., dimension: _Optional[int] = ..., metric: _Optional[_Union[Metric, str]] = ..., partitions: _Optional[int] = ..., replicas: _Optional[int] = ..., m: _Optional[int] = ..., ef_construction: _Optional[int] = ..., embedding_model: _Optional[str] = ..., decay: _Optional[_Union[Decay, _Mapping]] = ..., if_not_exists: _Optional[bool] = ..., quantization: _Optional[_Union[Quantization, str]] = ..., local_fallback: _Optional[_Union[LocalFallback, str]] = ..., embedder: _Optional[str] = ..., keywords: _Optional[bool] = ..., history_millis: _Optional[int] = ..., refractory_millis: _Optional[int] = ..., restore: _Optional[_Union[Restore, _Mapping]] = ...) -> None: ...
+
+class Restore(_message.Message):
+    __slots__ = ("scope", "origin", "source", "command", "run")
+    SCOPE_FIELD_NUMBER: _ClassVar[int]
+    ORIGIN_FIELD_NUMBER: _ClassVar[int]
+    SOURCE_FIELD_NUMBER: _ClassVar[int]
+    COMMAND_FIELD_NUMBER: _ClassVar[int]
+    RUN_FIELD_NUMBER: _ClassVar[int]
+    scope: str
+    origin: str
+    source: str
+    command: str
+    run: int
+    def __init__(self, scope: _Optional[str] = ..., origin: _Optional[str] = ..., source: _Optional[str] = ..., command: _Optional[str] = ..., run: _Optional[int] = ...) -> None: ...
 
 class ListSpacesRequest(_message.Message):
     __slots__ = ()

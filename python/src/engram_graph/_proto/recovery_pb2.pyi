@@ -1,3 +1,4 @@
+from engram_graph._proto import engram_pb2 as _engram_pb2
 from engram_graph._proto import tenancy_pb2 as _tenancy_pb2
 from google.protobuf.internal import containers as _containers
 from google.protobuf.internal import enum_type_wrapper as _enum_type_wrapper
@@ -82,3 +83,11 @@ class MarkRestoreRequest(_message.Message):
 class MarkRestoreResponse(_message.Message):
     __slots__ = ()
     def __init__(self) -> None: ...
+
+class RestoreRequest(_message.Message):
+    __slots__ = ("space", "restore")
+    SPACE_FIELD_NUMBER: _ClassVar[int]
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
+    space: str
+    restore: _engram_pb2.Restore
+    def __init__(self, space: _Optional[str] = ..., restore: _Optional[_Union[_engram_pb2.Restore, _Mapping]] = ...) -> None: ...

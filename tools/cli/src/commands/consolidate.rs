@@ -64,6 +64,9 @@ pub struct ConsolidateArgs {
     /// Show the space's schedule and the outcome of its last run
     #[arg(long, conflicts_with_all = RULES, conflicts_with_all = ["dry_run", "summaries", "every"])]
     show_schedule: bool,
+    /// Run the schedule again, which a restore has paused
+    #[arg(long, conflicts_with_all = RULES, conflicts_with_all = ["dry_run", "summaries", "every", "show_schedule"])]
+    resume_schedule: bool,
 }
 
 pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Result<Exit, Failure> {
@@ -77,11 +80,15 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
     };
     let summaries = args.summaries.as_deref().map(read_summaries).transpose()?;
     let space = client_args.connect()?.space(&args.space);
-    if args.show_schedule || args.every.is_some() {
-        let schedule = match args.every {
+    if args.show_schedule || args.resume_schedule || args.every.is_some() {
+        let mut schedule = match args.every {
             Some(millis) => space.set_consolidation_schedule(millis, rules).await?,
             None => space.consolidation_schedule().await?,
         };
+        if args.resume_schedule && schedule.paused {
+            let (millis, rules) = (schedule.every_millis, schedule.rules.unwrap_or_default());
+            schedule = space.set_consolidation_schedule(millis, rules).await?;
+        }
         let text = || schedule_text(&schedule);
         client_args.output.print(&schedule_json(&schedule), text)?;
         return Ok(Exit::Ok);
@@ -215,6 +222,7 @@ fn schedule_json(schedule: &v1::ConsolidationSchedule) -> Value {
     json!({
         "every_millis": schedule.every_millis,
         "rules": rules,
+        "paused": schedule.paused,
         "last_run_millis": Some(schedule.last_run_millis).filter(|millis| *millis > 0),
         "failure": Some(&schedule.failure).filter(|failure| !failure.is_empty()),
     })
@@ -240,6 +248,7 @@ fn schedule_text(schedule: &v1::ConsolidationSchedule) -> String {
     let ended = timestamp(schedule.last_run_millis.unsigned_abs());
     lines.push(
         match (schedule.last_run_millis, schedule.failure.as_str()) {
+            _ if schedule.paused => "paused by a restore; --resume-schedule runs it".to_owned(),
             (0, _) => "no run has ended yet".to_owned(),
             (_, "") => format!("the last run ended at {ended}"),
             (_, failure) => format!("the last run failed at {ended}: {}", escape(failure)),

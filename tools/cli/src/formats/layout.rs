@@ -86,6 +86,12 @@ impl Manifest {
         read().map_err(io_error(&path.display().to_string()))
     }
 
+    /// Differs for another export, also into the same directory.
+    pub fn identity(directory: &Path) -> std::io::Result<impl std::fmt::Debug + use<>> {
+        let path = directory.join(MANIFEST).canonicalize()?;
+        Ok((path.metadata()?.modified()?, path))
+    }
+
     pub fn write(&self, directory: &Path) -> std::io::Result<()> {
         std::fs::write(
             directory.join(MANIFEST),
@@ -115,6 +121,7 @@ impl Settings {
             // An export holds one state and no history, so its copy starts with the default.
             history_millis: _,
             refractory_millis,
+            restores: _,
         } = space.clone();
         Self {
             dimension,
@@ -177,7 +184,9 @@ impl Settings {
             dimension: self.dimension,
             metric: metric.into(),
             partitions: self.partitions,
-            replicas: self.replicas,
+            // One replica is all that a local space or a small cluster can have, so the target decides.
+            replicas: if self.replicas == 1 { 0 } else { self.replicas },
+            restore: None,
             m: self.m,
             ef_construction: self.ef_construction,
             embedding_model: self.embedding_model.clone(),

@@ -232,7 +232,7 @@ pub fn space_json(space: &v1::Space) -> Value {
             json!({ "scale_millis": law.scale_millis, "exponent": law.exponent })
         }
     };
-    json!({
+    let mut value = json!({
         "id": space.id,
         "name": space.name,
         "dimension": space.dimension,
@@ -252,6 +252,24 @@ pub fn space_json(space: &v1::Space) -> Value {
             v1::LocalFallback::Refused => "refused",
             v1::LocalFallback::Allowed | v1::LocalFallback::Unspecified => "allowed",
         },
+    });
+    if !space.restores.is_empty() {
+        let restores = space.restores.iter();
+        let restores = restores.map(|it| json!({ "scope": it.scope, "origin": it.origin }));
+        value["unfinished_restores"] = restores.collect();
+    }
+    value
+}
+
+/// A line for each unfinished restore.
+pub fn unfinished_restores(space: &v1::Space) -> impl Iterator<Item = String> {
+    space.restores.iter().map(|it| {
+        let what = match it.scope.as_str() {
+            "" => format!("space {}", space.name),
+            scope => format!("scope {scope:?} of {}", space.name),
+        };
+        let origin = escape(&it.origin);
+        format!("{what} is unusable until its restore from {origin} has finished; if that has stopped, repeat its command")
     })
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use engram_core::types::SpaceId;
 
-use super::{Outcome, space_of};
-use crate::control::extensions::ExtensionChange;
+use super::{Outcome, not_possible, space_of};
+use crate::control::extensions::{ExtensionChange, RESTORES_PER_SPACE_MAX, Restore};
 use crate::control::{ClusterMap, ControlOutcome, ControlRefusal};
 
 pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange) -> Outcome {
@@ -24,10 +24,26 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange
             Arc::make_mut(&mut member.extensions).has_short_ids = false;
         }),
         ExtensionChange::NoteConsolidated => extensions.was_consolidated = true,
-        ExtensionChange::SetSchedule(schedule) if extensions.schedule == *schedule => {}
         ExtensionChange::SetSchedule(schedule) => {
-            extensions.schedule.clone_from(schedule);
+            extensions
+                .last_run
+                .take_if(|_| extensions.schedule != *schedule);
+            (extensions.schedule, extensions.is_schedule_paused) = (schedule.clone(), false);
+        }
+        ExtensionChange::SetPausedSchedule(schedule) => {
+            (extensions.schedule, extensions.is_schedule_paused) = (Some(schedule.clone()), true);
             extensions.last_run = None;
+        }
+        ExtensionChange::BeginRestore(restore) => begin_restore(&mut extensions.restores, restore)?,
+        ExtensionChange::FinishRestore(restore) => {
+            extensions.restores.retain(|it| it.run != restore.run);
+            if extensions
+                .restores
+                .iter()
+                .any(|it| it.scope == restore.scope)
+            {
+                return not_possible("another command has taken over this restore");
+            }
         }
         ExtensionChange::FinishRun(schedule, run) => {
             if extensions.schedule.as_ref() == Some(schedule) {
@@ -38,11 +54,44 @@ pub(super) fn change(map: &mut ClusterMap, id: SpaceId, change: &ExtensionChange
     Ok(ControlOutcome::Done)
 }
 
-/// Gives a space that was just created its refractory period; one that existed must have it.
-pub(super) fn with_refractory(
+/// The restore of a whole space begins only with its creation.
+fn begin_restore(restores: &mut Vec<Restore>, new: &Restore) -> Result<(), ControlRefusal> {
+    let is_in_the_way = |it: &Restore| it.scope.is_empty() || it.scope == new.scope;
+    match restores.iter().position(is_in_the_way) {
+        Some(at) if (&restores[at].scope, &restores[at].source) == (&new.scope, &new.source) => {
+            restores[at].run = new.run;
+        }
+        Some(at) => {
+            return not_possible(format!(
+                "the restore of {} is unfinished",
+                restores[at].origin
+            ));
+        }
+        None if new.scope.is_empty() => return not_possible("the space has no unfinished restore"),
+        None if restores.len() >= RESTORES_PER_SPACE_MAX => {
+            let reason =
+                format!("a space can have at most {RESTORES_PER_SPACE_MAX} unfinished restores");
+            return Err(ControlRefusal::Limit { reason });
+        }
+        None => restores.push(new.clone()),
+    }
+    Ok(())
+}
+
+/// A restore cannot rebuild a branch that was dropped, so no command may continue it.
+pub(super) fn abandon_restore(map: &mut ClusterMap, member: SpaceId) {
+    super::change_family(map, member, |it| {
+        if it.extensions.restores.iter().any(|it| it.scope.is_empty()) {
+            Arc::make_mut(&mut it.extensions).restores[0].source.clear();
+        }
+    });
+}
+
+/// Gives a space that was just created its refractory period and its restore; one that existed must have that period.
+pub(super) fn of_new_space(
     map: &mut ClusterMap,
     created: ControlOutcome,
-    millis: u64,
+    (millis, restore): (u64, Option<&Restore>),
 ) -> Outcome {
     let ControlOutcome::SpaceCreated { space, existed } = created else {
         return Ok(created);
@@ -54,6 +103,11 @@ pub(super) fn with_refractory(
             Err(ControlRefusal::SpaceExistsDifferent { reason })
         }
         Some(_) => Ok(created),
-        None => change(map, space, &ExtensionChange::SetRefractory(millis)).map(|_| created),
+        None => {
+            let extensions = Arc::make_mut(&mut space_of(map, space)?.extensions);
+            extensions.refractory_millis = millis;
+            extensions.restores = Vec::from_iter(restore.cloned());
+            Ok(created)
+        }
     }
 }

@@ -197,6 +197,7 @@ fn create_branch(
     let mut extensions = Arc::clone(&parent.extensions);
     let own = Arc::make_mut(&mut extensions);
     (own.splits, own.schedule, own.last_run, own.is_protected) = Default::default();
+    (own.restores, own.is_schedule_paused) = Default::default();
     let branch = SpaceRecord {
         extensions,
         partitions: parent.partitions.iter().map(beside).collect(),

@@ -13,6 +13,7 @@ mod placement;
 mod probe;
 mod protection;
 mod residency;
+mod restores;
 mod scaling;
 pub(super) mod scope_size;
 pub(super) mod spaces;

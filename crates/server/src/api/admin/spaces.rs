@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use engram_cluster::control::extensions::Restore;
 use engram_cluster::control::{
     ControlCommand, ControlOutcome, ControlRefusal, LocalFallback, NewSpace, SpaceRecord,
     TextSettings,
@@ -20,6 +21,7 @@ use engram_proto::v1;
 use futures::future::join;
 
 use super::AdminRoom;
+use super::restores::restore_of;
 use crate::api::ControlFailure;
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, InputError};
@@ -49,6 +51,7 @@ impl AdminRoom {
         request: v1::CreateSpaceRequest,
         deadline: Deadline,
     ) -> Result<v1::Space, Failure> {
+        let restore = request.restore.clone().map(restore_of).transpose()?;
         let mut seed = [0; 8];
         self.router().seams().entropy.fill(&mut seed);
         let mut config = config_of(&request, u64::from_le_bytes(seed))?;
@@ -96,6 +99,7 @@ impl AdminRoom {
             .create_when_free(
                 &wanted,
                 (text.clone(), retention, refractory_millis),
+                restore,
                 deadline,
             )
             .await?;
@@ -183,12 +187,19 @@ impl AdminRoom {
         &self,
         wanted: &NewSpace,
         (text, retention, refractory): (Option<TextSettings>, Option<u64>, u64),
+        restore: Option<Restore>,
         deadline: Deadline,
     ) -> Result<(SpaceId, bool), Failure> {
         let name = wanted.config.name.as_str();
         let command = match (text, retention) {
-            (text, retention) if refractory > 0 => {
-                ControlCommand::CreateRefractorySpace(wanted.clone(), text, retention, refractory)
+            (text, retention) if refractory > 0 || restore.is_some() => {
+                ControlCommand::CreateRefractorySpace(
+                    wanted.clone(),
+                    text,
+                    retention,
+                    refractory,
+                    restore,
+                )
             }
             (text, Some(millis)) => {
                 ControlCommand::CreateSpaceWithHistory(wanted.clone(), text, millis)
@@ -225,9 +236,11 @@ impl AdminRoom {
             .spaces
             .values()
             .filter(|it| it.parent().is_none() && viewer.sees_part_of(&it.config.name));
-        v1::ListSpacesResponse {
-            spaces: spaces.map(api_space_of).collect(),
+        let mut spaces = Vec::from_iter(spaces.map(api_space_of));
+        for space in spaces.iter_mut().filter(|it| !viewer.sees(&it.name)) {
+            space.restores.retain(|it| it.scope.is_empty());
         }
+        v1::ListSpacesResponse { spaces }
     }
 
     pub(crate) async fn describe_space(

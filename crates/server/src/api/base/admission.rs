@@ -230,6 +230,11 @@ impl Base {
         let space = map.space(name).ok_or_else(|| Failure::UnknownSpace {
             name: name.to_owned(),
         })?;
+        // The call was authorized before this node knew the space.
+        let mut restores = space.extensions.restores.iter();
+        if let Some(restore) = restores.find(|it| it.scope.is_empty()) {
+            return Err(Failure::unfinished(name, restore));
+        }
         telemetry::note_space(name);
         Ok(space.clone().narrowed_to(scope.as_ref()))
     }

@@ -7,6 +7,7 @@ mod query;
 use std::time::Duration;
 
 use engram_cluster::control::ControlRefusal;
+use engram_cluster::control::extensions::Restore;
 use engram_cluster::placement::planner::PlanError;
 use engram_cluster::routing::{LocalWriteError, MODEL_CHANGING, ReadError, WriteError};
 use engram_core::command::Rejection;
@@ -32,6 +33,20 @@ pub enum Failure {
     Input(#[from] InputError),
     #[error("space {name:?} does not exist")]
     UnknownSpace { name: String },
+    #[error("space {name:?} is incomplete, because its restore from {origin} has not finished")]
+    SpaceUnfinished { name: String, origin: String },
+    #[error(
+        "scope {scope:?} of space {name:?} is incomplete, because its restore from {origin} has not finished"
+    )]
+    ScopeUnfinished {
+        name: String,
+        scope: String,
+        origin: String,
+    },
+    #[error("another command has taken over this restore, or has dropped its space")]
+    RestoreTakenOver,
+    #[error("the export has lost its snapshot, so it is incomplete: {0}")]
+    SnapshotLost(String),
     #[error("no memory has the id {id:?}")]
     UnknownMemory { id: String },
     #[error("memory {id:?} has no embedding to search with")]
@@ -146,6 +161,18 @@ pub enum Failure {
 }
 
 impl Failure {
+    pub(in crate::api) fn unfinished(name: &str, restore: &Restore) -> Self {
+        let (name, origin) = (name.to_owned(), restore.origin.clone());
+        match restore.scope.clone() {
+            scope if scope.is_empty() => Self::SpaceUnfinished { name, origin },
+            scope => Self::ScopeUnfinished {
+                name,
+                scope,
+                origin,
+            },
+        }
+    }
+
     /// Whether a partition refused the request because its space is switching to another model.
     pub(in crate::api) fn is_model_changing(&self) -> bool {
         matches!(self, Self::Write(WriteError::Invalid(reason)) | Self::Read(ReadError::Invalid(reason)) if reason == MODEL_CHANGING)

@@ -112,8 +112,19 @@ pub fn retention_to_api(retention: Option<u64>) -> i64 {
 /// A space as the API shows it.
 pub fn api_space_of(space: &SpaceRecord) -> v1::Space {
     let shape = (space.partitions.len(), space.replicas, space.local_fallback);
+    let restores = space.extensions.restores.iter();
+    let restores = restores
+        .filter(|it| it.scope.is_empty() || space.scope().is_none_or(|own| own.name() == it.scope));
+    let restores = restores.cloned().map(|it| v1::Restore {
+        scope: it.scope,
+        origin: it.origin,
+        source: it.source,
+        command: it.command,
+        run: 0,
+    });
     v1::Space {
         refractory_millis: space.extensions.refractory_millis,
+        restores: restores.collect(),
         ..api_space(
             &space.config,
             shape,
@@ -132,6 +143,7 @@ pub(in crate::api) fn api_space(
     v1::Space {
         history_millis: retention_to_api(retention),
         refractory_millis: 0,
+        restores: Vec::new(),
         id: config.space.0,
         embedder: text
             .and_then(|text| text.embedder.clone())

@@ -179,6 +179,26 @@ fn judge(failure: &Failure) -> Verdict {
         Failure::Access(access) => judge_access(access),
         Failure::Query(query) => judge_query(query),
         Failure::UnknownSpace { .. } => refused(Code::NotFound, "UNKNOWN_SPACE", SEE_SPACES),
+        Failure::SpaceUnfinished { .. } => refused(
+            Code::FailedPrecondition,
+            "RESTORE_UNFINISHED",
+            "wait for the restore or import, or repeat its command if it has stopped; or engram space drop SPACE --yes",
+        ),
+        Failure::ScopeUnfinished { .. } => refused(
+            Code::FailedPrecondition,
+            "RESTORE_UNFINISHED",
+            "wait for the restore, or repeat its command if it has stopped; or engram forget SPACE --scope SCOPE --whole-scope --yes",
+        ),
+        Failure::SnapshotLost(_) => passing(
+            Code::Unavailable,
+            "SNAPSHOT_LOST",
+            "export again; a space with history can be exported although a node fails",
+        ),
+        Failure::RestoreTakenOver => refused(
+            Code::FailedPrecondition,
+            "RESTORE_TAKEN_OVER",
+            "engram space describe SPACE",
+        ),
         Failure::UnknownMemory { .. } => {
             refused(Code::NotFound, "UNKNOWN_MEMORY", "engram get SPACE ID")
         }

@@ -71,6 +71,16 @@ impl MemoriesRoom {
         let Some((space, place)) = map.partition(partition.id()) else {
             return Ok(0);
         };
+        // A restore rebuilds tags and branches with the memories that they had, even if those have expired since.
+        let root = map.space(space.root_name()).unwrap_or(space);
+        if root
+            .extensions
+            .restores
+            .iter()
+            .any(|it| it.scope.is_empty())
+        {
+            return Ok(0);
+        }
         let has_text = space.text.is_some();
         if has_text {
             let due = (now_millis, EXPIRED_PER_SWEEP_MAX);

@@ -49,7 +49,7 @@ impl PackRoom {
             .analyser
             .map(|_| TextSettings::new(origin.embedder.clone()));
         let (id, _) = self
-            .create_when_free(&space, (text, None, 0), deadline)
+            .create_when_free(&space, (text, None, 0), None, deadline)
             .await?;
         self.wait_for_map(deadline, |map| map.spaces.contains_key(&id))
             .await;

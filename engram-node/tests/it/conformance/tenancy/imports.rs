@@ -40,16 +40,12 @@ async fn a_write_key_loads_into_a_space_that_exists() {
     let writer = key("app", v1::KeyRole::Write, &["team-a/*"]);
     let secret = tenants.secret(writer).await;
     write_rows(&tenants, 2);
-    for command in ["backup create saved", "export @ --output-dir out"] {
-        assert_eq!(run(&tenants, ROOT_TOKEN, command).0, Some(0), "{command}");
-    }
-    let (_, backups) = run(&tenants, ROOT_TOKEN, "backup list saved");
-    let id = backups["backups"][0]["id"].as_str().expect("an id");
+    let exported = run(&tenants, ROOT_TOKEN, "export @ --output-dir out");
+    assert_eq!(exported.0, Some(0));
     for (command, exit) in [
         ("import @ --create rows.csv", 0),
         // Its record is there already.
         ("import @ --create --from out", 1),
-        (&format!("restore saved --space @ --resume --id {id}"), 0),
     ] {
         let (actual, json) = run(&tenants, &secret, command);
         assert_eq!(actual, Some(exit), "{command}: {json}");

@@ -5,13 +5,14 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clap::Args;
-use engram_client::Client;
+use engram_client::{Client, types as v1};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use super::capture::Capture;
 use super::encryption::RecipientArgs;
 use super::inventory::Inventory;
+use super::restoring::is_unfinished;
 use super::source::Source;
 use super::{RepositoryArgs, backup_id, history_note, manifest_json, system, with_credentials};
 use crate::context::ClientArgs;
@@ -99,7 +100,8 @@ pub async fn run(
         is_whole: args.spaces.is_empty(),
         earlier: earlier.as_ref().and_then(Stored::manifest),
     };
-    let (mut names, mut sources) = (chosen(&pull.client, &args.spaces).await?, Vec::new());
+    let (mut names, unfinished) = chosen(&pull.client, &args.spaces).await?;
+    let mut sources = Vec::new();
     for name in &names {
         sources.extend(Box::pin(capture.describe(name)).await?);
     }
@@ -118,6 +120,7 @@ pub async fn run(
     let dropped = |name| format!("{name} was dropped during the backup");
     let omission = |name| Omission::new(StateKind::SpaceSettings.name(), dropped(name));
     system.left_out.extend(names.into_iter().map(omission));
+    system.left_out.extend(unfinished);
     let spaces = sources.into_iter().map(|it| it.into_entry(&mut pulled));
     let manifest = Manifest {
         id,
@@ -189,14 +192,30 @@ fn report(
     })
 }
 
-/// The spaces to back up, in the order of names.
-async fn chosen(client: &Client, names: &[String]) -> Result<BTreeSet<String>, Failure> {
-    Ok(match names {
-        [] => {
-            let spaces = client.list_spaces().await?;
-            spaces.into_iter().map(|space| space.name).collect()
+/// The spaces to back up, in the order of names, and what is left out because its restore is unfinished.
+/// The cluster refuses such a space if it is among `names`.
+async fn chosen(
+    client: &Client,
+    names: &[String],
+) -> Result<(BTreeSet<String>, Vec<Omission>), Failure> {
+    let (mut chosen, mut left_out) = (BTreeSet::from_iter(names.iter().cloned()), Vec::new());
+    for space in client.list_spaces().await? {
+        if names.is_empty() || chosen.contains(&space.name) {
+            left_out.extend(omissions_of(&space));
+            chosen.extend((!is_unfinished(&space)).then_some(space.name));
         }
-        names => names.iter().cloned().collect(),
+    }
+    Ok((chosen, left_out))
+}
+
+pub fn omissions_of(space: &v1::Space) -> impl Iterator<Item = Omission> {
+    space.restores.iter().map(|it| {
+        let what = match it.scope.as_str() {
+            "" => format!("all of {}", space.name),
+            scope => format!("a part of the scope {scope:?} of {}", space.name),
+        };
+        let reason = format!("{what}, whose restore from {} has not finished", it.origin);
+        Omission::new(StateKind::Memory.name(), reason)
     })
 }
 

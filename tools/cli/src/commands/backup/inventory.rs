@@ -10,6 +10,8 @@ use crate::terminal::progress::counted;
 
 #[derive(Default)]
 pub struct Inventory {
+    /// The spaces and branches whose schedules a restore has paused.
+    pub paused: Vec<String>,
     counts: BTreeMap<StateKind, u64>,
     pub left_out: Vec<Omission>,
 }
@@ -144,6 +146,9 @@ impl Inventory {
             |it: &Omission| json!({ "kind": it.kind.replace(' ', "_"), "reason": it.reason });
         value["state"] = Value::Object(Map::from_iter(counts));
         value["left_out"] = self.left_out.iter().map(json).collect();
+        if !self.paused.is_empty() {
+            value["paused_schedules"] = json!(self.paused);
+        }
         value["never_in_a_backup"] = Self::never().map(|it| json(&it)).collect();
     }
 
@@ -159,6 +164,9 @@ impl Inventory {
                 .iter()
                 .map(|it| format!("left out: {}: {}", it.kind, it.reason)),
         );
+        lines.extend(self.paused.iter().map(|it| {
+            format!("paused: the schedule of {it}, which forgets episodes; engram consolidate {it} --resume-schedule")
+        }));
         let never = Vec::from_iter(Self::never().map(|it| it.kind));
         lines.push(format!("never in a backup: {}", never.join(", ")));
         lines.join("\n")

@@ -13,6 +13,7 @@ mod inventory;
 mod restore;
 mod restore_pack;
 mod restore_scope;
+pub(crate) mod restoring;
 mod session;
 mod source;
 mod system;
@@ -26,8 +27,8 @@ use serde_json::{Value, json};
 
 pub(super) use encryption::identity_arg;
 pub(super) use follow::as_of_arg;
+pub use restore::RestoreArgs;
 pub(super) use restore::restore_parsed;
-pub use restore::{RestoreArgs, restore};
 pub(super) use system::part_args;
 
 use self::session::with_credentials;

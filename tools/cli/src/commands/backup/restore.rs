@@ -2,6 +2,9 @@
 //! chunk is read and checked before anything is changed; each record goes to the partition that owns
 //! its slot now.
 
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+
 use clap::{ArgMatches, Args};
 use engram_client::{BatchReport, Client, Records, SpaceClient, types as v1};
 use futures::stream::{self, LocalBoxStream, StreamExt as _};
@@ -9,12 +12,12 @@ use serde_json::{Value, json};
 
 use super::history::{Plan, Rebuild};
 use super::inventory::Inventory;
+use super::restoring::{Restoring, fingerprint, interrupted};
 use super::system::{self, Parts, Selection};
 use super::{
     RepositoryArgs, checked_chunk, encryption, follow, restore_scope, session, with_credentials,
 };
 use crate::bulk::duplicates;
-use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::layout::{Settings, UnknownSetting};
 use crate::terminal::failure::{Exit, Failure};
@@ -23,11 +26,12 @@ use crate::terminal::progress::{Progress, count_associations, count_memories, ra
 use engram_backup::{Backup, Identities, Manifest, Repository, SpaceEntry, SystemEntry};
 use engram_seams::Seams;
 use engram_types::scope::Scope;
-use engram_types::state::StateKind;
 use engram_types::time;
 
 /// Chunks that may be unanswered.
 const CHUNKS_IN_FLIGHT: usize = 4;
+/// Precedes the backup's id in the mark of an unfinished restore.
+const ORIGIN_PREFIX: &str = "backup ";
 /// Refused records that are told one by one.
 const REJECTS_SHOWN: usize = 10;
 
@@ -47,11 +51,11 @@ pub struct RestoreArgs {
     /// Number of partitions [default: as in the backup]
     #[arg(long)]
     pub partitions: Option<u32>,
-    /// Number of replicas of each partition [default: as in the backup]
+    /// Number of replicas of each partition [default: as in the backup; if that has one, as for a new space]
     #[arg(long)]
     pub replicas: Option<u32>,
-    /// Resume an interrupted restore of the same --id; existing records are kept
-    #[arg(long, requires = "id")]
+    /// Has no effect: the same command continues an interrupted restore
+    #[arg(long, requires = "id", hide = true)]
     pub resume: bool,
     /// Check the backup and show what would be restored, without changing anything
     #[arg(long)]
@@ -83,14 +87,6 @@ impl RestoreArgs {
             false => DatabaseUse::Create,
         }
     }
-}
-
-pub async fn restore(
-    args: &RestoreArgs,
-    client_args: &ClientArgs,
-    seams: &Seams,
-) -> Result<Exit, Failure> {
-    restore_parsed(args, (None, None), client_args, seams).await
 }
 
 /// `matches` has the options of [`encryption::identity_arg`] and [`system::part_args`].
@@ -128,10 +124,16 @@ pub async fn restore_parsed(
     }
     session::run(place, client_args, seams, async |interrupt| {
         let repository = place.open_until(seams, interrupt)?;
+        let command = (
+            place.to_string(),
+            follow::as_of_text(matches),
+            client_args.scope(),
+        );
+        let command = fingerprint(&(command, &args.id, &args.spaces, &args.new_name));
         Box::pin(restore_from(
             &*repository,
             &identities,
-            (args, &parts, as_of),
+            (args, &parts, as_of, command),
             client_args,
             seams,
         ))
@@ -143,18 +145,27 @@ pub async fn restore_parsed(
 async fn restore_from(
     repository: &dyn Repository,
     identities: &Identities,
-    (args, parts, as_of): (&RestoreArgs, &Parts, Option<u64>),
+    (args, parts, as_of, command): (&RestoreArgs, &Parts, Option<u64>, String),
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
     let _lock = repository.lock_for_reading()?;
-    let (backup, current_millis) = follow::open(repository, identities, args, as_of)?;
+    let args = &RestoreArgs {
+        id: match args.dry_run || !parts.has_spaces || args.id.is_some() {
+            true => args.id.clone(),
+            false => backup_chosen_by(&command, client_args).await?,
+        },
+        ..args.clone()
+    };
+    let (backup, current_millis) =
+        follow::open((repository, identities), args, as_of, seams).await?;
     let (manifest, origin) = (
         &backup.contents.manifest,
         Origin {
             repository,
             manifest: &backup.contents.manifest,
             current_millis,
+            command,
         },
     );
     let mut spaces = chosen(args, manifest)?;
@@ -168,7 +179,7 @@ async fn restore_from(
         ))
         .await;
     }
-    let mut creations = spaces
+    let creations = spaces
         .iter()
         .map(|space| creation(args, space))
         .collect::<Result<Vec<_>, _>>()?;
@@ -184,62 +195,48 @@ async fn restore_from(
     parts.narrow(&mut system);
     if !parts.has_spaces {
         spaces.clear();
-        creations.clear();
     }
     check(&backup, &spaces, &system)?;
     let mut inventory = Inventory::of(spaces.iter().copied(), &system);
     if args.dry_run {
-        let plans = plans(&backup, &spaces, true)?;
+        let plans = plans(&backup, &spaces)?;
         let planned = (&spaces[..], &plans[..], &inventory);
         return dry_run(&origin, planned, &creations, client_args);
     }
     let client = client_args.connect()?;
-    refuse_existing(args, &client, &creations).await?;
-    let keeps_merges = keeps_merges(&client, &spaces, &mut inventory).await?;
-    let plans = plans(&backup, &spaces, keeps_merges)?;
+    let restoring = origin.restoring(&client, &selection.names, None);
+    let targets = spaces.iter().zip(plans(&backup, &spaces)?).zip(creations);
+    let targets = targets.map(|((space, plan), creation)| Target {
+        space,
+        plan,
+        creation,
+    });
+    let targets = begin(&client, &restoring, targets.collect()).await?;
     let mut restored = Vec::new();
-    for ((space, plan), creation) in spaces.iter().zip(&plans).zip(creations) {
-        let name = creation.name.clone();
-        let not_created = |failure| not_created(failure, &name, &restored, manifest);
-        if args.resume {
-            let ensured = ensure::with_settings(&client, creation).await;
-            ensured.map_err(not_created)?;
-        } else {
-            let created = client.create_space(creation).await;
-            created.map_err(|error| not_created(error.into()))?;
-        }
-        system::keep_ids(&client, &name, (&backup, &space.name)).await?;
-        let filled = match plan {
-            None => {
-                if args.resume {
-                    refuse_purged(&client.describe_space(&name).await?, &name)?;
-                }
-                fill(&client, &backup, space, &name, seams).await
+    for (at, target) in targets.iter().enumerate() {
+        let name = &target.creation.name;
+        let whole = async {
+            restored.push(Box::pin(target.fill(&client, &backup, seams)).await?);
+            system::restore_lines(&client, &backup, (&system, Some(name)), &mut inventory).await?;
+            // While the last space is unfinished, the same command can still add them.
+            if at + 1 == targets.len() {
+                system::restore_tenancy(&client, &system, &mut inventory).await?;
             }
-            Some(plan) => {
-                let rebuild = Rebuild::begin(&client, manifest, plan, &name).await?;
-                let rebuilt = Box::pin(rebuild.run(&backup, seams)).await;
-                rebuilt.map_err(|failure| interrupted(failure, &name))
-            }
+            restoring.finish(name).await
         };
-        let failed = |mut failure: Failure| {
-            if failure.code == "QUOTA_EXCEEDED" {
-                failure.next = format!("engram quota {name} --memories none --bytes none");
-            }
-            resumable(failure, manifest)
-        };
-        restored.push(filled.map_err(failed)?);
+        Box::pin(whole).await.map_err(|it| interrupted(it, name))?;
     }
-    let rest = Box::pin(system::restore(&client, &backup, &system, &mut inventory)).await;
-    rest.map_err(|mut failure| {
-        if !parts.has_spaces {
-            return failure;
-        }
-        failure.message +=
-            "; the spaces are restored, but not all keys, quotas, schedules and devices";
-        resumable(failure, manifest)
-    })?;
-    let (warnings, is_broken) = duplicates_of(&client, &restored).await;
+    if targets.is_empty() {
+        Box::pin(system::restore_lines(
+            &client,
+            &backup,
+            (&system, None),
+            &mut inventory,
+        ))
+        .await?;
+        Box::pin(system::restore_tenancy(&client, &system, &mut inventory)).await?;
+    }
+    let (warnings, is_broken) = duplicates_of(&client_args.connect()?, &restored).await;
     let result = (&restored[..], &inventory, &warnings[..]);
     report(&origin, result, client_args)?;
     let refused = restored.iter().any(|it| it.rejected + it.expired > 0);
@@ -267,10 +264,12 @@ async fn restore_one_scope(
         );
     }
     let client = client_args.connect()?.without_scope();
-    let restored =
-        restore_scope::restore((&client, seams), (backup, &space, scope), creation, args);
+    let restoring = origin.restoring(&client, &space.name, Some(scope.name()));
+    let target = (&client, &restoring, creation);
+    let restored = restore_scope::restore(target, (backup, &space, scope), seams);
     let restored = [restored.await?];
-    let (warnings, is_broken) = duplicates_of(&client, &restored).await;
+    let (warnings, is_broken) =
+        duplicates_of(&client_args.connect()?.without_scope(), &restored).await;
     report(origin, (&restored, &inventory, &warnings), client_args)?;
     Ok(Exit::answer(restored[0].rejected == 0 && !is_broken))
 }
@@ -281,9 +280,24 @@ struct Origin<'a> {
     manifest: &'a Manifest,
     /// Of a followed moment: it has every write that was acknowledged before.
     current_millis: Option<u64>,
+    /// The fingerprint of the command line.
+    command: String,
 }
 
 impl Origin<'_> {
+    /// `names` are those of the spaces in the backup and in the cluster.
+    fn restoring(&self, client: &Client, names: &impl Debug, scope: Option<&str>) -> Restoring {
+        let Manifest {
+            id,
+            cluster,
+            started_millis,
+            ..
+        } = self.manifest;
+        let source = (id.as_str(), cluster, started_millis, names);
+        Restoring::new(client, format!("{ORIGIN_PREFIX}{id}"), &source)
+            .by_command(self.command.clone(), scope)
+    }
+
     fn name(&self) -> String {
         let until = self
             .current_millis
@@ -310,52 +324,99 @@ pub(super) async fn duplicates_of(client: &Client, restored: &[Restored]) -> (Ve
     (all, is_any_broken)
 }
 
-fn not_created(mut failure: Failure, name: &str, before: &[Restored], of: &Manifest) -> Failure {
-    failure.message = format!("space {name}: {}", failure.message);
-    let Some(last) = before.last() else {
-        return failure;
-    };
-    failure.message += &format!("; the spaces up to {} are restored", last.name);
-    resumable(failure, of)
+/// The backup that an interrupted run of the same command chose, which may no longer be the newest.
+async fn backup_chosen_by(
+    command: &str,
+    client_args: &ClientArgs,
+) -> Result<Option<String>, Failure> {
+    let spaces = client_args.connect()?.list_spaces().await?;
+    let mut restores = spaces.iter().flat_map(|it| &it.restores);
+    let found = restores.find(|it| it.command == command);
+    Ok(found.and_then(|it| Some(it.origin.strip_prefix(ORIGIN_PREFIX)?.to_owned())))
 }
 
-fn resumable(failure: Failure, manifest: &Manifest) -> Failure {
-    let resume = format!("repeat the command with --id {} --resume", manifest.id);
-    let next = match failure.exit {
-        Exit::Refused if !failure.next.is_empty() => format!("{}; then {resume}", failure.next),
-        _ => resume,
+/// One space of a restore.
+struct Target<'a> {
+    space: &'a SpaceEntry,
+    plan: Option<Plan<'a>>,
+    creation: v1::CreateSpaceRequest,
+}
+
+impl Target<'_> {
+    async fn fill(
+        &self,
+        client: &Client,
+        backup: &Backup<'_>,
+        seams: &Seams,
+    ) -> Result<Restored, Failure> {
+        let name = &self.creation.name;
+        system::keep_ids(client, name, (backup, &self.space.name)).await?;
+        match &self.plan {
+            None => fill(client, backup, self.space, name, seams).await,
+            Some(plan) => {
+                Rebuild::begin(client, plan, name)
+                    .await?
+                    .run(backup, seams)
+                    .await
+            }
+        }
+    }
+}
+
+/// Creates all spaces, or continues in them. Returns those that an earlier run has not finished.
+async fn begin<'a>(
+    client: &Client,
+    restoring: &Restoring,
+    targets: Vec<Target<'a>>,
+) -> Result<Vec<Target<'a>>, Failure> {
+    let there = client.list_spaces().await?;
+    let there = BTreeMap::from_iter(there.iter().map(|it| (&it.name, it)));
+    let is_unfinished = |it: &Target<'_>| {
+        let space = there.get(&it.creation.name);
+        space.map(|it| restoring.continues_in(it)).transpose()
     };
-    Failure { next, ..failure }
+    let found = (targets.iter().map(is_unfinished)).collect::<Result<Vec<_>, _>>()?;
+    // The last space is created last and finished last. So if it is unfinished, this restore has made the others.
+    if found.last() != Some(&Some(true))
+        && let Some(at) = found.iter().position(|it| *it == Some(false))
+    {
+        return Err(exists(&targets[at].space.name, &targets[at].creation.name));
+    }
+    let mut begun = Vec::new();
+    for (target, found) in targets
+        .into_iter()
+        .zip(found)
+        .filter(|it| it.1 != Some(false))
+    {
+        let beginning = restoring.begin(target.creation.clone(), found.is_some());
+        beginning.await.map_err(|mut failure| {
+            failure.message = format!("space {}: {}", target.creation.name, failure.message);
+            match begun.first() {
+                Some(Target { creation, .. }) => interrupted(failure, &creation.name),
+                None => failure,
+            }
+        })?;
+        begun.push(target);
+    }
+    Ok(begun)
+}
+
+fn exists(saved: &str, name: &str) -> Failure {
+    let message = format!("space {name:?} already exists; nothing was restored");
+    let next = format!("--space {saved} --as NEW-NAME, or engram space drop {name} --yes");
+    Failure::new(Exit::Refused, message, next)
 }
 
 /// For each space; `None` if it has neither tags nor branches.
 fn plans<'a>(
     backup: &Backup<'_>,
     spaces: &[&'a SpaceEntry],
-    keeps_merges: bool,
 ) -> Result<Vec<Option<Plan<'a>>>, Failure> {
     let plans = spaces.iter().map(|&space| {
-        let plan = || Plan::new(backup, space, keeps_merges);
+        let plan = || Plan::new(backup, space);
         space.has_tags_or_branches().then(plan).transpose()
     });
     plans.collect()
-}
-
-/// Whether the cluster can be told of merge bases.
-async fn keeps_merges(
-    client: &Client,
-    spaces: &[&SpaceEntry],
-    inventory: &mut Inventory,
-) -> Result<bool, Failure> {
-    let mut branches = spaces.iter().flat_map(|space| &space.branches);
-    if !branches.any(|branch| branch.merges.is_some()) {
-        return Ok(false);
-    }
-    let is_older = ["", "0.1", "0.2"].contains(&client.status().await?.release.as_str());
-    if is_older {
-        inventory.omit(StateKind::MergeRecord, u64::MAX, system::OLDER_CLUSTER);
-    }
-    Ok(!is_older)
 }
 
 fn chosen<'a>(args: &RestoreArgs, manifest: &'a Manifest) -> Result<Vec<&'a SpaceEntry>, Failure> {
@@ -391,7 +452,6 @@ fn creation(args: &RestoreArgs, space: &SpaceEntry) -> Result<v1::CreateSpaceReq
         partitions: args.partitions.unwrap_or(saved.partitions),
         replicas: args.replicas.unwrap_or(saved.replicas),
         history_millis: space.history_millis,
-        if_not_exists: args.resume,
         ..saved
     })
 }
@@ -434,48 +494,6 @@ fn refuse_repeated(creations: &[v1::CreateSpaceRequest]) -> Result<(), Failure> 
     }
 }
 
-async fn refuse_existing(
-    args: &RestoreArgs,
-    client: &Client,
-    creations: &[v1::CreateSpaceRequest],
-) -> Result<(), Failure> {
-    if args.resume {
-        return Ok(());
-    }
-    let there = client.list_spaces().await?;
-    let clash = creations
-        .iter()
-        .find(|creation| there.iter().any(|space| space.name == creation.name));
-    match clash {
-        None => Ok(()),
-        Some(creation) => {
-            let name = &creation.name;
-            let message = format!("space {name:?} already exists; nothing was restored");
-            let next = format!(
-                "--space {name} --as NEW-NAME; --id ID --resume to continue an interrupted restore; \
-                 or engram space drop {name} --yes"
-            );
-            Err(Failure::new(Exit::Refused, message, next))
-        }
-    }
-}
-
-/// Resuming would bring back what was purged since the restore began.
-pub(super) fn refuse_purged(space: &v1::DescribeSpaceResponse, name: &str) -> Result<(), Failure> {
-    let mut replicas = space.partitions.iter().flat_map(|it| &it.replicas);
-    if replicas.all(|it| it.purge_last == 0) {
-        return Ok(());
-    }
-    let message = format!(
-        "space {name:?} has had a purge, which this restore would undo; it was left unchanged"
-    );
-    let next = format!(
-        "--only KIND to add keys, quotas, schedules or devices; --space {name} --as NEW-NAME for the records"
-    );
-    Err(Failure::new(Exit::Refused, message, next))
-}
-
-/// Whoever calls it says what to try after a failure.
 async fn fill(
     client: &Client,
     backup: &Backup<'_>,
@@ -491,20 +509,13 @@ async fn fill(
         .chunks()
         .map(|it| Ok(Records::Chunk(backup.chunk(it.hash)?.into())));
     let (target, chunks) = (client.space(name), stream::iter(chunks).boxed_local());
-    let failed = |error| interrupted(Failure::of_steps(error), name);
-    restored.load(&target, chunks, &bar, &failed).await?;
+    restored
+        .load(&target, chunks, &bar, &Failure::of_steps)
+        .await?;
     bar.finish_and_clear();
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
     restored.check_answered(total)?;
     Ok(restored)
-}
-
-pub(super) fn interrupted(mut failure: Failure, name: &str) -> Failure {
-    failure.message = format!(
-        "{}; space {name} is only partially restored",
-        failure.message
-    );
-    failure
 }
 
 impl Restored {
@@ -618,7 +629,7 @@ fn dry_run(
             "memories": space.memories(),
             "edges": space.edges(),
             "partitions": creation.partitions,
-            "replicas": creation.replicas,
+            "replicas": Some(creation.replicas).filter(|it| *it > 0),
         });
         if let Some((history, lines)) = plan.as_ref().map(|it| it.describe(&creation.name)) {
             value["history"] = history;
@@ -637,7 +648,10 @@ fn dry_run(
                 thousands(space.memories()),
                 thousands(space.edges()),
                 creation.partitions.to_string(),
-                creation.replicas.to_string(),
+                match creation.replicas {
+                    0 => "default".to_owned(),
+                    replicas => replicas.to_string(),
+                },
             ]
         });
         let headings = [

@@ -8,8 +8,10 @@ use engram_seams::Seams;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
-use super::restore::{RestoreArgs, Restored, duplicates_of, interrupted};
+use super::restore::{RestoreArgs, Restored, duplicates_of};
+use super::restoring::{Restoring, interrupted};
 use super::system::Parts;
+use crate::commands::space::ensure;
 use crate::context::{ClientArgs, DatabaseUse, Open};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, count_associations, count_memories};
@@ -30,7 +32,7 @@ pub async fn run(
         let message = "a pack holds one state of one space, and nothing else";
         return Err(Failure::usage(
             message,
-            "the same command without --id, --resume and --only",
+            "the same command without --id and --only",
         ));
     }
     let database = open(path.to_owned(), DatabaseUse::Pack, client_args.deadline).await?;
@@ -39,7 +41,7 @@ pub async fn run(
         .deadline(client_args.deadline)
         .build()
     {
-        Ok(pack) => Box::pin(restore(args, &pack, client_args, seams)).await,
+        Ok(pack) => Box::pin(restore(args, (path, &pack), client_args, seams)).await,
         Err(error) => Err(error.into()),
     };
     database.close().await;
@@ -48,7 +50,7 @@ pub async fn run(
 
 async fn restore(
     args: &RestoreArgs,
-    pack: &Client,
+    (path, pack): (&Path, &Client),
     client_args: &ClientArgs,
     seams: &Seams,
 ) -> Result<Exit, Failure> {
@@ -82,32 +84,33 @@ async fn restore(
         return client_args.output.print(&value, text).map(|()| Exit::Ok);
     }
     let client = client_args.connect()?;
-    let next = format!("--space {} --as NEW-NAME", settings.name);
+    let mut file = blake3::Hasher::new();
+    file.update_reader(std::fs::File::open(path)?)?;
+    let restoring = Restoring::new(&client, "a pack", &file.finalize());
+    let present = ensure::existing(&client, &name).await?;
+    if let Some(space) = &present
+        && !restoring.continues_in(space)?
+    {
+        let message = format!("space {name} exists already (SPACE_EXISTS)");
+        let next = format!("--space {} --as NEW-NAME", settings.name);
+        return Err(Failure {
+            code: "SPACE_EXISTS".to_owned(),
+            ..Failure::new(Exit::Refused, message, next)
+        });
+    }
     let creation = v1::CreateSpaceRequest {
         partitions: args.partitions.unwrap_or_default(),
         replicas: args.replicas.unwrap_or_default(),
-        if_not_exists: false,
         ..settings_of(&name, settings)
     };
-    client
-        .create_space(creation)
-        .await
-        .map_err(|error| match Failure::from(error) {
-            failure if failure.code == "SPACE_EXISTS" => Failure {
-                message: format!("space {name} exists already (SPACE_EXISTS)"),
-                next,
-                ..failure
-            },
-            failure => failure,
-        })?;
-    let restored = source
-        .fill(&client.space(&name), seams)
-        .await
-        .map_err(|failure| Failure {
-            next: format!("engram space drop {name} --yes, and restore again"),
-            ..interrupted(failure, &name)
-        })?;
-    let (warnings, is_broken) = duplicates_of(&client, std::slice::from_ref(&restored)).await;
+    restoring.begin(creation, present.is_some()).await?;
+    let whole = async {
+        let restored = source.fill(pack, &client.space(&name), seams).await?;
+        let found = duplicates_of(&client, std::slice::from_ref(&restored)).await;
+        restoring.finish(&name).await.map(|()| (restored, found))
+    };
+    let whole = Box::pin(whole).await;
+    let (restored, (warnings, is_broken)) = whole.map_err(|it| interrupted(it, &name))?;
     warnings.iter().for_each(|it| client_args.output.warn(it));
     let value = json!({ "restored": [restored.json()], "warnings": warnings });
     client_args
@@ -132,7 +135,12 @@ impl Source {
             .try_flatten()
     }
 
-    async fn fill(&self, target: &SpaceClient, seams: &Seams) -> Result<Restored, Failure> {
+    async fn fill(
+        &self,
+        pack: &Client,
+        target: &SpaceClient,
+        seams: &Seams,
+    ) -> Result<Restored, Failure> {
         let (began, total) = (
             seams.clock.monotonic(),
             self.about.memories + self.about.edges,
@@ -152,6 +160,10 @@ impl Source {
             .await?;
         bar.finish_and_clear();
         restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
-        restored.check_answered(sent.max(total)).map(|()| restored)
+        // Memories may have expired meanwhile.
+        let now = pack.describe_space(self.space.name()).await?;
+        restored
+            .check_answered(sent.max(now.memories + now.edges))
+            .map(|()| restored)
     }
 }

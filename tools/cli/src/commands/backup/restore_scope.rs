@@ -8,7 +8,8 @@ use engram_types::scope::Scope;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 
 use super::history::delta::{read, source_of};
-use super::restore::{RestoreArgs, Restored, interrupted};
+use super::restore::Restored;
+use super::restoring::{Restoring, interrupted};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::{Progress, count_memories};
 use crate::terminal::text::shell_word;
@@ -51,28 +52,30 @@ pub fn narrow(
 
 /// `space` is what [`narrow`] has returned. The space of `creation` is created only if it does not exist.
 pub async fn restore(
-    (client, seams): (&Client, &Seams),
+    (client, restoring, creation): (&Client, &Restoring, v1::CreateSpaceRequest),
     (backup, space, scope): (&Backup<'_>, &SpaceEntry, &Scope),
-    creation: v1::CreateSpaceRequest,
-    args: &RestoreArgs,
+    seams: &Seams,
 ) -> Result<Restored, Failure> {
     let (began, name) = (seams.clock.monotonic(), creation.name.clone());
     let scoped = scope.of_space(&name);
     match client.describe_space(&scoped).await {
-        Ok(present) if present.memories > 0 && !args.resume => {
-            let message = format!(
-                "{scoped} has {}; nothing was restored",
-                count_memories(present.memories)
-            );
-            let next = format!(
-                "--as NEW-NAME; --id ID --resume to add only what is missing; or engram forget {name} --scope {} --whole-scope --yes",
-                shell_word(scope.name())
-            );
-            return Err(Failure::new(Exit::Refused, message, next));
+        Ok(present) => {
+            if !restoring.continues_in(&present.space.unwrap_or_default())? && present.memories > 0
+            {
+                let message = format!(
+                    "{scoped} has {}; nothing was restored",
+                    count_memories(present.memories)
+                );
+                let next = format!(
+                    "--as NEW-NAME, or engram forget {name} --scope {} --whole-scope --yes",
+                    shell_word(scope.name())
+                );
+                return Err(Failure::new(Exit::Refused, message, next));
+            }
+            restoring.take_over(&name).await?;
         }
-        Ok(_) => {}
         Err(error) if error.kind == ErrorKind::NotFound => {
-            let name = client.create_space(creation).await?.name;
+            restoring.begin(creation, false).await?;
             super::system::keep_ids(client, &name, (backup, &space.name)).await?;
         }
         Err(error) => return Err(error.into()),
@@ -100,5 +103,6 @@ pub async fn restore(
     bar.finish_and_clear();
     restored.seconds = (seams.clock.monotonic() - began).as_secs_f64();
     restored.check_answered(total)?;
+    (restoring.finish(&name).await).map_err(|it| interrupted(it, &scoped))?;
     Ok(restored)
 }

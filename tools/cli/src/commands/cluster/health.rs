@@ -8,7 +8,7 @@ use serde_json::json;
 
 use crate::context::{ClientArgs, parse_duration};
 use crate::terminal::failure::{Exit, Failure};
-use crate::terminal::output::table;
+use crate::terminal::output::{table, unfinished_restores};
 use crate::terminal::progress::Progress;
 use crate::terminal::text::escape;
 use engram_seams::Seams;
@@ -95,6 +95,7 @@ async fn look(
             node.id
         )
     }));
+    warnings.extend(spaces.iter().flat_map(unfinished_restores));
     found.extend(reasons(&status, &nodes, &partitions, &spaces, moves.len()));
     let full = match client.full_nodes().await {
         // A node before 0.3 keeps no reserve.

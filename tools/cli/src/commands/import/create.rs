@@ -5,18 +5,42 @@ use engram_client::{Client, types as v1};
 use super::ImportArgs;
 use super::inputs::Inputs;
 use super::summary::Warnings;
+use crate::commands::backup::restoring::Restoring;
 use crate::commands::space::ensure;
 use crate::terminal::failure::Failure;
+
+/// With `--create`, the mark under which the copy of `source` fills its space, and whether an earlier run began that.
+/// `None` for a space that is in use.
+pub(super) async fn restoring(
+    args: &ImportArgs,
+    client: &Client,
+    (origin, source): (&str, &impl std::fmt::Debug),
+) -> Result<Option<(Restoring, bool)>, Failure> {
+    if !args.create {
+        return Ok(None);
+    }
+    let restoring = Restoring::new(client, origin, source);
+    match ensure::existing(client, &args.space).await? {
+        None => Ok(Some((restoring, false))),
+        Some(space) if restoring.continues_in(&space)? => {
+            restoring.take_over(&args.space).await?;
+            Ok(Some((restoring, true)))
+        }
+        Some(_) => Ok(None),
+    }
+}
 
 /// Returns whether the space exists afterwards. Without any record it is not created, since a space
 /// cannot change the dimension that it would have to guess.
 pub(super) async fn space(
     args: &ImportArgs,
-    client: &Client,
+    (client, restoring): (&Client, Option<&(Restoring, bool)>),
     inputs: &mut Inputs,
     warnings: &mut Warnings,
 ) -> Result<bool, Failure> {
+    let restore = restoring.map(|it| it.0.mark());
     if let Some(request) = inputs.exported.take() {
+        let request = v1::CreateSpaceRequest { restore, ..request };
         let replicas = request.replicas;
         if let Err(mut failure) = ensure::with_settings(client, request).await {
             if failure.code == "TOO_FEW_NODES" {
@@ -32,6 +56,7 @@ pub(super) async fn space(
     };
     let request = v1::CreateSpaceRequest {
         if_not_exists: true,
+        restore,
         ..args.shape.request(&args.space, dimension.unwrap_or(0))
     };
     let name = &args.space;

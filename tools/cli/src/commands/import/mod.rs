@@ -29,6 +29,7 @@ use crate::bulk::rejects::Rejects;
 use crate::context::{ClientArgs, DatabaseUse};
 use crate::formats::ReadOptions;
 use crate::formats::jsonl::Embeddings;
+use crate::formats::layout::Manifest;
 use crate::formats::records::Kind;
 use crate::formats::source::{Source, is_same};
 use crate::options::vector::metric_of;
@@ -149,7 +150,13 @@ pub async fn run(
     }
     let kinds = [Kind::Memories, Kind::Edges].map(|kind| inputs.has(kind));
     let client = client_args.connect()?;
-    if args.create && !create::space(args, &client, &mut inputs, &mut warnings).await? {
+    let mut restoring = None;
+    if let Some(directory) = &args.from {
+        let source = Manifest::identity(directory)?;
+        restoring = create::restoring(args, &client, ("an export", &source)).await?;
+    }
+    let target = (&client, restoring.as_ref());
+    if args.create && !create::space(args, target, &mut inputs, &mut warnings).await? {
         let findings = Findings {
             empty_files: inputs.readings.into_iter().map(|it| it.file).collect(),
             ..Findings::default()
@@ -221,6 +228,13 @@ pub async fn run(
         true => (Vec::new(), false),
         false => duplicates::warnings(&client.space(&args.space)).await,
     };
+    if let Some((restoring, is_continued)) = restoring {
+        restoring.finish(&args.space).await?;
+        // Only the earlier run can have written them.
+        if is_continued {
+            findings.present = 0;
+        }
+    }
     warnings.add(duplicates);
     let counts = counts.with_warnings(args, &findings, warnings);
     warn_of_unsearched(args, client_args, &findings);

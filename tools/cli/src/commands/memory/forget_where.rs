@@ -8,6 +8,7 @@ use serde_json::json;
 
 use super::ForgetArgs;
 use super::purge_wait::{Purge, PurgeWaitArgs};
+use crate::commands::backup::restoring::Restoring;
 use crate::commands::list::memory_table;
 use crate::context::ClientArgs;
 use crate::terminal::failure::{Exit, Failure};
@@ -67,10 +68,15 @@ pub(super) async fn run(
             "--dry-run to see what matches, then --yes",
         ));
     }
-    let space = client_args.connect()?.space(&args.space);
+    let client = client_args.connect()?;
+    let space = client.space(&args.space);
     if dry_run {
         return preview(&space, filter, client_args).await;
     }
+    let abandoned = match args.by_filter.whole_scope {
+        true => Restoring::of_scope(&client, &args.space).await?,
+        false => None,
+    };
     let request = v1::ForgetWhereRequest {
         filter: filter.to_owned(),
         purge: args.purge,
@@ -106,6 +112,9 @@ pub(super) async fn run(
         Purge::Started if forgotten == 0 => Purge::NotAsked,
         purge => purge,
     };
+    if let Some(restoring) = abandoned {
+        restoring.finish(&args.space).await?;
+    }
     let value = json!({ "forgotten": forgotten, "detached": detached, "purging": purge.goes_on() });
     client_args.output.print(&value, || {
         let detached = match detached {

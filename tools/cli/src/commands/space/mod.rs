@@ -25,6 +25,7 @@ use crate::options::period::{parse_period, shown};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::{
     Output, line, metric_name, partition_json, quantization_name, space_json, table,
+    unfinished_restores,
 };
 use crate::terminal::progress::{count_associations, count_memories, counted};
 use crate::terminal::text::{escape, shell_word};
@@ -431,7 +432,8 @@ async fn list(client: &Client, args: &ClientArgs) -> Result<(), Failure> {
                 if space.keywords { "yes" } else { "no" }.to_owned(),
             ]
         });
-        table(&headings, rows)
+        let notes = spaces.iter().flat_map(unfinished_restores);
+        notes.fold(table(&headings, rows), |all, it| format!("{all}\n{it}"))
     })
 }
 
@@ -493,6 +495,8 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
         true => format!("{history_text}\nprotected against a drop"),
         false => history_text,
     };
+    let history_text =
+        unfinished_restores(&space).fold(history_text, |all, it| format!("{all}\n{it}"));
     let value = json!({
         "space": space_json(&space),
         "protected": protection.map(|it| it.is_protected),
@@ -527,7 +531,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
             "\nnot confirmed by a majority: this is one node's view and may be out of date; try: engram cluster status",
         )?;
     }
-    if answer.memories == 0 && args.output == Output::Table {
+    if answer.memories == 0 && space.restores.is_empty() && args.output == Output::Table {
         let name = shell_word(name);
         line(&match space.keywords {
             true => format!("\nempty; try: engram add {name} PATH"),

@@ -18,6 +18,7 @@ mod limiter;
 mod meter;
 mod principal;
 mod quotas;
+mod restores;
 pub(crate) mod rules;
 mod scope_quotas;
 mod steward;
@@ -159,7 +160,12 @@ impl Base {
         address: Option<SocketAddr>,
     ) -> Result<Principal, Status> {
         let identity = Identity::Anonymous;
-        let mut principal = Principal { identity, address };
+        let run = headers.get(engram_client::RESTORE_HEADER);
+        let mut principal = Principal {
+            identity,
+            address,
+            restore_run: run.and_then(|it| it.to_str().ok()?.parse().ok()),
+        };
         match self.identify(path, headers, &mut principal).await {
             Ok(()) => Ok(principal),
             Err(status) => {
@@ -340,12 +346,14 @@ impl Base {
         principal: &Principal,
         need: &Need<'_>,
     ) -> Result<Option<Reservation>, Failure> {
-        self.check_pack(need.operation, matches!(need.effect, Effect::Read))?;
+        self.check_pack(need.operation, matches!(need.effect, Effect::Read))
+            .await?;
         // A large message may have taken longer to arrive than the lease lasts.
         if principal.key().is_some() {
             self.wait_for_lease().await;
         }
         self.check(principal, need)?;
+        self.check_restores(principal, need).await?;
         if let Some(key) = principal.key() {
             self.check_embedder(key, need).await?;
         }

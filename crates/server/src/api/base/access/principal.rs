@@ -17,6 +17,8 @@ use crate::security::Role;
 pub(crate) struct Principal {
     pub(super) identity: Identity,
     pub(super) address: Option<SocketAddr>,
+    /// Set if the call is a step of a restore.
+    pub(super) restore_run: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -38,6 +40,7 @@ impl Principal {
             Self {
                 identity: caller.map_or(Identity::Anonymous, |it| Identity::Token(it, None)),
                 address: None,
+                restore_run: None,
             }
         })
     }

@@ -103,7 +103,7 @@ whole_space! {
     SetRetentionRequest SetScalingRequest SetScheduleRequest SplitSpaceRequest SyncRequest TransferPrimaryRequest VerifyRequest
     DescribeDisksRequest ListMovesRequest ListNodesRequest ListOverdueLocksRequest ListPartitionsRequest StatusRequest
     ListJobsRequest ListStatementStatisticsRequest ListTransactionsRequest TerminateTransactionsRequest
-    GetProtectionRequest ReadChangesRequest ReportBackupRequest SetProtectionRequest
+    GetProtectionRequest ReadChangesRequest ReportBackupRequest RestoreRequest SetProtectionRequest
 }
 
 ids! {

@@ -41,8 +41,11 @@ impl MemoriesRoom {
             within("the interval in milliseconds", every_millis as f64, range)?;
         }
         let space = self.space_to_consolidate(&request.space, deadline).await?;
-        let (space, change) = (space.config.space, ExtensionChange::SetSchedule(schedule));
-        let space = self.change_extensions(space, change, deadline).await?;
+        let change = match schedule {
+            Some(schedule) if request.paused => ExtensionChange::SetPausedSchedule(schedule),
+            schedule => ExtensionChange::SetSchedule(schedule),
+        };
+        let space = (self.change_extensions(space.config.space, change, deadline)).await?;
         Ok(api_schedule(&space.extensions))
     }
 
@@ -122,11 +125,17 @@ impl MemoriesRoom {
 
 fn has_schedule(map: &ClusterMap, id: SpaceId, schedule: &Schedule) -> bool {
     let space = map.spaces.get(&id);
-    space.is_some_and(|it| it.extensions.schedule.as_ref() == Some(schedule))
+    space.is_some_and(|it| running_schedule(&it.extensions) == Some(schedule))
+}
+
+/// A run during a restore would group only some of the episodes.
+fn running_schedule(extensions: &SpaceExtensions) -> Option<&Schedule> {
+    let waits = extensions.is_schedule_paused || !extensions.restores.is_empty();
+    extensions.schedule.as_ref().filter(|_| !waits)
 }
 
 fn due_millis(extensions: &SpaceExtensions) -> Option<u64> {
-    let every = extensions.schedule.as_ref()?.every_millis;
+    let every = running_schedule(extensions)?.every_millis;
     Some(match &extensions.last_run {
         None => 0,
         Some(run) if run.failure.is_empty() => run.ended_millis + every,
@@ -141,5 +150,6 @@ fn api_schedule(extensions: &SpaceExtensions) -> v1::ConsolidationSchedule {
         rules: schedule.map(|it| rules::to_api(&it.rules)),
         last_run_millis: run.map_or(0, |it| it.ended_millis as i64),
         failure: run.map(|it| it.failure.clone()).unwrap_or_default(),
+        paused: extensions.is_schedule_paused,
     }
 }

@@ -1,8 +1,7 @@
 //! Restores a space with its tags and branches (ADR 0010). Each line goes through its states in order,
 //! and gets a tag or a fork when the state is reached.
 //!
-//! What must hold: these steps remove records, so they run only in a space that this restore began.
-//! A tag marks that space from before its first record until after its last.
+//! What must hold: these steps remove records, so they run only in a space whose restore is unfinished.
 
 pub(super) mod delta;
 mod plan;
@@ -10,17 +9,16 @@ mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use engram_backup::{Backup, Manifest, SpaceEntry};
+use engram_backup::{Backup, SpaceEntry};
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
-use engram_types::limits::PINS_PER_SPACE_MAX;
 use serde_json::{Value, json};
 
 pub use self::plan::Plan;
 use self::plan::{Line, Pin};
 use self::writer::Writer;
-use super::restore::{Restored, refuse_purged};
-use crate::terminal::failure::{Exit, Failure};
+use super::restore::Restored;
+use crate::terminal::failure::Failure;
 use crate::terminal::progress::Progress;
 
 /// The tags and branches of a space in a backup, named as revisions of `name`.
@@ -40,67 +38,30 @@ pub struct Rebuild<'a> {
     client: &'a Client,
     plan: &'a Plan<'a>,
     name: &'a str,
-    /// `None` if the space has no room for one more tag. Such a restore cannot be resumed.
-    marker: Option<String>,
     /// The tags and branches that an earlier run created, as revisions.
     existing: BTreeSet<String>,
-    is_finished: bool,
 }
 
 impl<'a> Rebuild<'a> {
-    /// Marks an empty space, or finds out how far an earlier run came.
+    /// Finds out how far an earlier run came.
     pub async fn begin(
         client: &'a Client,
-        manifest: &Manifest,
         plan: &'a Plan<'a>,
         name: &'a str,
     ) -> Result<Self, Failure> {
-        let has_room = plan.lines[0].named_points() < PINS_PER_SPACE_MAX;
-        let mut rebuild = Self {
+        let existing = revisions(client, name).await?;
+        Ok(Self {
             client,
             plan,
             name,
-            marker: has_room.then(|| marker(manifest, plan.space)),
-            existing: revisions(client, name).await?,
-            is_finished: false,
-        };
-        let described = client.describe_space(name).await?;
-        let marked = rebuild.marker.as_ref().map(|tag| format!("{name}:{tag}"));
-        if marked.is_some_and(|tag| rebuild.existing.contains(&tag)) {
-            refuse_purged(&described, name)?;
-            return Ok(rebuild);
-        }
-        if rebuild.existing.is_empty() && described.memories + described.edges == 0 {
-            refuse_purged(&described, name)?;
-            if let Some(marker) = &rebuild.marker {
-                client.space(name).create_tag(marker).await?;
-            }
-            return Ok(rebuild);
-        }
-        let is_whole = |line: &Line<'_>| {
-            let rest = &line.points[rebuild.steps_done(line)..];
-            rest.iter().all(|(pin, _)| matches!(pin, Pin::Base(_)))
-        };
-        rebuild.is_finished = has_room && plan.lines.iter().all(is_whole);
-        if !rebuild.is_finished {
-            let message = format!(
-                "space {name:?} is not an interrupted restore of backup {}, and was left unchanged",
-                manifest.id
-            );
-            let next = format!("--space {} --as NEW-NAME", plan.space.name);
-            return Err(Failure::new(Exit::Refused, message, next));
-        }
-        Ok(rebuild)
+            existing,
+        })
     }
 
     pub async fn run(&self, backup: &Backup<'_>, seams: &Seams) -> Result<Restored, Failure> {
         let (space, began) = (self.plan.space, seams.clock.monotonic());
         let mut restored = Restored::of(self.name);
         restored.history = Some(self.plan.describe(self.name));
-        if self.is_finished {
-            restored.present = space.memories() + space.edges();
-            return Ok(restored);
-        }
         let mut writer = Writer {
             backup,
             seams,
@@ -135,9 +96,6 @@ impl<'a> Rebuild<'a> {
         }
         for branch in &self.plan.continued {
             self.mark(branch, v1::RestoreMark::Finished).await?;
-        }
-        if let Some(marker) = &self.marker {
-            self.client.space(self.name).drop_tag(marker).await?;
         }
         writer.bar.finish_and_clear();
         Ok(Restored {
@@ -182,13 +140,6 @@ impl<'a> Rebuild<'a> {
         let branch = self.client.space(self.line_name(Some(branch)));
         Ok(branch.mark_restore(mark).await?)
     }
-}
-
-/// The name of the tag that marks an unfinished restore of this space from this backup.
-fn marker(manifest: &Manifest, space: &SpaceEntry) -> String {
-    let (id, cluster, millis) = (&manifest.id, &manifest.cluster, manifest.started_millis);
-    let hash = blake3::hash(format!("{id} {cluster} {millis} {}", space.name).as_bytes());
-    format!("restoring-{}", &hash.to_hex()[..16])
 }
 
 /// All tags and branches of a space.

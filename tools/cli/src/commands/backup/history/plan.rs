@@ -98,14 +98,6 @@ impl<'a> Line<'a> {
             .insert(step, (Pin::Base(&branch.name), &base.state));
     }
 
-    /// The number of its tags and forks.
-    pub fn named_points(&self) -> usize {
-        let points = self.points.iter();
-        points
-            .filter(|(pin, _)| !matches!(pin, Pin::Base(_)))
-            .count()
-    }
-
     pub fn name(&self) -> Option<&'a str> {
         self.branch.map(|branch| branch.name.as_str())
     }
@@ -144,12 +136,7 @@ impl<'a> Line<'a> {
 }
 
 impl<'a> Plan<'a> {
-    /// `keeps_merges`: the cluster can be told of a merge base.
-    pub fn new(
-        backup: &Backup<'_>,
-        space: &'a SpaceEntry,
-        keeps_merges: bool,
-    ) -> Result<Self, Failure> {
+    pub fn new(backup: &Backup<'_>, space: &'a SpaceEntry) -> Result<Self, Failure> {
         let branches = std::iter::once(None).chain(space.branches.iter().map(Some));
         let mut plan = Self {
             space,
@@ -157,11 +144,7 @@ impl<'a> Plan<'a> {
             continued: BTreeSet::new(),
             unmergeable: BTreeMap::new(),
         };
-        for branch in space
-            .branches
-            .iter()
-            .filter(|it| keeps_merges && it.merges.is_some())
-        {
+        for branch in space.branches.iter().filter(|it| it.merges.is_some()) {
             plan.continued.insert(&branch.name);
             if let Some(base) = branch.merge_base() {
                 plan.lines

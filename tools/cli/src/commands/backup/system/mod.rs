@@ -11,11 +11,10 @@ use engram_backup::KeyEntry;
 use engram_client::{Error, ErrorKind};
 
 pub use self::parts::{Parts, part_args};
-pub use self::restore::{Selection, keep_ids, restore};
+pub use self::restore::{Selection, keep_ids, restore_lines, restore_tenancy};
 pub use self::save::{save, save_lines, save_tenancy, settings_of};
 
-pub const OLDER_CLUSTER: &str =
-    "the cluster runs an older release, or has not finished its upgrade";
+const OLDER_CLUSTER: &str = "the cluster runs an older release, or has not finished its upgrade";
 
 /// The answer, or else why this caller cannot get it from this cluster.
 pub fn unless_refused<T>(answer: Result<T, Error>) -> Result<Result<T, String>, Error> {

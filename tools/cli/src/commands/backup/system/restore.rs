@@ -69,11 +69,6 @@ impl Selection<'_> {
                 );
                 (line.devices, line.sync_records) = (0, Vec::new());
             }
-            // A copy is often made to get back what the schedule has forgotten.
-            if new_name != *name && line.schedule.take_if(|it| it.forgets()).is_some() {
-                let why = format!("that of {name} would forget episodes in {new_name} at once");
-                omit(StateKind::Schedule, why);
-            }
             lines.insert(new_name, line);
         }
         let kept = self.names.iter().filter(|(old, new)| old == new);
@@ -102,16 +97,27 @@ impl Selection<'_> {
     }
 }
 
-/// Quotas follow what they could refuse. Keys come last, since one may revoke the caller's own.
-pub async fn restore(
+/// The settings, schedules and devices of one space and its branches, or of all spaces.
+pub async fn restore_lines(
     client: &Client,
     backup: &Backup<'_>,
-    system: &SystemEntry,
+    (system, space): (&SystemEntry, Option<&str>),
     inventory: &mut Inventory,
 ) -> Result<(), Failure> {
     for (name, line) in &system.lines {
-        restore_line(client, backup, (name, line), inventory).await?;
+        if space.is_none() || name.split('@').next() == space {
+            restore_line(client, backup, (name, line), inventory).await?;
+        }
     }
+    Ok(())
+}
+
+/// Quotas follow what they could refuse. Keys come last, since one may revoke the caller's own.
+pub async fn restore_tenancy(
+    client: &Client,
+    system: &SystemEntry,
+    inventory: &mut Inventory,
+) -> Result<(), Failure> {
     restore_quotas(client, &system.quotas, inventory).await?;
     restore_keys(client, &system.keys, inventory).await
 }
@@ -155,9 +161,11 @@ async fn restore_line(
         }
     }
     if let Some(schedule) = &line.schedule {
-        let set = space.set_consolidation_schedule(schedule.every_millis, schedule.rules());
-        if let Err(why) = unless_refused(set.await)? {
-            inventory.omit(StateKind::Schedule, 1, format!("that of {name}: {why}"));
+        // A restore is often made to get back what the schedule has forgotten.
+        let set = space.set_schedule(schedule.every_millis, schedule.rules(), schedule.forgets());
+        match unless_refused(set.await)? {
+            Ok(now) => inventory.paused.extend(now.paused.then(|| name.to_owned())),
+            Err(why) => inventory.omit(StateKind::Schedule, 1, format!("that of {name}: {why}")),
         }
     }
     Ok(())

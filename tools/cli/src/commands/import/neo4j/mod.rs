@@ -70,15 +70,22 @@ pub(super) async fn run(
         );
     }
     let client = client_args.connect()?;
+    let source = (database.address.to_string(), &database.name, &database.user);
+    let restoring = create::restoring(args, &client, ("another database", &source)).await?;
     if args.create {
-        create::space(args, &client, &mut Inputs::default(), &mut warnings).await?;
+        create::space(
+            args,
+            (&client, restoring.as_ref()),
+            &mut Inputs::default(),
+            &mut warnings,
+        )
+        .await?;
     }
     let space = client
         .describe_space(&args.space)
         .await?
         .space
         .unwrap_or_default();
-    let source = (database.address.to_string(), &database.name, &database.user);
     let target = (
         &client_args.endpoint,
         &client_args.local,
@@ -112,6 +119,9 @@ pub(super) async fn run(
         .space(&args.space);
     schema::create(&mut definitions, &patient).await?;
     let counts = Box::pin(counts::compare(&mut database, &patient)).await?;
+    if let Some((restoring, _)) = restoring {
+        restoring.finish(&args.space).await?;
+    }
     journal.remove()?;
 
     let seconds = (seams.clock.monotonic() - started).as_secs_f64();
