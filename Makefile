@@ -150,6 +150,7 @@ test-long: bootstrap ## tests that take minutes: properties on 100,000 cases, sp
 golden: GOLDEN = engram-node/tests/golden/$(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
 golden: build ## keep the data of this release for the tests of later ones; once, before it is published
 	@scripts/freeze_release.py $(TARGET_DIR)/debug/engram $(GOLDEN)
+	@scripts/freeze_killed_replicas.py $(TARGET_DIR)/debug/engram $(GOLDEN)
 	@$(CARGO) test $(SELECT) --test it -- --ignored freeze_this_release
 
 references: bootstrap ## regenerate docs/reference from the code

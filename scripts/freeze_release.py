@@ -19,7 +19,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -76,7 +76,7 @@ class Engram:
             answer = json.loads(done.stdout or done.stderr.splitlines()[-1])
         except json.JSONDecodeError:
             answer = list(map(json.loads, done.stdout.splitlines()))
-        if words[0] == "diff":
+        if words[0] == "diff" and isinstance(answer, list):
             answer = sorted_within_kinds(answer)
         return {"words": words, "exit": code, "answer": answer}
 
@@ -261,6 +261,17 @@ CREATE (ada:Person {_id: 'ada', name: 'Ada', note: 'chairs the councils', born: 
   (ada)-[:RODE {ticket: 2, fare: 4, remark: 'rough sea', course: [1.0, 0.0]}]->(ferry);
 MATCH (n:Person {name: 'Ada'}) CALL db.create.setNodeVectorProperty(n, 'style', [0.6, 0.8]);
 """
+# Constraints of each kind on several partitions, and a projected graph. The lookups fill the directory of unique values.
+LEDGER = """\
+CREATE CONSTRAINT one_number FOR (n:Account) REQUIRE n.no IS NODE KEY;
+CREATE CONSTRAINT has_amount FOR ()-[r:PAID]-() REQUIRE r.amount IS NOT NULL;
+CREATE CONSTRAINT whole_balance FOR (n:Account) REQUIRE n.balance IS :: INTEGER;
+UNWIND range(1, 6) AS no CREATE (:Account {_id: 'a' + no, no: no, balance: 100});
+MATCH (a:Account), (b:Account {no: a.no + 1}) CREATE (a)-[:PAID {amount: 10 * a.no}]->(b);
+MATCH (a:Account {no: 6}) SET a._id = 'foreign';
+CALL gds.graph.project('payments', 'Account', {PAID: {orientation: 'REVERSE'}});
+"""
+LOOKUPS = "MATCH (a:Account {no: 3}) RETURN a.balance;\n" * 40
 
 
 def write_inputs(inputs: Path) -> None:
@@ -268,6 +279,7 @@ def write_inputs(inputs: Path) -> None:
     write_lines(inputs / "later/chat.jsonl", [*TURNS, ADDED_TURN])
     write_lines(inputs / "numbered.jsonl", NUMBERED_TURNS)
     (inputs / "graph.cypher").write_text(GRAPH)
+    (inputs / "ledger.cypher").write_text(LEDGER + LOOKUPS)
     write_lines(inputs / "memories.jsonl", map(sample_memory, range(SAMPLE_SIZE)))
     write_lines(inputs / "edges.jsonl", map(sample_edge, range(2 * SAMPLE_SIZE)))
     (inputs / "fill.txt").write_text(FILL_SAMPLE)
@@ -390,6 +402,13 @@ BEFORE_SNAPSHOTS = f"""
     remember scoped 'Bob drinks coffee' --id drink --scope bob
     query scoped --scope ann "CREATE CONSTRAINT one_cup FOR (n:Cup) REQUIRE n.size IS UNIQUE"
     query scoped --scope ann "CREATE (:Cup {{_id: 'cup', size: 1}})"
+    query scoped "CREATE CONSTRAINT one_pin FOR (n:Card) REQUIRE n.pin IS UNIQUE OPTIONS {{scopes: 'each'}}"
+    query scoped "CREATE CONSTRAINT one_key FOR (n:Key) REQUIRE n.cut IS UNIQUE"
+    query scoped --scope ann "CREATE (:Card {{_id: 'card', pin: 1}})"
+    query scoped --scope bob "CREATE (:Card {{_id: 'card', pin: 1}})"
+    query scoped --scope bob "CREATE (:Key {{_id: 'k1', cut: 1}}), (:Key {{_id: 'k2', cut: 1}})"
+    quota scoped --scope ann --memories 20
+    quota scoped --each-scope --memories 50
 
     space create chats --keywords --history forever
     add chats --messages inputs/chat.jsonl
@@ -397,6 +416,12 @@ BEFORE_SNAPSHOTS = f"""
     remember chats 'I live in Lisbon' --id lisbon --property engram_valid_from=2020-01-01
     remember chats 'I live in Oslo' --id oslo --property engram_valid_from=2024-03-01
     supersede chats oslo lisbon
+
+    space create ledger --keywords --history forever --partitions 3
+    query ledger --file inputs/ledger.cypher
+    space alter ledger --protect
+    branch create ledger audit
+    query ledger@audit "MATCH ()-[r:PAID {{amount: 10}}]->() SET r.amount = 70"
 """
 # These stay in the logs. Both sides of the branch and of the device have changes for the other.
 AFTER_SNAPSHOTS = """
@@ -413,8 +438,15 @@ AFTER_SNAPSHOTS = """
     update halves m0 --content 'after the split'
     query graph "MATCH (a {name: 'Ada'}), (b:Boat) CREATE (a)-[:RODE {ticket: 3, fare: 3}]->(b)"
     query graph "CREATE INDEX piers FOR (n:Boat) ON n.pier"
+    query ledger "MATCH (a {no: 1}), (b {no: 2}) SET a.balance = 70, b.balance = 130"
+    query ledger "MATCH ()-[r:PAID {amount: 10}]->() SET r.amount = 150"
+    forget past m9
+    remember past 'another memory under a forgotten id' --id m9
 """
-ARCHIVED = ("text", "past", "synced", "halves", "code", "episodes", "graph", "scoped", "chats")
+ARCHIVED = (
+    *("text", "past", "synced", "halves", "code", "episodes", "graph", "scoped", "chats"),
+    "ledger",
+)
 # `kept` is large, and a node without its embedder cannot create `embedded`.
 SPACES = ("kept", "embedded", *ARCHIVED)
 
@@ -444,6 +476,16 @@ READ = """
     4 query graph "CREATE (:Person {name: 'Ada'})"
     4 query graph "CREATE (:Boat {pier: 1, berth: 'a'})"
     4 query graph "MATCH (a {name: 'Bo'}), (b:Boat) CREATE (a)-[:RODE {ticket: 2}]->(b)"
+    4 query scoped --scope ann "CREATE (:Card {pin: 1})"
+    query scoped --scope bob "MATCH (n:Key) RETURN n._id, n.cut ORDER BY n._id"
+    query ledger "SHOW CONSTRAINTS YIELD name, type"
+    query ledger "MATCH (a:Account {no: 2}) RETURN a.balance"
+    query ledger "MATCH (a {_id: 'foreign'}) RETURN a.no"
+    query ledger "MATCH (a)-[r]->(b) RETURN a.no, id(a), r.amount, b.no ORDER BY a.no"
+    query ledger "CALL gds.pageRank.stream('payments') YIELD score RETURN round(score, 6) AS s ORDER BY s"
+    4 query ledger "CREATE (:Account {no: 2, balance: 0})"
+    4 query ledger "CREATE (:Account {balance: 0})"
+    4 query ledger "CREATE (:Account {no: 9, balance: 0.5})"
 """
 # Packs answer these too.
 READ_PACKED = {
@@ -493,6 +535,10 @@ READ_BRANCHES = """
     neighbors past@idea m6
     diff past past@idea
     query graph@draft "SHOW CONSTRAINTS YIELD name"
+    query ledger@audit "MATCH ()-[r]->() RETURN r.amount ORDER BY r.amount"
+    quota scoped --scope ann
+    quota scoped --each-scope
+    4 space drop ledger --yes
 """
 USE_NODE = f"""
     search embedded ferry --vector-file inputs/ferry.json --explain
@@ -544,10 +590,10 @@ USE_NODE = f"""
 """
 
 
-def digests(engram: Engram) -> str:
+def digests(engram: Engram, spaces: Iterable[str]) -> str:
     """One line for each partition of each space and branch."""
     lines = {}
-    for space in SPACES:
+    for space in spaces:
         verified = engram.ask(f"verify {space} --deep")
         for partition in (
             it for one in (verified, *verified["branches"]) for it in one["partitions"]
@@ -556,6 +602,15 @@ def digests(engram: Engram) -> str:
                 "partition {0} memories {memory_digest} edges {edge_digest} index {topology_digest}\n"
             ).format(partition["partition"], **partition["replicas"][0])
     return "".join(line for _, line in sorted(lines.items()))
+
+
+def settled_digests(engram: Engram, spaces: Sequence[str]) -> str:
+    for _ in attempts("the digests to settle"):
+        settled = digests(engram, spaces)
+        time.sleep(1)
+        if digests(engram, spaces) == settled:
+            break
+    return settled
 
 
 def write_node(engram: Engram, release: Path) -> None:
@@ -584,12 +639,7 @@ def write_node(engram: Engram, release: Path) -> None:
             served.ask(f"pack {space} packs/{space}.pack")
     # The store writes tables from its log when it is opened.
     with engram.node("node") as served:
-        for _ in attempts("the digests to settle"):
-            settled = digests(served)
-            time.sleep(1)
-            if digests(served) == settled:
-                break
-    (release / "digests").write_text(settled)
+        (release / "digests").write_text(settled_digests(served, SPACES))
     keep(engram.directory, release, "node", "device", "archives", "packs")
 
 
@@ -626,6 +676,73 @@ def write_tenants(engram: Engram, release: Path) -> None:
     copy(engram.directory, release / "tenants")
 
 
+# A following backup: a full copy, and the changes after it.
+
+BEFORE_FOLLOWING = f"""
+    space create past {VECTORS} --partitions 2
+    import past {SAMPLE}
+    space create ledger --keywords --history forever --partitions 3
+    query ledger --file inputs/ledger.cypher
+"""
+FOLLOWED_CHANGES = (
+    """
+    update past m0 --content 'after the full copy'
+    associate past m0 m9 --relation cites --property page=12
+    query ledger "MATCH (a {no: 1}), (b {no: 2}) SET a.balance = 70, b.balance = 130"
+    """,
+    """
+    forget past m1
+    dissociate past m0 m9 --relation cites
+    query ledger "MATCH (a {no: 2}), (b {no: 3}) SET a.balance = 0, b.balance = 230"
+    query ledger "CREATE INDEX balances FOR (n:Account) ON n.balance"
+    """,
+)
+# Several rounds of the follower.
+FOLLOWING_SECONDS = 8
+
+
+def read_followed(past: str, ledger: str) -> str:
+    return f"""
+        list {past} --all --with-embedding
+        neighbors {past} m0
+        query {ledger} "MATCH (a:Account) RETURN a.no, a.balance ORDER BY a.no"
+        query {ledger} "SHOW INDEXES YIELD name"
+    """
+
+
+def write_followed(engram: Engram, release: Path) -> str:
+    """Returns the session that restores the newest moment, and one between the two groups of changes."""
+    with engram.node("following") as served:
+        served.run(BEFORE_FOLLOWING)
+        command = ["backup", "create", "followed", "--follow", f"--endpoint={served.endpoint}"]
+        with subprocess.Popen(
+            [engram.binary, *command],
+            cwd=engram.directory,
+            env=ENVIRONMENT,
+            stdout=subprocess.PIPE,
+            text=True,
+        ) as follower:
+            next(line for line in follower.stdout or () if "following" in line)
+            moments = []
+            for changes in FOLLOWED_CHANGES:
+                served.run(changes)
+                time.sleep(FOLLOWING_SECONDS)
+                moments.append(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()))
+                time.sleep(1)
+            follower.terminate()
+    keep(engram.directory, release, "followed")
+    earlier = "".join(
+        f"restore followed --space {it} --as earlier-{it} --as-of {moments[0]}\n"
+        for it in ("past", "ledger")
+    )
+    return (
+        "backup verify followed\nrestore followed"
+        + read_followed("past", "ledger")
+        + earlier
+        + read_followed("earlier-past", "earlier-ledger")
+    )
+
+
 # Sessions: commands with the answers of the release, which later versions must repeat.
 
 
@@ -642,13 +759,14 @@ def stable(first: Json, second: Json) -> Json:
     return first if first == second else VARIES
 
 
-def write_sessions(binary: Path, release: Path) -> None:
+def write_sessions(binary: Path, release: Path, followed: str) -> None:
     imports = "".join(f"import {it} --from archives/{it} --create\n" for it in ARCHIVED)
     sessions = {
         "node": (release, "node", READ + READ_BRANCHES + READ_PACKS + USE_NODE, []),
         "tenants": (release / "tenants", "node", USE_TENANTS, WITH_TOKENS),
         "backup": (release, "empty", "restore archives/backup" + READ + READ_BRANCHES, []),
         "exports": (release, "empty", imports + READ, []),
+        "followed": (release, "empty", followed, []),
     }
     for name, (files, data, script, options) in sessions.items():
         runs = []
@@ -674,7 +792,7 @@ def main() -> None:
         write_sample(Engram(binary, work), release)
         write_node(Engram(binary, work), release)
         write_tenants(Engram(binary, tenants), release)
-        write_sessions(binary, release)
+        write_sessions(binary, release, write_followed(Engram(binary, work), release))
         copy(release, target)
     print(f"Wrote {target}. Its RocksDB tables hold the host name {os.uname().nodename}.")
 

@@ -21,41 +21,51 @@ use engram_node::server::{self, Server};
 use crate::contract::{copy, frozen};
 
 const SPACE: &str = "kept";
-const LIMIT: Duration = Duration::from_secs(120);
+pub const LIMIT: Duration = Duration::from_secs(120);
 
-async fn start(directory: &Path, join: Vec<String>) -> Server {
+pub fn config(directory: &Path, peer_listen: &str, join: Vec<String>) -> Config {
     let free = || Some("127.0.0.1:0".to_owned());
     let args = StartArgs {
         data_dir: Some(directory.into()),
         listen: free(),
-        peer_listen: free(),
+        peer_listen: Some(peer_listen.to_owned()),
         http_listen: free(),
         join: Some(join),
         ..StartArgs::default()
     };
-    let config = Config {
+    Config {
         // Evidence that has grown old meanwhile would be folded, which is a change.
         fold_after: Duration::from_secs(u32::MAX.into()),
+        ..args.resolve().expect("a valid configuration")
+    }
+}
+
+async fn start(directory: &Path, join: Vec<String>) -> Server {
+    start_with(Config {
         // So that there are snapshots, and logs that begin after them.
         raft: RaftOptions {
             snapshot_every_entries: 300,
             keep_entries: 20,
             ..RaftOptions::default()
         },
-        ..args.resolve().expect("a valid configuration")
-    };
+        ..config(directory, "127.0.0.1:0", join)
+    })
+    .await
+}
+
+pub async fn start_with(config: Config) -> Server {
     let starting = server::start(config, os::seams(RocksOptions::default()));
     Box::pin(starting).await.expect("the node starts")
 }
 
-fn client(server: &Server) -> Client {
+pub fn client(server: &Server) -> Client {
     let endpoint = format!("http://{}", server.addresses().client);
     let client = Client::builder().endpoint(endpoint).deadline(LIMIT).build();
     client.expect("a client")
 }
 
 /// The partitions of all spaces and branches, in order. `None` unless their replicas are equal.
-async fn verified(client: &Client) -> Option<Vec<v1::PartitionVerification>> {
+pub async fn verified(client: &Client) -> Option<Vec<v1::PartitionVerification>> {
     let mut partitions = BTreeMap::new();
     for space in client.list_spaces().await.ok()? {
         let history = client.space(&space.name).describe_history().await.ok()?;
@@ -70,7 +80,7 @@ async fn verified(client: &Client) -> Option<Vec<v1::PartitionVerification>> {
 }
 
 /// The state of every partition, a line for each. Not its log, in which each look leaves a mark.
-async fn digests(client: &Client) -> Option<String> {
+pub async fn digests(client: &Client) -> Option<String> {
     let line = |partition: &v1::PartitionVerification| {
         let replica = partition.replicas.first()?;
         let hex = |bytes: &[u8]| {

@@ -29,7 +29,14 @@ pub fn releases() -> Vec<PathBuf> {
     let paths = entries.map(|entry| entry.expect("an entry").path());
     let mut releases: Vec<PathBuf> = paths.filter(|path| path.is_dir()).collect();
     releases.sort_by_key(|path| path.file_name()?.to_str().and_then(Release::of));
-    assert!(releases.starts_with(&["0.1.0", "0.2.0", "0.3.0"].map(release)));
+    assert!(releases.starts_with(&["0.1.0", "0.2.0", "0.3.0", "0.4.0"].map(release)));
+    releases
+}
+
+/// The directories of the release `first` and of the later ones.
+pub fn releases_from(first: &str) -> Vec<PathBuf> {
+    let mut releases = releases();
+    releases.retain(|it| Release::of(&version(it)) >= Release::of(first));
     releases
 }
 

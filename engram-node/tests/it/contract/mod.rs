@@ -6,6 +6,7 @@ mod changes;
 mod command_line;
 mod data_directory;
 mod frozen;
+mod killed;
 mod reference;
 mod sessions;
 mod surface;

@@ -3,7 +3,7 @@
 //! `golden/VERSION/sessions` holds commands with the exit codes and JSON that the release gave on
 //! copies of its own files. `scripts/freeze_release.py` lists the commands. Release 0.1 has no sessions.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use engram_core::storage::RocksOptions;
 use engram_core::types::Release;
@@ -34,6 +34,8 @@ enum Session {
     Backup,
     /// Imports the other directories of `archives` on an empty node.
     Exports,
+    /// Restores two moments of the following backup in `followed` on an empty node.
+    Followed,
 }
 
 /// Whether `engram cluster upgrade` runs before the session.
@@ -50,6 +52,7 @@ async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
         Session::Tenants => ("tenants", release.join("tenants")),
         Session::Backup => ("backup", release.to_owned()),
         Session::Exports => ("exports", release.to_owned()),
+        Session::Followed => ("followed", release.to_owned()),
     };
     let scratch = tempfile::tempdir().expect("a directory");
     let directory = scratch.path();
@@ -122,14 +125,12 @@ fn finish_upgrade(engram: &CommandLine, line: &str) {
     assert!(finished, "`engram {line}` did not reach {current}");
 }
 
-fn releases() -> Vec<PathBuf> {
-    let mut releases = frozen::releases();
-    releases.retain(|release| *release != frozen::release("0.1.0"));
-    releases
-}
-
 async fn repeat_for_all_releases(session: Session, upgrade: Upgrade) {
-    for release in releases() {
+    let first = match session {
+        Session::Followed => "0.4.0",
+        _ => "0.2.0",
+    };
+    for release in frozen::releases_from(first) {
         Box::pin(repeat(&release, session, upgrade)).await;
     }
 }
@@ -150,6 +151,11 @@ async fn keys_and_quotas_hold_before_and_after_the_upgrade() {
 async fn every_kind_of_space_is_restored_and_imported() {
     repeat_for_all_releases(Session::Backup, Upgrade::Pending).await;
     repeat_for_all_releases(Session::Exports, Upgrade::Pending).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_moments_of_a_following_backup_are_restored() {
+    repeat_for_all_releases(Session::Followed, Upgrade::Pending).await;
 }
 
 #[tokio::test]

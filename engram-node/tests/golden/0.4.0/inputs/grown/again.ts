@@ -1,0 +1,2 @@
+import { main } from "./main";
+export function again() { return main(); }

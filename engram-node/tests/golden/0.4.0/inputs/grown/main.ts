@@ -1,0 +1,2 @@
+import { load } from "./store";
+export function main() { return load("a"); }

@@ -1,0 +1,2 @@
+export function load(id: string) { return id; }
+export class Store { get(id: string) { return load(id); } }
