@@ -1,5 +1,7 @@
 //! The graph algorithms as procedures. Each takes a map that selects a part of the graph.
 
+use std::sync::Arc;
+
 use rustc_hash::FxHashSet;
 
 use super::{BuiltIn, Context, FieldType, Rows, Signature};
@@ -8,7 +10,7 @@ use crate::algorithms::sharded::{
 };
 use crate::algorithms::{self, Graph, Meter, PageRank, PathSearch};
 use crate::error::{Error, Result, invalid};
-use crate::store::{Projection, Token};
+use crate::store::{Projection, Token, Weight, Weights};
 use crate::value::{Map, NodeId, Path, Value, excerpt};
 
 const LABELS: &str = "labels";
@@ -442,6 +444,41 @@ fn not_in_graph() -> Error {
     ))
 }
 
+/// Reads the setting `weightProperty`.
+pub(super) fn weights_of(given: &Value, context: &Context<'_, '_>) -> Result<Weights> {
+    let token = |name: &str| context.graph().token(name);
+    let malformed = || {
+        invalid(format!(
+            "`{WEIGHT}` must be a string, null for no weights, or a map such as \
+             {{ROAD: {{property: 'km', defaultValue: 1}}}}, where the default is a number"
+        ))
+    };
+    let of_type = |(kind, settings): &(Arc<str>, Value)| {
+        let settings = settings.as_map().ok_or_else(malformed)?;
+        let is_known = |key: &Arc<str>| ["property", "defaultValue"].contains(&&**key);
+        let key = settings.get("property").and_then(Value::as_str);
+        let key = key.filter(|_| settings.keys().all(is_known));
+        let default = settings.get("defaultValue").filter(|it| !it.is_null());
+        Ok(Weight {
+            kind: (&**kind != "*").then(|| token(kind)).transpose()?,
+            key: token(key.ok_or_else(malformed)?)?,
+            default: (default.map(|it| it.as_number().ok_or_else(malformed))).transpose()?,
+        })
+    };
+    let mut weights = match given {
+        Value::Null => Vec::new(),
+        Value::String(name) => vec![Weight {
+            kind: None,
+            key: token(name)?,
+            default: Some(1.0),
+        }],
+        Value::Map(types) => types.iter().map(of_type).collect::<Result<_>>()?,
+        _ => return Err(malformed()),
+    };
+    weights.sort_by_key(|it| it.kind.is_none());
+    Ok(Weights(weights))
+}
+
 /// The last argument of each procedure.
 struct Config {
     map: Map,
@@ -513,15 +550,9 @@ impl Config {
     }
 
     fn weighted_projection(&self, context: &Context<'_, '_>) -> Result<Projection> {
-        let named = self.setting(WEIGHT, "a string, or null for no weights", Value::as_str)?;
-        let name = if self.map.contains_key(WEIGHT) {
-            named
-        } else {
-            Some(DEFAULT_WEIGHT)
-        };
-        let weight = name.map(|name| context.graph().token(name)).transpose()?;
+        let default = Value::from(DEFAULT_WEIGHT);
         Ok(Projection {
-            weight,
+            weights: weights_of(self.map.get(WEIGHT).unwrap_or(&default), context)?,
             ..self.projection(context)?
         })
     }

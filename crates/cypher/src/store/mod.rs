@@ -18,7 +18,7 @@ pub use columns::{Columns, Expansion, NO_HANDLE, Piece, Way};
 pub use selection::Relevant;
 pub use selection::{Predicate, Selection, Test};
 pub(crate) use topology::too_many_nodes;
-pub use topology::{Projection, Topology, gather_topology, scan_names};
+pub use topology::{Projection, Topology, Weight, Weights, gather_topology, scan_names};
 
 use crate::error::Result;
 use crate::schema::Schema;

@@ -3,8 +3,8 @@
 use rustc_hash::{FxHashMap, FxHashSet};
 
 use super::{Direction, NameKind, Selection, Store, Token};
-use crate::error::{Error, ErrorKind, Result};
-use crate::value::{NodeId, RelationshipId, Value};
+use crate::error::{Error, ErrorKind, Result, invalid};
+use crate::value::{NodeId, RelationshipId, Value, excerpt};
 
 /// The part of a graph that an algorithm runs on.
 #[derive(Clone, Debug, Default)]
@@ -14,10 +14,54 @@ pub struct Projection {
     pub labels: Vec<Token>,
     /// Relationships of any of these types between those nodes; all if there is none.
     pub types: Vec<Token>,
-    /// The property or field that holds a relationship's weight. Where it is absent, the weight is 1.
-    pub weight: Option<Token>,
+    pub weights: Weights,
     /// Whether [`Topology::relationships`] is needed.
     pub with_relationships: bool,
+}
+
+/// Where the weights of relationships are stored. The first entry for a type counts; a type without one weighs 1.
+#[derive(Clone, Debug, Default)]
+pub struct Weights(pub Vec<Weight>);
+
+#[derive(Clone, Copy, Debug)]
+pub struct Weight {
+    /// `None` stands for every type.
+    pub kind: Option<Token>,
+    /// A property or a field.
+    pub key: Token,
+    /// The weight of a relationship that lacks the key. Without a default, that is an error.
+    pub default: Option<f64>,
+}
+
+impl Weights {
+    /// The weight of a relationship of the type `kind`.
+    pub fn of<S: Store + ?Sized>(
+        &self,
+        store: &S,
+        relationship: RelationshipId,
+        kind: Token,
+    ) -> Result<f64> {
+        let mut weights = self.0.iter();
+        let Some(weight) = weights.find(|it| it.kind.is_none_or(|it| it == kind)) else {
+            return Ok(1.0);
+        };
+        let value = store.relationship_property(relationship, weight.key)?;
+        match (value, weight.default) {
+            (Value::Int(weight), _) => Ok(weight as f64),
+            (Value::Float(weight), _) | (Value::Null, Some(weight)) => Ok(weight),
+            (Value::Null, None) => Err(invalid(format!(
+                "a relationship of the type {} has no property {} for its weight; check the name, or project the \
+                 property with a `defaultValue`",
+                excerpt(&store.name(kind)?),
+                excerpt(&store.name(weight.key)?)
+            ))),
+            _ => Err(Error::new(
+                ErrorKind::Type,
+                "InvalidArgumentType",
+                "a relationship's weight is not a number; name a numeric property",
+            )),
+        }
+    }
 }
 
 /// A directed graph in compressed sparse rows. A node's position in `nodes` is its number.
@@ -64,9 +108,9 @@ pub fn gather_topology<S: Store + ?Sized>(
                 continue;
             };
             topology.targets.push(target);
-            if let Some(key) = projection.weight {
-                let weight = store.relationship_property(neighbor.relationship, key)?;
-                topology.weights.push(as_weight(&weight)?);
+            if !projection.weights.0.is_empty() {
+                let weight = (projection.weights).of(store, neighbor.relationship, neighbor.kind);
+                topology.weights.push(weight?);
             }
             if projection.with_relationships {
                 topology.relationships.push(neighbor.relationship);
@@ -102,19 +146,6 @@ fn projected_nodes<S: Store + ?Sized>(
     }
     nodes.sort_by_key(|&(id, _)| id);
     Ok(nodes.into_iter().map(|(_, node)| node).collect())
-}
-
-fn as_weight(value: &Value) -> Result<f64> {
-    match value {
-        Value::Null => Ok(1.0),
-        Value::Int(weight) => Ok(*weight as f64),
-        Value::Float(weight) => Ok(*weight),
-        _ => Err(Error::new(
-            ErrorKind::Type,
-            "InvalidArgumentType",
-            "a relationship's weight is not a number; name a numeric property",
-        )),
-    }
 }
 
 /// The default of [`Store::names_in_use`].

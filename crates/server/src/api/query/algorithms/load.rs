@@ -34,13 +34,30 @@ const ABSENT: u32 = u32::MAX - 1;
 pub struct Plan {
     pub labels: Vec<String>,
     pub types: Vec<String>,
-    pub weight: Option<String>,
+    pub weights: Vec<NamedWeight>,
     pub is_ordered: bool,
     /// Whether the edges of a node are ordered if one may have a weight other than 1.
     pub orders_weighted: bool,
     pub with_relations: bool,
     /// For each part of the snapshot, its first hash slot and its shard.
     pub homes: Vec<(u16, usize)>,
+}
+
+/// An [`engram_cypher::store::Weight`] with names for its tokens.
+#[derive(Clone, Serialize, Deserialize)]
+pub struct NamedWeight {
+    pub kind: Option<String>,
+    pub key: String,
+    pub default: Option<f64>,
+}
+
+/// A [`NamedWeight`] in the columns of one part.
+struct WeightColumn {
+    kind: Option<Name>,
+    key: Name,
+    default: Option<f64>,
+    /// Whether the weight is the field, where no property has its name.
+    is_field: bool,
 }
 
 struct Node {
@@ -91,7 +108,7 @@ struct Part<'v> {
     view: &'v ColumnView,
     types: Vec<Name>,
     slots: Slots,
-    weight_key: Option<Name>,
+    weights: Vec<WeightColumn>,
     /// Whether an unchanged edge may have a weight other than 1.
     has_weights: bool,
     relations: FxHashMap<Name, u32>,
@@ -103,13 +120,11 @@ struct Loader<'v> {
     shard: Shard,
     /// The shard of each ghost. Until they are sorted, ghosts have their slots in the order in which they were met.
     ghost_homes: Vec<u32>,
-    /// Whether the weight is the field, where no property has its name.
-    is_field: bool,
     /// Finding the decimal of a weight is slow, and many edges have the same.
     last_weight: (Unit, f64),
 }
 
-/// `views` has the numbers of their parts, in ascending order. `None` if a weight is in no column, or is not a number.
+/// `views` has the numbers of their parts, in ascending order. `None` if a weight is missing, in no column, or not a number.
 pub fn load(
     plan: &Plan,
     views: &[(u16, &ColumnView)],
@@ -120,7 +135,6 @@ pub fn load(
         parts: Vec::new(),
         shard: Shard::default(),
         ghost_homes: Vec::new(),
-        is_field: plan.weight.as_deref() == Some(WEIGHT),
         last_weight: (Unit::ONE, 1.0),
     };
     let mut nodes = Vec::new();
@@ -177,15 +191,26 @@ impl<'v> Loader<'v> {
             home,
             vertex,
         }));
-        let weight_key = plan.weight.as_ref().map(|it| view.name(it));
+        let weights = Vec::from_iter(plan.weights.iter().map(|it| WeightColumn {
+            kind: it.kind.as_ref().map(|it| view.name(it)),
+            key: view.name(&it.key),
+            default: it.default,
+            is_field: it.key == WEIGHT,
+        }));
+        let has_weights = weights.iter().any(|it| {
+            view.has_edge_column(it.key)
+                || match it.is_field {
+                    true => view.has_weights(),
+                    false => it.default != Some(1.0),
+                }
+        });
         self.parts.push(Part {
             number,
             view,
             types: plan.types.iter().map(|it| view.name(it)).collect(),
             slots,
-            weight_key,
-            has_weights: weight_key.is_some_and(|it| view.has_edge_column(it))
-                || self.is_field && view.has_weights(),
+            weights,
+            has_weights,
             relations: FxHashMap::default(),
         });
         Ok(())
@@ -308,22 +333,25 @@ impl<'v> Loader<'v> {
     #[inline]
     fn weight(&mut self, home: usize, edge: u32) -> Option<f64> {
         let part = &self.parts[home];
-        let key = part
-            .weight_key
-            .filter(|_| part.has_weights || part.view.is_changed_edge(edge));
-        match key.map(|it| part.view.edge_cell(edge, it)) {
-            None => Some(1.0),
-            Some(Cell::Null) if self.is_field => {
+        if !part.has_weights && !part.view.is_changed_edge(edge) {
+            return Some(1.0);
+        }
+        let fits = |it: &&WeightColumn| it.kind.is_none_or(|it| it == part.view.relation(edge));
+        let Some(column) = part.weights.iter().find(fits) else {
+            return Some(1.0);
+        };
+        match part.view.edge_cell(edge, column.key) {
+            Cell::Null if column.is_field => {
                 let weight = part.view.weight(edge);
                 if weight != self.last_weight.0 {
                     self.last_weight = (weight, weight.to_decimal());
                 }
                 Some(self.last_weight.1)
             }
-            Some(Cell::Null) => Some(1.0),
-            Some(Cell::Integer(weight)) => Some(weight as f64),
-            Some(Cell::Float(weight)) => Some(weight),
-            Some(_) => None,
+            Cell::Null => column.default,
+            Cell::Integer(weight) => Some(weight as f64),
+            Cell::Float(weight) => Some(weight),
+            _ => None,
         }
     }
 

@@ -27,7 +27,7 @@ use futures::future::try_join_all;
 
 use self::jobs::{JobId, Reply, Request};
 pub use self::jobs::{Jobs, TASK};
-pub use self::load::{Plan, load};
+pub use self::load::{NamedWeight, Plan, load};
 use super::link::Link;
 use super::snapshot::Snapshot;
 use crate::api::WAIT_DEFAULT;

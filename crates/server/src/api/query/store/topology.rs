@@ -5,14 +5,14 @@ use engram_core::transaction::Heading;
 use engram_core::types::{MemoryHash, Relation};
 use engram_cypher::algorithms::Meter;
 use engram_cypher::algorithms::sharded::{InProcess, Key, Ordered, Sharded, Shards};
-use engram_cypher::store::{Projection, Topology, gather_topology};
+use engram_cypher::store::{Projection, Topology, Weight, gather_topology};
 use engram_cypher::{NodeId, RelationshipId, Result};
 use rustc_hash::FxHashMap;
 
 use super::EngineStore;
 use super::caches::WEIGHT_TOKEN;
 use super::columns::Direct;
-use crate::api::query::algorithms::{OnNodes, Plan, load};
+use crate::api::query::algorithms::{NamedWeight, OnNodes, Plan, load};
 
 /// A node's share of the arrays and of the table of numbers.
 const NODE_BYTES: usize = 56;
@@ -26,9 +26,11 @@ impl EngineStore {
         projection: &Projection,
         progress: Progress<'_>,
     ) -> Result<Topology> {
+        let weights = &projection.weights.0;
+        let is_weighted = !weights.is_empty();
         let reads_edges = projection.with_relationships
-            || projection.weight.is_some_and(|key| key != WEIGHT_TOKEN)
-            || projection.weight.is_some() && self.observed.is_some();
+            || (weights.iter()).any(|it| it.key != WEIGHT_TOKEN || it.kind.is_some())
+            || is_weighted && self.observed.is_some();
         if reads_edges || !self.snapshot().is_local() {
             return gather_topology(self, projection, progress);
         }
@@ -49,7 +51,7 @@ impl EngineStore {
             let read = view.edges((hash, Heading::Out), &types, &mut |edge| {
                 if let Some(target) = numbers.get(&u128::from_le_bytes(edge.memory.0)) {
                     topology.targets.push(*target);
-                    (topology.weights).extend(projection.weight.map(|_| edge.weight.to_decimal()));
+                    (topology.weights).extend(is_weighted.then(|| edge.weight.to_decimal()));
                 }
             });
             read.map_err(|it| self.link.fail(part.unreadable(&it)))?;
@@ -73,6 +75,7 @@ impl EngineStore {
     ) -> Result<Topology> {
         let numbers =
             FxHashMap::from_iter(topology.nodes.iter().map(|it| it.0 as u32).zip(0_u32..));
+        let is_weighted = !projection.weights.0.is_empty();
         let mut types = projection.types.clone();
         types.sort_unstable_by_key(|it| it.0);
         types.dedup();
@@ -91,8 +94,7 @@ impl EngineStore {
                 if let Some(target) = numbers.get(&target) {
                     let (_, view, edge) = view.locate(edge);
                     topology.targets.push(*target);
-                    (topology.weights)
-                        .extend(projection.weight.map(|_| view.weight(edge).to_decimal()));
+                    (topology.weights).extend(is_weighted.then(|| view.weight(edge).to_decimal()));
                 }
             }
             topology.offsets.push(topology.targets.len());
@@ -177,10 +179,15 @@ impl Sharded for EngineStore {
             return Ok(None);
         }
         let (handles, snapshot) = (self.handles.borrow(), self.snapshot());
+        let named = |it: &Weight| NamedWeight {
+            kind: it.kind.map(|it| handles.name(it).to_string()),
+            key: handles.name(it.key).to_string(),
+            default: it.default,
+        };
         let plan = Plan {
             labels: handles.names(&projection.labels),
             types: handles.names(&projection.types),
-            weight: projection.weight.map(|it| handles.name(it).to_string()),
+            weights: projection.weights.0.iter().map(named).collect(),
             is_ordered: ordered == Ordered::Always,
             orders_weighted: ordered == Ordered::IfWeighted,
             with_relations: projection.with_relationships,

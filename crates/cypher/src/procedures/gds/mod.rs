@@ -1,20 +1,22 @@
 //! The algorithms under the names of GDS, Neo4j's library. A projected graph is a stored selection of labels and types,
 //! so it always shows the current data.
 
+mod projection;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::algorithms::unnormalised_page_rank;
+use self::projection::ProjectedGraph;
+use super::algorithms::{unnormalised_page_rank, weights_of};
 use super::{BuiltIn, Context, FieldType, Rows, Signature, built_ins};
 use crate::error::{Error, ErrorKind, Result, invalid};
-use crate::schema::{Definition, DefinitionKind, EntityKind};
+use crate::schema::{Definition, DefinitionKind};
 use crate::store::Projection;
 use crate::value::{Map, NodeId, Value, excerpt};
 
 pub(crate) const GDS_VERSION: &str = "2.13.0";
 /// Keeps the names of graphs apart from those of indexes.
 const NAME_PREFIX: &str = "gds:";
-const DIRECTION: &str = "direction";
 /// The nodes whose ids are fetched together.
 const NODES_AHEAD: usize = 1024;
 
@@ -174,39 +176,6 @@ fn required(name: &Value, context: &Context<'_, '_>) -> Result<Definition> {
     })
 }
 
-/// The labels or types of a projection, which are none for `*`, and the orientations that it names.
-fn projected(given: &Value, key: &str) -> Result<(Vec<Arc<str>>, BTreeSet<String>)> {
-    let (mut names, mut orientations) = (Vec::new(), BTreeSet::new());
-    for item in given.as_items() {
-        let entries: Vec<(&str, Option<&Map>)> = match item {
-            Value::String(name) => vec![(&**name, None)],
-            Value::Map(map) => map
-                .iter()
-                .map(|(name, it)| (it.as_str().unwrap_or(name), it.as_map()))
-                .collect(),
-            _ => return Err(invalid("a projection is a name, a list of names, or a map")),
-        };
-        for (name, settings) in entries {
-            let setting = |key| settings?.get(key)?.as_str();
-            if setting("aggregation").is_some_and(|it| !["NONE", "DEFAULT"].contains(&it)) {
-                return Err(invalid(
-                    "a projection cannot aggregate relationships; remove `aggregation`",
-                ));
-            }
-            names.push(Arc::from(setting(key).unwrap_or(name)));
-            orientations.insert(
-                setting("orientation")
-                    .unwrap_or("NATURAL")
-                    .to_ascii_uppercase(),
-            );
-        }
-    }
-    if names.iter().any(|it: &Arc<str>| &**it == "*") {
-        names.clear();
-    }
-    Ok((names, orientations))
-}
-
 fn project_graph(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
     let name = stored_name(&arguments[0])?;
     if context.graph().schema()?.get(&name).is_some() {
@@ -215,28 +184,8 @@ fn project_graph(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<R
             arguments[0]
         )));
     }
-    let ((labels, _), (types, orientations)) = (
-        projected(&arguments[1], "label")?,
-        projected(&arguments[2], "type")?,
-    );
-    let direction = match Vec::from_iter(orientations.iter().map(String::as_str))[..] {
-        [] | ["NATURAL"] => "OUTGOING",
-        ["REVERSE"] => "INCOMING",
-        ["UNDIRECTED"] => "BOTH",
-        _ => {
-            return Err(invalid(
-                "all types of a graph need the same orientation: NATURAL, REVERSE or UNDIRECTED",
-            ));
-        }
-    };
-    let mut graph = Definition::new(
-        name.into(),
-        DefinitionKind::GraphProjection,
-        EntityKind::Node,
-        labels,
-        types,
-    );
-    graph.options.insert(DIRECTION.into(), direction.into());
+    ProjectedGraph::parse(&arguments[1..])?.check_names(context)?;
+    let graph = ProjectedGraph::definition(name, &arguments[1..]);
     let row = described(&graph, context)?;
     context.writer()?.define(graph).map(|()| vec![row])
 }
@@ -248,14 +197,14 @@ fn described(graph: &Definition, context: &mut Context<'_, '_>) -> Result<Vec<Va
             .map(|it| context.graph().token(it))
             .collect::<Result<_>>()
     };
+    let projected = ProjectedGraph::of(graph)?;
     let projection = Projection {
-        labels: tokens(&graph.labels)?,
-        types: tokens(&graph.properties)?,
+        labels: tokens(&projected.labels())?,
+        types: tokens(&projected.types())?,
         ..Projection::default()
     };
     let topology = context.topology(&projection)?;
-    let copies =
-        1 + usize::from(graph.options.get(DIRECTION).and_then(Value::as_str) == Some("BOTH"));
+    let copies = 1 + usize::from(projected.direction.as_str() == Some("BOTH"));
     let counts =
         [topology.nodes.len(), copies * topology.targets.len()].map(|it| Value::Int(it as i64));
     Ok([graph.name.strip_prefix(NAME_PREFIX).into()]
@@ -303,23 +252,24 @@ fn translated(
     own: &[&str],
     context: &Context<'_, '_>,
 ) -> Result<Value> {
-    let graph = required(&arguments[0], context)?;
-    let names = |names: &[Arc<str>]| Value::List(names.iter().cloned().collect());
+    let mut graph = ProjectedGraph::of(&required(&arguments[0], context)?)?;
+    let options = arguments[1].as_map().cloned().unwrap_or_default();
+    graph.select(&options, context)?;
+    let names = |names: Vec<Arc<str>>| Value::List(names.into_iter().collect());
     let mut config = vec![
-        ("labels", names(&graph.labels)),
-        ("relationshipTypes", names(&graph.properties)),
+        ("labels", names(graph.labels())),
+        ("relationshipTypes", names(graph.types())),
     ];
     if !algorithm.ends_with("Components") {
         config.push(("weightProperty", Value::Null));
     }
-    let direction = graph.options.get(DIRECTION).cloned().unwrap_or_default();
     if !algorithm.ends_with("Components") && algorithm != "communities" {
-        config.push((DIRECTION, direction));
+        config.push(("direction", graph.direction.clone()));
     }
-    for (key, value) in arguments[1].as_map().into_iter().flatten() {
-        let is_all = value.as_items().iter().any(|it| it.as_str() == Some("*"));
+    for (key, value) in &options {
         config.push(match &**key {
-            key if IGNORED.contains(&key) || own.contains(&key) || is_all => continue,
+            key if IGNORED.contains(&key) || own.contains(&key) => continue,
+            "nodeLabels" | "relationshipTypes" => continue,
             "includeIntermediateCommunities" if *value == Value::Bool(false) => continue,
             "tolerance" if algorithm != "pageRank" => continue,
             "sourceNodes" if value.as_items().is_empty() => continue,
@@ -333,10 +283,9 @@ fn translated(
                         .collect::<Result<_>>()?,
                 ),
             ),
-            "nodeLabels" => ("labels", value.clone()),
-            "relationshipWeightProperty" => ("weightProperty", value.clone()),
+            "relationshipWeightProperty" => ("weightProperty", graph.weights(value)?),
             "gamma" => ("resolution", value.clone()),
-            key @ ("relationshipTypes" | "dampingFactor" | "tolerance") => (key, value.clone()),
+            key @ ("dampingFactor" | "tolerance") => (key, value.clone()),
             other => {
                 return Err(invalid(format!(
                     "Engram does not have the option {}; remove it",
@@ -382,11 +331,8 @@ fn per_node(
     own: &[&str],
     context: &mut Context<'_, '_>,
 ) -> Result<Rows> {
-    let is_undirected = required(&arguments[0], context)?
-        .options
-        .get(DIRECTION)
-        .and_then(Value::as_str)
-        == Some("BOTH");
+    let graph = ProjectedGraph::of(&required(&arguments[0], context)?)?;
+    let is_undirected = graph.direction.as_str() == Some("BOTH");
     let algorithm = if algorithm == "strongComponents" && is_undirected {
         "weakComponents"
     } else {
@@ -469,6 +415,8 @@ fn paths(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
         option("sourceNode").ok_or_else(|| invalid("name the start with the option sourceNode"))?,
         context,
     )?;
+    let weights = config.as_map().and_then(|it| it.get("weightProperty"));
+    let weights = weights_of(weights.unwrap_or(&Value::Null), context)?;
     let mut found = Rows::new();
     match option("targetNode").or(option("targetNodes")) {
         None => found = run("shortestPaths", &[source, config], context)?,
@@ -482,10 +430,6 @@ fn paths(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
             }
         }
     }
-    let weight = option("relationshipWeightProperty")
-        .and_then(Value::as_str)
-        .map(|it| context.graph().token(it))
-        .transpose()?;
     let mut rows = Rows::new();
     for (index, row) in (0_i64..).zip(found) {
         let Value::Path(path) = &row[2] else { continue };
@@ -497,10 +441,8 @@ fn paths(arguments: &[Value], context: &mut Context<'_, '_>) -> Result<Rows> {
             .collect::<Result<Vec<_>>>()?;
         let mut costs = vec![0.0];
         for it in &path.relationships {
-            let cost = weight
-                .map(|key| context.property(&(*it).into(), key))
-                .transpose()?;
-            costs.push(costs[costs.len() - 1] + cost.and_then(|it| it.as_number()).unwrap_or(1.0));
+            let kind = context.graph().ends(*it)?.kind;
+            costs.push(costs[costs.len() - 1] + weights.of(context.graph(), *it, kind)?);
         }
         rows.push(vec![
             index.into(),
