@@ -19,6 +19,8 @@ pub enum Records {
     Edges(Vec<v1::ImportEdge>),
     /// Records with their own timestamps, as in a backup. Those that exist are left unchanged.
     Chunk(bytes::Bytes),
+    /// The same, but a record that breaks a constraint is rejected.
+    CheckedChunk(bytes::Bytes),
     /// Associations that have properties, or that replace.
     EdgeWrites(Vec<v1::EdgeWrite>),
     Updates(Vec<v1::UpdateRequest>),
@@ -125,6 +127,14 @@ impl Importer {
                 Records::Memories(memories) => return self.send(memories, Vec::new()).await,
                 Records::Edges(edges) => return self.send(Vec::new(), edges).await,
                 Records::Chunk(chunk) => return self.send_chunk(chunk).await,
+                Records::CheckedChunk(chunk) => {
+                    let batch = v1::ImportBatch {
+                        chunk,
+                        checks_constraints: true,
+                        ..Default::default()
+                    };
+                    return self.send_batch(batch).await;
+                }
                 Records::EdgeWrites(edges) => {
                     let request = v1::ImportEdgesRequest {
                         edges,

@@ -76,7 +76,9 @@ impl Partition {
             PartitionCommand::Drop | PartitionCommand::Split(_) => {
                 unreachable!("it is the whole run")
             }
-            PartitionCommand::Write(write) => effect = apply_write(step, write, applier, unique)?,
+            PartitionCommand::Write(write) => {
+                effect = apply_write(step, (write, false), applier, unique)?
+            }
             PartitionCommand::Adopt { deltas } => {
                 self.count_reused_dots(deltas);
                 apply_adopt(step, deltas)?;
@@ -160,7 +162,7 @@ impl Partition {
                 if step.unlock(claimed.reservation)?.is_some() {
                     unique.clear(&claimed.verdicts);
                 }
-                apply_write(step, &claimed.write, applier, unique)?
+                apply_write(step, (&claimed.write, true), applier, unique)?
             }
         })
     }
@@ -178,7 +180,7 @@ impl Partition {
 
 fn apply_write(
     step: &mut Step<'_>,
-    write: &Write,
+    (write, checks_restores): (&Write, bool),
     applier: &Applier,
     unique: &mut Uniqueness<'_>,
 ) -> Result<Effect, StorageError> {
@@ -213,13 +215,14 @@ fn apply_write(
             Some(outcome) if !again => outcome.clone(),
             _ if known.stored.is_some() && planted!("rest-of-batch-skipped") => continue,
             _ => {
-                let outcome = match unique.check(step, op, write.stamp.millis())? {
-                    Uniquely::Fine => apply_op(step, write, *index, op)?,
-                    Uniquely::Rejected(rejection) => OpOutcome::Rejected(rejection),
-                    Uniquely::Locked(holder) => {
-                        return Ok(Effect::turned_back(OpOutcome::locked(holder)));
-                    }
-                };
+                let outcome =
+                    match unique.check(step, op, (write.stamp.millis(), checks_restores))? {
+                        Uniquely::Fine => apply_op(step, write, *index, op)?,
+                        Uniquely::Rejected(rejection) => OpOutcome::Rejected(rejection),
+                        Uniquely::Locked(holder) => {
+                            return Ok(Effect::turned_back(OpOutcome::locked(holder)));
+                        }
+                    };
                 known.record.note(*index, outcome.clone());
                 applied_any = true;
                 outcome

@@ -11,7 +11,6 @@ pub const VECTOR_DIMENSION_MAX: usize = 4_096;
 
 const CONFIG: &str = "indexConfig";
 const SIMILARITY: &str = "vector.similarity_function";
-const SCOPES: &str = "scopes";
 const ANALYSER: &str = "fulltext.analyzer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,16 +94,6 @@ impl Definition {
                     message,
                 ))
             }
-            DefinitionKind::UniqueConstraint
-                if self.options.contains_key(SCOPES) && !self.holds_in_each_scope() =>
-            {
-                let message = format!("the option `{SCOPES}` of a constraint must be 'each'");
-                Err(Error::new(
-                    ErrorKind::Argument,
-                    "InvalidArgumentValue",
-                    message,
-                ))
-            }
             _ => Ok(()),
         }
     }
@@ -117,12 +106,6 @@ impl Definition {
             self.constraint_kind()
                 .is_some_and(|it| it != ConstraintKind::Unique)
         })
-    }
-
-    /// Whether it is a constraint with `OPTIONS {scopes: 'each'}`.
-    #[doc(hidden)]
-    pub fn holds_in_each_scope(&self) -> bool {
-        self.is_unique() && self.options.get(SCOPES).and_then(Value::as_str) == Some("each")
     }
 
     /// The options with the defaults that clients read.

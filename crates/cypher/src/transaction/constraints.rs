@@ -23,7 +23,6 @@ struct Constraint {
     index: usize,
     label: Token,
     keys: Vec<Token>,
-    is_per_scope: bool,
 }
 
 impl Constraint {
@@ -39,14 +38,15 @@ struct Covering {
     constraints: Vec<Constraint>,
 }
 
-type Groups = FxHashSet<Option<Arc<str>>>;
-/// For values that several scopes have, the scopes that have them twice. So a statement looks each value up once.
-type Holders = FxHashMap<(EntityKind, Token, Vec<Token>, Vec<Value>), Groups>;
+/// For each scope in which several entities have some values, two of them.
+type Repeated = FxHashMap<Option<Arc<str>>, [Entity; 2]>;
+/// For values that several scopes have, where they repeat. So a statement looks each value up once.
+type Holders = FxHashMap<(EntityKind, Token, Vec<Token>, Vec<Value>), Repeated>;
 
 /// A constraint that a transaction creates, with what its check has seen. That spares a later state the scan.
 pub struct NewConstraint {
     definition: Definition,
-    /// By the hash of a group and its values: the id of the entity that has had them, or `None` if several have.
+    /// By the hash of a scope and its values: the id of the entity that has had them, or `None` if several have.
     holders: FxHashMap<u64, Option<i64>>,
 }
 
@@ -175,10 +175,7 @@ impl Graph<'_> {
     }
 
     /// Two entities may have the same values only if this differs.
-    fn group_of(&self, constraint: &Constraint, entity: Entity) -> Result<Option<Arc<str>>> {
-        if !constraint.is_per_scope {
-            return Ok(None);
-        }
+    fn scope_of_entity(&self, entity: Entity) -> Result<Option<Arc<str>>> {
         Ok(self.store.scope_of(&self.element_id(self.owner(entity)?)?))
     }
 
@@ -192,13 +189,10 @@ impl Graph<'_> {
             return Ok(());
         }
         covering.constraints.clear();
-        for (schema, is_of_scope) in schemas.iter().zip([false, true]) {
-            let Some(schema) = schema else { continue };
+        for schema in schemas.iter().flatten() {
             let definitions = schema.definitions.iter().enumerate();
             for (index, _) in definitions.filter(|it| it.1.is_constraint()) {
-                covering
-                    .constraints
-                    .push(self.resolve(schema, index, is_of_scope)?);
+                covering.constraints.push(self.resolve(schema, index)?);
             }
         }
         covering.schemas = schemas;
@@ -221,7 +215,7 @@ impl Graph<'_> {
                 return Ok(());
             };
             held.grow(values.iter().map(|it| 2 * it.size_bytes()).sum())?;
-            let key = (self.group_of(&constraint, entity)?, values);
+            let key = (self.scope_of_entity(entity)?, values);
             checked.note(&key, self.number_of(entity)?);
             match seen.replace(key) {
                 Some((_, values)) => Err(self.violation(definition, entity, &values)),
@@ -259,7 +253,7 @@ impl Graph<'_> {
                 self.check_entity(&constraint, entity)?;
                 if let Some(values) = self.constrained_values(&constraint, entity)?
                     && checked.note(
-                        &(self.group_of(&constraint, entity)?, values),
+                        &(self.scope_of_entity(entity)?, values),
                         self.number_of(entity)?,
                     )
                 {
@@ -278,16 +272,15 @@ impl Graph<'_> {
     }
 
     fn resolve_new(&self, definition: &Definition) -> Result<Constraint> {
-        self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0, false)
+        self.resolve(&Arc::new(Schema::new(vec![definition.clone()])), 0)
     }
 
-    fn resolve(&self, schema: &Arc<Schema>, index: usize, is_of_scope: bool) -> Result<Constraint> {
+    fn resolve(&self, schema: &Arc<Schema>, index: usize) -> Result<Constraint> {
         let definition = &schema.definitions[index];
         let keys = definition.properties.iter().map(|it| self.token(it));
         Ok(Constraint {
             schema: Arc::clone(schema),
             index,
-            is_per_scope: is_of_scope || definition.holds_in_each_scope(),
             label: self.token(definition.labels.first().map_or("", |it| it))?,
             keys: keys.collect::<Result<_>>()?,
         })
@@ -337,41 +330,37 @@ impl Graph<'_> {
         let Some(values) = self.constrained_values(constraint, entity)? else {
             return Ok(());
         };
-        if !constraint.is_per_scope {
-            return self.visit_others(constraint, (entity, &values), &mut |other| {
-                // Of two rows of a file, the later one repeats the values.
-                let line = |it| self.line_of(it).map(|line| line.1);
-                let (first, second) = if line(other) > line(entity) {
-                    (entity, other)
-                } else {
-                    (other, entity)
-                };
-                Err(self.in_line_of(
-                    second,
-                    self.violation(constraint.definition(), first, &values),
-                ))
-            });
-        }
-        let key = (
-            constraint.definition().entity,
-            constraint.label,
-            constraint.keys.clone(),
-            values,
-        );
-        let group = self.group_of(constraint, entity)?;
-        let check = |repeated: &Groups| match repeated.contains(&group) {
-            true => Err(self.violation(constraint.definition(), entity, &key.3)),
-            false => Ok(()),
+        let definition = constraint.definition();
+        let (kind, keys) = (definition.entity, constraint.keys.clone());
+        let key = (kind, constraint.label, keys, values);
+        let check = |repeated: &Repeated| {
+            if repeated.is_empty() {
+                return Ok(());
+            }
+            let Some(pair) = repeated.get(&self.scope_of_entity(entity)?) else {
+                return Ok(());
+            };
+            let other = pair[usize::from(pair[0] == entity)];
+            // Of two rows of a file, the later one repeats the values.
+            let line = |it| self.line_of(it).map(|line| line.1);
+            let (first, second) = match line(other) > line(entity) {
+                true => (entity, other),
+                false => (other, entity),
+            };
+            Err(self.in_line_of(second, self.violation(definition, first, &key.3)))
         };
         if let Some(repeated) = holders.get(&key) {
             return check(repeated);
         }
-        let (mut firsts, mut repeated) = (FxHashMap::default(), Groups::default());
-        firsts.insert(group.clone(), entity);
+        let (mut firsts, mut repeated) = (FxHashMap::default(), Repeated::default());
         self.visit_others(constraint, (entity, &key.3), &mut |other| {
-            let group = self.group_of(constraint, other)?;
-            if *firsts.entry(group.clone()).or_insert(other) != other {
-                repeated.insert(group);
+            if firsts.is_empty() {
+                firsts.insert(self.scope_of_entity(entity)?, entity);
+            }
+            let scope = self.scope_of_entity(other)?;
+            let first = *firsts.entry(scope.clone()).or_insert(other);
+            if first != other {
+                repeated.entry(scope).or_insert([first, other]);
             }
             Ok(())
         })?;

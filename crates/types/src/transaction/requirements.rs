@@ -62,10 +62,11 @@ fn allows(declared: &str, value: ValueRef<'_>) -> bool {
     }
 }
 
-/// What a constraint demands of one property of the memories with a label.
+/// What a constraint demands of one property of the memories with a label, or of the edges of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Requirement {
     pub name: String,
+    pub is_on_edges: bool,
     pub label: String,
     pub key: String,
     /// Without one, the property must exist.
@@ -73,21 +74,45 @@ pub struct Requirement {
 }
 
 impl Requirement {
-    /// Those of a schema. With `for_scope`, only those that a scope inherits from this schema of its space.
     #[must_use]
-    pub fn of_schema(schema: &Values, for_scope: bool) -> Vec<Self> {
+    pub fn of_schema(schema: &Values) -> Vec<Self> {
         let definitions = entries(schema, DEFINITIONS_PROPERTY).iter();
-        let all = definitions.filter_map(|it| Self::of_definition(it, for_scope));
+        let all = definitions.filter_map(Self::of_definition);
         all.flatten().collect()
     }
 
-    fn of_definition(definition: &Value, for_scope: bool) -> Option<Vec<Self>> {
+    #[must_use]
+    pub fn of_nodes(schema: &Values) -> Vec<Self> {
+        Vec::from_iter((Self::of_schema(schema).into_iter()).filter(|it| !it.is_on_edges))
+    }
+
+    #[must_use]
+    pub fn of_edges(schema: &Values) -> Vec<Self> {
+        Vec::from_iter((Self::of_schema(schema).into_iter()).filter(|it| it.is_on_edges))
+    }
+
+    /// Those of nodes that hold within a scope for a log entry of 0.4, which leaves out the keys without the option `scopes`.
+    #[must_use]
+    pub fn marked_for_scopes(of_space: &Values) -> Vec<Self> {
+        let definitions = entries(of_space, DEFINITIONS_PROPERTY).iter().filter(|it| {
+            let has = |name| {
+                field(it, "options")
+                    .and_then(|it| field(it, name))
+                    .is_some()
+            };
+            !has(KEY_OPTION) || has("scopes")
+        });
+        let all = definitions.filter_map(Self::of_definition).flatten();
+        all.filter(|it| !it.is_on_edges).collect()
+    }
+
+    fn of_definition(definition: &Value) -> Option<Vec<Self>> {
         let text = |name| field(definition, name)?.as_text();
         let option = |name| field(field(definition, "options")?, name);
-        let declared_type = match text("kind").filter(|_| text("entity") == Some("node"))? {
+        let declared_type = match text("kind")? {
             EXISTENCE_KIND => None,
             TYPE_KIND => Some(option(TYPE_OPTION)?.as_text()?),
-            _ if option(KEY_OPTION).is_some() && (!for_scope || option("scopes").is_some()) => None,
+            _ if option(KEY_OPTION).is_some() => None,
             _ => return None,
         };
         let label = field(definition, "labels")?.as_list()?.first()?.as_text()?;
@@ -95,6 +120,7 @@ impl Requirement {
         let requirements = keys.map(|key| {
             Some(Self {
                 name: text("name")?.to_owned(),
+                is_on_edges: text("entity") != Some("node"),
                 label: label.to_owned(),
                 key: key.as_text()?.to_owned(),
                 declared_type: declared_type.map(str::to_owned),
@@ -106,8 +132,16 @@ impl Requirement {
     #[must_use]
     pub fn is_met_by(&self, memory: &Memory) -> bool {
         let value = PropertiesRef::new(&memory.properties, &memory.values).get(&self.key);
+        !memory.labels.contains(&self.label) || self.accepts(value)
+    }
+
+    #[must_use]
+    pub fn is_met_by_edge(&self, kind: &str, properties: &Values) -> bool {
+        kind != self.label || self.accepts(properties.get(&self.key).map(Value::view))
+    }
+
+    fn accepts(&self, value: Option<ValueRef<'_>>) -> bool {
         match (value, &self.declared_type) {
-            _ if !memory.labels.contains(&self.label) => true,
             (None | Some(ValueRef::Null), declared) => declared.is_some(),
             (Some(value), declared) => declared.as_ref().is_none_or(|it| allows(it, value)),
         }

@@ -108,14 +108,6 @@ fn name_in(entry: &Value) -> Option<&Value> {
     field(entry, "name").or_else(|| entry.as_list()?.first())
 }
 
-/// The definitions of a space that its scopes use too: the indexes, and the constraints for each scope.
-fn inherited(of_space: &Values) -> impl Iterator<Item = &Value> {
-    entries(of_space, DEFINITIONS_PROPERTY).iter().filter(|it| {
-        field(it, "kind").and_then(Value::as_text) != Some("unique")
-            || name_if_for_each_scope(it).is_some()
-    })
-}
-
 /// Whether the properties of a schema define an index or a constraint.
 #[doc(hidden)]
 #[must_use]
@@ -126,7 +118,7 @@ pub fn has_definitions(schema: &Values) -> bool {
 /// Adds to a scope's schema what it inherits from its space, except under the names that it uses itself.
 #[doc(hidden)]
 pub fn add_inherited(own: &mut Values, of_space: &Values) {
-    let mut names = Vec::from_iter(inherited(of_space).map(name_in));
+    let mut names = Vec::from_iter(entries(of_space, DEFINITIONS_PROPERTY).iter().map(name_in));
     let taken = entries(own, DEFINITIONS_PROPERTY);
     names.retain(|name| !taken.iter().any(|it| name_in(it) == *name));
     for list in [DEFINITIONS_PROPERTY, UNIQUE_PROPERTY] {
@@ -139,7 +131,8 @@ pub fn add_inherited(own: &mut Values, of_space: &Values) {
 /// Removes from a scope's schema what it inherits from its space anyway.
 #[doc(hidden)]
 pub fn remove_inherited(own: &mut Values, of_space: &Values) {
-    let equal = inherited(of_space).filter(|it| entries(own, DEFINITIONS_PROPERTY).contains(it));
+    let inherited = entries(of_space, DEFINITIONS_PROPERTY).iter();
+    let equal = inherited.filter(|it| entries(own, DEFINITIONS_PROPERTY).contains(it));
     let names = Vec::from_iter(equal.map(name_in));
     for list in [DEFINITIONS_PROPERTY, UNIQUE_PROPERTY] {
         if let Some(Value::List(entries)) = own.get_mut(list) {
@@ -185,10 +178,9 @@ impl UniqueKey {
             .collect()
     }
 
-    /// The constraints of a space's schema that also hold within each scope.
-    #[doc(hidden)]
+    /// The constraints with the option `scopes`. For a log entry of 0.4, only these hold within a scope.
     #[must_use]
-    pub fn of_each_scope(schema: &Values) -> Vec<Self> {
+    pub fn marked_for_scopes(schema: &Values) -> Vec<Self> {
         let definitions = schema.get(DEFINITIONS_PROPERTY).and_then(Value::as_list);
         let names = Vec::from_iter(
             definitions

@@ -13,16 +13,17 @@ use crate::transaction::{
     ClaimVerdict, ConflictKey, KeyGroup, Lookup, Observation, ReadKeys, TransactionId, UniqueKey,
     ValueTest, WriteKeys,
 };
-use crate::types::{Memory, MemoryHash, Values};
+use crate::types::{Memory, MemoryHash, Value, Values};
 use crate::value::{PropertiesRef, ValueRef};
 
-/// A memory's values under the keys of one constraint. Field order is its format.
+/// The values of a memory or of an edge under the keys of one constraint. Field order is its format.
 #[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Claim {
     scope: Option<String>,
     label: String,
     values: Values,
+    is_on_edges: bool,
 }
 
 /// What one partition knows about some claims. Variant order is its format.
@@ -62,7 +63,32 @@ impl Claim {
             scope: None,
             label,
             values,
+            is_on_edges: false,
         }
+    }
+
+    /// Of an edge of the type `kind`. `None` if it lacks one of the keys.
+    pub(super) fn of_edge(
+        scope: Option<&str>,
+        kind: &str,
+        keys: &[String],
+        properties: &Values,
+    ) -> Option<Self> {
+        let entry = |key: &String| {
+            let value = properties.get(key).filter(|it| **it != Value::Null)?;
+            Some((key.clone(), value.clone()))
+        };
+        Some(Self {
+            values: keys.iter().map(entry).collect::<Option<_>>()?,
+            scope: scope.map(str::to_owned),
+            label: kind.to_owned(),
+            is_on_edges: true,
+        })
+    }
+
+    #[must_use]
+    pub fn is_on_edges(&self) -> bool {
+        self.is_on_edges
     }
 
     #[must_use]
@@ -98,6 +124,7 @@ impl Claim {
             values: constraint.keys.iter().map(entry).collect::<Option<_>>()?,
             scope: split_id(memory.id.as_str()).0.map(str::to_owned),
             label: label.clone(),
+            is_on_edges: false,
         })
     }
 
@@ -105,7 +132,8 @@ impl Claim {
     #[must_use]
     pub fn digest(&self) -> u128 {
         let values = ValueRef::Object(&self.values).equality_key();
-        digest_of(&(&self.scope, &self.label, values))
+        let digest = digest_of(&(&self.scope, &self.label, values));
+        if self.is_on_edges { !digest } else { digest }
     }
 
     pub(super) fn is_held_by(&self, memory: &Memory) -> bool {
@@ -151,10 +179,15 @@ impl Claim {
         for claim in claims {
             keys.push(claim.exact_key());
             for label in [None, Some(claim.label.as_str())] {
-                let group = KeyGroup::nodes(None, label);
-                keys.push(group.members());
-                for (key, value) in &claim.values {
-                    keys.extend([group.property(key), group.value(key, Some(value.view()))]);
+                let groups = match claim.is_on_edges {
+                    true => [None, claim.scope.as_deref()].map(|it| KeyGroup::edges(it, label)),
+                    false => [KeyGroup::nodes(None, label); 2],
+                };
+                for group in groups {
+                    keys.push(group.members());
+                    for (key, value) in &claim.values {
+                        keys.extend([group.property(key), group.value(key, Some(value.view()))]);
+                    }
                 }
             }
         }
@@ -167,12 +200,24 @@ impl Claim {
             return Vec::new();
         }
         let mut keys = Vec::new();
-        self.lookups().for_each(|it| it.push_keys(&mut keys));
+        for lookup in self.lookups() {
+            match &lookup.property {
+                Some((path, test)) if self.is_on_edges => {
+                    let group = KeyGroup::edges(self.scope.as_deref(), Some(&self.label));
+                    group.push_test(path, test, &mut keys);
+                }
+                _ => lookup.push_keys(&mut keys),
+            }
+        }
+        let writes_such = |lock: &Lock| match self.is_on_edges {
+            true => !lock.footprint.pairs.is_empty(),
+            false => lock.holds_memories(),
+        };
         let (by_value, exact) = (
             ReadKeys::from_iter(keys),
             ReadKeys::from_iter([self.exact_key()]),
         );
-        let meets = |lock: &&Lock| match lock.holds_memories() {
+        let meets = |lock: &&Lock| match writes_such(lock) {
             true => by_value.meets(&lock.keys),
             false => exact.meets(&lock.keys),
         };
@@ -197,10 +242,12 @@ impl Partition {
         if let Some((age, id)) = rivals.map(|it| (it.age, it.id)).min() {
             return Ok(ClaimAnswer::Locked(age, id));
         }
-        let (stored, mut taken) = (now.logged(0), Vec::new());
-        // The write itself may free a value in its own partition, so that one decides when it applies the write.
+        let stored = now.logged(0);
+        let (of_edges, claims): (Vec<_>, Vec<_>) = claims.iter().partition(|it| it.is_on_edges);
+        let mut taken = stored.edge_holders(&of_edges)?;
+        // The write itself may free a memory's value in its own partition, so that one decides when it applies the write.
         if now.locks().get(reservation).is_some() {
-            return Ok(ClaimAnswer::Taken(taken));
+            return stored.check().map(|()| ClaimAnswer::Taken(taken));
         }
         for claim in claims {
             for hash in claim.candidates(&stored)? {

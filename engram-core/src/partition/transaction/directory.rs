@@ -38,7 +38,7 @@ pub(super) fn listable_keys(schema: Option<&Memory>) -> Vec<UniqueKey> {
     };
     let (mut keys, of_each_scope) = (
         UniqueKey::of_schema(schema),
-        UniqueKey::of_each_scope(&schema.values),
+        UniqueKey::marked_for_scopes(&schema.values),
     );
     keys.retain(|it| !it.is_on_edges && !of_each_scope.contains(it));
     keys
@@ -64,7 +64,7 @@ impl Directory {
     }
 
     /// The digests of the listed values that a step gains. `None` if it needs a closed directory in any case: it drops a
-    /// listed constraint, or gains a value within a scope, where the space's constraints are not checked.
+    /// listed constraint, or gains a value within a scope, where other scopes may have it too.
     fn gains(&self, step: &Step<'_>) -> Option<Vec<u128>> {
         let mut digests = Vec::new();
         for (hash, touched) in step.changes.memories.iter().filter(|it| it.1.is_changed()) {

@@ -32,7 +32,7 @@ pub struct Duplicate {
     pub constraint: String,
     /// Under the keys of the constraint.
     pub values: Values,
-    /// Plain ids. An edge is `FROM -> TO`. The first is empty if one memory breaks an existence or type constraint.
+    /// Plain ids. An edge is `FROM -> TO`. The first is empty if one memory or edge breaks an existence or type constraint.
     pub holders: [String; 2],
 }
 
@@ -210,8 +210,8 @@ impl<'a> State<'a> {
         of_space: &Values,
         is_whole_space: bool,
     ) -> Result<Vec<Duplicate>, StorageError> {
-        let (of_each, mut found) = (UniqueKey::of_each_scope(of_space), Vec::new());
-        let inherited = Requirement::of_schema(of_space, true);
+        let (of_each, mut found) = (UniqueKey::of_properties(of_space), Vec::new());
+        let inherited = Requirement::of_schema(of_space);
         let mut scopes = self.scopes(!of_each.is_empty() || !inherited.is_empty())?;
         if self.view.scope.is_none() {
             scopes.entry(None).or_default();
@@ -219,10 +219,15 @@ impl<'a> State<'a> {
         for (scope, changed) in scopes {
             let own = self.schema(scope.as_deref())?.unwrap_or_default();
             let requirements = match &scope {
-                Some(_) => [&inherited[..], &Requirement::of_schema(&own, false)].concat(),
-                None => Requirement::of_schema(of_space, false),
+                Some(_) => [&inherited[..], &Requirement::of_schema(&own)].concat(),
+                None => inherited.clone(),
             };
-            self.find_unmet((&scope, &requirements), &changed, &mut found)?;
+            let (of_edges, of_nodes): (Vec<_>, Vec<_>) =
+                requirements.into_iter().partition(|it| it.is_on_edges);
+            self.find_unmet((&scope, &of_nodes), &changed, &mut found)?;
+            for requirement in &of_edges {
+                self.find_unmet_edges((&scope, requirement), &changed, &mut found)?;
+            }
             let mut constraints = match &scope {
                 Some(_) => of_each.clone(),
                 None if is_whole_space => Vec::new(),
@@ -272,6 +277,57 @@ impl<'a> State<'a> {
                     Values::from([(unmet.key.clone(), value)]),
                     holders,
                 ));
+            }
+        }
+        Ok(())
+    }
+
+    fn find_unmet_edges(
+        &self,
+        (scope, requirement): (&ScopeName, &Requirement),
+        changed: &[MemoryHash],
+        found: &mut Vec<Duplicate>,
+    ) -> Result<(), StorageError> {
+        let Requirement {
+            name, label, key, ..
+        } = requirement;
+        self.visit_edges((scope, label), changed, &mut |edge, values| {
+            if found.len() < DUPLICATES_LISTED_MAX && !requirement.is_met_by_edge(label, &values) {
+                let value = values.get(key).cloned().unwrap_or(Value::Null);
+                let holders = [String::new(), self.name(&Subject::Edge(edge))?];
+                let values = Values::from([(key.clone(), value)]);
+                found.push(Duplicate::new(scope.clone(), name.clone(), values, holders));
+            }
+            Ok(())
+        })
+    }
+
+    /// Visits the edges of a type out of the memories of a scope. No index holds their properties, so it reads them all.
+    fn visit_edges(
+        &self,
+        (scope, kind): (&ScopeName, &str),
+        changed: &[MemoryHash],
+        visit: &mut dyn FnMut(EdgeKey, Values) -> Result<(), StorageError>,
+    ) -> Result<(), StorageError> {
+        let mut sources = BTreeSet::from_iter(self.view.find(&Lookup {
+            scope: scope.clone(),
+            ..Lookup::default()
+        })?);
+        sources.extend(changed);
+        for from in sources {
+            let mut keys = self.view.view.edge_keys(from, Direction::Out)?;
+            keys.extend(self.edges.get(&from).into_iter().flatten().cloned());
+            keys.retain(|key| key.relation.type_name() == kind);
+            if keys.is_empty()
+                || (self.memory(from)?).is_none_or(|it| scope_of(&it) != scope.as_deref())
+            {
+                continue;
+            }
+            for key in keys {
+                if let Some(mut values) = self.edge(&key)? {
+                    values.retain(|_, value| *value != Value::Null);
+                    visit(key, values)?;
+                }
             }
         }
         Ok(())
@@ -384,7 +440,14 @@ impl<'a> State<'a> {
         };
         match subject {
             Subject::Memory(hash) => id(*hash),
-            Subject::Edge(key) => Ok(format!("{} -> {}", id(key.from)?, id(key.to)?)),
+            Subject::Edge(key) => {
+                // The target may be in another partition.
+                let to = match self.view.view.live_edge(key)? {
+                    Some((to, _)) => split_id(to.as_str()).1.to_owned(),
+                    None => id(key.to)?,
+                };
+                Ok(format!("{} -> {to}", id(key.from)?))
+            }
         }
     }
 }
@@ -443,31 +506,14 @@ impl Search<'_> {
         Ok(memory)
     }
 
-    /// No index holds the properties of edges, so this reads all of the type.
     fn edges(&mut self, changed: &[MemoryHash]) -> Result<(), StorageError> {
-        let state = self.state;
-        let mut sources = BTreeSet::from_iter(state.view.find(&Lookup {
-            scope: self.scope.clone(),
-            ..Lookup::default()
-        })?);
-        sources.extend(changed);
-        for from in sources {
-            let mut keys = state.view.view.edge_keys(from, Direction::Out)?;
-            keys.extend(state.edges.get(&from).into_iter().flatten().cloned());
-            keys.retain(|key| key.relation.type_name() == self.constraint.label);
-            if keys.is_empty() || self.memory_in_scope(from)?.is_none() {
-                continue;
+        let (state, scope, constraint) = (self.state, self.scope, self.constraint);
+        state.visit_edges((scope, &constraint.label), changed, &mut |key, values| {
+            if self.spans_partitions || state.memory(key.to)?.is_some() {
+                self.enter(&Subject::Edge(key), &|name| values.get(name).cloned())?;
             }
-            for key in keys {
-                if let Some(mut values) = state.edge(&key)?
-                    && (self.spans_partitions || state.memory(key.to)?.is_some())
-                {
-                    values.retain(|_, value| *value != Value::Null);
-                    self.enter(&Subject::Edge(key), &|name| values.get(name).cloned())?;
-                }
-            }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn memory_in_scope(&self, hash: MemoryHash) -> Result<Option<Memory>, StorageError> {

@@ -9,6 +9,7 @@ mod copies;
 mod declared;
 mod directory;
 mod duplicates;
+mod edge_constraints;
 mod edges;
 mod embeddings;
 mod excerpt;

@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::edge_constraints::{EdgeClaims, EdgeRules, edge_writes};
 use super::{Claim, GraphView};
 use crate::command::{Op, OpOutcome, Rejection};
 use crate::keys;
@@ -37,10 +38,16 @@ pub struct Uniqueness<'a> {
     before: Option<GraphView>,
     /// By the hash of their scope's schema.
     constraints: BTreeMap<MemoryHash, Arc<[UniqueKey]>>,
-    /// The space's constraints that hold within each scope.
-    of_each_scope: Option<Vec<UniqueKey>>,
+    /// The properties of the space's schema, which holds within each scope.
+    of_space: Option<Arc<Values>>,
     /// By the hash of their scope's schema.
     requirements: BTreeMap<MemoryHash, Arc<[Requirement]>>,
+    /// By the hash of their scope's schema.
+    edge_rules: BTreeMap<MemoryHash, Arc<EdgeRules>>,
+    /// The claims that the current command has given to edges.
+    granted: BTreeMap<u128, String>,
+    /// The release under whose rules the constraints were read. A run may have entries of two.
+    release: Option<Release>,
     has_written_schema: bool,
     /// Memories of the run, which the attribute index does not show yet.
     written: Vec<MemoryHash>,
@@ -52,6 +59,12 @@ pub struct Uniqueness<'a> {
     verdicts: BTreeMap<u128, Option<String>>,
     /// Those that it should have reserved too.
     unclaimed: Vec<Claim>,
+}
+
+/// A new constraint may have passed its check of the data already.
+fn lock_on_schema(step: &Step<'_>, scope: Option<&str>) -> Option<Uniquely> {
+    let mut schemas = [None, scope].into_iter().filter(|_| !step.locks.is_empty());
+    schemas.find_map(|it| lock_on(step, schema_hash(it)))
 }
 
 fn lock_on(step: &Step<'_>, record: MemoryHash) -> Option<Uniquely> {
@@ -68,25 +81,31 @@ fn peek<'a>(step: &'a Step<'_>, hash: MemoryHash) -> Result<Option<Cow<'a, Memor
     })
 }
 
-fn taken(constraint: &UniqueKey, holder: &str) -> Uniquely {
+fn label_noun(is_on_edges: bool) -> &'static str {
+    if is_on_edges { "relation" } else { "label" }
+}
+
+pub(super) fn taken(constraint: &UniqueKey, holder: &str) -> Uniquely {
     let (keys, label) = (constraint.keys.join(", "), &constraint.label);
+    let noun = label_noun(constraint.is_on_edges);
     Uniquely::Rejected(Rejection::VersionMismatch {
-        expected: format!("a unique value of {keys} for the label {label}"),
+        expected: format!("a unique value of {keys} for the {noun} {label}"),
         found: format!("{:?} already has that value", split_id(holder).1),
     })
 }
 
-fn unsatisfied(requirement: &Requirement) -> Uniquely {
+pub(super) fn unsatisfied(requirement: &Requirement) -> Uniquely {
     let Requirement {
         name, label, key, ..
     } = requirement;
+    let noun = label_noun(requirement.is_on_edges);
     let (wanted, found) = match &requirement.declared_type {
         Some(declared) => (format!("of type {declared}"), "has one of another type"),
         None => ("to exist".to_owned(), "lacks it"),
     };
     Uniquely::Rejected(Rejection::VersionMismatch {
         expected: format!(
-            "the property {key} {wanted} for the label {label}, as the constraint {name} demands"
+            "the property {key} {wanted} for the {noun} {label}, as the constraint {name} demands"
         ),
         found: found.to_owned(),
     })
@@ -118,8 +137,11 @@ impl<'a> Uniqueness<'a> {
             partition,
             before: None,
             constraints: BTreeMap::new(),
-            of_each_scope: None,
+            of_space: None,
             requirements: BTreeMap::new(),
+            edge_rules: BTreeMap::new(),
+            granted: BTreeMap::new(),
+            release: None,
             has_written_schema: false,
             written: Vec::new(),
             kept: 0,
@@ -140,6 +162,7 @@ impl<'a> Uniqueness<'a> {
     /// To be called after the last operation of a write. With an outcome, its step must be discarded.
     pub fn take_unclaimed(&mut self) -> Option<OpOutcome> {
         self.verdicts.clear();
+        self.granted.clear();
         let claims = std::mem::take(&mut self.unclaimed);
         if claims.is_empty() {
             self.kept = self.written.len();
@@ -156,21 +179,80 @@ impl<'a> Uniqueness<'a> {
         self.written.truncate(self.kept);
         self.claims.clear();
         self.verdicts.clear();
+        self.granted.clear();
         self.unclaimed.clear();
     }
 
     fn forget_constraints(&mut self) {
         self.constraints.clear();
-        self.of_each_scope = None;
+        self.of_space = None;
+        self.edge_rules.clear();
         self.requirements.clear();
     }
 
-    /// To be called before each operation of the run that is not known yet.
+    /// To be called before each operation of the run that is not known yet. A restore brings back what was stored, even
+    /// if a sync had made duplicates, so its operations are checked only with `checks_restores`.
     pub fn check(
         &mut self,
         step: &mut Step<'_>,
         op: &Op,
-        now_millis: u64,
+        (now_millis, checks_restores): (u64, bool),
+    ) -> Result<Uniquely, StorageError> {
+        if self.release.replace(step.release) != Some(step.release) {
+            self.forget_constraints();
+        }
+        let is_current = step.release >= Release::FIFTH;
+        let checked = self.check_memory(step, op, (now_millis, checks_restores && is_current))?;
+        let (Uniquely::Fine, true, Ok(from)) = (&checked, is_current, op.memory_or_slot()) else {
+            return Ok(checked);
+        };
+        let (writes, scope) = (edge_writes(op, checks_restores), split_id(from.as_str()).0);
+        if writes.is_empty() {
+            return Ok(Uniquely::Fine);
+        }
+        if let Some(locked) = lock_on_schema(step, scope) {
+            return Ok(locked);
+        }
+        let rules = self.edge_rules_of(step, scope)?;
+        let mut claims = EdgeClaims {
+            verdicts: &self.verdicts,
+            granted: &mut self.granted,
+            unclaimed: &mut self.unclaimed,
+        };
+        let obstacle = rules.obstacle(step, (from, &writes), &mut claims)?;
+        Ok(obstacle.unwrap_or(Uniquely::Fine))
+    }
+
+    fn edge_rules_of(
+        &mut self,
+        step: &Step<'_>,
+        scope: Option<&str>,
+    ) -> Result<Arc<EdgeRules>, StorageError> {
+        let hash = schema_hash(scope);
+        if let Some(known) = self.edge_rules.get(&hash) {
+            return Ok(Arc::clone(known));
+        }
+        let mut schemas = vec![self.schema(step, hash)?];
+        if scope.is_some() {
+            schemas.push(Values::clone(&*self.space_schema(step)?));
+        }
+        let rules = Arc::new(EdgeRules::of(&schemas));
+        Ok(Arc::clone(self.edge_rules.entry(hash).or_insert(rules)))
+    }
+
+    fn space_schema(&mut self, step: &Step<'_>) -> Result<Arc<Values>, StorageError> {
+        if let Some(known) = &self.of_space {
+            return Ok(Arc::clone(known));
+        }
+        let schema = Arc::new(self.schema(step, schema_hash(None))?);
+        Ok(Arc::clone(self.of_space.insert(schema)))
+    }
+
+    fn check_memory(
+        &mut self,
+        step: &mut Step<'_>,
+        op: &Op,
+        (now_millis, checks_restores): (u64, bool),
     ) -> Result<Uniquely, StorageError> {
         let id = match op {
             Op::Update(update) => &update.id,
@@ -194,7 +276,14 @@ impl<'a> Uniqueness<'a> {
             Op::Update(_) | Op::Remember(_) | Op::RememberText(..) => {
                 self.obstacle(step, (op, id, scope), now_millis)?
             }
-            // A restore brings back what was stored, even if a sync had made duplicates.
+            // It leaves a stored memory alone.
+            Op::RestoreMemory(_) | Op::RestoreText(..)
+                if checks_restores
+                    && (step.memory(id.hash())?)
+                        .is_none_or(|it| it.memory.is_expired(now_millis)) =>
+            {
+                self.obstacle(step, (op, id, scope), now_millis)?
+            }
             _ => None,
         };
         self.written.push(id.hash());
@@ -207,12 +296,7 @@ impl<'a> Uniqueness<'a> {
         (op, id, scope): (&Op, &MemoryId, Option<&str>),
         now_millis: u64,
     ) -> Result<Option<Uniquely>, StorageError> {
-        // A new constraint may have passed its check of the data already.
-        if !step.locks.is_empty()
-            && let Some(locked) = [None, scope]
-                .into_iter()
-                .find_map(|it| lock_on(step, schema_hash(it)))
-        {
+        if let Some(locked) = lock_on_schema(step, scope) {
             return Ok(Some(locked));
         }
         let constraints = self.constraints_of(step, scope)?;
@@ -298,10 +382,11 @@ impl<'a> Uniqueness<'a> {
             constraints = UniqueKey::of_properties(&self.schema(step, hash)?);
         }
         if is_upgraded && scope.is_some() {
-            if self.of_each_scope.is_none() {
-                self.of_each_scope = Some(UniqueKey::of_each_scope(&self.schema(step, of_space)?));
-            }
-            constraints.extend(self.of_each_scope.iter().flatten().cloned());
+            let of_space = self.space_schema(step)?;
+            constraints.extend(match step.release >= Release::FIFTH {
+                true => UniqueKey::of_properties(&of_space),
+                false => UniqueKey::marked_for_scopes(&of_space),
+            });
         }
         constraints.retain(|it| !it.is_on_edges);
         Ok(Arc::clone(
@@ -321,10 +406,13 @@ impl<'a> Uniqueness<'a> {
         let mut all = Vec::new();
         // A node of 0.3 would apply the write.
         if step.release >= Release::FOURTH {
-            all = Requirement::of_schema(&self.schema(step, hash)?, false);
+            all = Requirement::of_nodes(&self.schema(step, hash)?);
             if scope.is_some() {
-                let of_space = self.schema(step, schema_hash(None))?;
-                all.extend(Requirement::of_schema(&of_space, true));
+                let of_space = self.space_schema(step)?;
+                all.extend(match step.release >= Release::FIFTH {
+                    true => Requirement::of_nodes(&of_space),
+                    false => Requirement::marked_for_scopes(&of_space),
+                });
             }
         }
         Ok(Arc::clone(

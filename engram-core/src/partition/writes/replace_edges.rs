@@ -144,7 +144,7 @@ impl Step<'_> {
         Ok(found.into_iter().collect())
     }
 
-    fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
+    pub fn is_live(&mut self, key: &EdgeKey) -> Result<bool, StorageError> {
         let record = self.load_edge(key)?.now();
         Ok(record.is_some_and(|record| has_evidence(&record.state)))
     }

@@ -209,12 +209,9 @@ async fn scopes_keep_their_constraints_and_use_those_and_the_indexes_of_their_sp
         .await
         .unwrap();
 
-    let each = format!("{UNIQUE} OPTIONS {{scopes: 'each'}}");
-    let misspelt = space.error(&each.replace("each", "all")).await;
-    assert!(misspelt.message.contains("must be 'each'"), "{misspelt:?}");
-    assert_eq!(space.error(&each).await.code, "CONSTRAINT_VIOLATED");
+    assert_eq!(space.error(UNIQUE).await.code, "CONSTRAINT_VIOLATED");
     bob.forget("x").await.unwrap();
-    space.run(&each).await;
+    space.run(UNIQUE).await;
     space.run(HOLDER).await;
     for place in [&space, &bob] {
         assert_refused(place).await;

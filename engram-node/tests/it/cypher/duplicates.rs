@@ -180,19 +180,18 @@ async fn a_sync_tells_of_duplicates_and_so_does_whatever_copies_them() {
     device.close().await;
 
     hub.create("loaded").await;
-    for line in [
-        "import loaded --bulk out/memories-without-embedding.jsonl out/schemas.jsonl",
-        &format!("revert s --to {cursor}"),
+    let line = "import loaded --bulk out/memories-without-embedding.jsonl out/schemas.jsonl";
+    let revert = format!("revert s --to {cursor}");
+    for (line, exit, code) in [
+        (line, 1, "CONSTRAINT_BROKEN"),
+        (revert.as_str(), 4, "CONSTRAINT_VIOLATED"),
     ] {
-        let error = tokio::task::block_in_place(|| hub.db.error(line, 1));
-        assert_eq!(error["code"], "CONSTRAINT_BROKEN", "{error}");
-        let next = error["next"].as_str().unwrap();
-        assert!(next.contains("engram.duplicates"), "{error}");
-        assert!(
-            error["message"].as_str().unwrap().contains(BROKEN),
-            "{error}"
-        );
+        let error = tokio::task::block_in_place(|| hub.db.error(line, exit));
+        assert_eq!(error["code"], code, "{error}");
+        let message = error["message"].as_str().unwrap();
+        assert!(message.contains(BROKEN), "{error}");
     }
+    assert_eq!(space.rows(listed).await, json!([]));
     let imported = answer(&hub, "import copy --create --from out", 1);
     assert_eq!(imported["warnings"], json!([BROKEN]));
     hub.drop_space("s").await.unwrap();
@@ -215,5 +214,30 @@ async fn a_space_with_a_constraint_takes_no_bulk_load() {
     let error = tokio::task::block_in_place(|| node.db.error(line, 4));
     assert_eq!(error["code"], "NOT_FRESH");
     assert_eq!(space.one("MATCH (n) RETURN count(n)").await, 0);
+    node.close().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_with_stored_times_rejects_the_rows_that_break_a_constraint() {
+    let node = Node::open().await;
+    let source = node.create("source").await;
+    source
+        .run("CREATE (:P {_id: 'b', k: 1}), (c:P {_id: 'c', k: 2})-[:R {k: 1}]->(c), (c)-[:R {k: 2}]->(c)")
+        .await;
+    node.command("export source --output-dir out --format jsonl");
+    for partitions in [1, 3] {
+        let name = format!("s{partitions}");
+        let space = super::support::create(&node, &name, partitions, 1).await;
+        let first = "CREATE (a:P {_id: 'a', k: 1})-[:R {k: 1}]->(a)";
+        run_all(&space, &[UNIQUE, &ON_EDGES.replace("one", "two"), first]).await;
+        answer(
+            &node,
+            &format!("import {name} --from out --on-error skip"),
+            1,
+        );
+        let nodes = "MATCH (n)-[r]->() RETURN n._id, n.k, r.k ORDER BY n.k";
+        assert_eq!(space.rows(nodes).await, json!([["a", 1, 1], ["c", 2, 2]]));
+        assert_eq!(space.one("MATCH (n) RETURN count(n)").await, 2);
+    }
     node.close().await;
 }

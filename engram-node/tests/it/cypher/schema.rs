@@ -355,8 +355,7 @@ async fn the_copy_of_a_scope_has_what_the_scope_inherits() {
     let node = Node::open().await;
     let space = create(&node, "s", 2, 1).await;
     for definition in [
-        "CREATE CONSTRAINT inside FOR (n:P) REQUIRE n.k IS UNIQUE OPTIONS {scopes: 'each'}",
-        "CREATE CONSTRAINT outside FOR (n:P) REQUIRE n.t IS UNIQUE",
+        "CREATE CONSTRAINT inside FOR (n:P) REQUIRE n.k IS UNIQUE",
         "CREATE FULLTEXT INDEX texts FOR (n:P) ON EACH [n.t]",
     ] {
         space.run(definition).await;

@@ -319,6 +319,8 @@ impl Loader {
             edges.extend(input.edges.map(|it| (Kind::Edges, it, None)));
         }
         sources.append(&mut edges);
+        // An export is imported whole even if it breaks its own constraints, so these come last.
+        sources.sort_by_key(|it| totals.bulk.is_none() && holds_schemas(&it.1));
         for (kind, mut source, rows) in sources {
             let (what, count, time) = match kind {
                 Kind::Memories => ("memories", &mut loaded.memories, &mut loaded.memories_time),
@@ -547,7 +549,7 @@ impl<'a, 'b> Run<'a, 'b> {
             if origins.is_empty() {
                 return Ok(());
             }
-            (Records::Chunk(chunk.into()), origins)
+            (Records::CheckedChunk(chunk.into()), origins)
         } else {
             (self.records(&batch).await?, batch.origins)
         };

@@ -287,7 +287,7 @@ pub(super) async fn store(
         Records::Updates(all) => all.iter().map(|it| it.id.clone()).collect(),
         Records::Edges(all) => all.iter().map(|it| it.from.clone()).collect(),
         Records::EdgeWrites(all) => all.iter().map(|it| it.from.clone()).collect(),
-        Records::Chunk(_) => Vec::new(),
+        Records::Chunk(_) | Records::CheckedChunk(_) => Vec::new(),
     };
     let report = importer.store(records).await?;
     let id = |position: u32| ids.get(position as usize).cloned().unwrap_or_default();

@@ -368,6 +368,7 @@ impl OwnRequests {
                     client: new_client(seams),
                     counter: 1,
                     retried: false,
+                    checks_restores: false,
                 };
                 (first, now)
             }

@@ -1,4 +1,4 @@
-//! A plain write that gains unique values in a space of several partitions (ADR 0055).
+//! A plain write that gains unique values of edges, or of memories in a space of several partitions (ADR 0055).
 //!
 //! ```text
 //! turned back with its claims -> reserve them in its partition -> enter them in the directory, if that is open
@@ -204,7 +204,8 @@ impl Claimant<'_> {
         if digests_in(reserved)?.is_none() {
             return Ok(());
         }
-        let entries = Vec::from_iter(self.claims.keys().map(|it| (*it, self.place.id)));
+        let of_nodes = self.claims.iter().filter(|it| !it.1.is_on_edges());
+        let entries = Vec::from_iter(of_nodes.map(|it| (*it.0, self.place.id)));
         (self.base.enter_gains(self.place, entries, self.deadline)).await
     }
 

@@ -31,6 +31,8 @@ pub struct Requester {
     pub client: ClientId,
     pub counter: u64,
     pub retried: bool,
+    /// Whether constraints also hold for the records that it restores.
+    pub checks_restores: bool,
 }
 
 impl Requester {
@@ -66,6 +68,7 @@ impl Requester {
             client,
             counter: id.counter,
             retried: id.retried,
+            checks_restores: false,
         })
     }
 }

@@ -2,9 +2,9 @@
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, WriteError};
-use engram_core::command::{Op, OpOutcome, PartitionCommand, Write};
+use engram_core::command::{InternalCommand, Op, OpOutcome, PartitionCommand, Write};
 use engram_core::text::MemoryText;
-use engram_core::transaction::is_in_every_partition;
+use engram_core::transaction::{Claimed, TransactionId, is_in_every_partition};
 use engram_core::types::{Hlc, PartitionId, Sequence};
 use engram_proto::v1;
 use futures::future::join_all;
@@ -55,7 +55,17 @@ impl Base {
     pub(in crate::api) async fn write_to(
         &self,
         place: PartitionRecord,
-        mut write: Write,
+        write: Write,
+        deadline: Deadline,
+    ) -> Result<Written, WriteError> {
+        self.write_checked(place, (write, false), deadline).await
+    }
+
+    /// As [`Self::write_to`]. With `checks_restores`, the constraints also hold for the operations of a restore.
+    pub(in crate::api) async fn write_checked(
+        &self,
+        place: PartitionRecord,
+        (mut write, checks_restores): (Write, bool),
         deadline: Deadline,
     ) -> Result<Written, WriteError> {
         let mut unwritten = Vec::new();
@@ -68,7 +78,7 @@ impl Base {
         });
         let mut written = match write.ops.is_empty() && !unwritten.is_empty() {
             true => Written::default(),
-            false => self.propose_write(place, write, deadline).await?,
+            false => (self.propose_write(place, (write, checks_restores), deadline)).await?,
         };
         if !unwritten.is_empty() {
             written.outcomes.extend(unwritten);
@@ -82,17 +92,25 @@ impl Base {
     pub(in crate::api) async fn propose_write(
         &self,
         place: PartitionRecord,
-        write: Write,
+        (write, checks_restores): (Write, bool),
         deadline: Deadline,
     ) -> Result<Written, WriteError> {
         let writes_schema = write.ops.iter().any(|(_, op)| is_in_every_partition(op));
         let copied = writes_schema
             .then(|| self.space_of_original(place))
             .flatten();
-        let mut command = PartitionCommand::Write(write);
+        let mut command = match checks_restores {
+            false => PartitionCommand::Write(write),
+            // It has reserved nothing, so it comes back with the unique values that it gains.
+            true => PartitionCommand::from(InternalCommand::Claimed(Box::new(Claimed {
+                reservation: TransactionId::of(&write),
+                verdicts: Vec::new(),
+                write,
+            }))),
+        };
         let result = self.router().pursue(place, &mut command, deadline).await;
-        let result = match (result, &mut command) {
-            (Ok(applied), PartitionCommand::Write(write)) if claims_in(&applied).is_some() => {
+        let result = match (result, command.write_mut()) {
+            (Ok(applied), Some(write)) if claims_in(&applied).is_some() => {
                 Box::pin(self.write_claimed(place, write, applied, deadline)).await
             }
             (result, _) => result,
@@ -115,9 +133,10 @@ impl Base {
             }
             Err(error) => error,
         };
-        match (command, self.router().successors(place.id)) {
-            (PartitionCommand::Write(write), Some(children)) => {
-                Box::pin(self.write_to_children(&children, &write, error, deadline)).await
+        match (command.write(), self.router().successors(place.id)) {
+            (Some(write), Some(children)) => {
+                let write = (write, checks_restores);
+                Box::pin(self.write_to_children(&children, write, error, deadline)).await
             }
             _ => Err(error),
         }
@@ -127,7 +146,7 @@ impl Base {
     async fn write_to_children(
         &self,
         children: &[PartitionRecord],
-        write: &Write,
+        (write, checks_restores): (&Write, bool),
         earlier: WriteError,
         deadline: Deadline,
     ) -> Result<Written, WriteError> {
@@ -137,7 +156,8 @@ impl Base {
                 .iter()
                 .filter(|(_, op)| child.slots.contains(op.home()));
             let ops = Vec::from_iter(ops.cloned());
-            (!ops.is_empty()).then(|| self.propose_write(*child, Write { ops, ..*write }, deadline))
+            let share = (!ops.is_empty()).then_some((Write { ops, ..*write }, checks_restores));
+            share.map(|it| self.propose_write(*child, it, deadline))
         });
         let (mut whole, mut failure) = (Written::default(), None);
         let mut may_be_applied = matches!(earlier, WriteError::Unknown { .. });
@@ -184,6 +204,7 @@ pub fn write_of(requester: Requester, ops: Vec<(u32, Op)>) -> Write {
         client,
         counter,
         retried,
+        ..
     } = requester;
     Write {
         client,

@@ -313,6 +313,9 @@ impl HistoryRoom {
             }
             (self.check_merge_is_unique(&target, &specs, deadline)).await?;
         }
+        if is_revert {
+            Box::pin(self.check_revert_is_unique(&target, &specs, deadline)).await?;
+        }
         if dry_run {
             return Ok(response(state, plan, None));
         }

@@ -123,6 +123,25 @@ impl MemoriesRoom {
         Err(Error::new(kind, "UniquenessViolated", message).into())
     }
 
+    /// Refuses a revert that would break a constraint in a way in which it is not broken now. `specs` are in slot order.
+    pub(in crate::api) async fn check_revert_is_unique(
+        &self,
+        target: &SpaceRecord,
+        specs: &[MergeSpec],
+        deadline: Deadline,
+    ) -> Result<(), Failure> {
+        let mut found = Box::pin(self.find_duplicates(target, specs, deadline)).await?;
+        if !found.is_empty() {
+            let present = Box::pin(self.find_duplicates(target, &[], deadline)).await?;
+            found.retain(|it| !present.contains(it));
+        }
+        describe_first(&found).map_or(Ok(()), |found| {
+            let message = format!("after the revert, {found}; revert to another point");
+            let kind = ErrorKind::ConstraintVerificationFailed;
+            Err(Error::new(kind, "UniquenessViolated", message).into())
+        })
+    }
+
     /// Fails if a unique constraint does not hold after changes that have been applied.
     pub(in crate::api) async fn check_stayed_unique(
         &self,

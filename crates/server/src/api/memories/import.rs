@@ -198,7 +198,8 @@ impl MemoriesRoom {
             input::at_most("items beside a chunk", "items", items, 0)?;
         }
         let space = self.space(&batch.space, deadline).await?;
-        let requester = self.requester(batch.request.as_ref())?;
+        let mut requester = self.requester(batch.request.as_ref())?;
+        requester.checks_restores = batch.checks_constraints;
         // A repeated batch may have been applied, so a refusal could not say that it was not.
         let grows_index = !batch.chunk.is_empty()
             || batch
@@ -510,6 +511,7 @@ mod tests {
             client: ClientId([1; 16]),
             counter: 5,
             retried: false,
+            checks_restores: false,
         }
     }
 

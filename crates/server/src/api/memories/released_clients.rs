@@ -55,7 +55,7 @@ impl MemoriesRoom {
         let op = Op::Forget(input::forget(&request.id, request.expected_version, false)?);
         let place = home_of(&space, &op);
         let write = write_of(self.requester(request.request.as_ref())?, vec![(0, op)]);
-        let written = self.propose_write(place, write, deadline).await?;
+        let written = self.propose_write(place, (write, false), deadline).await?;
         let token = Some(written.positions.token());
         match only_outcome(place.id, written.outcomes)? {
             OpOutcome::Forgotten { existed } => Ok(Some(v1::ForgetResponse { existed, token })),

@@ -91,9 +91,6 @@ pub fn check_released(store: &EngineStore, changes: &[SchemaChange]) -> Result<(
     let (link, partitions) = (&store.link, store.snapshot().space.target_partitions());
     for change in changes {
         match change {
-            SchemaChange::Create(it) if it.holds_in_each_scope() => {
-                return Err(link.fail(InputError::UpgradePending("a constraint for each scope")));
-            }
             SchemaChange::Create(it) if !it.predates_fourth_release() => {
                 return Err(link.fail(InputError::UpgradePending(
                     "a key, existence or type constraint, or a projected graph",

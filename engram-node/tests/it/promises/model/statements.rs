@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::Checked;
 use super::state::{Edge, RELATION, State, markers_in};
+use crate::cypher::support::memory;
 
 /// Creates the note, or sets its fields.
 pub fn write(id: &str, content: &str, embedding: Vec<f32>, is_keyed: bool) -> Query {
@@ -109,6 +110,27 @@ pub async fn check_keys(space: &SpaceClient) -> Checked {
                 space.name()
             );
         }
+    }
+    match keyed.first().and_then(Value::as_str) {
+        Some(key) => check_key_is_taken(space, key).await,
+        None => Ok(()),
+    }
+}
+
+/// No call stores a second node with a key that one has.
+async fn check_key_is_taken(space: &SpaceClient, key: &str) -> Checked {
+    let twin = || memory("twin", &["Keyed"], serde_json::json!({ "key": key }));
+    let remembered = Box::pin(space.remember(twin())).await;
+    let mut importer = space.importer();
+    let mut reports = Box::pin(importer.send(vec![twin()], Vec::new())).await?;
+    reports.extend(Box::pin(importer.finish()).await?);
+    let created = Query::new("CREATE (:Keyed {_id: 'twin', key: $key})").parameter("key", key);
+    let created = Box::pin(space.query(created)).await;
+    if remembered.is_ok() || created.is_ok() || space.get("twin").await?.is_some() {
+        fail!(
+            "keys: {} took {key} twice: {remembered:?}, {reports:?}, {created:?}",
+            space.name()
+        );
     }
     Ok(())
 }

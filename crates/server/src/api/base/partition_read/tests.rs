@@ -86,6 +86,7 @@ fn replica() -> Held {
         client: ClientId([1; 16]),
         counter: 1,
         retried: false,
+        checks_restores: false,
     };
     let ops = (0..).zip(["kettle", "tea", "stove"].map(remember));
     let partition = fakes::partition(PLACE.id, PLACE.slots);

@@ -79,6 +79,7 @@ fn graph() -> Arc<Partition> {
         client: ClientId([1; 16]),
         counter: 1,
         retried: false,
+        checks_restores: false,
     };
     apply(&partition, write_of(requester, ops));
     partition

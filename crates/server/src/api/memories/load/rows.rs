@@ -144,6 +144,7 @@ impl Rows {
             client: ClientId([0; 16]),
             counter: 0,
             retried: false,
+            checks_restores: false,
         };
         Ok(schemas::imported(
             &self.space.config,

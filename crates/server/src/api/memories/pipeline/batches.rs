@@ -66,8 +66,8 @@ impl MemoriesRoom {
         let write_share = |(place, ops)| async move {
             let mut answers = Vec::new();
             for part in cut(ops) {
-                let write = write_of(requester, part);
-                answers.push(self.write_to(place, write, deadline).await?);
+                let write = (write_of(requester, part), requester.checks_restores);
+                answers.push(self.write_checked(place, write, deadline).await?);
             }
             Ok::<_, Failure>(answers)
         };

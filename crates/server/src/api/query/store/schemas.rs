@@ -79,11 +79,8 @@ impl EngineStore {
         let Some(scope) = self.scope() else {
             return Ok(None);
         };
-        let [own, mut inherited] =
+        let [own, inherited] =
             self.read_schemas(0, [Some(scope.as_str()), None].map(schema_hash))?;
-        inherited
-            .definitions
-            .retain(|it| !it.is_unique() || it.holds_in_each_scope());
         let pair = Some((Arc::new(own), Some(Arc::new(inherited))));
         self.caches.borrow_mut().schemas.in_scope.clone_from(&pair);
         Ok(pair)
