@@ -217,11 +217,13 @@ test-split: build-all $(if $(BINARY),,release) ## split a cluster of real proces
 
 .PHONY: jepsen jepsen-long jepsen-planted soak
 JEPSEN_OUTPUT ?= $(TARGET_DIR)/jepsen/$(shell date +%Y%m%d-%H%M%S)
+JEPSEN_SPLITS := partition-halves,partition-one,partition-one-way,partition-bridge,partition-flapping
 JEPSEN_SELECTION := kill-all,pause,partition-one,partition-bridge,torn-writes,fsync-failure,join,kill+partition-halves+clock
 
 jepsen: build-all ## real clusters under eight kinds of faults, with checkers: jepsen/README.md
 	@$(TARGET_DIR)/debug/engram-jepsen run --nemesis $(JEPSEN_SELECTION) --vary --time 25 --output $(JEPSEN_OUTPUT) $(ARGS)
 	@$(TARGET_DIR)/debug/engram-jepsen run --workload disasters --nemesis none --time 25 --output $(JEPSEN_OUTPUT)/disasters
+	@$(TARGET_DIR)/debug/engram-jepsen run --workload availability --nemesis $(JEPSEN_SPLITS) --vary --time 25 --output $(JEPSEN_OUTPUT)/availability
 
 jepsen-long: JEPSEN_JOBS ?= 3
 jepsen-long: release ## all workloads under each nemesis for 60 s, on 3 and 5 nodes (JEPSEN_JOBS=3)

@@ -232,8 +232,14 @@ impl Error {
             || self.kind == ErrorKind::DeadlineExceeded
             || matches!(
                 self.code.as_str(),
-                TLS_FAILED | "NODE_LEFT" | "DIRECTORY_GONE"
+                TLS_FAILED | "NODE_LEFT" | "DIRECTORY_GONE" | "KEYS_UNCONFIRMED"
             )
+            // It may be cut off from the majority.
+            || (self.leader_hint.is_none()
+                && matches!(
+                    self.code.as_str(),
+                    "NO_PRIMARY" | "PARTITION_UNAVAILABLE" | "CONTROL_UNAVAILABLE" | "REPLICAS_BEHIND"
+                ))
     }
 
     /// Whether the connection, and not the service behind it, failed.

@@ -11,6 +11,7 @@ use clap::{Args, Parser, value_parser};
 use crate::events::{History, Settings};
 use crate::judge::{Judgement, Status, judge};
 use crate::run::{self, Interrupted, NAMESPACES, PROXIES, Run};
+use crate::workload::Workload;
 use crate::{binary, matrix, nemesis, workload};
 
 const EXIT_ERROR: u8 = 2;
@@ -46,9 +47,6 @@ struct RunArgs {
     /// The engram binary to test [default: ENGRAM_BIN, or the one beside this program]
     #[arg(long, value_name = "FILE")]
     binary: Option<PathBuf>,
-    /// The previous release, for the nemesis `upgrade`
-    #[arg(long, value_name = "FILE", env = "ENGRAM_RELEASED_BIN")]
-    old_binary: Option<PathBuf>,
     /// Cluster sizes, separated by commas
     #[arg(long, value_delimiter = ',', default_value = "3", value_parser = value_parser!(u8).range(3..=9))]
     nodes: Vec<u8>,
@@ -114,12 +112,10 @@ fn run(args: &RunArgs) -> Result<Status> {
     let cases = args.cases()?;
     let binary = args.binary.clone().map_or_else(binary::find, Ok)?;
     let binary = existing_file(&binary)?;
-    let old_binary = args.old_binary.as_deref().map(existing_file).transpose()?;
     let output = output_directory(args.output.as_deref())?;
     let run = |settings| Run {
         settings,
         binary: binary.clone(),
-        old_binary: old_binary.clone(),
         output: output.clone(),
         keep_data: args.keep_data,
     };
@@ -169,18 +165,12 @@ impl RunArgs {
             workload::find(name)?;
         }
         let is_named = |name| self.workload.iter().any(|it| it == name || it == "all");
-        let is_disaster = self
-            .workload
-            .iter()
-            .any(|it| it == workload::DISASTERS.name());
-        anyhow::ensure!(
-            !is_disaster || self.workload.len() == 1,
-            "the workload `disasters` runs alone"
-        );
-        let all = [workload::DISASTERS]
-            .into_iter()
-            .filter(|_| is_disaster)
-            .chain(workload::ALL.iter().copied());
+        let is_listed = |name| self.workload.iter().any(|it| it == name);
+        let alone = workload::ALONE.into_iter().find(|it| is_listed(it.name()));
+        if let Some(name) = alone.map(Workload::name) {
+            ensure!(self.workload.len() == 1, "the workload `{name}` runs alone");
+        }
+        let all = alone.into_iter().chain(workload::ALL.iter().copied());
         let chosen = all.filter(|it| is_named(it.name()) || it.required().is_empty());
         Ok(chosen.map(|it| it.name().to_owned()).collect())
     }
@@ -258,7 +248,7 @@ fn print(judgement: &Judgement) -> Status {
 
 fn list() -> Status {
     println!("Workloads:");
-    for it in workload::ALL.iter().chain([&workload::DISASTERS]) {
+    for it in workload::ALL.iter().chain(&workload::ALONE) {
         println!("  {:<20}{}", it.name(), it.summary());
     }
     println!("\nNemeses, and their layers; A+B combines nemeses of different layers:");

@@ -147,6 +147,8 @@ pub struct Fault {
     pub stop: f64,
     /// What shows that the fault took effect.
     pub proof: Option<String>,
+    /// The nodes that reach no majority meanwhile, counted from 1.
+    pub cut_off: Vec<usize>,
 }
 
 #[derive(Debug)]
@@ -238,6 +240,7 @@ impl History {
                     start: event.seconds(),
                     stop: self.seconds(),
                     proof: None,
+                    cut_off: Vec::deserialize(&event.value["cut_off"]).unwrap_or_default(),
                 });
             } else if let Some(fault) = faults.iter_mut().rfind(|it| it.nemesis == nemesis) {
                 (fault.stop, fault.proof) = (event.seconds(), text("proof"));
@@ -373,6 +376,13 @@ pub mod script {
         pub fn ends(self, kind: Kind, f: &str, input: Value) -> Self {
             self.event(0, Kind::Invoke, f, input.clone())
                 .event(0, kind, f, input)
+        }
+
+        /// Gives the last event a time in seconds, and a node.
+        pub fn at(mut self, seconds: u64, node: Option<usize>) -> Self {
+            let event = self.0.last_mut().unwrap();
+            (event.time, event.node) = (seconds * 1_000_000_000, node);
+            self
         }
 
         pub fn with_error(mut self, error: &str) -> Self {

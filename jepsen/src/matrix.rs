@@ -100,9 +100,6 @@ fn command(run: &Run, output: &Path) -> Result<Command> {
     command.args(["--seed", &settings.seed.to_string()]);
     command.args(settings.tls.then_some("--tls"));
     command.args(run.keep_data.then_some("--keep-data"));
-    if let Some(binary) = &run.old_binary {
-        command.arg("--old-binary").arg(binary);
-    }
     if let Some(bug) = &settings.planted {
         command.args(["--plant", bug]);
     }

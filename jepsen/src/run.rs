@@ -37,7 +37,6 @@ pub struct Interrupted;
 pub struct Run {
     pub settings: Settings,
     pub binary: PathBuf,
-    pub old_binary: Option<PathBuf>,
     pub output: PathBuf,
     pub keep_data: bool,
 }
@@ -82,11 +81,9 @@ impl Run {
             }
         };
         let (network, shim_library) = equipment;
-        let old_binary = self.old_binary.as_deref();
         let parts = Parts {
             settings: &self.settings,
             binary: &self.binary,
-            old_binary: old_binary.filter(|_| needs(&nemeses, Need::OldBinary)),
             shim_library: shim_library.as_deref(),
             scratch: &scratch,
             output: &self.output,
@@ -107,9 +104,6 @@ impl Run {
         scratch: &Path,
         isolation: Result<Option<Isolation>>,
     ) -> Result<(Network, Option<PathBuf>)> {
-        if needs(nemeses, Need::OldBinary) && self.old_binary.is_none() {
-            bail!("there is no binary of the previous release; name one with --old-binary");
-        }
         let slots = self.settings.nodes + SPARE_SLOTS;
         let network = Network::start(seams, slots, isolation?.as_ref()).await?;
         if needs(nemeses, Need::Delay) {

@@ -18,7 +18,6 @@ const MARKUP: &str = "<img id=injected src=x></title></svg><script>document.body
 fn jepsen(line: &str, path: &Path) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_engram-jepsen"));
     command.args(line.split(' ')).arg(path);
-    command.env_remove("ENGRAM_RELEASED_BIN");
     command
 }
 
@@ -60,8 +59,25 @@ fn all_workloads_survive_a_power_cut_and_the_history_checks_again() {
 #[test]
 fn a_fault_that_cannot_be_injected_is_skipped() {
     let output = tempfile::tempdir().expect("a directory");
-    let printed = expect(4, jepsen("run --nemesis upgrade --output", output.path()));
-    assert!(printed.contains("skipped") && printed.contains("--old-binary"));
+    // Without a compiler, there is no library that shifts clocks.
+    let mut command = jepsen("run --nemesis clock --output", output.path());
+    command.env("PATH", "").env_remove("CC");
+    let printed = expect(4, command);
+    assert!(printed.contains("skipped") && printed.contains("cannot build the library"));
+}
+
+#[test]
+fn a_node_that_is_cut_off_is_unready_and_clients_move_on() {
+    let output = tempfile::tempdir().expect("a directory");
+    let line = "run --workload availability --nemesis partition-one --time 5 --output";
+    assert!(expect(0, jepsen(line, output.path())).contains("longest stall"));
+}
+
+#[test]
+fn one_cut_link_stalls_no_client() {
+    let output = tempfile::tempdir().expect("a directory");
+    let line = "run --workload availability --nemesis partition-bridge --tls --time 5 --output";
+    assert!(expect(0, jepsen(line, output.path())).contains("longest stall"));
 }
 
 #[tokio::test]

@@ -109,7 +109,7 @@ pub use split::{SourceError as SplitSourceError, SplitPage, SplitSource};
 pub use transaction::{
     Claim, ClaimAnswer, DirectoryStatus, Duplicate, DuplicateAnswer, DuplicateQuestion, Excerpt,
     Excerpted, GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary, GraphView, Neighbor,
-    ScannedValues, Sought, Standing, StoredSchema, ValueHolders, WholeEdge, WholeMemory,
+    ScannedValues, Sought, Standing, StoredIds, StoredSchema, ValueHolders, WholeEdge, WholeMemory,
     WholeRecord, home_slot,
 };
 pub use transfer::backup::{BackupKey, BackupRecord, restore_op};

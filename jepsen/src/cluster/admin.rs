@@ -48,14 +48,13 @@ impl Cluster {
         Ok(listed.into_iter().find(|it| it.id == node))
     }
 
-    /// One step of a rolling restart, which starts the binary under test.
+    /// One step of a rolling restart.
     pub async fn restart_gracefully(&self, slot: usize) -> Result<()> {
         let node = &self.nodes[slot];
         let id = node.member_id()?;
         self.set_state(id, v1::NodeState::Maintenance).await?;
         self.wait_without_primaries(id).await?;
         self.stop(slot).await?;
-        node.binary.replace(self.binary.clone());
         self.start(&[slot]).await?;
         self.set_state(id, v1::NodeState::Active).await?;
         self.wait_healthy().await

@@ -42,8 +42,6 @@ const ADMIN_DEADLINE: Duration = Duration::from_secs(10);
 pub struct Parts<'a> {
     pub settings: &'a Settings,
     pub binary: &'a Path,
-    /// The binary that the nodes start with, if it is another one.
-    pub old_binary: Option<&'a Path>,
     pub shim_library: Option<&'a Path>,
     pub scratch: &'a Path,
     pub output: &'a Path,
@@ -77,8 +75,7 @@ impl Cluster {
         };
         let mut nodes = Vec::new();
         for slot in 0..slots {
-            let binary = parts.old_binary.unwrap_or(parts.binary);
-            let mut node = Node::new(slot, binary, parts.scratch, parts.output);
+            let mut node = Node::new(slot, parts.scratch, parts.output);
             let shim = parts.shim_library.map(|it| Shim::new(it, &node.data));
             node.shim = shim.transpose()?;
             nodes.push(node);
@@ -100,6 +97,11 @@ impl Cluster {
             nodes,
             security,
         })
+    }
+
+    /// For a client with settings of its own.
+    pub fn client_builder(&self) -> ClientBuilder {
+        client_builder(self.security.as_ref())
     }
 
     /// Starts the founding nodes.
@@ -162,7 +164,7 @@ impl Cluster {
 
     fn start_command(&self, slot: usize) -> Result<Command> {
         let node = &self.nodes[slot];
-        let mut command = process::command(&*node.binary.borrow());
+        let mut command = process::command(&self.binary);
         command.arg("start").arg("--data-dir").arg(&node.data);
         self.network.attach(slot, &mut command)?;
         if node.id.get().is_none() {

@@ -20,7 +20,6 @@ const LOG_TAIL_LINES: usize = 3;
 pub struct Node {
     pub name: String,
     pub data: PathBuf,
-    pub binary: RefCell<PathBuf>,
     /// Its id in the cluster, while it is a member.
     pub id: Cell<Option<u64>>,
     pub(super) shim: Option<Shim>,
@@ -29,13 +28,12 @@ pub struct Node {
 }
 
 impl Node {
-    pub fn new(slot: usize, binary: &Path, scratch: &Path, output: &Path) -> Self {
+    pub fn new(slot: usize, scratch: &Path, output: &Path) -> Self {
         let name = format!("n{}", slot + 1);
         Self {
             data: scratch.join(&name),
             log: output.join(format!("{name}.log")),
             name,
-            binary: RefCell::new(binary.to_owned()),
             id: Cell::new(None),
             shim: None,
             child: RefCell::new(None),

@@ -18,7 +18,6 @@ mod power_cut;
 mod restart;
 mod scaling;
 mod split;
-mod upgrade;
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -33,6 +32,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
 use crate::events::{Actor, Event, Kind};
+use crate::workload::AVAILABILITY;
 
 pub use self::bit_flip::BIT_FLIP;
 pub use self::corrupt::CORRUPT;
@@ -43,7 +43,6 @@ pub const ALL: &[Nemesis] = &[
     kill::KILL_LAST,
     pause::PAUSE,
     restart::RESTART,
-    upgrade::UPGRADE,
     partition::HALVES,
     partition::ONE,
     partition::ONE_WAY,
@@ -79,6 +78,8 @@ pub const COMBINATIONS: &[&str] = &[
 
 /// Typical length of a fault. It is longer than an election, and shorter in short runs.
 const UNIT_MAX: Duration = Duration::from_secs(4);
+/// The same under the workload `availability`, whose limits a fault has to outlast.
+const TIMED_UNIT: Duration = Duration::from_secs(9);
 
 /// What a nemesis changes. Two of one layer would undo each other's faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -93,7 +94,6 @@ pub enum Layer {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
     Shim,
-    OldBinary,
     Delay,
     SpareNode,
 }
@@ -164,7 +164,14 @@ impl<'a> Context<'a> {
         let seed = settings.seed ^ ((nemesis.layer as u64 + 1) << 60);
         Self {
             cluster,
-            unit: UNIT_MAX.min(Duration::from_secs(settings.seconds) / 5),
+            unit: match settings
+                .workloads
+                .iter()
+                .any(|it| it == AVAILABILITY.name())
+            {
+                true => TIMED_UNIT,
+                false => UNIT_MAX.min(Duration::from_secs(settings.seconds) / 5),
+            },
             name: nemesis.name,
             rng: RefCell::new(StdRng::seed_from_u64(seed)),
             round: Cell::new(0),
@@ -178,8 +185,17 @@ impl<'a> Context<'a> {
     }
 
     pub fn begin(&self, fault: &str) {
+        self.begin_split(fault, &[]);
+    }
+
+    /// The nodes in the slots `cut_off` will reach no majority.
+    pub fn begin_split(&self, fault: &str, cut_off: &[usize]) {
         self.has_begun.set(true);
-        self.record("start", json!({"nemesis": self.name, "fault": fault}));
+        let mut value = json!({"nemesis": self.name, "fault": fault});
+        if !cut_off.is_empty() {
+            value["cut_off"] = cut_off.iter().map(|slot| slot + 1).collect();
+        }
+        self.record("start", value);
     }
 
     /// Number of earlier injections.

@@ -53,22 +53,23 @@ pub const FLAPPING: Nemesis = Nemesis {
 async fn halves(context: &Context<'_>) -> Result<Proof> {
     let members = context.shuffled();
     let (one, other) = members.split_at(members.len() / 2);
-    begin(context, one, "|", other);
+    begin(context, (one, "|", other), one);
     cut(context, &both_ways(one, other)).await
 }
 
 async fn one(context: &Context<'_>) -> Result<Proof> {
     let (victim, others) = single_out(context);
-    begin(context, &victim, "|", &others);
+    begin(context, (&victim, "|", &others), &victim);
     cut(context, &both_ways(&victim, &others)).await
 }
 
 async fn one_way(context: &Context<'_>) -> Result<Proof> {
     let (mut from, mut to) = single_out(context);
+    let victim = from.clone();
     if context.round() % 2 == 1 {
         (from, to) = (to, from);
     }
-    begin(context, &from, "cannot send to", &to);
+    begin(context, (&from, "cannot send to", &to), &victim);
     cut(context, &ways(&from, &to)).await
 }
 
@@ -77,13 +78,13 @@ async fn bridge(context: &Context<'_>) -> Result<Proof> {
     let (middle, sides) = members.split_at(1);
     let (one, other) = sides.split_at(sides.len() / 2);
     let link = format!("| {} |", context.cluster.names(middle));
-    begin(context, one, &link, other);
+    begin(context, (one, &link, other), &[]);
     cut(context, &both_ways(one, other)).await
 }
 
 async fn flapping(context: &Context<'_>) -> Result<Proof> {
     let (cluster, (victim, others)) = (context.cluster, single_out(context));
-    begin(context, &victim, "flaps against", &others);
+    begin(context, (&victim, "flaps against", &others), &victim);
     let flap = || {
         cluster.sleep(std::time::Duration::from_millis(
             context.random(FLAP_MILLIS),
@@ -101,9 +102,9 @@ async fn flapping(context: &Context<'_>) -> Result<Proof> {
     Ok(counted(&blocked, "packets blocked"))
 }
 
-fn begin(context: &Context<'_>, one: &[usize], link: &str, other: &[usize]) {
+fn begin(context: &Context<'_>, (one, link, other): (&[usize], &str, &[usize]), cut_off: &[usize]) {
     let (one, other) = (context.cluster.names(one), context.cluster.names(other));
-    context.begin(&format!("{one} {link} {other}"));
+    context.begin_split(&format!("{one} {link} {other}"), cut_off);
 }
 
 async fn cut(context: &Context<'_>, ways: &[Way]) -> Result<Proof> {

@@ -58,11 +58,6 @@ impl Workload for Bank {
     }
 
     async fn run(&self, context: &Context<'_>) {
-        // A cluster refuses this until its upgrade is finished.
-        let probe = async || Box::pin(transfer(&context.space(), (0, 1, 0), false)).await;
-        if !context.retry_under_load(probe).await {
-            return;
-        }
         let clients = join_all(context.clients(1).into_iter().map(work));
         let (_, backed_up) = join(clients, back_up(context)).await;
         context.cluster.recorder.note_error("backup", backed_up);

@@ -62,8 +62,7 @@ impl Context<'_> {
         Ok(())
     }
 
-    /// Turns the space's history on, which a cluster refuses until its upgrade is finished. Returns
-    /// false if the run is over first.
+    /// Turns the space's history on. Returns false if the run is over first.
     pub async fn keep_history(&self) -> bool {
         const FOR_EVER: i64 = -1;
         self.retry_under_load(async || self.space().set_retention(FOR_EVER).await)

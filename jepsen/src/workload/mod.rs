@@ -1,5 +1,6 @@
 //! Workloads. Each file holds one workload's clients, its checker, and histories that it must reject.
 
+mod availability;
 mod bank;
 mod client;
 mod disasters;
@@ -38,8 +39,9 @@ pub const ALL: &[&dyn Workload] = &[
     &replicas::Replicas,
 ];
 
-/// Not among [`ALL`], because it destroys the cluster under the others.
-pub const DISASTERS: &dyn Workload = &disasters::Disasters;
+/// Not among [`ALL`]: one destroys the cluster under the others, and their load would falsify the times of the other.
+pub const ALONE: [&dyn Workload; 2] = [&disasters::Disasters, AVAILABILITY];
+pub const AVAILABILITY: &dyn Workload = &availability::Availability;
 
 #[async_trait(?Send)]
 pub trait Workload {
@@ -73,7 +75,7 @@ pub fn find(name: &str) -> Result<&'static dyn Workload> {
     let found = ALL
         .iter()
         .copied()
-        .chain([DISASTERS])
+        .chain(ALONE)
         .find(|it| it.name() == name);
     found.with_context(|| format!("no workload is called {name:?}; see `engram-jepsen list`"))
 }

@@ -18,8 +18,6 @@ use crate::judge::Checked;
 
 /// The name of the final reads.
 const AUDIT: &str = "audit";
-/// How long a node may take to learn that an upgrade is finished.
-const MAP_LAG_SECONDS: f64 = 10.0;
 
 pub struct Transactions;
 
@@ -66,19 +64,7 @@ impl Workload for Transactions {
     }
 
     fn check(&self, history: &History) -> Result<Checked> {
-        let mut operations = history.of(self.name());
-        // Until an upgrade is finished, this refusal is correct.
-        let upgrade = history
-            .faults()
-            .into_iter()
-            .find(|it| it.nemesis == "upgrade");
-        let upgraded = upgrade.map_or(0.0, |it| it.stop + MAP_LAG_SECONDS);
-        operations.retain(|it| {
-            let is_refused = it
-                .reply
-                .is_some_and(|it| it.error.starts_with("WRITE_SPANS_PARTITIONS"));
-            !is_refused || it.call.seconds() >= upgraded
-        });
+        let operations = history.of(self.name());
         let records = records(&operations)?;
         let (verdict, mut checked) = (shared::check(&records), Checked::default());
         for violation in verdict.violations {

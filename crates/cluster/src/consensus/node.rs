@@ -154,6 +154,10 @@ impl Consensus {
         self.inner.links.to(node)
     }
 
+    pub(crate) fn peers(&self) -> &Peers {
+        self.inner.links.peers()
+    }
+
     /// Starts the group here, from disk when it was here before. Idempotent. A group that runs
     /// without ever having had a member is bootstrapped when `spec` says so.
     ///

@@ -20,8 +20,8 @@ use super::map::{ClusterId, ClusterMap};
 use super::wire;
 use crate::consensus::{Consensus, ProposeError};
 use crate::seams::Seams;
-use crate::transport::Peers;
 use crate::transport::clocks::{Clocks, expiry, time_left};
+use crate::transport::{MAJORITY_WAIT, Peers, lacks_majority};
 
 /// Pause between attempts while the control group has no leader.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
@@ -148,6 +148,13 @@ impl ControlPlane {
         self.shared.consensus.voters(GroupId::CONTROL)
     }
 
+    /// Whether this node cannot reach a majority of the control group.
+    #[must_use]
+    pub fn is_cut_off(&self) -> bool {
+        let peers = &self.shared.peers;
+        lacks_majority(self.voters().into_iter(), |it| peers.is_unreachable(it))
+    }
+
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.leader() == Some(self.local())
@@ -166,7 +173,8 @@ impl ControlPlane {
         wait: Duration,
     ) -> Result<ControlReply, ControlError> {
         let clock = &self.shared.seams.clock;
-        let deadline = clock.monotonic() + wait;
+        let started = clock.monotonic();
+        let deadline = started + wait;
         let bytes = wire::encode_command(&command);
         let mut hint = None;
         let mut maybe_applied = MayBeApplied::No;
@@ -185,7 +193,8 @@ impl ControlPlane {
                 maybe_applied = MayBeApplied::Yes;
             }
             let reason = failed.reason;
-            let give_up = deadline.saturating_sub(clock.monotonic()) <= RETRY_PAUSE;
+            let give_up = deadline.saturating_sub(clock.monotonic()) <= RETRY_PAUSE
+                || (clock.monotonic() >= started + MAJORITY_WAIT && self.is_cut_off());
             match maybe_applied {
                 MayBeApplied::Yes if give_up || !is_repeatable(&command) => {
                     return Err(ControlError::Unknown {
@@ -252,6 +261,9 @@ impl ControlPlane {
         command: Bytes,
         wait: Duration,
     ) -> Result<Bytes, Failed> {
+        if self.shared.peers.is_unreachable(leader) {
+            return Err(not_applied(format!("node {leader} cannot be reached")));
+        }
         let channel = self.shared.peers.channel(leader);
         let channel = channel.map_err(|error| not_applied(error.to_string()))?;
         let clocks = self.shared.clocks.get();

@@ -2,9 +2,11 @@
 //! a dead primary is noticed long before SWIM declares its node down.
 //!
 //! [`Watch`] decides, as a pure step; [`Heartbeats`] beats. What must hold: a loss is reported once
-//! per loss, and never decides anything but that the groups concerned campaign.
+//! per loss, and never decides who leads. A node that stays silent on every way becomes unreachable,
+//! which only makes calls fail sooner.
 
 mod clocks;
+mod ways;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,13 +17,14 @@ use engram_core::storage::Fullness;
 use engram_core::types::NodeId;
 use engram_proto::peer::NodeVitals;
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 use crate::consensus::{self, Consensus};
 use crate::control::ControlPlane;
 use crate::membership::{Liveness, LivenessView};
 use crate::seams::{Seams, next_look};
-use crate::transport::Pulse;
+use crate::transport::{Pulse, Way};
 
 pub use crate::transport::clocks::{Clocks, TOO_LATE, TimeUnknown, expiry, time_left};
 
@@ -29,6 +32,8 @@ pub use crate::transport::clocks::{Clocks, TOO_LATE, TimeUnknown, expiry, time_l
 pub const BEAT_PERIOD: Duration = Duration::from_millis(200);
 /// A node that has not answered for this long counts as lost.
 pub const LOSS_AFTER: Duration = Duration::from_millis(800);
+/// A node that is lost for this long counts as unreachable.
+const UNREACHABLE_AFTER: Duration = Duration::from_secs(2);
 
 /// What a node says of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,6 +75,9 @@ pub struct Watch {
     last_answer: Duration,
     vitals: Option<Vitals>,
     silent: bool,
+    /// When the silence was first noticed. A pause of this process before then does not count against the node.
+    lost_at: Duration,
+    is_unreachable: bool,
 }
 
 impl Watch {
@@ -80,11 +88,13 @@ impl Watch {
             last_answer: now,
             vitals: None,
             silent: false,
+            lost_at: now,
+            is_unreachable: false,
         }
     }
 
     pub fn answered(&mut self, now: Duration, vitals: Vitals) -> Verdict {
-        self.last_answer = now;
+        (self.last_answer, self.is_unreachable) = (now, false);
         let was_silent = std::mem::take(&mut self.silent);
         match self.vitals.replace(vitals) {
             None => Verdict::Found,
@@ -102,10 +112,11 @@ impl Watch {
     pub fn passed(&mut self, now: Duration) -> Verdict {
         let overdue = now.saturating_sub(self.last_answer) >= LOSS_AFTER;
         if overdue && !self.silent {
-            self.silent = true;
+            (self.silent, self.lost_at) = (true, now);
             // Also of a node that never answered: this process may have started after its death.
             return Verdict::Lost(Loss::Silent);
         }
+        self.is_unreachable = self.silent && now >= self.lost_at + UNREACHABLE_AFTER;
         Verdict::Steady
     }
 
@@ -278,7 +289,7 @@ impl Heartbeats {
             for node in map.nodes.keys().copied().filter(|node| *node != local) {
                 beating.entry(node).or_insert_with(|| {
                     let pair = stop.child_token();
-                    let beats = self.clone().beat_to(node, pair.clone());
+                    let beats = self.clone().watch_over(node, pair.clone());
                     self.shared.seams.spawn("heartbeat", beats);
                     pair
                 });
@@ -291,7 +302,16 @@ impl Heartbeats {
         }
     }
 
-    async fn beat_to(self, node: NodeId, stop: CancellationToken) {
+    async fn watch_over(self, node: NodeId, stop: CancellationToken) {
+        let search = Notify::new();
+        tokio::select! {
+            biased;
+            () = self.beat_to(node, &search, stop) => {}
+            () = self.find_ways(node, &search) => {}
+        }
+    }
+
+    async fn beat_to(&self, node: NodeId, search: &Notify, stop: CancellationToken) {
         let clock = &self.shared.seams.clock;
         let start = Watch::new(clock.monotonic());
         self.shared.watches.lock().insert(node, start);
@@ -299,19 +319,35 @@ impl Heartbeats {
             let begun = clock.monotonic();
             let answer = self.beat(node).await;
             let now = clock.monotonic();
-            let verdict = match self.shared.watches.lock().get_mut(&node) {
+            let (verdict, watch) = match self.shared.watches.lock().get_mut(&node) {
                 Some(watch) => match answer {
-                    Some(vitals) => watch.answered(now, vitals),
-                    None => watch.passed(now),
+                    Some(vitals) => (watch.answered(now, vitals), watch.clone()),
+                    None => (watch.passed(now), watch.clone()),
                 },
                 None => return,
             };
             self.report(node, verdict);
+            self.note_reach(node, watch.is_unreachable);
+            if watch.silent || self.shared.consensus.peers().way(node) != Way::Direct {
+                search.notify_one();
+            }
             let rest = next_look(begun, BEAT_PERIOD).saturating_sub(now);
             tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 () = clock.sleep(rest) => {}
+            }
+        }
+    }
+
+    fn note_reach(&self, node: NodeId, is_unreachable: bool) {
+        let (peers, plane) = (self.shared.consensus.peers(), &self.shared.plane);
+        if peers.set_unreachable(node, is_unreachable) && is_unreachable && plane.is_cut_off() {
+            tracing::warn!("this node cannot reach a majority of the cluster");
+            for other in plane.map().nodes.keys() {
+                if peers.is_unreachable(*other) {
+                    peers.abandon_connections(*other);
+                }
             }
         }
     }
@@ -389,6 +425,18 @@ mod tests {
         assert!(!watch.is_alive());
         assert_eq!(watch.answered(at(1_500), vitals(1, 0)), Verdict::Found);
         assert_eq!(watch.passed(at(2_300)), Verdict::Lost(Loss::Silent));
+    }
+
+    #[test]
+    fn a_pause_of_this_process_makes_nobody_unreachable() {
+        let mut watch = Watch::new(at(0));
+        let passed = |millis| {
+            watch.passed(at(millis));
+            watch.is_unreachable
+        };
+        assert_eq!([60_000, 61_999, 62_000].map(passed), [false, false, true]);
+        watch.answered(at(62_100), vitals(1, 0));
+        assert!(!watch.is_unreachable);
     }
 
     #[test]

@@ -44,6 +44,10 @@ impl Dialer {
     }
 
     fn client(&self, node: NodeId) -> Result<ForwardClient<PeerChannel>, LinkError> {
+        if self.links.is_unreachable(node) {
+            let reason = "it answers no heartbeats".into();
+            return Err(LinkError::NotSent { node, reason });
+        }
         let channel = self.links.channel(node).ok_or_else(|| LinkError::NotSent {
             node,
             reason: "its address is not known".into(),
@@ -127,6 +131,10 @@ pub fn link_error(node: NodeId, status: &Status) -> LinkError {
 
 #[async_trait]
 impl Remote for Dialer {
+    fn is_unreachable(&self, node: NodeId) -> bool {
+        self.links.is_unreachable(node)
+    }
+
     async fn propose(
         &self,
         node: NodeId,

@@ -1,7 +1,8 @@
 //! From a request to the replica that can serve it: space and id -> partition -> group -> node.
 //!
 //! The services call [`Router`]; it serves here ([`Here`]) or passes the request to the right node
-//! ([`Dialer`]), follows hints, waits for a leader and retries until the deadline. A forwarded
+//! ([`Dialer`]), follows hints, waits for a leader and retries until the deadline, or until no
+//! majority can be reached. A forwarded
 //! request is served where it arrives or refused ([`Refusal`]), never forwarded again.
 //!
 //! What must hold: repeating is safe because a write keeps its request id; an error says whether
@@ -58,8 +59,9 @@ use engram_core::types::{GroupId, NodeId, PartitionId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use crate::control::ClusterMap;
+use crate::control::{ClusterMap, SpaceRecord};
 use crate::seams::Seams;
+use crate::transport::{MAJORITY_WAIT, lacks_majority};
 
 #[doc(hidden)]
 pub use self::closed::closed_answers;
@@ -93,6 +95,9 @@ pub const REPLY_TOO_LARGE: &str = "the reply would exceed the limit of 16 MiB";
 pub const MODEL_CHANGING: &str = "the space is switching to another embedding model";
 /// The reason of the refusal of a command that would add data to a full disk.
 pub const DISK_FULL: &str = "the disk is full, so the write was not applied";
+
+/// The cause of a failure that did not wait for its deadline.
+const NO_MAJORITY: &str = "this node cannot reach a majority of its replicas";
 
 /// How long any call may take.
 pub const WAIT_MAX: Duration = Duration::from_secs(60);
@@ -185,6 +190,30 @@ impl Router {
     pub fn believed_leader(&self, group: GroupId) -> Option<NodeId> {
         let known = self.inner.groups.leadership(group).leader;
         known.or_else(|| self.inner.leaders.lock().get(&group).copied())
+    }
+
+    /// Whether this node cannot reach a majority of the group, neither where it is nor where it is moving to.
+    #[must_use]
+    pub fn lacks_majority(&self, group: GroupId) -> bool {
+        let is_unreachable = |node| self.inner.remote.is_unreachable(node);
+        let lacks = |voters: &[NodeId]| lacks_majority(voters.iter().copied(), is_unreachable);
+        (self.map().groups.get(&group)).is_some_and(|it| lacks(&it.replicas) && lacks(it.settled()))
+    }
+
+    /// Whether that holds for some partition of the space.
+    #[must_use]
+    pub fn lacks_a_partition(&self, space: &SpaceRecord) -> bool {
+        (space.partitions.iter()).any(|it| self.lacks_majority(it.group))
+    }
+
+    /// Whether a request that began at `started` is to fail now, so that its client can try another node.
+    fn waits_in_vain(&self, group: GroupId, started: Duration) -> bool {
+        self.seams().clock.monotonic() >= started + MAJORITY_WAIT && self.lacks_majority(group)
+    }
+
+    /// The leader that a failure names. Clients follow it, so without a majority it is none.
+    fn leader_hint(&self, group: GroupId) -> Option<NodeId> {
+        (self.believed_leader(group)).filter(|_| !self.lacks_majority(group))
     }
 
     /// Nodes with a replica of the group, the preferred primary first, and last those that have just not

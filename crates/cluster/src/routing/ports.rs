@@ -240,6 +240,11 @@ pub trait Links: Send + Sync {
     /// What was asked at `asked_at` was not answered in its time: the next channel is a new one.
     fn dial_again(&self, node: NodeId, asked_at: Duration);
 
+    /// See [`Peers::is_unreachable`].
+    fn is_unreachable(&self, _node: NodeId) -> bool {
+        false
+    }
+
     /// `None`: each request is a gRPC call of its own.
     #[doc(hidden)]
     fn calls(&self, _node: NodeId) -> Option<CallStream> {
@@ -254,6 +259,10 @@ impl Links for Peers {
 
     fn dial_again(&self, node: NodeId, asked_at: Duration) {
         Self::dial_again(self, node, asked_at);
+    }
+
+    fn is_unreachable(&self, node: NodeId) -> bool {
+        Self::is_unreachable(self, node)
     }
 
     fn calls(&self, node: NodeId) -> Option<CallStream> {
@@ -275,6 +284,10 @@ pub enum LinkError {
 /// Forwarded requests, as the caller sees them.
 #[async_trait]
 pub trait Remote: Send + Sync {
+    /// See [`Peers::is_unreachable`]. Such a node is sent no request.
+    fn is_unreachable(&self, _node: NodeId) -> bool {
+        false
+    }
     async fn propose(
         &self,
         node: NodeId,

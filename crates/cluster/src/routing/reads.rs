@@ -9,7 +9,7 @@ use engram_proto::peer::{ReadLevel, ReadQuery, ReadRequest, Served, read_respons
 use super::pursuit::Pursuit;
 use super::refusal::Refusal;
 use super::splits::SPLIT;
-use super::{Deadline, Pauses, Router};
+use super::{Deadline, NO_MAJORITY, Pauses, Router};
 use crate::control::PartitionRecord;
 use crate::control::scaling::ReaderState;
 
@@ -79,13 +79,18 @@ impl Router {
     ) -> Result<Read, ReadError> {
         let (mut pursuit, mut pauses) = (Pursuit::default(), Pauses::default());
         let mut cause = "no node with a replica is known".to_owned();
+        let started = self.seams().clock.monotonic();
         loop {
             let replicas = self.replicas(place.id, place.group);
             if replicas.is_empty() {
                 return Err(self.gone(place.id));
             }
-            if deadline.has_passed(self.seams()) {
-                let leader = self.believed_leader(place.group);
+            let is_in_vain = self.waits_in_vain(place.group, started);
+            if is_in_vain || deadline.has_passed(self.seams()) {
+                if is_in_vain {
+                    cause = format!("{NO_MAJORITY}; {cause}");
+                }
+                let leader = self.leader_hint(place.group);
                 return Err(ReadError::Unavailable {
                     partition: place.id,
                     cause,
@@ -130,7 +135,7 @@ impl Router {
         at: &ReadAt,
         deadline: Deadline,
     ) -> Result<Read, ReadError> {
-        let mut pauses = Pauses::default();
+        let (mut pauses, started) = (Pauses::default(), self.seams().clock.monotonic());
         loop {
             let (mut cause, mut behind) = ("no node with a replica is known".to_owned(), false);
             let targets = self.nearest_first(place);
@@ -152,8 +157,8 @@ impl Router {
                 }
             }
             pauses.pause(self.seams(), deadline).await;
-            if deadline.has_passed(self.seams()) {
-                let (partition, leader) = (place.id, self.believed_leader(place.group));
+            if deadline.has_passed(self.seams()) || self.waits_in_vain(place.group, started) {
+                let (partition, leader) = (place.id, self.leader_hint(place.group));
                 return Err(match behind {
                     true => ReadError::Behind { partition, cause },
                     false => ReadError::Unavailable {

@@ -14,7 +14,7 @@ use super::pursuit::Pursuit;
 use super::refusal::Refusal;
 use super::splits::SPLIT;
 use super::transactions::{blocking_directory, is_futile_to_repeat, is_unannounced};
-use super::{Deadline, Pauses, Router};
+use super::{Deadline, NO_MAJORITY, Pauses, Router};
 use crate::control::PartitionRecord;
 
 /// Why a write was not answered with what it did.
@@ -118,7 +118,7 @@ impl Router {
             }
             let target = pursuit.target(self.believed_leader(place.group), &replicas);
             let Some(target) = target else { continue };
-            let mut pause = true;
+            let (mut pause, mut needs_all) = (true, false);
             match self
                 .attempt(target, place.id, command, self.attempt_wait(deadline))
                 .await
@@ -127,14 +127,14 @@ impl Router {
                     cause = "the first write of a property `_id` needs all partitions".to_owned();
                     match self.announce_id_properties(place, deadline).await {
                         Ok(()) => pause = false,
-                        Err(refusal) => cause = format!("{cause}: {refusal}"),
+                        Err(refusal) => (cause, needs_all) = (format!("{cause}: {refusal}"), true),
                     }
                 }
                 Ok(Ok(applied)) if let Some(epoch) = blocking_directory(&applied) => {
                     cause = "closing the directory of unique values needs all partitions".into();
                     match self.close_directory(place, epoch, deadline).await {
                         Ok(()) => pause = false,
-                        Err(refusal) => cause = format!("{cause}: {refusal}"),
+                        Err(refusal) => (cause, needs_all) = (format!("{cause}: {refusal}"), true),
                     }
                 }
                 Ok(Ok(applied)) => {
@@ -176,6 +176,15 @@ impl Router {
                 // The first attempt may have left its mark: contributions say so.
                 write.retried |= open;
             }
+            if needs_all
+                && (self.map().partition(place.id)).is_some_and(|it| self.lacks_a_partition(it.0))
+            {
+                return Err(self.give_up(place, open, started, &last, cause, false));
+            }
+            if self.waits_in_vain(place.group, started) {
+                let cause = format!("{NO_MAJORITY}; {cause}");
+                return Err(self.give_up(place, open, started, &last, cause, false));
+            }
             if pause {
                 self.pause(place.group, &mut pauses, deadline).await;
             }
@@ -192,7 +201,7 @@ impl Router {
         gone: bool,
     ) -> WriteError {
         let partition = place.id;
-        let leader = self.believed_leader(place.group);
+        let leader = self.leader_hint(place.group);
         if open {
             let waited = self.seams().clock.monotonic().saturating_sub(started);
             return WriteError::Unknown {

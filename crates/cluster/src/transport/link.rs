@@ -198,6 +198,11 @@ impl Link {
         None
     }
 
+    /// Moves the stream to a new connection.
+    pub(crate) fn reopen(&self) {
+        self.silent_since.send_replace(self.seams.clock.monotonic());
+    }
+
     /// Whether the node's last answer to a heartbeat said that its disk is full.
     pub(crate) fn is_disk_full(&self) -> bool {
         self.waiting.is_disk_full.load(Ordering::Relaxed)

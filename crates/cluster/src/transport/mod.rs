@@ -8,6 +8,7 @@
 mod calls;
 pub mod clocks;
 pub mod connections;
+mod detour;
 mod incoming;
 mod link;
 mod pace;
@@ -17,12 +18,13 @@ mod stamp;
 
 #[doc(hidden)]
 pub use calls::{CALLS_PREFACE, CallHandler, CallService, CallStream};
+pub use detour::DETOUR_PREFACE;
 pub use incoming::{Incoming, incoming};
 pub use link::{CallError, Link, Links};
 pub use pace::Pace;
 #[doc(hidden)]
 pub use peers::HTTP2_FRAME_BYTES;
-pub use peers::{MESSAGE_BYTES_MAX, Peers, UnknownNode};
+pub use peers::{MAJORITY_WAIT, MESSAGE_BYTES_MAX, Peers, UnknownNode, Way, lacks_majority};
 pub use service::{Pulse, RaftHandler, RaftService, SnapshotReceiver};
 pub use stamp::{CLUSTER_HEADER, PeerChannel, Stamp, cluster_text};
 

@@ -1,18 +1,22 @@
 //! Channels to other nodes, one per node, shared by all that talk to it.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engram_core::types::NodeId;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
+use tokio_util::sync::CancellationToken;
 use tonic::service::interceptor::InterceptedService;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
-use super::CallStream;
+use super::connections::Connection;
+use super::detour::{self, Abandonable};
 use super::stamp::{PeerChannel, Stamp};
-use crate::seams::Seams;
+use super::{CallStream, Incoming};
+use crate::seams::{BoxFuture, Seams, Stream};
 
 /// Greatest message on the peer port, in bytes: an entry of the greatest size and its frame.
 pub const MESSAGE_BYTES_MAX: usize = 32 << 20;
@@ -33,10 +37,33 @@ const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// those, with all calls on it: between nodes that trust each other it does not.
 const GIVEN_UP_CALLS_MAX: usize = 1_024;
 
+/// How long a call waits for a majority that is known to be unreachable. Without it, retries would spin.
+pub const MAJORITY_WAIT: Duration = Duration::from_millis(500);
+
+/// Whether too many of these voters are unreachable for the rest to be a majority.
+pub fn lacks_majority(
+    voters: impl ExactSizeIterator<Item = NodeId>,
+    is_unreachable: impl Fn(NodeId) -> bool,
+) -> bool {
+    let all = voters.len();
+    all > 0 && 2 * voters.filter(|it| is_unreachable(*it)).count() >= all
+}
+
+/// How connections reach a node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Way {
+    #[default]
+    Direct,
+    /// This third node passes them on.
+    Through(NodeId),
+}
+
 /// No address is known for a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("no peer address is known for node {0}")]
 pub struct UnknownNode(pub NodeId);
+
+pub(super) type Connecting = BoxFuture<io::Result<Box<dyn Stream>>>;
 
 /// All nodes that this one may talk to. Clones share it.
 #[derive(Clone)]
@@ -53,8 +80,13 @@ struct Shared {
     nodes: Mutex<BTreeMap<NodeId, Peer>>,
 }
 
+#[derive(Default)]
 struct Peer {
     address: String,
+    way: Way,
+    is_unreachable: bool,
+    /// Ends the connections that were made so far.
+    abandon: CancellationToken,
     /// Made when it is first asked for.
     channel: Option<Dialled>,
 }
@@ -102,7 +134,7 @@ impl Peers {
                 node,
                 Peer {
                     address,
-                    channel: None,
+                    ..Peer::default()
                 },
             );
         }
@@ -116,7 +148,7 @@ impl Peers {
         let mut nodes = self.shared.nodes.lock();
         nodes.entry(node).or_insert_with(|| Peer {
             address: address.to_owned(),
-            channel: None,
+            ..Peer::default()
         });
     }
 
@@ -138,19 +170,19 @@ impl Peers {
     /// # Errors
     /// [`UnknownNode`] when no address was set.
     pub fn channel(&self, node: NodeId) -> Result<PeerChannel, UnknownNode> {
-        self.with_dialled(node, |dialled, _| dialled.channel.clone())
+        self.with_dialled(node, |dialled| dialled.channel.clone())
     }
 
     /// The stream for short calls to a node. `None` when no address was set.
     #[doc(hidden)]
     #[must_use]
     pub fn calls(&self, node: NodeId) -> Option<CallStream> {
-        let stream = self.with_dialled(node, |Dialled { channel, calls, .. }, address| {
+        let stream = self.with_dialled(node, |Dialled { channel, calls, .. }| {
             calls.take_if(|it| it.is_broken());
             let open = || {
                 // Frames have only the TLS of the network seam.
                 let cluster = self.shared.cluster.filter(|_| self.shared.tls.is_none());
-                let in_frames = cluster.map(|cluster| (address.to_owned(), cluster));
+                let in_frames = cluster.map(|cluster| (self.connect(node), cluster));
                 CallStream::open(&self.shared.seams, channel.clone(), in_frames)
             };
             calls.get_or_insert_with(open).clone()
@@ -161,17 +193,116 @@ impl Peers {
     fn with_dialled<T>(
         &self,
         node: NodeId,
-        take: impl FnOnce(&mut Dialled, &str) -> T,
+        take: impl FnOnce(&mut Dialled) -> T,
     ) -> Result<T, UnknownNode> {
         let mut nodes = self.shared.nodes.lock();
         let peer = nodes.get_mut(&node).ok_or(UnknownNode(node))?;
         let address = &peer.address;
+        // The channel is a part of what it would keep alive.
+        let weak = Arc::downgrade(&self.shared);
+        let connect = move || match weak.upgrade() {
+            Some(shared) => Self { shared }.connect(node),
+            None => Box::pin(std::future::ready(Err(detour::abandoned()))),
+        };
         let dialled = peer.channel.get_or_insert_with(|| Dialled {
-            channel: self.channel_to(address),
+            channel: self.channel_over(address, connect),
             at: self.shared.seams.clock.monotonic(),
             calls: None,
         });
-        Ok(take(dialled, address))
+        Ok(take(dialled))
+    }
+
+    /// A new connection to a node, on the way that it has when the future is first polled.
+    fn connect(&self, node: NodeId) -> Connecting {
+        let peers = self.clone();
+        Box::pin(async move {
+            let known = peers.with_peer(node, |it| (it.way, it.abandon.clone()));
+            let (way, abandon) = known.ok_or_else(|| io::Error::other(UnknownNode(node)))?;
+            let dialled = abandon.run_until_cancelled(peers.dial(node, way)).await;
+            let stream = dialled.ok_or_else(detour::abandoned)??;
+            let given_up = Box::pin(abandon.cancelled_owned());
+            Ok(Box::new(Abandonable { stream, given_up }) as Box<dyn Stream>)
+        })
+    }
+
+    async fn dial(&self, node: NodeId, way: Way) -> io::Result<Box<dyn Stream>> {
+        let first = match way {
+            Way::Direct => node,
+            Way::Through(third) => third,
+        };
+        let address = self.address(first);
+        let address = address.ok_or_else(|| io::Error::other(UnknownNode(first)))?;
+        let mut stream = self.shared.seams.net.connect(&address).await?;
+        if first != node {
+            detour::greet(&mut *stream, self.cluster(), node).await?;
+        }
+        Ok(stream)
+    }
+
+    fn cluster(&self) -> [u8; 16] {
+        self.shared.cluster.unwrap_or_default()
+    }
+
+    fn with_peer<T>(&self, node: NodeId, take: impl FnOnce(&mut Peer) -> T) -> Option<T> {
+        self.shared.nodes.lock().get_mut(&node).map(take)
+    }
+
+    /// Succeeds once the node itself has answered on that way. It has no time limit.
+    pub(crate) async fn probe(&self, node: NodeId, way: Way) -> io::Result<()> {
+        let mut stream = self.dial(node, way).await?;
+        detour::greet(&mut *stream, self.cluster(), node).await
+    }
+
+    /// Serves a connection that begins with [`DETOUR_PREFACE`](super::DETOUR_PREFACE). The listener has checked the
+    /// caller's certificate.
+    #[must_use]
+    pub fn serve_detour(
+        &self,
+        mut near: Incoming,
+        connection: Connection,
+    ) -> BoxFuture<io::Result<()>> {
+        let peers = self.clone();
+        Box::pin(async move {
+            let target = detour::read_greeting(&mut near, peers.cluster()).await?;
+            if target == peers.local() {
+                return detour::accept(&mut near).await;
+            }
+            let _in_use = connection.call();
+            let (seams, far) = (&peers.shared.seams, peers.dial(target, Way::Direct));
+            let far = seams.timeout(CONNECT_TIMEOUT, far).await;
+            let far = far.map_err(io::Error::other)??;
+            detour::accept(&mut near).await?;
+            detour::pass_on(near, far).await
+        })
+    }
+
+    pub(crate) fn way(&self, node: NodeId) -> Way {
+        self.with_peer(node, |it| it.way).unwrap_or_default()
+    }
+
+    /// Calls that are under way keep their connections.
+    pub(crate) fn set_way(&self, node: NodeId, way: Way) {
+        self.with_peer(node, |it| (it.way, it.channel) = (way, None));
+    }
+
+    /// Ends the connections to a node, so that the calls on them fail now instead of at their deadlines.
+    pub(crate) fn abandon_connections(&self, node: NodeId) {
+        self.with_peer(node, |it| {
+            it.channel = None;
+            std::mem::take(&mut it.abandon).cancel();
+        });
+    }
+
+    /// Whether the node has answered no heartbeat for seconds, on any way.
+    #[must_use]
+    pub fn is_unreachable(&self, node: NodeId) -> bool {
+        self.with_peer(node, |it| it.is_unreachable) == Some(true)
+    }
+
+    /// Returns whether that is news.
+    pub(crate) fn set_unreachable(&self, node: NodeId, is_unreachable: bool) -> bool {
+        let replace = |it: &mut Peer| std::mem::replace(&mut it.is_unreachable, is_unreachable);
+        self.with_peer(node, replace) == Some(!is_unreachable)
     }
 
     /// What was asked at `asked_at` has no answer: whoever asks next gets a new connection. A network
@@ -191,6 +322,18 @@ impl Peers {
     /// fails when the channel is used.
     #[must_use]
     pub fn channel_to(&self, address: &str) -> PeerChannel {
+        let (net, target) = (Arc::clone(&self.shared.seams.net), address.to_owned());
+        self.channel_over(address, move || {
+            let (net, target) = (Arc::clone(&net), target.clone());
+            Box::pin(async move { net.connect(&target).await })
+        })
+    }
+
+    fn channel_over(
+        &self,
+        address: &str,
+        connect: impl Fn() -> Connecting + Send + 'static,
+    ) -> PeerChannel {
         let scheme = if self.shared.tls.is_some() {
             "https"
         } else {
@@ -215,11 +358,10 @@ impl Peers {
                 Err(error) => tracing::error!(%error, "peer TLS configuration is unusable"),
             }
         }
-        let (seams, address) = (self.shared.seams.clone(), address.to_owned());
         let channel =
             endpoint.connect_with_connector_lazy(tower::service_fn(move |_: http::Uri| {
-                let (net, address) = (Arc::clone(&seams.net), address.clone());
-                async move { net.connect(&address).await.map(TokioIo::new) }
+                let connecting = connect();
+                async move { connecting.await.map(TokioIo::new) }
             }));
         InterceptedService::new(channel, self.shared.stamp.clone())
     }

@@ -106,7 +106,7 @@ readers! {
     "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
     "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
     "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
-    "plain-ids": base::directory::filling::PlainIdsQuery => bool, Record;
+    "plain-ids": base::directory::filling::PlainIdsQuery => engram_core::partition::StoredIds, Record;
     "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;

@@ -186,6 +186,7 @@ impl Services {
         self.start_history_upkeep();
         self.start_transaction_recovery();
         self.start_closing_for_scopes();
+        self.start_preparing_lookups();
         self.start_closing_after_repair();
         self.start_splits();
         self.start_automatic_splits();

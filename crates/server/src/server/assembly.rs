@@ -292,6 +292,8 @@ impl Parts {
             storage: Arc::clone(&self.storage),
             replicas: Arc::clone(&core.replicas),
             tls: self.tls.clone(),
+            clock: Arc::clone(&self.seams.clock),
+            unserved: Mutex::default(),
             // Local mode lets no call in before its logs are applied.
             starting: Mutex::new((!self.is_local).then(|| "the node is starting".to_owned())),
         });

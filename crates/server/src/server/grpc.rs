@@ -13,7 +13,9 @@ use engram_cluster::config::Config;
 use engram_cluster::seams::{BoxFuture, Listener as _, Seams};
 use engram_cluster::telemetry::Observed;
 use engram_cluster::transport::connections::{ACCEPT_PAUSE, Connection, Gate};
-use engram_cluster::transport::{CALLS_PREFACE, CallService, HTTP2_FRAME_BYTES, Incoming};
+use engram_cluster::transport::{
+    CALLS_PREFACE, CallService, DETOUR_PREFACE, HTTP2_FRAME_BYTES, Incoming, Peers,
+};
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufReadExt as _, BufReader};
@@ -153,12 +155,12 @@ fn guarded(
     }))
 }
 
-/// As [`client_port`], for the port on which nodes of `cluster` talk to each other. `calls` serves their short
-/// calls in frames.
+/// As [`client_port`], for the port on which nodes of `cluster` talk to each other. A `member` also serves their
+/// short calls in frames, and their detours.
 pub fn peer_port<S>(
     seams: &Seams,
     gate: Gate,
-    (routes, calls): (S, Option<CallService>),
+    (routes, member): (S, Option<(CallService, Peers)>),
     security: &Security,
     cluster: [u8; 16],
     stops: &Stops,
@@ -186,10 +188,12 @@ where
     let service = security.peer_guard(cluster).layer(routes);
     let mut serve_one = one_by_one(server, service);
     // Frames rely on the listener to check certificates, so they are off where the guard has to.
-    if let Some(calls) = calls.filter(|_| security.peer_server().is_none()) {
+    if let Some((calls, peers)) = member.filter(|_| security.peer_server().is_none()) {
         let framed =
             move |incoming, connection, _| calls.serve_frames(incoming, Some(connection), cluster);
         serve_one = or_framed(serve_one, CALLS_PREFACE[0], framed);
+        let detour = move |incoming, connection, _| peers.serve_detour(incoming, connection);
+        serve_one = or_framed(serve_one, DETOUR_PREFACE[0], detour);
     }
     serve(seams.clone(), gate, serve_one, stops.clone())
 }

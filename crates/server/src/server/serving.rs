@@ -45,7 +45,7 @@ impl Parts {
         let cluster = self.member().cluster.0;
         let gate = self.gate(listener, Port::Peer);
         let calls = CallService::new(self.seams.clone(), services.call_handler());
-        let routes = (routes, Some(calls));
+        let routes = (routes, Some((calls, core.peers.clone())));
         let port = grpc::peer_port(&self.seams, gate, routes, &self.security, cluster, &stops);
         let (running, done) = mpsc::channel(1);
         self.spawn_port("peer-port", port, running);

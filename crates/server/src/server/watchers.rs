@@ -12,7 +12,7 @@ use engram_cluster::control::{
 };
 use engram_cluster::liveness::{BEAT_PERIOD, Heartbeats};
 use engram_cluster::replica::Replicas;
-use engram_cluster::seams::Seams;
+use engram_cluster::seams::{Clock, Seams};
 use engram_cluster::transport::Peers;
 use engram_core::storage::Storage;
 use engram_core::types::{GroupId, NodeId, PartitionId};
@@ -30,6 +30,8 @@ const REGISTER_WAIT: Duration = Duration::from_secs(5);
 const REGISTER_PAUSE: Duration = Duration::from_millis(500);
 /// How often the health service is told how the node is.
 const HEALTH_PERIOD: Duration = Duration::from_millis(400);
+/// How long a group may be starting or electing before the node is unready.
+const ELECTION_GRACE: Duration = Duration::from_secs(3);
 
 /// Partitions of a group that a change of its leader is logged for.
 const LOGGED_PARTITIONS: usize = 256;
@@ -192,11 +194,36 @@ pub struct NodeHealth {
     pub storage: Arc<dyn Storage>,
     pub replicas: Arc<Replicas>,
     pub tls: Option<LiveTls>,
+    pub clock: Arc<dyn Clock>,
+    /// Since when each group here is not started, or has no known leader.
+    pub unserved: Mutex<BTreeMap<GroupId, Duration>>,
     /// What the first catch-up is waiting for, until it has ended.
     pub starting: Mutex<Option<String>>,
 }
 
 impl NodeHealth {
+    /// Fails if a group here has not been started, or has had no known leader, for as long as `grace`.
+    fn check_groups(&self, map: &ClusterMap, grace: Duration) -> Result<(), String> {
+        let mut unserved = self.unserved.lock();
+        let (local, now) = (self.plane.local(), self.clock.monotonic());
+        let here = map
+            .groups
+            .values()
+            .filter(|it| it.replicas.contains(&local));
+        let groups = here.map(|it| it.id).chain([GroupId::CONTROL]);
+        let leaderless = groups.filter(|it| self.consensus.leadership(*it).leader.is_none());
+        *unserved = leaderless
+            .map(|it| (it, unserved.get(&it).copied().unwrap_or(now)))
+            .collect();
+        match unserved.iter().find(|(_, since)| now >= **since + grace) {
+            None => Ok(()),
+            Some((group, _)) if self.consensus.groups().contains(group) => {
+                Err(format!("group {group} has no known leader"))
+            }
+            Some((group, _)) => Err(format!("the replica of group {group} is not started yet")),
+        }
+    }
+
     /// The partitions that have metrics of their own, with the bytes and the counts of their vector indexes.
     fn labelled(&self, map: &ClusterMap) -> BTreeMap<PartitionId, (u64, [u64; 3])> {
         let open = self.replicas.open_partitions().into_iter().map(|(_, it)| {
@@ -267,19 +294,15 @@ impl Health for NodeHealth {
                 "the replica of group {group} has stopped: {reason}"
             ));
         }
-        let running: BTreeSet<GroupId> = self.consensus.groups().into_iter().collect();
-        let here = map
-            .groups
-            .values()
-            .filter(|group| group.replicas.contains(&local));
-        for group in here.map(|group| group.id).chain([GroupId::CONTROL]) {
-            if !running.contains(&group) {
-                return Err(format!("the replica of group {group} is not started yet"));
-            }
-            if self.consensus.leadership(group).leader.is_none() {
-                return Err(format!("group {group} has no known leader"));
-            }
+        let grace = match starting {
+            Some(_) => Duration::ZERO,
+            None => ELECTION_GRACE,
+        };
+        let groups = self.check_groups(&map, grace);
+        if self.plane.is_cut_off() {
+            return Err("this node cannot reach a majority of the cluster".into());
         }
+        groups?;
         starting.map_or(Ok(()), Err)
     }
 

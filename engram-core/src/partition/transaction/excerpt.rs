@@ -63,6 +63,17 @@ pub struct Excerpt {
     pub premises: Premises,
 }
 
+/// Whether a partition has memories with a property `_id`, which a lookup by id has to find too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StoredIds {
+    /// It has none, and can get none without an announcement.
+    Plain,
+    /// It is empty, and a bulk load may bring some.
+    Loadable,
+    Announced,
+    Unannounced,
+}
+
 /// What decides whether a space can have a directory.
 #[doc(hidden)]
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -290,21 +301,26 @@ impl Partition {
         stored.check().map(|()| page)
     }
 
-    /// May block. Whether it has no property `_id`, and can get none without an announcement, as by a bulk load.
+    /// May block.
     ///
     /// # Errors
     /// When storage or an index cannot be read.
-    #[doc(hidden)]
-    pub fn has_plain_ids(&self) -> Result<bool, StorageError> {
+    pub fn stored_ids(&self) -> Result<StoredIds, StorageError> {
         if matches!(self.load_state(), LoadState::Fresh) {
-            return Ok(false);
+            return Ok(StoredIds::Loadable);
         }
         let stored = self.record_view().logged(0);
+        if stored.has_id_properties {
+            return Ok(StoredIds::Announced);
+        }
         let lookup = Lookup {
             property: Some((ID_PROPERTY.to_owned(), ValueTest::Exists)),
             ..Lookup::default()
         };
-        let is_plain = !stored.has_id_properties && stored.find_page(&lookup, None, 1)?.is_empty();
-        stored.check().map(|()| is_plain)
+        let ids = match stored.find_page(&lookup, None, 1)?.is_empty() {
+            true => StoredIds::Plain,
+            false => StoredIds::Unannounced,
+        };
+        stored.check().map(|()| ids)
     }
 }

@@ -29,7 +29,7 @@ pub use copies::StoredSchema;
 pub use directory::home_slot;
 pub use duplicates::{Duplicate, DuplicateAnswer, DuplicateQuestion, ValueHolders};
 pub use edges::Neighbor;
-pub use excerpt::{DirectoryStatus, Excerpt, Excerpted, ScannedValues, Sought};
+pub use excerpt::{DirectoryStatus, Excerpt, Excerpted, ScannedValues, Sought, StoredIds};
 pub(super) use id_properties::announcement;
 pub use question::{GraphAnswer, GraphEdge, GraphNode, GraphQuestion, GraphSummary};
 pub use records::{WholeEdge, WholeMemory, WholeRecord};

@@ -6,6 +6,7 @@ mod keys;
 mod limits;
 mod load_csv;
 mod moving_in;
+mod outages;
 mod protocol;
 mod replies;
 mod settings;

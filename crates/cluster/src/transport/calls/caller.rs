@@ -19,7 +19,7 @@ use super::{ANSWER_BYTES_MAX, NOTICE, QUEUED_MAX, REQUEST_BYTES_MAX};
 use crate::seams::{Seams, Stream};
 use crate::telemetry;
 use crate::transport::PeerChannel;
-use crate::transport::peers::CONNECT_TIMEOUT;
+use crate::transport::peers::{CONNECT_TIMEOUT, Connecting};
 
 /// Clones share the stream. It ends when all are gone and their calls are answered.
 #[derive(Clone)]
@@ -61,12 +61,12 @@ impl Drop for Pending<'_> {
 }
 
 impl CallStream {
-    /// Calls may be made at once, and are sent when the stream is open. With the node's address and its cluster,
+    /// Calls may be made at once, and are sent when the stream is open. With a connection to the node and its cluster,
     /// frames are tried before the `channel`.
     pub(in crate::transport) fn open(
         seams: &Seams,
         channel: PeerChannel,
-        in_frames: Option<(String, [u8; 16])>,
+        in_frames: Option<(Connecting, [u8; 16])>,
     ) -> Self {
         let (queue, queued) = mpsc::channel(QUEUED_MAX);
         let state = Arc::new(Mutex::new(State::default()));
@@ -75,9 +75,8 @@ impl CallStream {
         seams.spawn("peer calls", async move {
             let seams = &own_seams;
             let connection = match in_frames {
-                Some((address, cluster)) => {
-                    let connected =
-                        seams.timeout(CONNECT_TIMEOUT, connect(seams, &address, cluster));
+                Some((connecting, cluster)) => {
+                    let connected = seams.timeout(CONNECT_TIMEOUT, connect(connecting, cluster));
                     connected.await.ok().and_then(Result::ok)
                 }
                 None => None,
@@ -145,8 +144,8 @@ impl CallStream {
     }
 }
 
-async fn connect(seams: &Seams, address: &str, cluster: [u8; 16]) -> io::Result<Box<dyn Stream>> {
-    let mut connection = seams.net.connect(address).await?;
+async fn connect(connecting: Connecting, cluster: [u8; 16]) -> io::Result<Box<dyn Stream>> {
+    let mut connection = connecting.await?;
     connection.write_all(&greeting(cluster)).await?;
     connection.flush().await?;
     match connection.read_u8().await? {

@@ -24,6 +24,7 @@ use super::directory::digests_in;
 use super::failure::Failure;
 use super::partition_read::PartitionRead;
 use super::reads::linearizable;
+use super::views::unavailable;
 use super::writes::write_of;
 
 /// How long a write waits before it asks again about a lock on its unique values.
@@ -229,11 +230,17 @@ impl Claimant<'_> {
             .first()
             .is_some_and(|it| it.1 == OpOutcome::DONE)
         {
-            if self.enter(&applied).await.is_ok() {
+            let Err(refusal) = self.enter(&applied).await else {
                 return Ok(Some(id));
-            }
+            };
             self.release(id).await;
-            return Ok(None);
+            let map = self.base.router().map();
+            return match map.partition(self.place.id) {
+                Some((space, _)) if self.base.router().lacks_a_partition(space) => {
+                    Err(unavailable(self.place.id, refusal.to_string()))
+                }
+                _ => Ok(None),
+            };
         }
         self.base
             .router()

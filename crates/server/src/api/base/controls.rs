@@ -55,6 +55,11 @@ pub trait Controls: Send + Sync {
 
     /// Who votes in the control plane, as far as this node knows.
     fn voters(&self) -> BTreeSet<NodeId>;
+
+    /// Whether this node cannot reach a majority of them.
+    fn is_cut_off(&self) -> bool {
+        false
+    }
 }
 
 /// Why a control command has no answer.
@@ -78,7 +83,7 @@ impl Controls for ControlPlane {
             .await
             .map_err(|error| ControlFailure {
                 unknown: matches!(error, ControlError::Unknown { .. }),
-                leader: Self::leader(self),
+                leader: Self::leader(self).filter(|_| !Self::is_cut_off(self)),
                 reason: error.to_string(),
             })
     }
@@ -89,5 +94,9 @@ impl Controls for ControlPlane {
 
     fn voters(&self) -> BTreeSet<NodeId> {
         Self::voters(self)
+    }
+
+    fn is_cut_off(&self) -> bool {
+        Self::is_cut_off(self)
     }
 }

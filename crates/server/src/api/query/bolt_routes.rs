@@ -33,6 +33,8 @@ pub(crate) struct BoltRoutes {
 struct Hosts {
     writers: BTreeSet<NodeId>,
     readers: BTreeSet<NodeId>,
+    /// This node reaches a majority of each of its partitions.
+    are_reached: bool,
 }
 
 impl QueryRoom {
@@ -41,9 +43,17 @@ impl QueryRoom {
         self.queries.bolt_address.get_or_init(|| address);
     }
 
-    /// A space that the caller may not see is routed like one that does not exist.
-    pub(crate) async fn bolt_routes(&self, name: &str, caller: &Principal) -> BoltRoutes {
-        let Hosts { writers, readers } = self.hosts_of(name, caller);
+    /// A space that the caller may not see is routed like one that does not exist. `None` if this node is cut off from the
+    /// majority and cannot serve the space, so that the driver asks another.
+    pub(crate) async fn bolt_routes(&self, name: &str, caller: &Principal) -> Option<BoltRoutes> {
+        let Hosts {
+            writers,
+            readers,
+            are_reached,
+        } = self.hosts_of(name, caller);
+        if self.inner.controls.is_cut_off() && !are_reached {
+            return None;
+        }
         let (local, map) = (self.router().local(), self.router().map());
         let mut nodes = Vec::new();
         for node in writers
@@ -71,11 +81,11 @@ impl QueryRoom {
         };
         let routers = Vec::from_iter(addresses.iter().flatten().cloned());
         let readers = addresses_of(&readers).unwrap_or_else(|| routers.clone());
-        BoltRoutes {
+        Some(BoltRoutes {
             writers: addresses_of(&writers).unwrap_or_else(|| readers.clone()),
             routers,
             readers,
-        }
+        })
     }
 
     fn hosts_of(&self, database: &str, caller: &Principal) -> Hosts {
@@ -88,6 +98,7 @@ impl QueryRoom {
             Some(scope) => vec![space.partition_of(scope.slot())],
             None => space.partitions.clone(),
         };
+        hosts.are_reached = !(places.iter()).any(|it| self.router().lacks_majority(it.group));
         for place in &places {
             hosts.readers.extend(map.serving(place.group));
             let voters = map.replicas(place.group);
@@ -117,7 +128,8 @@ impl QueryRoom {
     }
 }
 
-/// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port.
+/// It takes `google.protobuf.Empty`, and returns a `google.protobuf.StringValue` that is empty without a Bolt port,
+/// and on a node that is cut off from the majority.
 #[derive(Clone)]
 pub(in crate::api) struct GetBoltAddress(pub QueryRoom);
 
@@ -128,6 +140,8 @@ impl PeerMethod for GetBoltAddress {
     type Response = String;
 
     fn answer(self, (): ()) -> BoxFuture<Result<String, Status>> {
-        Box::pin(ready(Ok(self.0.own_bolt_address().unwrap_or_default())))
+        let address = self.0.own_bolt_address();
+        let address = address.filter(|_| !self.0.inner.controls.is_cut_off());
+        Box::pin(ready(Ok(address.unwrap_or_default())))
     }
 }

@@ -35,6 +35,9 @@ const ROOMY_BYTES: u64 = 16 * COMMAND_BYTES_MAX as u64;
 impl Link {
     pub async fn commit(&self, mut draft: Draft) -> Result<Positions, Failure> {
         self.work.as_ref().map_or(Ok(()), |it| it.begin_commit())?;
+        let is_divided = draft.space.partitions.len() > 1;
+        let constrained =
+            (is_divided && draft.catch_up.is_some()).then_some(draft.space.config.space);
         let committed = match (draft.catch_up.take(), self.commit_once(draft).await) {
             (Some(catch_up), Err(Failure::Query(QueryFailure::Conflict))) => {
                 Box::pin(catch_up.commit(self)).await
@@ -50,6 +53,9 @@ impl Link {
             work.resume();
         }
         self.audit_schema_changes(failure);
+        if let Some(space) = constrained.filter(|_| committed.is_ok()) {
+            Box::pin(self.services.list_new_constraint(space, self.deadline())).await;
+        }
         committed
     }
 

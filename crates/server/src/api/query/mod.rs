@@ -220,9 +220,16 @@ impl QueryRoom {
             link.renew_with_batches(client_waits);
         }
         let measured = link.begin_statement(&statement.prepared);
+        let mut may_try_excerpt = true;
         loop {
             match self.attempt_alone(link, statement).await {
                 Ok(reply) => return measured.end(Ok(reply)),
+                // The partition may have gone down unnoticed, before this attempt or during it.
+                Err(Failure::Read(ReadError::Unavailable { .. }))
+                    if std::mem::take(&mut may_try_excerpt)
+                        && !link.is_streaming()
+                        && !link.deadline().has_passed(link.seams())
+                        && point::needs_excerpt(self, &link.space, statement) => {}
                 Err(failure) => Box::pin(link.await_rerun(failure)).await?,
             }
         }

@@ -17,7 +17,7 @@ use super::changes::Draft;
 use super::link::Link;
 use super::running::Running;
 use super::snapshot::Snapshot;
-use super::{Reply, Statement};
+use super::{QueryRoom, Reply, Statement};
 use crate::api::base::directory::ExcerptQuery;
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::linearizable;
@@ -84,7 +84,7 @@ pub async fn open_point(
     statement: &Statement,
     may_write: bool,
 ) -> Result<Option<Box<Running>>, Failure> {
-    let Some(sought) = sought_by(link, space, statement) else {
+    let Some(sought) = sought_by(link, space, statement).await? else {
         return Ok(None);
     };
     let seeker = Seeker {
@@ -112,7 +112,18 @@ pub fn unless_beyond_excerpt<T>(
     }
 }
 
-fn sought_by(link: &Link, space: &SpaceRecord, statement: &Statement) -> Option<Sought> {
+/// Whether the statement is about one node, and a partition is down, so that only an excerpt can answer it.
+pub fn needs_excerpt(services: &QueryRoom, database: &str, statement: &Statement) -> bool {
+    let map = services.router().map();
+    statement.prepared.point(&statement.parameters).is_some()
+        && (map.space(database)).is_some_and(|it| services.router().lacks_a_partition(it))
+}
+
+async fn sought_by(
+    link: &Link,
+    space: &SpaceRecord,
+    statement: &Statement,
+) -> Result<Option<Sought>, Failure> {
     let services = &link.services;
     // A replica that lags may lack the entry of a value that another one shows.
     if space.partitions.len() == 1
@@ -120,15 +131,24 @@ fn sought_by(link: &Link, space: &SpaceRecord, statement: &Statement) -> Option<
         || !matches!(link.freshness, Freshness::Linearizable)
         || !services.spans_partitions()
     {
-        return None;
+        return Ok(None);
     }
-    let point = statement.prepared.point(&statement.parameters)?;
+    let Some(point) = statement.prepared.point(&statement.parameters) else {
+        return Ok(None);
+    };
     if let Some((_, id)) = point.values.iter().find(|it| it.0 == ID_FIELD) {
-        let id = MemoryId::new(id.as_str()?).ok()?;
-        return (services.has_plain_ids(space.config.space)).then_some(Sought::Id(id));
+        let id = id.as_str().and_then(|it| MemoryId::new(it).ok());
+        // A partition that is down has announced its properties `_id`, which the excerpt then shows.
+        let asks_one = services.has_plain_ids(space.config.space)
+            || services.router().lacks_a_partition(space);
+        return Ok(id.filter(|_| asks_one).map(Sought::Id));
     }
-    let claim = services.find_listed(space.config.space, |it| claim_under(it, &point));
-    claim.map(Sought::Unique)
+    let mut claim = services.find_listed(space.config.space, |it| claim_under(it, &point));
+    if claim.is_none() && services.router().lacks_a_partition(space) {
+        let keys = Box::pin(services.keys_in_reach(space, link.deadline())).await?;
+        claim = keys.iter().find_map(|it| claim_under(it, &point));
+    }
+    Ok(claim.map(Sought::Unique))
 }
 
 fn claim_under(constraint: &UniqueKey, point: &Point<'_>) -> Option<Claim> {
@@ -158,6 +178,9 @@ impl Seeker<'_> {
             Sought::Unique(claim) => claim.digest(),
         };
         let place = self.space.partition_of(home_slot(digest));
+        if self.link.services.router().lacks_majority(place.group) {
+            return self.ask_all_in_reach().await;
+        }
         for may_prune in [true, false] {
             let Some(home) = self.ask(place).await? else {
                 break;
@@ -184,6 +207,20 @@ impl Seeker<'_> {
             }
         }
         Ok(None)
+    }
+
+    /// Without its home, a unique value can still be found, but its absence cannot be shown.
+    async fn ask_all_in_reach(&self) -> Result<Option<Fetched>, Failure> {
+        let (router, mut asked) = (self.link.services.router(), Vec::new());
+        for place in &self.space.partitions {
+            if !router.lacks_majority(place.group) {
+                asked.push(self.ask(*place));
+            }
+        }
+        let all: Option<Vec<Fetched>> = try_join_all(asked).await?.into_iter().collect();
+        let mut holders = all.unwrap_or_default();
+        holders.retain(|it| !it.excerpt.nodes.is_empty());
+        Ok(holders.pop().filter(|_| holders.is_empty()))
     }
 
     /// The excerpts of those partitions in the home's entry that have the value.

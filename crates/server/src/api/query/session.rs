@@ -9,6 +9,7 @@ use engram_proto::v1;
 
 use super::databases::{Change, SYSTEM_DATABASE};
 use super::link::{Link, Owner};
+use super::point::needs_excerpt;
 use super::transactions::Purpose;
 use super::turns::Opening;
 use super::{Outlet, QueryRoom, Reply, Statement};
@@ -138,8 +139,10 @@ impl SessionTransaction {
                         false => Purpose::WritesIfPossible,
                     }
                 };
-                // A further statement can conflict on an excerpt, which a transaction that only reads must not.
-                let takes_excerpt = is_lone && statement.prepared.writes();
+                // A further statement can conflict on an excerpt, which a transaction that only reads must not, unless it
+                // would fail otherwise.
+                let takes_excerpt = (is_lone && statement.prepared.writes())
+                    || needs_excerpt(services, name, &statement);
                 let expected = (purpose, takes_excerpt.then_some(&statement));
                 let id = services.open_transaction(name.to_owned(), expected, deadline, caller);
                 none.insert(Open {

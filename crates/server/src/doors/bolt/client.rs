@@ -506,7 +506,8 @@ impl Caller {
                 .boxed()
             },
         );
-        let routes = routes.await.map_err(errors::unroutable)?;
+        let cut_off = || errors::unavailable("this node cannot reach a majority of the cluster");
+        let routes = (routes.await.map_err(errors::unroutable)?).ok_or_else(cut_off)?;
         let mut table = RoutingTable {
             database,
             lifetime: TABLE_LIFETIME,

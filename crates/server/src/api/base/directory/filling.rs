@@ -8,7 +8,7 @@ use std::time::Duration;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::partition::{
-    DirectoryStage, DirectoryStatus, Lock, Partition, ReadError, ScannedValues,
+    DirectoryStage, DirectoryStatus, Lock, Partition, ReadError, ScannedValues, StoredIds,
 };
 use engram_core::transaction::{DirectoryCommand, UniqueKey};
 use engram_core::types::{MemoryHash, SpaceId};
@@ -54,8 +54,8 @@ impl PartitionRead for ValuesQuery {
 pub(in crate::api) struct PlainIdsQuery;
 
 impl PartitionRead for PlainIdsQuery {
-    fn answer(&self, partition: &Partition) -> Result<bool, Refusal> {
-        Ok(partition.has_plain_ids().map_err(ReadError::from)?)
+    fn answer(&self, partition: &Partition) -> Result<StoredIds, Refusal> {
+        Ok(partition.stored_ids().map_err(ReadError::from)?)
     }
 
     /// A transaction cannot store the property.
@@ -72,7 +72,7 @@ pub(super) enum Looked {
 }
 
 /// The constraints whose keys are all top-level properties.
-fn wanted_keys(status: &DirectoryStatus) -> Vec<UniqueKey> {
+pub(super) fn wanted_keys(status: &DirectoryStatus) -> Vec<UniqueKey> {
     let is_property = |key: &String| !key.contains('.') && !NODE_FIELDS.contains(&key.as_str());
     let mut keys = status.constraints.clone();
     keys.retain(|it| it.keys.iter().all(is_property));
@@ -102,9 +102,27 @@ impl Base {
     }
 
     pub(super) async fn are_ids_plain(&self, space: SpaceId) -> Result<bool, Failure> {
-        let space = self.space_with_id(space)?;
-        let answers = self.answers_of((&space, &space.partitions), PlainIdsQuery);
-        Ok(!answers.await?.contains(&false))
+        let all = self.stored_ids(&self.space_with_id(space)?).await?;
+        Ok(all.iter().all(|it| *it == StoredIds::Plain))
+    }
+
+    pub(super) async fn stored_ids(&self, space: &SpaceRecord) -> Result<Vec<StoredIds>, Failure> {
+        (self.answers_of((space, &space.partitions), PlainIdsQuery)).await
+    }
+
+    /// The constraints that the directory serves according to one partition that this node reaches.
+    pub(in crate::api) async fn keys_in_reach(
+        &self,
+        space: &SpaceRecord,
+        deadline: Deadline,
+    ) -> Result<Vec<UniqueKey>, Failure> {
+        let is_reached = |it: &&PartitionRecord| !self.router().lacks_majority(it.group);
+        let Some(place) = space.partitions.iter().find(is_reached) else {
+            return Ok(Vec::new());
+        };
+        let reading = linearizable(space, deadline);
+        let status = Box::pin(self.read_one(&reading, *place, StatusQuery)).await?;
+        Ok(status.answer.directory.keys)
     }
 
     /// `served` is what this node has found last, unless a partition has contradicted it since.

@@ -1,17 +1,19 @@
 //! What a node has learnt of each space: the constraints that its directory serves, and whether ids are plain.
 //!
 //! Old knowledge costs a question in vain, because each partition confirms it with its answer. A node looks only after
-//! statements have missed it, so a space that gets none has no directory.
+//! statements have missed it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use engram_cluster::routing::Deadline;
 use engram_core::backoff::Backoff;
 use engram_core::partition::Sought;
 use engram_core::planted;
 use engram_core::transaction::UniqueKey;
 use engram_core::types::SpaceId;
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use super::JOB;
 use super::filling::Looked;
@@ -28,6 +30,8 @@ const PLAIN_IDS_PAUSE: Duration = Duration::from_secs(60);
 /// Between two attempts to fill one directory, since syncs or merges may keep closing it.
 const FILL_PAUSES: Backoff = Backoff::doubling(Duration::from_secs(1)).up_to(FILL_PAUSE_MAX);
 const FILL_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// How long `CREATE CONSTRAINT` waits for the directory. That of a larger space is completed in the background.
+const FILL_WAIT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub struct Known(Mutex<BTreeMap<SpaceId, OfSpace>>);
@@ -115,6 +119,40 @@ impl Base {
             }
             Sought::Id(_) => known.has_plain_ids = false,
         });
+    }
+
+    /// Fills the directory if it lacks a constraint. Attempts become rarer, since a scope may forbid it.
+    pub(super) async fn fill_directory(&self, space: SpaceId) {
+        let looks = self.with_known(space, |known, now| {
+            let is_due = known.for_keys.next_look != Duration::MAX && now >= known.next_fill;
+            if is_due {
+                (known.keys, known.for_keys.next_look) = (Vec::new(), Duration::MAX);
+            }
+            is_due
+        });
+        if looks {
+            Box::pin(self.clone().look_for_keys(space)).await;
+            self.with_known(space, |known, now| {
+                if known.keys.is_empty() && now >= known.next_fill {
+                    known.note_fill(now);
+                }
+            });
+        }
+    }
+
+    /// Fills the directory without the usual pause, and waits a little for it.
+    pub(in crate::api) async fn list_new_constraint(&self, space: SpaceId, deadline: Deadline) {
+        self.with_known(space, |known, now| {
+            (known.fills, known.next_fill) = (0, now)
+        });
+        let (base, (done, filled)) = (self.clone(), oneshot::channel());
+        self.job(JOB).spawn(Box::pin(async move {
+            base.fill_directory(space).await;
+            _ = done.send(());
+        }));
+        let seams = self.router().seams();
+        let wait = FILL_WAIT.min(deadline.left(seams) / 2);
+        _ = seams.timeout(wait, filled).await;
     }
 
     async fn look_for_keys(self, space: SpaceId) {

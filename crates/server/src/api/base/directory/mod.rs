@@ -4,6 +4,7 @@
 //! mod       the question of a statement, and the entries of a writer
 //! known     for which keys and ids this node asks, and when it looks again
 //! filling   opens the directory in all partitions, scans them, and completes it
+//! preparing fills it before the first lookup, and announces properties `_id`
 //! closing   closes it in the background
 //! ```
 //!
@@ -12,6 +13,7 @@
 mod closing;
 pub(in crate::api) mod filling;
 mod known;
+mod preparing;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -136,6 +136,10 @@ impl MemoriesRoom {
             let checked = self.check_stayed_unique(&begun.space, self.router().deadline(LOOK_WAIT));
             checked.await.map_err(refuse)?;
         }
+        if filled.iter().all(|(_, result)| result.is_ok()) {
+            let announced = self.announce_stored_ids(begun.space.config.space, false);
+            Box::pin(announced).await.map_err(refuse)?;
+        }
         if is_import && begun.space.config.dimension > 0 {
             Box::pin(self.await_links(&begun.space)).await;
         }
