@@ -159,7 +159,7 @@ SAMPLE_SIZE = 24
 FILL_SAMPLE = """\
 space create kept --dimension 4 --metric l2 --partitions 2 --replicas 1 --embedding-model toy@1
 space create fading --dimension 8 --metric dot --replicas 1 --half-life 24h \
---quantization int8 --m 8 --ef-construction 50 --refuse-local-fallback
+--quantization int8 --m 8 --ef-construction 50
 import kept --memories inputs/memories.jsonl --edges inputs/edges.jsonl
 remember kept gone --id gone --label temporary --property n=1 --edge is:m1=0.5
 forget kept gone

@@ -123,6 +123,7 @@ impl Splittable {
             metric: v1::Metric::L2.into(),
             partitions: 3,
             replicas: 3,
+            local_fallback: v1::LocalFallback::Allowed.into(),
             ..Default::default()
         };
         client.create_space(request).await?;
@@ -283,7 +284,7 @@ impl Splittable {
         })
     }
 
-    /// A client of the single node that asks for a majority. What its attempts at that leave on the
+    /// A client of the single node that names no durability. What its attempts at a majority leave on the
     /// way must not be carried out after the heal.
     fn fallback_worker(&self, place: usize, pace: Duration) -> Result<Worker, SplitError> {
         let client = self.cluster.client_of(ALONE)?;
@@ -292,7 +293,7 @@ impl Splittable {
             pace,
             client: client.with_deadline(FALLBACK_DEADLINE),
             side: Side::One,
-            durability: v1::Durability::Majority,
+            durability: v1::Durability::Unspecified,
             edges: vec![Edge::own(self.rounds, place)],
             random: Random::new(&[self.rounds as usize, NODES, place]),
         })
@@ -547,15 +548,13 @@ impl Worker {
         }
     }
 
-    /// Whether one replica's word was given although a majority was asked for: always so on the
-    /// single node's side. What was asked of one replica alone is never more.
+    /// Whether one replica's word was given although it was not asked for. That happens only on
+    /// the single node's side.
     fn fell_back(&self, answer: &v1::EdgeChangeResponse) -> Result<bool, SplitError> {
         let achieved = answer.durability();
         let is_possible = match self.side {
             Side::One => achieved == v1::Durability::Local,
-            Side::Other | Side::Before => {
-                achieved == self.durability || achieved == v1::Durability::Local
-            }
+            Side::Other | Side::Before => achieved == self.durability,
         };
         if !is_possible {
             return Err(SplitError::Durability {

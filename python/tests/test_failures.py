@@ -179,9 +179,7 @@ def test_a_writer_loses_and_doubles_nothing_while_nodes_are_killed(tmp_path, mon
         nodes, everywhere = start_cluster(stack, tmp_path)
         # The client is told of one node, and has to find the others.
         db = stack.enter_context(eg.connect(nodes[0].address, timeout=60))
-        space = db.space(
-            "s", create=True, dimension=1, partitions=3, replicas=3, local_fallback=False
-        )
+        space = db.space("s", create=True, dimension=1, partitions=3, replicas=3)
         space.remember_many([eg.Memory(id) for id in ("single", "stream", "target")])
         stop, written = threading.Event(), {"single": 0, "stream": 0}
 

@@ -36,7 +36,7 @@ test("behind a load balancer, a ticket admits one copy of a statement", async ()
 test("writers, a transaction and a watch lose and double nothing when their node dies", async () => {
   // The client is told of one node, and has to find the others.
   const db = await connect(nodes[0].url, PATIENT);
-  const space = await db.createSpace("faults", { partitions: 3, replicas: 3, local_fallback: "refused" });
+  const space = await db.createSpace("faults", { partitions: 3, replicas: 3 });
   for (const id of ["from", "to"]) await space.remember({ id });
   const watch = await space.watch({ filter: 'label = "written"' });
   const [seen, counts] = [[], [0, 0, 0]];

@@ -96,7 +96,7 @@ impl Rig {
             partitions,
             replicas,
             if_not_exists: true,
-            local_fallback: v1::LocalFallback::Refused.into(),
+            local_fallback: v1::LocalFallback::Allowed.into(),
             ..Default::default()
         };
         self.client.create_space(request).await.expect("created");
@@ -269,7 +269,7 @@ async fn a_space_comes_back_on_a_cluster_of_another_size() {
     assert_eq!(source.content("copy").await, before);
     let described = source.client.describe_space("copy").await;
     let copy = described.expect("described").space.expect("a space");
-    assert_eq!(copy.local_fallback(), v1::LocalFallback::Refused);
+    assert_eq!(copy.local_fallback(), v1::LocalFallback::Allowed);
     assert_eq!(source.exit_of(&beside), Some(4));
     assert_eq!(source.content("copy").await, before);
 

@@ -389,7 +389,7 @@ async fn the_printed_command_copies_settings_answers_and_times() {
             embedding_model: "it's a model".into(),
             decay: Some(v1::Decay { law: Some(law) }),
             quantization: v1::Quantization::Int8.into(),
-            local_fallback: v1::LocalFallback::Refused.into(),
+            local_fallback: v1::LocalFallback::Allowed.into(),
             if_not_exists: false,
             ..Default::default()
         };

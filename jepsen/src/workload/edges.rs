@@ -66,7 +66,11 @@ impl Workload for Edges {
     }
 
     async fn setup(&self, context: &Context<'_>) -> Result<()> {
-        context.create_space(2, 3).await?;
+        let request = v1::CreateSpaceRequest {
+            local_fallback: v1::LocalFallback::Allowed.into(),
+            ..context.space_request(2, 3)
+        };
+        context.create(request).await?;
         let ids = (0..SOURCES).map(source).chain([TARGET.to_owned()]);
         context.store(ids.map(|id| memory(id, String::new()))).await
     }
@@ -194,7 +198,7 @@ async fn apply(
     });
     let durability = match change.local {
         true => v1::Durability::Local.into(),
-        false => v1::Durability::Majority.into(),
+        false => v1::Durability::Unspecified.into(),
     };
     if f == "dissociate" {
         let request = v1::DissociateRequest {

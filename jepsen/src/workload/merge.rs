@@ -50,12 +50,7 @@ impl Workload for Merge {
     }
 
     async fn setup(&self, context: &Context<'_>) -> Result<()> {
-        // A merge takes only what the log has.
-        let request = v1::CreateSpaceRequest {
-            local_fallback: v1::LocalFallback::Refused.into(),
-            ..context.space_request(2, 3)
-        };
-        context.create(request).await?;
+        context.create_space(2, 3).await?;
         let ends = ENDS.map(|id| memory(id.to_owned(), id.to_owned()));
         context.store(ends.into_iter()).await
     }

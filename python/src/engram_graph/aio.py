@@ -134,8 +134,8 @@ class AsyncDatabase(Files, Tenancy):
             put_decay(request.decay, decay)
         if quantization := settings.get("quantization"):
             request.quantization = enum_number(pb.Quantization, "QUANTIZATION", quantization)
-        if not settings.get("local_fallback", True):
-            request.local_fallback = pb.LOCAL_FALLBACK_REFUSED
+        if settings.get("local_fallback"):
+            request.local_fallback = pb.LOCAL_FALLBACK_ALLOWED
         if "history" in settings:
             request.history_millis = retention_millis(settings["history"])
         if request.embedder:

@@ -833,7 +833,7 @@ fn observation(edge: &EdgeName, number: u32) -> v1::AssociateRequest {
         edge: Some(edge_ref(edge)),
         weight: Some(1.0),
         confidence: Some(share(confidence(number))),
-        durability: v1::Durability::Majority.into(),
+        durability: v1::Durability::Unspecified.into(),
         ..Default::default()
     }
 }
@@ -867,7 +867,7 @@ fn durability(local: bool) -> i32 {
     if local {
         v1::Durability::Local.into()
     } else {
-        v1::Durability::Majority.into()
+        v1::Durability::Unspecified.into()
     }
 }
 

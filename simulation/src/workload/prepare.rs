@@ -37,8 +37,8 @@ pub fn request_of(space: &SpacePlan) -> v1::CreateSpaceRequest {
         replicas: space.replicas,
         decay: fades.then_some(v1::Decay { law: Some(law) }),
         local_fallback: match by_majority {
-            true => v1::LocalFallback::Refused.into(),
-            false => v1::LocalFallback::Unspecified.into(),
+            true => v1::LocalFallback::Unspecified.into(),
+            false => v1::LocalFallback::Allowed.into(),
         },
         embedder: if embeds { text::EMBEDDERS[0] } else { "" }.to_owned(),
         if_not_exists: true,

@@ -74,10 +74,12 @@ pub struct SpaceEntry {
     pub quantization: String,
     pub embedding_model: String,
     pub decay: Option<DecayEntry>,
-    /// Written only where it is so: a program that does not know it refuses such a backup, and would
-    /// else restore the space without its policy.
+    /// Of releases up to 0.4, whose spaces now all refuse it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub refuses_local_fallback: bool,
+    /// Written only where it is so.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allows_local_fallback: bool,
     /// Like the policy, this and `keywords` are written only for a space that has them.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub embedder: String,
@@ -385,6 +387,7 @@ pub(super) mod tests {
                     half_life_millis: 5,
                 }),
                 refuses_local_fallback: false,
+                allows_local_fallback: false,
                 embedder: String::new(),
                 keywords: false,
                 history_millis: None,
@@ -463,14 +466,11 @@ pub(super) mod tests {
         let usual = manifest("a");
         let bytes = usual.encode();
         let text = String::from_utf8(bytes).expect("text");
-        assert!(
-            !text.contains("refuses_local_fallback"),
-            "as it was always written"
-        );
-        let mut refusing = usual;
-        refusing.spaces[0].refuses_local_fallback = true;
-        let read = Manifest::decode(&refusing.id, &refusing.encode());
-        assert_eq!(read, Ok(refusing));
+        assert!(!text.contains("local_fallback"), "as it was always written");
+        let mut allowing = usual;
+        allowing.spaces[0].allows_local_fallback = true;
+        let read = Manifest::decode(&allowing.id, &allowing.encode());
+        assert_eq!(read, Ok(allowing));
     }
 
     #[test]

@@ -18,8 +18,8 @@ use super::command::{
 };
 use super::history::SpaceHistory;
 use super::map::{
-    CONTROL_VOTERS_MAX, ClusterId, ClusterMap, GroupRecord, NodeRecord, PartitionRecord,
-    SpaceRecord, TextSettings,
+    CONTROL_VOTERS_MAX, ClusterId, ClusterMap, GroupRecord, LocalFallback, NodeRecord,
+    PartitionRecord, SpaceRecord, TextSettings,
 };
 
 mod extensions;
@@ -463,7 +463,13 @@ fn difference(existing: &SpaceRecord, wanted: &NewSpace, has_grown: bool) -> Opt
             ("quantization", name(&config.index.quantization)),
             ("embedding model", format!("{:?}", config.embedding_model)),
             ("decay", format!("{:?}", config.decay)),
-            ("local fallback", name(&fallback)),
+            (
+                "local fallback",
+                match fallback {
+                    LocalFallback::Allowed => "allowed".to_owned(),
+                    LocalFallback::Unasked | LocalFallback::Refused => "refused".to_owned(),
+                },
+            ),
         ]
     };
     let (held, asked) = (existing.partitions.len(), wanted.placement.len());

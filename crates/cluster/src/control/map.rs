@@ -225,16 +225,18 @@ impl TextSettings {
     }
 }
 
-/// What becomes of a change of an edge that asks for a majority when none answers.
+/// What becomes of a change of an edge that names no durability when no majority answers. Variant order is stored.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum LocalFallback {
-    /// One replica accepts it, and the answer says so.
+    /// It fails. Up to release 0.4 this default allowed the fallback, which nobody had asked for.
     #[default]
-    Allowed,
-    /// It fails.
+    Unasked,
+    /// It fails. Only releases up to 0.4 wrote this.
     Refused,
+    /// One replica accepts it, and the answer says so.
+    Allowed,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -271,6 +271,7 @@ impl From<&NewSpace> for wire::CreateSpace {
             replicas: space.replicas,
             partitions: space.placement.iter().map(set).collect(),
             refuses_local_fallback: space.local_fallback == LocalFallback::Refused,
+            allows_local_fallback: space.local_fallback == LocalFallback::Allowed,
         }
     }
 }
@@ -291,7 +292,8 @@ impl TryFrom<wire::CreateSpace> for NewSpace {
             placement,
             local_fallback: match space.refuses_local_fallback {
                 true => LocalFallback::Refused,
-                false => LocalFallback::Allowed,
+                false if space.allows_local_fallback => LocalFallback::Allowed,
+                false => LocalFallback::Unasked,
             },
         })
     }

@@ -161,6 +161,51 @@ async fn a_node_without_a_majority_says_so_within_seconds_on_every_door() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn an_association_needs_a_majority_unless_its_writer_or_its_space_asks_for_less() {
+    let node = start(3).await;
+    let at_first = |line: &str| engram(&node, 0, line);
+    at_first("space create open --dimension 2 --replicas 3 --allow-local-fallback").unwrap();
+    for space in [SPACE, "open"] {
+        for id in ["a", "b"] {
+            at_first(&format!("remember {space} --id {id}")).unwrap();
+        }
+        at_first(&format!("associate {space} a b --relation r")).unwrap();
+        at_first(&format!("get {space} a b")).unwrap();
+    }
+    let reinforce = "spread neo4j --seed a --reinforce 0.5 --consistency stale --output json";
+    let reinforced = || {
+        let answer: serde_json::Value =
+            serde_json::from_str(&at_first(reinforce).unwrap()).unwrap();
+        answer["reinforced"].clone()
+    };
+    assert_eq!(reinforced(), 1);
+
+    node.cluster.pause(1).unwrap();
+    node.cluster.pause(2).unwrap();
+    wait("it stayed ready", async || !is_ready(&node, 0).await).await;
+    assert_eq!(reinforced(), 0);
+    for line in [
+        "associate neo4j a b --relation s",
+        "strengthen neo4j a b --relation s",
+        "dissociate neo4j a b --relation r",
+        "associate neo4j{ann} a b --relation s",
+        "associate open a b --relation s --durability majority",
+    ] {
+        let error = at_first(&format!("{line} --deadline 1s")).unwrap_err();
+        assert!(error.contains("cannot reach a majority"), "{line}: {error}");
+    }
+    for line in [
+        "associate neo4j a b --relation s --durability local",
+        "associate open a b --relation s",
+    ] {
+        let answer = at_first(line).unwrap();
+        assert!(answer.contains("on one replica"), "{line}: {answer}");
+    }
+    node.cluster.resume(1).unwrap();
+    node.cluster.resume(2).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_node_is_found_by_id_or_key_while_another_partition_is_down() {
     let mut node = start(1).await;
     let client = node.cluster.client().unwrap().with_deadline(LIMIT);

@@ -16,7 +16,7 @@ const MEMORIES: usize = 24;
 const CREATE_KEPT: &str = "space create kept --dimension 4 --metric l2 --partitions 2 --replicas 1 --embedding-model toy@1";
 /// A second space has the settings that would make answers depend on the time.
 const CREATE_FADING: &str = "space create fading --dimension 8 --metric dot --replicas 1 --half-life 24h \
-     --quantization int8 --m 8 --ef-construction 50 --refuse-local-fallback";
+     --quantization int8 --m 8 --ef-construction 50";
 
 /// Whether a copy keeps the times at which its records were written.
 #[derive(Clone, Copy, PartialEq, Eq)]

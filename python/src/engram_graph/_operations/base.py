@@ -40,7 +40,7 @@ def space_info(space: pb.Space) -> SpaceInfo:
         embedding_model=space.embedding_model,
         decay=decay_of(space.decay),
         quantization=quantization if space.quantization else None,
-        local_fallback=space.local_fallback != pb.LOCAL_FALLBACK_REFUSED,
+        local_fallback=space.local_fallback == pb.LOCAL_FALLBACK_ALLOWED,
         m=space.m,
         ef_construction=space.ef_construction,
         history=retention_of(space.history_millis),

@@ -42,9 +42,9 @@ def _ends(from_id: str, to_id: str, relation: str) -> dict[str, Any]:
 
 class Edges(SpaceBase):
     async def _change_edge(
-        self, rpc: Rpc[pb.EdgeChangeResponse], request: Any, durability: Durability
+        self, rpc: Rpc[pb.EdgeChangeResponse], request: Any, durability: Durability | None
     ) -> Durability:
-        if durability != "majority":
+        if durability is not None:
             request.durability = enum_number(pb.Durability, "DURABILITY", durability)
         answer = await self._write(rpc, request)
         return "local" if answer.durability == pb.DURABILITY_LOCAL else "majority"
@@ -59,7 +59,7 @@ class Edges(SpaceBase):
         confidence: float = 1.0,
         properties: Properties | None = None,
         replace: bool = False,
-        durability: Durability = "majority",
+        durability: Durability | None = None,
     ) -> Durability:
         """Adds evidence to an association, or replaces it. Returns the durability achieved.
 
@@ -69,11 +69,11 @@ class Edges(SpaceBase):
         if not properties and not replace:
             request = pb.AssociateRequest(edge=ends, weight=weight, confidence=confidence)
             return await self._change_edge(_ASSOCIATE, request, durability)
-        if durability != "majority":
+        if durability not in (None, "majority"):
             raise invalid("properties and replace=True need the durability `majority`")
         edge = edits.EdgeWrite(**ends, weight=weight, confidence=confidence, replace=replace)
         put_values(edge.properties, properties or {})
-        return await self._change_edge(_PUT_EDGE, edits.PutEdgeRequest(edge=edge), durability)
+        return await self._change_edge(_PUT_EDGE, edits.PutEdgeRequest(edge=edge), None)
 
     async def strengthen(
         self,
@@ -82,14 +82,14 @@ class Edges(SpaceBase):
         relation: str,
         *,
         confidence: float = 1.0,
-        durability: Durability = "majority",
+        durability: Durability | None = None,
     ) -> Durability:
         """Adds evidence of weight 1 to an association. Returns the durability achieved."""
         request = pb.StrengthenRequest(edge=_ends(from_id, to_id, relation), confidence=confidence)
         return await self._change_edge(_STRENGTHEN, request, durability)
 
     async def dissociate(
-        self, from_id: str, to_id: str, relation: str, *, durability: Durability = "majority"
+        self, from_id: str, to_id: str, relation: str, *, durability: Durability | None = None
     ) -> Durability:
         """Removes an association. Returns the durability achieved."""
         request = pb.DissociateRequest(edge=_ends(from_id, to_id, relation))

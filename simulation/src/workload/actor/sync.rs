@@ -45,7 +45,7 @@ async fn send(to: &SpaceClient, hub: &Client, call: SyncCall) -> Result<SyncAnsw
         SyncCall::Dissociate(edge, _) => {
             let request = v1::DissociateRequest {
                 edge: Some(edge_ref(&edge)),
-                durability: v1::Durability::Majority.into(),
+                durability: v1::Durability::Unspecified.into(),
                 ..Default::default()
             };
             to.dissociate(request).await?;

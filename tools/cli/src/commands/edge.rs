@@ -26,15 +26,15 @@ pub struct EdgeArgs {
     /// Relation (type) of the association
     #[arg(long)]
     pub relation: String,
-    /// Durability required before the write is acknowledged
-    #[arg(long, value_enum, default_value_t)]
-    pub durability: DurabilityArg,
+    /// Durability required before the write is acknowledged [default: majority, with the fallback
+    /// to local in a space that allows it]
+    #[arg(long, value_enum)]
+    pub durability: Option<DurabilityArg>,
 }
 
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum DurabilityArg {
     /// Written to disk on a majority of the replicas
-    #[default]
     Majority,
     /// Written to disk on one replica, and replicated asynchronously
     Local,
@@ -111,8 +111,9 @@ impl EdgeArgs {
 
     fn durability(&self) -> i32 {
         match self.durability {
-            DurabilityArg::Majority => v1::Durability::Majority.into(),
-            DurabilityArg::Local => v1::Durability::Local.into(),
+            None => v1::Durability::Unspecified.into(),
+            Some(DurabilityArg::Majority) => v1::Durability::Majority.into(),
+            Some(DurabilityArg::Local) => v1::Durability::Local.into(),
         }
     }
 
@@ -160,7 +161,7 @@ impl AssociateArgs {
         if properties.is_empty() && !self.replace {
             return Ok(None);
         }
-        if self.edge.durability == DurabilityArg::Local {
+        if self.edge.durability == Some(DurabilityArg::Local) {
             let message = "properties, --source and --replace need a majority of the replicas";
             return Err(Failure::usage(message, "--durability majority"));
         }

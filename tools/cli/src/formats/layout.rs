@@ -5,6 +5,7 @@ use std::path::Path;
 
 use engram_backup::{DecayEntry, SpaceEntry};
 use engram_client::types as v1;
+use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 use v1::decay::{Exponential, Law, PowerLaw};
 
@@ -50,7 +51,11 @@ pub struct Settings {
     quantization: String,
     embedding_model: String,
     decay: Option<DecayEntry>,
-    refuse_local_fallback: bool,
+    /// Of releases up to 0.4, whose spaces now all refuse it.
+    #[serde(default, skip_serializing, rename = "refuse_local_fallback")]
+    _refuse_local_fallback: IgnoredAny,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    allow_local_fallback: bool,
     /// This and `keywords` are written only for a space that has them, so that earlier programs
     /// read the other exports.
     #[serde(default, skip_serializing_if = "String::is_empty")]
@@ -133,7 +138,8 @@ impl Settings {
             quantization: quantization_name(space.quantization()).to_owned(),
             embedding_model,
             decay: decay.and_then(|decay| decay.law).map(decay_entry),
-            refuse_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
+            _refuse_local_fallback: IgnoredAny,
+            allow_local_fallback: space.local_fallback() == v1::LocalFallback::Allowed,
             embedder,
             keywords,
             refractory_millis: (refractory_millis > 0).then_some(refractory_millis),
@@ -151,7 +157,8 @@ impl Settings {
             quantization: space.quantization.clone(),
             embedding_model: space.embedding_model.clone(),
             decay: space.decay.clone(),
-            refuse_local_fallback: space.refuses_local_fallback,
+            _refuse_local_fallback: IgnoredAny,
+            allow_local_fallback: space.allows_local_fallback,
             embedder: space.embedder.clone(),
             keywords: space.keywords,
             refractory_millis: space.refractory_millis,
@@ -197,9 +204,9 @@ impl Settings {
             refractory_millis: self.refractory_millis.unwrap_or(0),
             if_not_exists: true,
             quantization: quantization.into(),
-            local_fallback: match self.refuse_local_fallback {
-                true => v1::LocalFallback::Refused.into(),
-                false => v1::LocalFallback::Allowed.into(),
+            local_fallback: match self.allow_local_fallback {
+                true => v1::LocalFallback::Allowed.into(),
+                false => v1::LocalFallback::Refused.into(),
             },
         })
     }

@@ -249,8 +249,8 @@ pub fn space_json(space: &v1::Space) -> Value {
         "refractory_millis": space.refractory_millis,
         "decay": decay,
         "local_fallback": match space.local_fallback() {
-            v1::LocalFallback::Refused => "refused",
-            v1::LocalFallback::Allowed | v1::LocalFallback::Unspecified => "allowed",
+            v1::LocalFallback::Refused | v1::LocalFallback::Unspecified => "refused",
+            v1::LocalFallback::Allowed => "allowed",
         },
     });
     if !space.restores.is_empty() {

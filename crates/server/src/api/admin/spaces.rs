@@ -409,8 +409,8 @@ fn exists(name: &str) -> Failure {
 fn local_fallback_of(request: &v1::CreateSpaceRequest) -> Result<LocalFallback, InputError> {
     use v1::LocalFallback as Api;
     match Api::try_from(request.local_fallback) {
-        Ok(Api::Unspecified | Api::Allowed) => Ok(LocalFallback::Allowed),
-        Ok(Api::Refused) => Ok(LocalFallback::Refused),
+        Ok(Api::Unspecified | Api::Refused) => Ok(LocalFallback::Unasked),
+        Ok(Api::Allowed) => Ok(LocalFallback::Allowed),
         Err(_) => Err(DecodeError::NotUnderstood("the local fallback").into()),
     }
 }

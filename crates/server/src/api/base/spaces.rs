@@ -161,7 +161,7 @@ pub(in crate::api) fn api_space(
         quantization: v1::Quantization::from(config.index.quantization).into(),
         local_fallback: match local_fallback {
             LocalFallback::Allowed => v1::LocalFallback::Allowed,
-            LocalFallback::Refused => v1::LocalFallback::Refused,
+            LocalFallback::Unasked | LocalFallback::Refused => v1::LocalFallback::Refused,
         }
         .into(),
     }

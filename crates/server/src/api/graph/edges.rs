@@ -1,5 +1,5 @@
-//! Changes of edges: through the log, or accepted by one replica, where the caller asks for that
-//! or no majority can be reached.
+//! Changes of edges: through the log, or accepted by one replica, where the caller asks for that,
+//! or where it leaves the choice to a space that allows it and no majority can be reached.
 
 use engram_cluster::control::{LocalFallback, PartitionRecord};
 use engram_cluster::routing::{Deadline, LocalWriteError, WriteError};
@@ -62,31 +62,26 @@ impl GraphRoom {
         durability: i32,
         deadline: Deadline,
     ) -> Result<v1::EdgeChangeResponse, Failure> {
-        let local_only = match Durability::try_from(durability) {
-            Ok(Durability::Unspecified | Durability::Majority) => false,
-            Ok(Durability::Local) => true,
-            Err(_) => {
-                let error = DecodeError::NotUnderstood("the durability");
-                return Err(InputError::Decode(error).into());
-            }
-        };
+        let durability = Durability::try_from(durability)
+            .map_err(|_| InputError::Decode(DecodeError::NotUnderstood("the durability")))?;
         let space = self.space(space, deadline).await?;
         let requester = self.requester(request.as_ref())?;
         let place = home_of(&space, &op);
         let write = write_of(requester, vec![(0, op)]);
-        if local_only {
-            return Ok(self.accept_locally(place, &write, deadline).await?);
+        let may_fall_back =
+            space.local_fallback == LocalFallback::Allowed || planted!("refused-fallback-taken");
+        match durability {
+            Durability::Local => Ok(self.accept_locally(place, &write, deadline).await?),
+            Durability::Unspecified if may_fall_back => {
+                self.majority_else_local(place, write, deadline).await
+            }
+            Durability::Unspecified | Durability::Majority => {
+                accepted_by_majority(place, self.write_to(place, write, deadline).await?)
+            }
         }
-        let needs_majority = space.local_fallback == LocalFallback::Refused;
-        if needs_majority && !planted!("refused-fallback-taken") {
-            return accepted_by_majority(place, self.write_to(place, write, deadline).await?);
-        }
-        self.majority_else_local(place, write, deadline).await
     }
 
-    /// Nothing is refused because of a network split, unless the space wants it so: without a
-    /// majority one replica's word is what can be given. The attempt that may yet be applied is a
-    /// twin of it and counts once.
+    /// The attempt at a majority may yet be applied. It is a twin of the local change, and counts once.
     async fn majority_else_local(
         &self,
         place: PartitionRecord,

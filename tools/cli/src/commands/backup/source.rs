@@ -359,7 +359,8 @@ fn space_entry(name: &str, space: v1::Space, release: &str) -> SpaceEntry {
     SpaceEntry {
         metric: metric_name(space.metric()).to_owned(),
         quantization: quantization_name(space.quantization()).to_owned(),
-        refuses_local_fallback: space.local_fallback() == v1::LocalFallback::Refused,
+        refuses_local_fallback: false,
+        allows_local_fallback: space.local_fallback() == v1::LocalFallback::Allowed,
         decay: law.map(decay_entry),
         name: name.to_owned(),
         dimension: space.dimension,

@@ -186,10 +186,10 @@ pub struct CreateArgs {
     /// How long a memory that fired in a spread does not fire again, for example 30s [default: off]
     #[arg(long, value_name = "TIME", value_parser = parse_period)]
     pub refractory: Option<u64>,
-    /// Fail association writes that cannot reach a majority instead of accepting them on one
-    /// replica
+    /// When no majority answers, let one replica accept the changes of associations that name no
+    /// --durability. They are lost if that replica is
     #[arg(long)]
-    pub refuse_local_fallback: bool,
+    pub allow_local_fallback: bool,
     /// Succeed if the space already exists with the same configuration
     #[arg(long)]
     pub if_not_exists: bool,
@@ -341,9 +341,9 @@ impl CreateArgs {
             ef_construction: self.ef_construction,
             quantization: v1::Quantization::from(self.quantization).into(),
             decay,
-            local_fallback: match self.refuse_local_fallback {
-                true => v1::LocalFallback::Refused.into(),
-                false => v1::LocalFallback::Allowed.into(),
+            local_fallback: match self.allow_local_fallback {
+                true => v1::LocalFallback::Allowed.into(),
+                false => v1::LocalFallback::Refused.into(),
             },
             if_not_exists: self.if_not_exists,
             embedder: self

@@ -2,19 +2,19 @@
 //! asks for it.
 //!
 //! A contribution of weight 1 for each association on the strongest path to a memory of the answer,
-//! accepted by one replica alone; bounded per query. It never fails the query: the answer says how
-//! many associations took it.
+//! through the log, or by one replica alone in a space that allows that; bounded per query. It never
+//! fails the query: the answer says how many associations took it.
 
 use std::collections::BTreeMap;
 
-use engram_cluster::control::{PartitionRecord, SpaceRecord};
+use engram_cluster::control::{LocalFallback, PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Associate, Op};
 use engram_core::spread::Activated;
 use engram_core::types::{MemoryId, PartitionId, Relation, Unit};
 use engram_proto::v1;
 
-use crate::api::base::failure::InputError;
+use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
 use crate::api::base::token::Positions;
 use crate::api::base::writes::{home_of, write_of};
@@ -131,9 +131,16 @@ impl GraphRoom {
         for (place, ops) in by_place.into_values() {
             let count = ops.len() as u32;
             let write = write_of(requester, ops.into_iter().collect());
-            match self.router().write_local(place, &write, deadline).await {
-                Ok(position) => {
-                    positions.note(place.id, &position);
+            let written = match space.local_fallback == LocalFallback::Allowed {
+                true => (self.router().write_local(place, &write, deadline).await)
+                    .map(|position| positions.note(place.id, &position))
+                    .map_err(Failure::from),
+                false => (Box::pin(self.write_to(place, write, deadline)).await)
+                    .map(|written| positions.join(&written.positions))
+                    .map_err(Failure::from),
+            };
+            match written {
+                Ok(()) => {
                     reinforced += count;
                 }
                 Err(error) => {

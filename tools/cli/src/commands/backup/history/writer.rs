@@ -177,16 +177,12 @@ async fn remove(line: &SpaceClient, delta: &Delta) -> Result<(), Failure> {
     let dissociate = async |edge: &v1::EdgeRef| {
         let request = v1::DissociateRequest {
             edge: Some(edge.clone()),
+            // After a local removal, the log would refuse the new version.
+            durability: v1::Durability::Majority.into(),
             ..Default::default()
         };
-        // The log would not have the removal yet, and would refuse the new version.
-        match line.dissociate(request).await?.durability() {
-            v1::Durability::Local => {
-                let message = "a partition has lost its majority";
-                Err(Failure::new(Exit::Unavailable, message, ""))
-            }
-            _ => Ok(()),
-        }
+        line.dissociate(request).await?;
+        Ok::<_, Failure>(())
     };
     let edges = stream::iter(&delta.dissociated).map(Ok);
     edges
