@@ -3,6 +3,7 @@
 mod authored;
 mod branches;
 mod checkouts;
+mod identity;
 mod indexing;
 mod loading;
 mod questions;

@@ -110,7 +110,7 @@ async fn repositories_resolve_each_other_without_a_checkout() {
     tree.repo().forget(facts).await.expect("forgotten");
     std::fs::create_dir(tree.root.join("lib")).expect("created");
     let mut options = named(&tree, "lib");
-    options.full = true;
+    (options.full, options.replace) = (true, true);
     let report = tree.index_with(options).await;
     assert!(report.warnings[0].contains("index app again"), "{report:?}");
     assert_eq!(Vec::from_iter(report.state.repositories.keys()), ["app"]);

@@ -14,6 +14,7 @@ mod cache;
 mod directories;
 mod filed;
 mod hidden;
+mod identity;
 mod links;
 mod load;
 mod mount;
@@ -85,6 +86,8 @@ pub struct IndexOptions {
     pub git: bool,
     /// The first run compares every record with the space, whatever the cache says.
     pub full: bool,
+    /// Index the tree even if the space holds an unrelated one, which is then removed.
+    pub replace: bool,
     pub cache: CacheLocation,
     /// The name of the tree in a space of several repositories. Its paths and ids begin with `NAME/`.
     pub repository: Option<String>,
@@ -117,6 +120,7 @@ impl IndexOptions {
             default_branch: None,
             git: true,
             full: false,
+            replace: false,
             cache: CacheLocation::Default,
             repository: None,
             scip: Vec::new(),

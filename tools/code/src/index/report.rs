@@ -103,6 +103,11 @@ pub enum IndexError {
     AuthoredFile(String),
     #[error("cannot use the SCIP index {}: {reason}", path.display())]
     Scip { path: PathBuf, reason: String },
+    /// The text names the space, or its repository.
+    #[error("{0} holds another source tree, whose files this run would remove")]
+    OtherTree(String),
+    #[error("the directory is empty, so this run would remove all files of {0}")]
+    EmptyTree(String),
     /// The run does not fit the repositories that the space holds.
     #[error("{0}")]
     Repository(String),

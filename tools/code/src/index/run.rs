@@ -71,6 +71,10 @@ impl Indexer {
                     }
                     Ok(None) => {}
                     Err(IndexError::BranchChanged) if attempts < ATTEMPTS_MAX => {}
+                    Err(error @ (IndexError::OtherTree(_) | IndexError::EmptyTree(_))) => {
+                        self.drop_new_branch(&target).await?;
+                        return Err(error);
+                    }
                     Err(error) => return Err(error),
                 }
                 scope = Scope::All;
@@ -113,6 +117,8 @@ impl Indexer {
         let mut changes = self.read_tree(&scope, &baseline, indexed_millis).await?;
         self.tree
             .admit_name(&target.name, before, &baseline.stored)?;
+        let identity = self.identify(&target.name, before, &baseline.stored, !compared_all);
+        let identity = Box::pin(identity).await?;
         let scip_stale = self.read_scip(&mut changes).await?;
         if self.git_branch().await? != target.git_branch {
             return Err(IndexError::BranchChanged);
@@ -129,7 +135,8 @@ impl Indexer {
         }
         Box::pin(self.apply_authored(&authored, (&writer, &stored), changes.is_whole)).await?;
         let mut report = self.take_written(&writer, &mut stored, &changes);
-        let own = self.describe(&stored, target, indexed_millis).await?;
+        let mut own = self.describe(&stored, target, indexed_millis).await?;
+        own.tree = Some(identity);
         let had_compiled = mount.state_in(before).map_or(0, |it| it.compiled);
         (report.warnings).extend(scip::warning(&self.options.scip, had_compiled, &scip_stale));
         let files_partial = own.partial;

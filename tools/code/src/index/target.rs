@@ -74,6 +74,14 @@ impl Indexer {
         Ok(target)
     }
 
+    /// A run that is refused leaves no branch behind.
+    pub(super) async fn drop_new_branch(&self, target: &Target) -> Result<(), IndexError> {
+        if target.is_new && target.parent.is_some() {
+            self.client.drop_space(&target.name).await?;
+        }
+        Ok(())
+    }
+
     /// The name of the Engram branch. `None`: the space itself, which has `held` so far.
     async fn branch_for(
         &self,

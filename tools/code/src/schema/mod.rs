@@ -338,11 +338,26 @@ pub struct IndexState {
     /// The one of them that was indexed last, and that the commit and the branch above belong to.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repository: Option<String>,
+    /// Absent if a release before 0.5 wrote the state.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tree: Option<TreeIdentity>,
     /// Changes with every run that writes. A local cache is valid for one value.
     pub run: String,
     /// While incomplete: the server's time of the first run that did not finish, if that is not
     /// the time of this record.
     pub unfinished_since_millis: Option<i64>,
+}
+
+/// Hashes by which a later run knows whether it reads the same tree.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TreeIdentity {
+    /// Of its path or URL.
+    pub location: String,
+    /// Of its path within its git repository.
+    pub directory: Option<String>,
+    /// Of that repository's first commit, unless the clone is shallow.
+    pub history: Option<String>,
 }
 
 impl IndexState {

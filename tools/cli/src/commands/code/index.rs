@@ -67,6 +67,9 @@ pub(super) struct IndexArgs {
     /// Parse every file and compare it with the space, to repair what was changed there by hand
     #[arg(long)]
     full: bool,
+    /// Index the tree even if the space holds an unrelated one, whose files are then removed
+    #[arg(long)]
+    replace: bool,
     /// Where to keep the local cache [default: in the git directory, or else in ~/.cache/engram/code]
     #[arg(long, value_name = "DIR")]
     cache_dir: Option<PathBuf>,
@@ -88,6 +91,7 @@ impl IndexArgs {
         options.scip.clone_from(&self.scip);
         options.git = !self.no_git;
         options.full = self.full;
+        options.replace = self.replace;
         options.cache = match &self.cache_dir {
             Some(directory) => CacheLocation::Directory(directory.clone()),
             None if self.no_cache => CacheLocation::None,
@@ -338,6 +342,14 @@ pub(super) fn failure(error: IndexError) -> Failure {
         IndexError::Repository(_) => (
             Exit::Refused,
             "--repo NAME for each repository of the space, or another --space",
+        ),
+        IndexError::OtherTree(_) => (
+            Exit::Refused,
+            "another --space; or a --repo NAME of its own for each tree, beginning with the one that is there; or --replace",
+        ),
+        IndexError::EmptyTree(_) => (
+            Exit::Refused,
+            "check the path and its disk, or pass --replace",
         ),
         IndexError::AuthoredFile(_) => (Exit::Usage, "correct the file, and index again"),
         IndexError::Git(_) => (Exit::Usage, "repair git, or pass --no-git"),
