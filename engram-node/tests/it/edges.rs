@@ -168,8 +168,9 @@ async fn an_import_that_replaces_can_be_repeated_and_copies_keep_properties() {
     let line = |weight: f64, properties: Value| json!({"from": "a", "to": "b", "relation": "r", "weight": weight, "properties": properties});
     // The last line for a -> b is in another batch than the first two.
     let between = (0..4_200).map(|n| json!({"from": "c", "to": n.to_string(), "relation": "r"}));
-    let lines = [line(0.9, json!({"source": "file"})), line(0.3, json!({}))].into_iter();
-    let last = [line(0.6, json!({"at": {"line": 3}}))];
+    let properties = json!({"source": "file", "at": {"line": 3}});
+    let lines = [line(0.9, properties.clone()), line(0.3, properties.clone())].into_iter();
+    let last = [line(0.6, properties.clone())];
     write(&rig, "e.jsonl", lines.chain(between).chain(last));
     expect(&rig, 0, "associate test a b --relation r --property old=1");
     expect(
@@ -177,7 +178,6 @@ async fn an_import_that_replaces_can_be_repeated_and_copies_keep_properties() {
         0,
         "associate test a c --relation r --weight 0.9 --confidence 0.7",
     );
-    let properties = json!({"source": "file", "at": {"line": 3}});
     let expected = json!([["b", 0.6, 3.0, properties], ["c", 0.9, 0.7, null]]);
     for _ in 0..2 {
         let answer = expect(&rig, 0, "import test --edges e.jsonl --replace");

@@ -249,8 +249,8 @@ async fn bad_input_is_refused_with_its_cause_and_nothing_is_stored() {
             );
         }
     }
-    // Only the truncated pipe of rows got as far as creating the space.
-    assert_eq!(shell.timeless("s").await, []);
+    assert!(shell.client().describe_space("s").await.is_err());
+    shell.json(0, "engram space create s --dimension 1");
 
     shell.write("e", "");
     for (field, code) in [
@@ -327,11 +327,20 @@ async fn missing_ends_are_counted_or_refused() {
         assert_eq!(counts(&summary), [2, 2, 2], "{way}");
         assert_eq!(shell.contents(&format!("strict{number}")).await.1.len(), 2);
     }
-    // Ends from an earlier import exist.
+    // Ends from an earlier import exist, and so does the association without a target.
     shell.says(
         0,
         "engram import lax0 --edges e",
-        "2 associations have a missing end",
+        "1 association has a missing end",
+    );
+    shell.write(
+        "paid",
+        r#"{"from":"y","to":"b","relation":"r","properties":{"n":1}}"#,
+    );
+    shell.says(
+        1,
+        "engram import lax0 paid",
+        "the source \"y\" does not exist",
     );
     shell.json(0, "engram import stop --create --dimension 2 --memories m");
     let import = "engram import stop --edges e --require-ends --on-error stop";

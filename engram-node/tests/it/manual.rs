@@ -350,8 +350,7 @@ sessions! {
         ["2 files, 2 symbols", "CALLS", "code:symbol, reviewed"];
     the_load_csv_session_runs: "docs/guides/load-csv.md", NO_SERVER, ["stored"];
     the_local_mode_session_runs: "docs/guides/local-mode.md", NO_SERVER, ["tea at four"];
-    the_moving_session_runs: "docs/guides/moving-from-neo4j.md", NO_SERVER, ["Rent"];
-    the_neo4j_session_runs: "docs/guides/coming-from-neo4j.md", NO_SERVER, ["Night Train"];
+    the_moving_session_runs: "docs/guides/moving-from-neo4j.md", NO_SERVER, ["Rent", "Night Train"];
     the_pack_session_runs: "docs/guides/packs.md", NO_SERVER, ["into notes.pack", "70 degrees"];
     the_contents_session_runs: "docs/guides/contents.md", NO_SERVER, ["superseded by new"];
     the_scope_session_runs: "docs/guides/scopes.md", NO_SERVER, ["Ann drinks tea"];

@@ -21,6 +21,8 @@ mod marker {
     pub const STRUCTURE: u8 = 0xB0;
     pub const NULL: u8 = 0xC0;
     pub const FLOAT: u8 = 0xC1;
+    /// Only as the type of a vector's components.
+    pub const FLOAT_32: u8 = 0xC6;
     pub const FALSE: u8 = 0xC2;
     pub const TRUE: u8 = 0xC3;
     pub const INT_8: u8 = 0xC8;
@@ -51,6 +53,9 @@ mod tag {
     pub const DURATION: u8 = b'E';
     pub const POINT_2D: u8 = b'X';
     pub const POINT_3D: u8 = b'Y';
+    /// These two are of Bolt 6.
+    pub const VECTOR: u8 = b'V';
+    pub const UNSUPPORTED: u8 = b'?';
 }
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;

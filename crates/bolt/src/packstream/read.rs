@@ -64,7 +64,10 @@ impl<'a> Reader<'a> {
         if count > self.rest.len() {
             return Err(malformed("it ends within a value"));
         }
-        let bytes = count.saturating_mul(item_bytes);
+        self.charge(count.saturating_mul(item_bytes))
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<(), Failure> {
         self.decoded_bytes = (self.decoded_bytes + ALLOCATION_BYTES).saturating_add(bytes);
         match self.decoded_bytes <= BOLT_DECODED_BYTES_MAX {
             true => Ok(()),
@@ -99,7 +102,12 @@ impl<'a> Reader<'a> {
             (_, marker::TINY_MAP, _) => self.sized(marker::MAP, tiny, levels),
             (_, marker::STRUCTURE, _) => {
                 let [tag] = self.array()?;
-                structure(tag, &self.values(tiny, levels)?)
+                match (tag, &self.values(tiny, levels)?[..]) {
+                    (tag::VECTOR, [Value::Bytes(kind), Value::Bytes(data)]) => {
+                        self.vector(kind, data)
+                    }
+                    (_, fields) => structure(tag, fields),
+                }
             }
             (.., kind @ (marker::BYTES | marker::STRING | marker::LIST | marker::MAP))
                 if width < 3 =>
@@ -109,6 +117,37 @@ impl<'a> Reader<'a> {
             }
             _ => Err(malformed(format_args!("no value begins with {first:#04x}"))),
         }
+    }
+
+    /// A vector as the list of its components.
+    fn vector(&mut self, kind: &[u8], data: &[u8]) -> Result<Value, Failure> {
+        match kind {
+            [marker::INT_8] => self.components(data, |it| Value::Int(i8::from_be_bytes(it).into())),
+            [marker::INT_16] => {
+                self.components(data, |it| Value::Int(i16::from_be_bytes(it).into()))
+            }
+            [marker::INT_32] => {
+                self.components(data, |it| Value::Int(i32::from_be_bytes(it).into()))
+            }
+            [marker::INT_64] => self.components(data, |it| Value::Int(i64::from_be_bytes(it))),
+            [marker::FLOAT_32] => {
+                self.components(data, |it| Value::Float(f32::from_be_bytes(it).into()))
+            }
+            [marker::FLOAT] => self.components(data, |it| Value::Float(f64::from_be_bytes(it))),
+            _ => Err(malformed("a vector has an unknown type of components")),
+        }
+    }
+
+    fn components<const N: usize>(
+        &mut self,
+        data: &[u8],
+        read: fn([u8; N]) -> Value,
+    ) -> Result<Value, Failure> {
+        let (components, []) = data.as_chunks::<N>() else {
+            return Err(malformed("a vector ends within a component"));
+        };
+        self.charge(components.len().saturating_mul(size_of::<Value>()))?;
+        Ok(Vec::from_iter(components.iter().copied().map(read)).into())
     }
 
     fn sized(&mut self, kind: u8, size: usize, levels: usize) -> Result<Value, Failure> {
@@ -201,6 +240,11 @@ fn structure(tag: u8, fields: &[Value]) -> Result<Value, Failure> {
         (tag::POINT_3D, [Int(srid), Float(x), Float(y), Float(z)]) => {
             Point::new(Crs::from_srid(*srid)?, &[*x, *y, *z])?.into()
         }
+        (tag::UNSUPPORTED, [Value::String(name), Int(major), Int(minor), _]) => {
+            return Err(Failure::invalid(format!(
+                "a value of type {name} needs Bolt {major}.{minor}"
+            )));
+        }
         (tag::NODE | tag::RELATIONSHIP | tag::PATH_RELATIONSHIP | tag::PATH, _) => {
             let message =
                 "a parameter cannot be a node, a relationship or a path; pass its element id";
@@ -208,7 +252,7 @@ fn structure(tag: u8, fields: &[Value]) -> Result<Value, Failure> {
         }
         _ => {
             return Err(malformed(format_args!(
-                "no value of Bolt 5 has the tag {tag:#04x} and these fields"
+                "no value of Bolt has the tag {tag:#04x} and these fields"
             )));
         }
     })

@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use engram_core::limits::EDGE_PROPERTIES_MAX;
 use engram_core::load::LOAD_SEQUENCE;
 use engram_core::rows::{EdgeRow, MemoryRow, PackedProperties, PackedRow};
 use engram_core::types::Value::Integer;
@@ -20,7 +19,7 @@ const FILES: &str = "nodes.csv LINKS=links.csv --require-ends";
 const TIMELESS: &str = "sed -E '1d; s/_millis.: ?[0-9]+//g'";
 const COUNT: &str = "MATCH ()-[r]->() RETURN count(r)";
 
-/// The edges include a repeated one and one that is rejected.
+/// The edges include a parallel one and one that is rejected.
 fn with_files(last_node: &str) -> Shell {
     let mut nodes = String::from(":ID,:LABEL,score:LONG\n");
     let mut links = String::from(":START_ID,:END_ID,strength:LONG,reason:STRING\n");
@@ -72,7 +71,7 @@ fn equals_an_ordinary_import(shell: &Shell, partitions: u32) -> String {
     for text in [
         "MATCH (n) RETURN labels(n)[0] AS kind, count(*), sum(n.score) ORDER BY kind",
         "MATCH (a)-[r]->(b) RETURN r.reason AS why, count(*), sum(r.strength * b.score - a.score) ORDER BY why",
-        "MATCH ({score: 0})-[r]-(b) RETURN b.score AS score, type(r), properties(r) ORDER BY score",
+        "MATCH ({score: 0})-[r]-(b) RETURN b.score AS score, type(r), properties(r) ORDER BY score, r.strength",
     ] {
         assert_eq!(rows(shell, "direct", text), rows(shell, "logged", text));
     }
@@ -105,31 +104,11 @@ fn it_equals_an_ordinary_import_on_one_partition() {
 
 #[test]
 fn a_repeated_memory_falls_back_before_any_table_is_written() {
-    let shell = with_files("n0,Again,0\n");
+    let shell = with_files("n0,Kind0,0\n");
     shell.json(0, "engram space create s --partitions 1");
     assert_eq!(import(&shell, "s").1.lines().count(), 1);
     assert_eq!(shell.run("find . -path '*/tables/*.sst'").1, "");
-    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
-    assert!(!was_direct(&shell, "s"));
-}
-
-#[test]
-fn a_late_refusal_falls_back_and_reports_each_line_once() {
-    let shell = with_files("");
-    // Too many only together with those that the edge has from the other file.
-    let keys = String::from_iter((0..EDGE_PROPERTIES_MAX).map(|n| format!(",p{n}")));
-    let values = ",1".repeat(EDGE_PROPERTIES_MAX);
-    shell.write(
-        "more.csv",
-        format!(":START_ID,:END_ID{keys}\nn0,n1{values}\n"),
-    );
-    shell.json(0, "engram space create s --partitions 1");
-    shell.json(
-        1,
-        &format!("engram import s {FILES} LINKS=more.csv --report rejected"),
-    );
-    assert_eq!(shell.run("cat rejected").1.lines().count(), 2);
-    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES]]));
+    assert_eq!(rows(&shell, "s", COUNT), json!([[4 * NODES + 1]]));
     assert!(!was_direct(&shell, "s"));
 }
 

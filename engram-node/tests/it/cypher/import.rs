@@ -16,7 +16,7 @@ fn ids_contents_and_labels_arrive_as_asked() {
                    --relabel draft=Draft";
     shell.json(
         0,
-        &format!("engram import s posts.csv REPLY_OF=replies.csv {options}"),
+        &format!("engram import s Post=posts.csv REPLY_OF=replies.csv {options}"),
     );
     let read = "MATCH (a:Message {id: 8})-[:REPLY_OF]->(b:Post:Message:Draft) \
                 RETURN properties(a), properties(b), b._content, size(labels(b))";

@@ -22,7 +22,7 @@ const TEXTS: [&str; 14] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
-async fn every_format_copies_the_space_and_no_cell_is_a_formula() {
+async fn every_format_copies_the_space_and_only_spreadsheets_get_apostrophes() {
     let shell = Shell::new().await;
     let mut memories =
         String::from("{\"id\":\"bare\",\"confidence\":0.3,\"expires_at_millis\":99999999999999}\n");
@@ -60,13 +60,15 @@ async fn every_format_copies_the_space_and_no_cell_is_a_formula() {
         assert_eq!(counts(&summary), [15, 15, 0], "{format}");
         assert_eq!(shell.contents(format).await, original, "{format}");
     }
-    for file in [
-        "csv/memories.csv",
-        "csv/edges.csv",
-        "tsv/memories.tsv",
-        "gremlin/edges.csv",
-        "neo4j/edges.csv",
-    ] {
+    for format in ["neo4j", "gremlin"] {
+        let text = shell.run(&format!("cat {format}/memories.csv")).1;
+        for exact in ["\n+49,+49,", "\n@a,@a,", ",\"a;=b\n-c\r\n\",", "\n'=x,'=x,"] {
+            assert!(text.contains(exact), "{format}: {exact}");
+        }
+    }
+    let of_0_4 = "id:ID,content:string,confidence:double,updated_millis:long\na,'+49,1.0,1\n";
+    assert_eq!(shell.first(of_0_4, "")["content"], "+49");
+    for file in ["csv/memories.csv", "csv/edges.csv", "tsv/memories.tsv"] {
         let text = std::fs::read_to_string(shell.path().join(file)).unwrap();
         assert!(text.contains("'=1+1"), "{file}");
         for cell in text.split([',', ';', '\t', '\n', '\r']) {

@@ -33,7 +33,7 @@ async fn neo4j_gremlin_and_json_files_load_together_in_any_order() {
     assert_eq!(summary["edges_with_missing_end"], 1);
     let memories = json!([
         ["1", "", ["airport"], {"runways": 5}],
-        ["Person:1", "", ["Person", "a", "b"], {"id": "1", "speaks": ["de", "en"]}],
+        ["Person:1", "", ["a", "b"], {"id": "1", "speaks": ["de", "en"]}],
         ["Tag:1", "", ["Topic"], {"label": "jazz"}],
         ["j", "", ["new", "old"], {}],
     ]);
@@ -50,11 +50,6 @@ async fn neo4j_gremlin_and_json_files_load_together_in_any_order() {
     shell.json(0, &format!("engram import s --replace {files}"));
     assert_eq!(shell.edges("s").await, edges, "--replace can be repeated");
 
-    shell.write("plain.csv", "id\n1\n");
-    assert_eq!(
-        shell.json(0, "engram import s v.csv plain.csv")["repeated_memories"],
-        1
-    );
     let import = "engram import placed --create --partitions 2 --colocate out --memories v.csv --edges e.csv";
     assert_eq!(counts(&shell.json(0, import)), [1, 2, 0]);
 }
@@ -71,10 +66,7 @@ async fn an_edge_list_creates_only_the_ends_that_are_missing() {
     let before = shell.contents("s").await.0;
     let summary = shell.json(0, "engram import s r=e");
     assert_eq!(counts(&summary), [2, 3, 0]);
-    assert_eq!(
-        [&summary["ends_created"], &summary["repeated_edges"]],
-        [2, 1]
-    );
+    assert_eq!(summary["ends_created"], 2);
     assert_eq!(shell.contents("s").await.0[1], before[0]);
     let edges = json!([
         ["1", "r", "007", 0.75, 2.0, {}],
@@ -196,8 +188,8 @@ async fn graphml_keeps_types_defaults_and_directions() {
     ]);
     assert_eq!(shell.memories("s").await, memories);
     let edges = json!([
-        ["007", "related", "b", 0.5, 1.0, {"zip": "10115"}],
-        ["b", "related", "007", 0.5, 1.0, {"zip": "10115"}],
+        ["007", "related", "b", 0.5, 1.0, {"zip": "10115", "weight": 0.5}],
+        ["b", "related", "007", 0.5, 1.0, {"zip": "10115", "weight": 0.5}],
         ["b", "related", "b", 1.0, 1.0, {}],
     ]);
     assert_eq!(shell.edges("s").await, edges);
@@ -347,9 +339,12 @@ fn the_label_of_gephi_is_a_caption() {
         <key attr.name="Edge Label" attr.type="string" for="edge" id="edgelabel"/>
         <graph><node id="1"><data key="label">Smith; John</data></node></graph></graphml>"#;
     let expected = json!({"id": "1", "properties": {"label": "Smith; John"}});
-    for text in ["Id,Label\n1,Smith; John\n", graph] {
-        assert_eq!(shell.first(text, ""), expected);
-    }
+    assert_eq!(shell.first(graph, ""), expected);
+    let table = shell.first("Id,Label\n1,Smith; John\n", "");
+    assert_eq!(
+        table["properties"],
+        json!({"Id": 1, "Label": "Smith; John"})
+    );
     let labels = shell.first("Id,Label\n1,a;b\n", "--column Label=labels");
     assert_eq!(labels["labels"], json!(["a", "b"]));
 }

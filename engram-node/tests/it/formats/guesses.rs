@@ -41,9 +41,8 @@ fn no_option_is_ignored_without_a_word() {
             "--column a=weight",
             "--column a=weight has no effect",
         ),
-        (table, "--column id=int", "--column id=int has no effect"),
         (table, "--undirected", "--undirected has no effect"),
-        (table, "--replace", "--replace has no effect"),
+        (table, "--require-ends", "--require-ends has no effect"),
         (
             r#"{"id":"x"}"#,
             "--separator ';'",
@@ -59,7 +58,7 @@ fn no_option_is_ignored_without_a_word() {
         "engram import s --dry-run knows=f",
         "\"knows\" is not used",
     );
-    assert_eq!(shell.warnings(table, "--column a=content --keep-case"), "");
+    assert_eq!(shell.warnings(table, "--column a=content"), "");
 }
 
 #[test]
@@ -97,13 +96,17 @@ fn dates_and_amounts_are_named_and_converted_on_request() {
         (
             ["01/02/2024", "31/01/2024"],
             "date-dmy",
-            json!("2024-02-01"),
+            json!({"$date": "2024-02-01"}),
         ),
-        (["01/02/2024", "1/31/2024"], "date-mdy", json!("2024-01-02")),
+        (
+            ["01/02/2024", "1/31/2024"],
+            "date-mdy",
+            json!({"$date": "2024-01-02"}),
+        ),
         (
             ["Feb 1, 2024 3:04 PM", "n/a"],
             "date",
-            json!("2024-02-01T15:04:00"),
+            json!({"$localdatetime": "2024-02-01T15:04"}),
         ),
         (["$1,212.5", "7"], "number", json!(1212.5)),
         (["(12,50 €)", "3 €"], "number", json!(-12.5)),
@@ -114,7 +117,7 @@ fn dates_and_amounts_are_named_and_converted_on_request() {
         assert_eq!(shell.first(&text, &flag)["properties"]["v"], expected);
     }
     let proven = shell.first(table(["01/02/2024", "31/01/2024"]), "--column v=date");
-    assert_eq!(proven["properties"]["v"], "2024-02-01");
+    assert_eq!(proven["properties"]["v"]["$date"], "2024-02-01");
     for (cells, to, exit, cause) in [
         (
             ["01/02/2024", "03/04/2024"],

@@ -14,8 +14,8 @@ async fn any_list_of_floats_can_be_the_embedding() {
     shell.write("f", FILE);
     shell.says(2, "engram import s --create f", "--column NAME=embedding");
     let expected = json!([
-        ["1", "kettle", ["a", "b"], {"zip": "007", "score": 0.1, "meta": {"k": 1}, "at": "1969-12-31T23:59:58.500000001Z"}],
-        ["2", "", [], {}],
+        ["1", "kettle", ["a", "b"], {"id": 1, "text": "kettle", "zip": "007", "score": 0.1, "meta": {"k": 1}, "at": {"$datetime": "1969-12-31T23:59:58.500000001Z"}}],
+        ["2", "", [], {"id": 2}],
     ]);
     for (used, other) in [("fixed", "large"), ("large", "fixed")] {
         let options =
@@ -81,6 +81,7 @@ fn nested_values_keep_their_types_and_checksums_are_verified() {
     let properties = json!({
         "event": {"at": "1970-01-01T00:00:01.000000002", "score": 0.1},
         "seen": {"quay": ["1970-01-01T00:00:00.000000003Z"]},
+        "id": "a",
         "uuids": [uuid],
         "words": ["kettle", "kettles"],
     });

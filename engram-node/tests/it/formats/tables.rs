@@ -14,8 +14,8 @@ const CLEAN: &str = "id|content|labels|zip|price|count|sold\n\
 async fn ordinary_files_give_the_result_of_the_clean_one() {
     let shell = Shell::new().await;
     let expected = json!([
-        ["007", "Café, \"Quay\";\nnorth", ["shop"], {"zip": "10115", "price": 1.5, "count": 3, "sold": true}],
-        ["7", "Mill", [], {"zip": "01067", "price": 1234.25, "sold": false}],
+        ["007", "Café, \"Quay\";\nnorth", ["shop"], {"id": "007", "zip": "10115", "price": 1.5, "count": 3, "sold": true}],
+        ["7", "Mill", [], {"id": "7", "zip": "01067", "price": 1234.25, "sold": false}],
     ]);
     let with = |separator: &str| CLEAN.replace('|', separator);
     let csv = with(",");
@@ -43,11 +43,8 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
             rows.replace("true", "true,,").replace("FALSE", "FALSE,,")
         )
         .into(),
-        csv.replace(
-            "id,content,labels,zip,price",
-            " ID ,Content,LABELS,ZIP,Price",
-        )
-        .into(),
+        csv.replace("id,content,labels", " id ,Content,LABELS")
+            .into(),
         csv.replace("\n7,", &format!("\n{header}\n7,")).into(),
         format!(",{header}\n0,{}", rows.replace("\n7,", "\n1,7,")).into(),
     ];
@@ -70,7 +67,7 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
 #[test]
 fn an_ambiguous_file_names_the_flag_that_settles_it() {
     let shell = Shell::offline();
-    let property = |value| json!({"id": "a", "properties": {"n": value}});
+    let property = |value| json!({"id": "a", "properties": {"id": "a", "n": value}});
     let cases = [
         ("id;n\na;1,234\n", "--decimal comma", property(json!(1.234))),
         ("id;n\na;1.234\n", "--decimal point", property(json!(1.234))),
@@ -83,6 +80,11 @@ fn an_ambiguous_file_names_the_flag_that_settles_it() {
             "id,n\na,\"5 inch\nb,x\n",
             "--no-quotes",
             property(json!("\"5 inch")),
+        ),
+        (
+            "id,n\n7.0,1\n",
+            "--column id=int",
+            json!({"id": "7", "properties": {"id": 7, "n": 1}}),
         ),
         ("id,n,n\na,1,2\n", "--column 3=skip", property(json!(1))),
         (
@@ -100,7 +102,7 @@ fn an_ambiguous_file_names_the_flag_that_settles_it() {
     shell.says(2, "engram import s --dry-run f", "--column NAME=id");
     assert_eq!(
         shell.first("name,n\na,1\n", "--column Name=id"),
-        property(json!(1))
+        json!({"id": "a", "properties": {"name": "a", "n": 1}})
     );
     shell.says(
         2,
@@ -166,13 +168,24 @@ fn a_row_of_data_is_not_taken_for_the_header() {
         "engram import s --dry-run f",
         "line 3: the row has 3 cells",
     );
-    let names =
-        |options| shell.first("id,Name,camelCase,X,x\na,1,2,3,4\n", options)["properties"].take();
     assert_eq!(
-        names(""),
-        json!({"name": 1, "camelCase": 2, "X": 3, "x": 4})
+        shell.first("id,Name,camelCase,X,x\na,1,2,3,4\n", "")["properties"],
+        json!({"id": "a", "Name": 1, "camelCase": 2, "X": 3, "x": 4})
     );
-    assert_eq!(names("--keep-case")["Name"], 1);
+}
+
+#[test]
+fn a_row_of_totals_is_no_record() {
+    let shell = Shell::offline();
+    shell.write("f", "id,n\n1,1.5\n2,3\nTotal,4.5\n");
+    let summary = shell.json(1, "engram import s --dry-run f");
+    assert_eq!(counts(&summary), [2, 0, 1]);
+    assert_eq!(summary["files"][0]["first_record"]["properties"]["id"], 1);
+    shell.write("f", "id,founded\nShell,1907\nEni,1953\nTotal,1924\n");
+    assert_eq!(
+        counts(&shell.json(0, "engram import s --dry-run f")),
+        [3, 0, 0]
+    );
 }
 
 #[test]
@@ -182,7 +195,7 @@ fn a_column_has_one_type() {
         a\t4930\t1\t192.168.100.200\tNA\t['x', 'y']\t\"Al\" Smith\t007\t1;2\tt\t[1. 2.]\n\
         b\t+4930\t99999999999999999999\t100.100.100.100\tDE\t[]\t'=x\t\t\t\t\n";
     let properties = json!({
-        "phone": "4930", "big": "1", "ip": "192.168.100.200", "country": "NA", "tags": ["x", "y"],
+        "id": "a", "phone": "4930", "big": "1", "ip": "192.168.100.200", "country": "NA", "tags": ["x", "y"],
         "name": "\"Al\" Smith", "n": 7, "list": [1, 2], "rdf:type": "t",
     });
     let expected = json!({"id": "a", "properties": properties, "embedding": [1.0, 2.0]});

@@ -11,7 +11,7 @@ use super::{rows, table};
 use crate::shell::Shell;
 
 /// Keeps the journal in the scratch directory, and the user's variables out.
-const IMPORT: &str = "unset NEO4J_PASSWORD NEO4J_USERNAME NEO4J_DATABASE; export XDG_STATE_HOME=$PWD/state; engram import";
+pub const IMPORT: &str = "unset NEO4J_PASSWORD NEO4J_USERNAME NEO4J_DATABASE; export XDG_STATE_HOME=$PWD/state; engram import";
 const GRAPH: &str = "
     CREATE (a:Account:`Odd ``one` {key: 1, text: 'x', whole: 2.0, nan: 0.0 / 0.0, tags: ['', 'b'], none: [],
               due: date('2024-02-29'), at: datetime('2024-07-01T10:00[Europe/Oslo]'), wait: duration('P1M2DT3S'),
@@ -93,6 +93,25 @@ async fn a_copy_has_all_data_and_the_schema_and_can_be_repeated() {
         &(copy("bolt") + " --from-database absent"),
         "--from-database NAME",
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_engram_with_more_than_properties_is_refused() {
+    let shell = Shell::new().await;
+    let source = Source::start(shell.path(), &[]).await;
+    let client = source.with_database(2).await;
+    for statement in [
+        "CREATE ({_content: 'tea'})",
+        "CREATE ({_confidence: 0.5})",
+        "CREATE ({_expires_at: 99999999999999})",
+        "CREATE ()-[:R {_weight: 0.5}]->()",
+    ] {
+        table(&client, "neo4j", "MATCH (n) DETACH DELETE n").await;
+        table(&client, "neo4j", statement).await;
+        let copy = format!("{IMPORT} s --create --from bolt://{}", source.bolt);
+        shell.says(4, &copy, "engram export SPACE");
+    }
+    assert!(shell.client().describe_space("s").await.is_err());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,4 +1,4 @@
-//! `engram import --property-graph`, and the warnings that name it.
+//! `engram import` keeps every row, column and type of a graph's files.
 
 use serde_json::{Value, json};
 
@@ -12,10 +12,7 @@ const PAID: &str = "MATCH (:Account {_id: 'u1', text: 'rent'})-[r:PAID]->({name:
 
 fn dry_run(shell: &Shell, exit: i32, file: &str, options: &str) -> Value {
     shell.write("f", file);
-    shell.json(
-        exit,
-        &format!("engram import s --dry-run --property-graph {options}"),
-    )
+    shell.json(exit, &format!("engram import s --dry-run {options}"))
 }
 
 fn first_record(shell: &Shell, file: &str, options: &str) -> Value {
@@ -28,9 +25,8 @@ async fn payments_stay_apart_and_are_stored_once() {
     shell.write("accounts.csv", ACCOUNTS);
     let import = async |payments: &str, options: &str| {
         shell.write("payments.csv", format!("{PAYMENTS}{payments}"));
-        let line = format!(
-            "engram import s --create --partitions 4 --property-graph payments.csv accounts.csv {options}"
-        );
+        let line =
+            format!("engram import s --create --partitions 4 payments.csv accounts.csv {options}");
         let summary = shell.json(0, &line);
         assert_eq!(
             [&summary["warnings"], &summary["empty_files"]],
@@ -69,32 +65,124 @@ async fn payments_stay_apart_and_are_stored_once() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn without_the_flag_the_results_stay_and_warnings_name_it() {
+async fn plain_tables_keep_their_rows_columns_and_types() {
     let shell = Shell::new().await;
-    shell.write("accounts.csv", ACCOUNTS);
+    shell.write("m", "id,text,due:date,Name\na,rent,2024-01-31,Ann\nb,,,\n");
     shell.write(
-        "payments.csv",
-        format!("{PAYMENTS}a,b,PAID,10,,0.5\na,b,PAID,20,2024-01-31,0.5\n"),
+        "e",
+        "from,to,amount,weight:float\na,b,10,0.5\na,b,20,0.25\na,b,20,0.25\n",
     );
-    let summary = shell.json(0, "engram import s --create accounts.csv payments.csv");
-    let warnings = summary["warnings"].as_array().unwrap();
-    let expected = [
-        "accounts.csv: Cypher finds no property for \"text\"",
-        "\"due:date\" is not kept",
-        "payments.csv, line 3",
-    ];
-    assert_eq!(warnings.len(), expected.len(), "{warnings:?}");
-    for (warning, expected) in warnings.iter().filter_map(Value::as_str).zip(expected) {
-        assert!(
-            warning.contains(expected) && warning.contains("--property-graph"),
-            "{warning}"
+    let json = |amount| json!({"from": "a", "to": "b", "properties": {"amount": amount}});
+    shell.write("j", format!("{}\n{}\n", json(30), json(40)));
+    shell.json(0, "engram space create s --partitions 4");
+    let statement = "MATCH (a {id: 'a', text: 'rent', _content: 'rent', Name: 'Ann'})-[r:PAID]->() \
+                     WHERE a.due < date('2024-02-01') RETURN r.amount, r.weight, r._weight ORDER BY r.amount";
+    let expected = json!([
+        [10, 0.5, 0.5],
+        [20, 0.25, 0.25],
+        [20, 0.25, 0.25],
+        [30, null, 1.0],
+        [40, null, 1.0]
+    ]);
+    for scope in ["--scope ann", ""] {
+        for counts in [[5, 0], [0, 5]] {
+            let summary = shell.json(
+                0,
+                &format!("cat j | engram import s m PAID=e PAID=- {scope}"),
+            );
+            assert_eq!([&summary["edges"], &summary["edges_present"]], counts);
+            let found = shell.json(0, &format!("engram query s \"{statement}\" {scope}"));
+            assert!(scope.is_empty() || found["rows"] == expected, "{found}");
+        }
+    }
+    assert_eq!(
+        rows(&shell, "s", &statement.replace("{id:", "{_id: 'a', id:")).await,
+        expected
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn weighted_rows_add_up_and_an_export_imports_whole_as_single_files() {
+    let shell = Shell::new().await;
+    let edges = async |space: &str| {
+        let edges = shell.contents(space).await.1.into_iter();
+        Value::from_iter(edges.map(|it| json!([it.weight, it.evidence, it.json_properties()])))
+    };
+    shell.write("e", "from,to,weight,by\na,b,0.25,x\na,b,0.75,x\na,b,1,y\n");
+    for _ in 0..2 {
+        shell.json(0, "engram import s --create --partitions 2 e");
+        assert_eq!(
+            edges("s").await,
+            json!([[0.5, 2.0, {"by": "x"}], [1.0, 1.0, {"by": "y"}]])
         );
     }
-    let paid = "MATCH (a)-[r]->() RETURN a.text, r.amount, r.due, r.weight";
-    assert_eq!(
-        rows(&shell, "s", paid).await,
-        json!([[null, 20, "2024-01-31", null]])
+    shell.write("e", "from,to,weight,by\na,b,0,y\n");
+    shell.json(0, "engram import s e");
+    let expected = json!([[0.5, 2.0, {"by": "x"}], [0.5, 2.0, {"by": "y"}]]);
+    assert_eq!(edges("s").await, expected);
+    for format in ["jsonl", "csv", "neo4j", "gremlin"] {
+        shell.json(
+            0,
+            &format!("engram export s --format {format} --output-dir {format}"),
+        );
+        for _ in 0..2 {
+            shell.json(
+                0,
+                &format!("engram import {format} --create --create-ends {format}/edges.*"),
+            );
+            assert_eq!(edges(format).await, expected, "{format}");
+        }
+    }
+    let text = shell.run("cat neo4j/edges.csv").1;
+    assert_eq!(text.matches("a,b,related,").count(), 2, "{text}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tables_that_are_numbered_alike_do_not_replace_each_other() {
+    let shell = Shell::new().await;
+    shell.write("people", "id,name\n1,Ann\n2,Bob\n");
+    shell.write("cities", "id,name\n1,Oslo\n");
+    shell.write("homes", "person,city\n2,1\n");
+    shell.write(
+        "twice",
+        "{\"id\":\"1\"}\n{\"id\":\"1\",\"content\":\"x\"}\n",
     );
+    shell.json(0, "engram space create s --partitions 4");
+    for options in ["", "--replace", "--bulk", "--dry-run"] {
+        let import = format!("engram import s Person=people City=cities {options}");
+        shell.says(
+            2,
+            &import,
+            "people, line 2 and cities, line 2 are different memories",
+        );
+    }
+    shell.says(
+        2,
+        "engram import s - <twice",
+        "--replace, which keeps the last row",
+    );
+    assert_eq!(shell.contents("s").await.0, []);
+
+    let ends = "--column person=from:Person --column city=to:City";
+    shell.json(
+        0,
+        &format!("engram import s Person=people City=cities IN=homes --prefix-ids {ends}"),
+    );
+    let statement = "MATCH (p:Person {id: 2})-[:IN]->(c:City {id: 1}) RETURN p.name, c.name";
+    assert_eq!(rows(&shell, "s", statement).await, json!([["Bob", "Oslo"]]));
+
+    for scope in ["", "--scope ann"] {
+        shell.json(0, &format!("engram import s Person=people {scope}"));
+        shell.says(
+            4,
+            &format!("engram import s City=cities {scope}"),
+            "--prefix-ids",
+        );
+        shell.says(0, &format!("engram get s 1 {scope}"), "Ann");
+        shell.json(0, &format!("engram import s Person=people {scope}"));
+        shell.json(0, &format!("engram import s City=cities --replace {scope}"));
+        shell.says(0, &format!("engram get s 1 {scope}"), "Oslo");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -172,10 +260,7 @@ async fn each_type_of_neo4j_admin_equals_its_value_in_cypher() {
         "edges.csv",
         format!(":START_ID,:END_ID,{headings}\nn,n,{cells}\n"),
     );
-    shell.json(
-        0,
-        "engram import s --create --property-graph nodes.csv R=edges.csv",
-    );
+    shell.json(0, "engram import s --create nodes.csv R=edges.csv");
     let entries = columns.iter().filter(|it| it.2 != "null");
     let entries =
         Vec::from_iter(entries.map(|it| format!("{}: {}", it.0.split(':').next().unwrap(), it.2)));
@@ -210,7 +295,7 @@ fn ids_labels_and_lists_follow_neo4j_admin() {
         (
             "a:ID(G),b:ID(G)\naa,11\n",
             "f",
-            json!({"id": "G:aa11", "properties": {"a": "aa", "b": "11"}}),
+            json!({"id": "G:aa11", "labels": ["G"], "properties": {"a": "aa", "b": "11"}}),
         ),
         (
             ":ID,:LABEL,l:int[],b:byte[]\n1,A|B,1|2,-1|1\n",
@@ -230,12 +315,17 @@ fn ids_labels_and_lists_follow_neo4j_admin() {
         (
             "Id,Text,due\n7,x,31.1.2024\n",
             "f --column due=date",
-            json!({"id": "7", "properties": {"Id": 7, "Text": "x", "due": {"$date": "2024-01-31"}}}),
+            json!({"id": "7", "content": "x", "properties": {"Id": 7, "Text": "x", "due": {"$date": "2024-01-31"}}}),
         ),
         (
             ":ID;price:double;l:double[];most:double\n1;1234,5;\"1.234;2\";inf\n",
             "f",
             json!({"id": "1", "properties": {"price": 1234.5, "l": [1.234, 2.0], "most": {"$float": "Infinity"}}}),
+        ),
+        (
+            "~id,at:Date,tags:String[]\n1,2024-01-31T10:00:00Z,a\\;b;c\n",
+            "f",
+            json!({"id": "1", "properties": {"at": {"$datetime": "2024-01-31T10:00Z"}, "tags": ["a;b", "c"]}}),
         ),
         (
             "id,text\na,x\n",
@@ -246,13 +336,10 @@ fn ids_labels_and_lists_follow_neo4j_admin() {
         assert_eq!(first_record(&shell, file, options), expected, "{file}");
     }
     let twins = dry_run(&shell, 0, "name,:LABEL\nAnn,Person\nAnn,Person\n", "f");
-    assert_eq!(
-        (&twins["memories"], twins.get("repeated_memories")),
-        (&json!(2), None)
-    );
+    assert_eq!(twins["memories"], 2);
 
     shell.write("f", include_bytes!("../formats/pyarrow.parquet"));
-    let parquet = shell.json(0, "engram import s --dry-run --property-graph f");
+    let parquet = shell.json(0, "engram import s --dry-run f --column large=skip");
     let properties = &parquet["files"][0]["first_record"]["properties"];
     assert_eq!(
         properties["at"],
@@ -299,11 +386,7 @@ fn a_bad_cell_is_named_by_its_file_line_and_column() {
         (":ID,:ACTION\n1,DELETE\n", 2, "\":ACTION\" is none of"),
     ] {
         shell.write("f", file);
-        shell.says(
-            exit,
-            "engram import s --dry-run --property-graph f",
-            expected,
-        );
+        shell.says(exit, "engram import s --dry-run f", expected);
     }
     shell.says(
         2,
@@ -359,14 +442,8 @@ async fn exports_of_apoc_keep_their_relationships_and_properties() {
         shell.write("f", file);
         shell.json(
             0,
-            &format!("cat f | engram import {space} --create --property-graph - {options}"),
+            &format!("cat f | engram import {space} --create - {options}"),
         );
         assert_eq!(rows(&shell, space, statement).await, expected, "{space}");
     }
-    shell.write("f", json);
-    shell.says(
-        1,
-        "engram import s --dry-run f",
-        "only --property-graph reads",
-    );
 }

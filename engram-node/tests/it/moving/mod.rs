@@ -1,7 +1,8 @@
-//! Moving a property graph in without loss: `engram import --property-graph`, and `--from bolt://`.
+//! Moving a property graph in without loss: `engram import` of files, and `--from bolt://`.
 
 mod copies;
 mod files;
+mod products;
 mod source;
 
 use serde_json::Value;

@@ -126,17 +126,13 @@ impl Loader {
             .iter()
             .flat_map(|it| [&it.memories, &it.edges])
             .flatten();
-        let counts = sources.map(|it| it.known_count().filter(|_| !it.is_pipe()));
+        let counts = sources.map(Source::known_count);
         let can_rewrite_report = rejects.path().is_file() || !rejects.path().exists();
         counts.sum::<Option<u64>>() >= Some(DIRECT_RECORDS_MIN)
             && can_rewrite_report
             && inputs
                 .iter()
                 .all(|it| it.check_dimension(self.embeddings.dimension).is_ok())
-            && !inputs
-                .iter()
-                .flat_map(|it| &it.embeddings)
-                .any(Rows::is_pipe)
             && self.on_error == OnError::Skip
             && !(rules.keep_times || rules.replace)
     }

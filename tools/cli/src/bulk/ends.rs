@@ -9,6 +9,7 @@ use super::batches::Batch;
 use super::items::{IdKey, Items, Keys, id_key};
 use super::load::OnError;
 use crate::formats::error::LoadError;
+use crate::formats::record::Times;
 
 /// Ids that are cached as existing. Beyond this number the server is asked each time.
 const CACHED_IDS_MAX: usize = 3_500_000;
@@ -19,7 +20,7 @@ pub(crate) enum EndsRule {
     /// Store it without checking.
     #[default]
     Ignore,
-    /// Store it and count it.
+    /// Store it and count it, unless it has properties and its source is missing.
     Count,
     Reject,
 }
@@ -120,18 +121,28 @@ impl Ends {
                 return Ok(());
             }
         };
-        let edges = batch
-            .items
-            .heads()
-            .iter()
-            .filter_map(|it| batch.items.edge(it));
-        let dangling = Vec::from_iter(edges.enumerate().filter_map(|(position, edge)| {
-            Some((
-                position,
-                absent.get(edge.from).or_else(|| absent.get(edge.to))?,
-            ))
-        }));
-        for &(position, id) in &dangling {
+        let mut refusals = Vec::new();
+        for (position, head) in batch.items.heads().iter().enumerate() {
+            let Some(edge) = batch.items.edge(head) else {
+                continue;
+            };
+            let Some(id) = absent.get(edge.from).or_else(|| absent.get(edge.to)) else {
+                continue;
+            };
+            // No read lists the associations of a missing source, so a later import would overwrite these properties.
+            // The files of an export, whose records have timestamps, may come in any order.
+            let is_exposed =
+                id == edge.from && !edge.properties.0.is_empty() && head.times == Times::NONE;
+            if self.rule == EndsRule::Reject {
+                refusals.push((position, format!("memory {id:?} does not exist")));
+            } else if is_exposed {
+                let next = "import the memories with their associations or before them, or pass --create-ends";
+                refusals.push((
+                    position,
+                    format!("the source {id:?} does not exist; {next}"),
+                ));
+                continue;
+            }
             self.missing.count += 1;
             self.missing.first.get_or_insert_with(|| MissingEnd {
                 file: file.to_owned(),
@@ -139,9 +150,8 @@ impl Ends {
                 id: id.clone(),
             });
         }
-        if self.rule == EndsRule::Reject {
-            let reason = |(position, id)| (position, format!("memory {id:?} does not exist"));
-            batch.refuse("MISSING_END", dangling.into_iter().map(reason));
+        if !refusals.is_empty() {
+            batch.refuse("MISSING_END", refusals.into_iter());
             if on_error == OnError::Stop {
                 batch.stop_at_first_refusal();
             }

@@ -18,7 +18,6 @@ use super::ends::{Ends, EndsRule, MissingEnds};
 use super::gaps::Gaps;
 use super::items::{IdKey, Keys};
 use super::rejects::{Reject, Rejects};
-use super::repeats::Repeats;
 use super::timed::Timed;
 pub use crate::formats::error::LoadError;
 use crate::formats::error::io_error;
@@ -38,7 +37,7 @@ pub const IN_FLIGHT_DEFAULT: usize = 8;
 pub struct Rows {
     pub name: String,
     reader: NpyReader<Box<dyn Read + Send>>,
-    /// From which the rows can be read again, unless they come from a pipe.
+    /// From which the rows can be read again.
     source: Option<Box<Source>>,
 }
 
@@ -99,8 +98,6 @@ pub(crate) struct Findings {
     pub unembedded: u64,
     /// Empty memories that were stored because an association joins them.
     pub ends_created: u64,
-    /// Among the records that are not from JSON.
-    pub repeats: Repeats,
     pub gaps: Gaps,
     /// Records that got the current time although timestamps are kept, because they have none.
     pub untimed: u64,
@@ -121,14 +118,15 @@ impl Rows {
         Self::new(Source::embedded(name, bytes))
     }
 
-    fn new(mut source: Source) -> Result<Self, LoadError> {
+    fn new(source: Source) -> Result<Self, LoadError> {
+        let mut source = source.spooled()?;
         let name = source.name.clone();
         let again = source.duplicate().map(Box::new);
         let open = || -> Result<_, NpyError> {
             let length = source.length()?;
             let bytes: Box<dyn Read + Send> = Box::new(BufReader::new(source.into_bytes()?));
             let reader = NpyReader::new(bytes)?;
-            length.map_or(Ok(()), |length| reader.check_length(length))?;
+            reader.check_length(length)?;
             Ok(reader)
         };
         match open() {
@@ -144,10 +142,6 @@ impl Rows {
     #[must_use]
     pub fn dimension(&self) -> usize {
         self.reader.dimension()
-    }
-
-    pub(super) fn is_pipe(&self) -> bool {
-        self.source.is_none()
     }
 
     /// The rows from their start. The two share a file position, so `self` must not be read afterwards.
@@ -185,24 +179,18 @@ impl Input {
                 return Err(io_error(&name_of(path))(error));
             }
         }
-        let mut memories = memories.map(Source::open).transpose()?;
-        let embeddings = embeddings.map(Source::open).transpose()?;
-        let edges = edges.map(Source::open).transpose()?;
-        // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
-        if let (Some(memories), Some(_)) = (&mut memories, &embeddings) {
-            memories.count()?;
-        }
+        let open = |path| Source::open(path)?.spooled();
         Ok(Self {
-            memories,
-            embeddings: embeddings.map(Rows::new).transpose()?,
-            edges,
+            memories: memories.map(open).transpose()?,
+            embeddings: embeddings.map(Rows::open).transpose()?,
+            edges: edges.map(open).transpose()?,
         })
     }
 
     /// Finds damaged files, and rows that do not match the records, before anything is sent.
     pub(crate) fn check(&mut self) -> Result<(), LoadError> {
         for source in [&mut self.memories, &mut self.edges].into_iter().flatten() {
-            count_unless_pipe(source)?;
+            source.count()?;
         }
         let Some(rows) = &self.embeddings else {
             return Ok(());
@@ -232,11 +220,6 @@ impl Input {
             _ => Ok(()),
         }
     }
-}
-
-/// A pipe is streamed: counting it first would take a temporary copy of all of it.
-fn count_unless_pipe(source: &mut Source) -> Result<Option<u64>, LoadError> {
-    (!source.is_pipe()).then(|| source.count()).transpose()
 }
 
 /// Whether it is the file of an export whose records are sent as memories, but are none.
@@ -384,7 +367,6 @@ struct Run<'a, 'b> {
     /// Present when timestamps are kept.
     timed: Option<Timed>,
     has_embedder: bool,
-    counts_repeats: bool,
     /// Present when missing ends are created, with the time that they get.
     creator: Option<(Importer, Timed)>,
     bar: ProgressBar,
@@ -407,7 +389,7 @@ impl<'a, 'b> Run<'a, 'b> {
         let timed = || Timed::new(loader.embeddings, loader.seams.clock.wall_millis());
         let lines = match totals.bulk {
             Some(_) => source.known_count().or((source.bytes > 0).then_some(0)),
-            None => count_unless_pipe(source)?,
+            None => Some(source.count()?),
         };
         Ok(Self {
             file: source.name.clone(),
@@ -419,7 +401,6 @@ impl<'a, 'b> Run<'a, 'b> {
             totals,
             timed: rules.keep_times.then(timed),
             has_embedder: rules.has_embedder,
-            counts_repeats: source.conversion().is_some(),
             creator: source
                 .creates_ends
                 .then(|| (loader.space.importer(), timed())),
@@ -476,10 +457,6 @@ impl<'a, 'b> Run<'a, 'b> {
             ends.check(&self.file, &mut batch, self.on_error).await?;
         }
         self.totals.findings.gaps.note(&self.file, &batch);
-        // A direct import ends at a repeated memory.
-        if self.counts_repeats && (*self.totals.way != Way::Direct || batch.items.has_edges()) {
-            self.totals.findings.repeats.note(&self.file, &batch);
-        }
         let heads = batch.items.heads();
         let untimed = heads.iter().filter(|it| it.times == Times::NONE).count();
         match self.timed {

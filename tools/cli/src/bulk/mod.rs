@@ -14,7 +14,6 @@ mod items;
 pub mod load;
 pub(super) mod rehearse;
 pub mod rejects;
-pub(super) mod repeats;
 mod timed;
 
 // The paths of 0.2.

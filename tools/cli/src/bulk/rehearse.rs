@@ -6,7 +6,6 @@ use super::batches::Parser;
 use super::gaps::Gaps;
 use super::load::{Input, OnError};
 use super::rejects::Reject;
-use super::repeats::Repeats;
 use crate::formats::error::LoadError;
 use crate::formats::jsonl::Embeddings;
 use crate::formats::records::Kind;
@@ -24,7 +23,6 @@ pub(crate) struct Rehearsal<'a> {
     pub seams: &'a Seams,
     pub embeddings: Embeddings,
     pub is_bulk: bool,
-    pub repeats: Repeats,
     pub gaps: Gaps,
 }
 
@@ -40,7 +38,7 @@ impl Rehearsal<'_> {
         let Some(source) = input.memories.or(input.edges) else {
             return Ok(rehearsed);
         };
-        let (file, is_converted) = (source.name.clone(), source.conversion().is_some());
+        let file = source.name.clone();
         let parser = Parser {
             kind,
             rows: input.embeddings,
@@ -53,9 +51,6 @@ impl Rehearsal<'_> {
         let mut batches = parser.start(source, self.seams);
         loop {
             let batch = batches.next().await?;
-            if is_converted {
-                self.repeats.note(&file, &batch);
-            }
             self.gaps.note(&file, &batch);
             rehearsed.accepted += batch.origins.len() as u64;
             rehearsed.rejected += batch.refused.len() as u64;

@@ -309,7 +309,14 @@ impl Writer {
             false => self.written.edges += 1,
         }
         let mut properties = edge.json_properties();
-        EdgeLine::of(edge).iter().try_for_each(|line| {
+        let mut lines = EdgeLine::of(edge);
+        // Another database would make a relationship of each line.
+        let is_one_row = matches!(&self.body, Body::Staged(it) if it.is_for_database());
+        if is_one_row && !is_dangling && lines.len() > 1 {
+            lines.truncate(1);
+            lines[0].confidence = Some(edge.stored().1);
+        }
+        lines.iter().try_for_each(|line| {
             // The first line of an association carries its properties.
             let properties = std::mem::take(&mut properties);
             let line = WithTimes {

@@ -88,7 +88,9 @@ pub(super) fn parts(source: Source, request: Request<'_>) -> io::Result<Vec<(Sou
         while records.next_record(false)?.is_some() {
             rows += 1;
         }
-        parts.push((Source::converted(&name, rows, conversion), reading));
+        let mut part = Source::converted(&name, rows, conversion);
+        part.lists_relationships = true;
+        parts.push((part, reading));
     }
     Ok(parts)
 }

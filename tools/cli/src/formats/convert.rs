@@ -3,21 +3,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use engram_types::model::Relation;
 use engram_types::rows::PackedRow;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::graph_values::{from_json, from_text};
-use super::header::Role;
+use super::header::{Role, Type};
 use super::mapping::{Field, Mapping};
-use super::notation::{Amount, Notation, date};
 use super::packer::Packer;
 use super::records::{Conversion, Kind, ReadRecords, Record, json_properties};
 use super::source::Source;
 use super::table::{Cell, Row, Rows, Table};
 use super::values::{self, is_missing, literal, members, shown, typed};
 
+/// The evidence in one row of an export. Each unit of it becomes a record.
+const ROW_EVIDENCE_MAX: f64 = 1e9;
+
 pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
+    let lists_relationships = mapping.lists_relationships;
     let (rows, dimension, mapping) = (mapping.rows, mapping.dimension, Arc::new(mapping));
     let conversion = Conversion {
         dimension,
@@ -27,13 +31,17 @@ pub(super) fn converted(name: &str, table: Table, mapping: Mapping) -> Source {
                 mapping: Arc::clone(&mapping),
                 rows: (table.rows)()?,
                 row: Row::default(),
-                reversed: None,
+                rest: Box::new(std::iter::empty()),
                 reverses_packed: false,
             }))
         }),
     };
-    Source::converted(name, rows, conversion)
+    let mut source = Source::converted(name, rows, conversion);
+    source.lists_relationships = lists_relationships;
+    source
 }
+
+type RowRecords = Box<dyn Iterator<Item = Record<'static>>>;
 
 /// One pass over the records of a table.
 struct Converted {
@@ -41,25 +49,27 @@ struct Converted {
     rows: Rows,
     row: Row,
     packer: Packer,
-    /// The other direction of an undirected edge, which comes next.
-    reversed: Option<Record<'static>>,
+    /// The records of the current row that are still to come.
+    rest: RowRecords,
     /// The packer holds an undirected edge whose other direction comes next.
     reverses_packed: bool,
 }
 
 impl ReadRecords for Converted {
     fn next_record(&mut self, may_pack: bool) -> std::io::Result<Option<Record<'_>>> {
-        if self.reversed.is_some() {
-            return Ok(self.reversed.take());
+        if let Some(record) = self.rest.next() {
+            return Ok(Some(record));
         }
         if !(std::mem::take(&mut self.reverses_packed) && self.packer.reverse()) {
             if !self.rows.read(&mut self.row)? {
                 return Ok(None);
             }
+            if self.mapping.total_row == Some(self.row.line) {
+                self.row.problem = Some("it is the sum of the rows above it".to_owned());
+            }
             if !may_pack || self.packer.fill(&self.mapping, &self.row).is_none() {
-                let first;
-                (first, self.reversed) = records(&self.mapping, std::mem::take(&mut self.row));
-                return Ok(Some(first));
+                self.rest = records(&self.mapping, std::mem::take(&mut self.row));
+                return Ok(self.rest.next());
             }
             self.reverses_packed = self.mapping.kind == Kind::Edges
                 && (self.mapping.is_undirected || self.row.is_undirected);
@@ -117,8 +127,8 @@ struct Draft {
     parts: Vec<(usize, Role, String)>,
 }
 
-/// One record, or two for an undirected edge.
-fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'static>>) {
+/// One record, two for an undirected edge, or one for each unit of an exported association's evidence.
+fn records(mapping: &Mapping, row: Row) -> RowRecords {
     let mut draft = Draft {
         is_undirected: mapping.is_undirected || row.is_undirected,
         ..Draft::default()
@@ -137,8 +147,9 @@ fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'stat
     }
     draft.join_parts();
     draft.relabel(mapping);
-    let record = |text: String, problem| Record {
-        number: row.line,
+    let number = row.line;
+    let record = move |text: String, problem| Record {
+        number,
         text: text.into(),
         problem,
         packed: None,
@@ -149,11 +160,29 @@ fn records(mapping: &Mapping, row: Row) -> (Record<'static>, Option<Record<'stat
         } else {
             row.raw
         };
-        return (record(text, problem), None);
+        return Box::new(std::iter::once(record(text, problem)));
+    }
+    let evidence = draft
+        .fields
+        .get(Role::Confidence.key())
+        .and_then(Value::as_f64);
+    let has_units = |it: &f64| {
+        mapping.is_export && mapping.kind == Kind::Edges && *it > 1.0 && *it <= ROW_EVIDENCE_MAX
+    };
+    if let Some(evidence) = evidence.filter(has_units) {
+        return Box::new((0..evidence.ceil() as u32).map(move |done| {
+            draft.set(
+                Role::Confidence,
+                Some((evidence - f64::from(done)).min(1.0)),
+            );
+            let text = draft.json();
+            draft.properties.clear();
+            record(text, None)
+        }));
     }
     let first = record(draft.json(), None);
     let has_second = draft.is_undirected && draft.reverse();
-    (first, has_second.then(|| record(draft.json(), None)))
+    Box::new(std::iter::once(first).chain(has_second.then(|| record(draft.json(), None))))
 }
 
 impl Draft {
@@ -189,10 +218,7 @@ impl Draft {
         let Some(name) = &field.property else {
             return Ok(());
         };
-        let value = match field.is_kept {
-            true => typed(text, field.of, field.decimal)?,
-            false => Some(text.into()),
-        };
+        let value = typed(text, field.of, field.decimal)?;
         self.properties.extend(value.map(|it| (name.clone(), it)));
         Ok(())
     }
@@ -221,7 +247,7 @@ impl Draft {
         };
         match role {
             Role::Id | Role::From | Role::To => {
-                let id = id(value)?;
+                let id = field.id_in(&id(value)?).to_owned();
                 self.keep(field, &id)?;
                 match (field.part, field.column.id_space.as_deref()) {
                     (Some(_), space) if field.is_concatenated() => {
@@ -229,7 +255,12 @@ impl Draft {
                         let before = before.or(space.map(|it| format!("{it}:")));
                         self.set(role, Some(before.unwrap_or_default() + &id));
                     }
-                    (Some(place), _) => self.parts.push((place, role, id)),
+                    (Some(place), space) => {
+                        if let Some(space) = space {
+                            self.fields.insert(role.key(), space.into());
+                        }
+                        self.parts.push((place, role, id));
+                    }
                     (None, Some(space)) => self.set(role, Some([space, ":", id.as_str()].concat())),
                     (None, None) => self.set(role, Some(id)),
                 }
@@ -239,10 +270,23 @@ impl Draft {
                 self.keep(field, &text)?;
                 self.set(role, Some(text));
             }
+            Role::Ordinal => {
+                let name = self.fields.remove(Role::Relation.key()).map(text);
+                let relation = Relation::new(&name.unwrap_or_default());
+                let prefix = relation.ok_or("the row has no type")?.parallel_prefix();
+                self.set(Role::Relation, Some(prefix + &text(value)));
+            }
             Role::Labels => self.labels.extend(labels(field, value)),
             Role::Embedding => self.embedding = embedding(value)?,
             Role::Weight | Role::Confidence | Role::Expires | Role::Created | Role::Updated => {
-                self.set(role, number(field, value)?);
+                let number = number(field, value)?;
+                self.properties.extend(
+                    field
+                        .property
+                        .clone()
+                        .zip(number.as_ref().map(|it| kept_number(field, it))),
+                );
+                self.set(role, number);
             }
             Role::Direction => self.is_undirected |= text(value).eq_ignore_ascii_case("undirected"),
             Role::Properties => {
@@ -253,7 +297,7 @@ impl Draft {
             Role::Property => {
                 let value = match is_typed {
                     true => typed_property(field, value)?,
-                    false => property(field, &text(value))?,
+                    false => from_text(field, &text(value))?,
                 };
                 self.properties.extend(field.property.clone().zip(value));
             }
@@ -284,11 +328,11 @@ pub(super) fn id(value: Value) -> Result<String, String> {
 }
 
 pub(super) fn labels(field: &Field, value: Value) -> Vec<String> {
-    let value = match (value, &field.graph) {
-        (Value::String(text), Some(rules)) if !text.starts_with('[') => {
-            text.replace(rules.separator, ";").into()
+    let value = match value {
+        Value::String(text) if !text.starts_with('[') => {
+            text.replace(field.spelling.separator, ";").into()
         }
-        (value, _) => value,
+        value => value,
     };
     let list = value
         .as_str()
@@ -335,6 +379,14 @@ fn number(field: &Field, value: Value) -> Result<Option<Value>, String> {
     }
 }
 
+/// A weight or a confidence as the property of its column.
+fn kept_number(field: &Field, number: &Value) -> Value {
+    match field.of {
+        Type::Float => number.as_f64().into(),
+        _ => number.clone(),
+    }
+}
+
 fn object(value: Value) -> Result<Map<String, Value>, String> {
     match value {
         // A Parquet struct has every key in every row.
@@ -350,35 +402,12 @@ fn object(value: Value) -> Result<Map<String, Value>, String> {
     }
 }
 
-/// As [`property`], of a cell whose type the file states.
+/// As [`from_text`], of a cell whose type the file states.
 pub(super) fn typed_property(field: &Field, value: Value) -> Result<Option<Value>, String> {
-    match (&field.graph, field.column.is_retyped) {
-        (None, false) => Ok(Some(value)),
-        (Some(_), false) if field.column.tagged.is_none() => Ok(Some(from_json(value))),
-        _ => property(field, &text(value)),
+    match field.column.is_retyped || field.column.tagged.is_some() {
+        true => from_text(field, &text(value)),
+        false => Ok(Some(from_json(value))),
     }
-}
-
-pub(super) fn property(field: &Field, text: &str) -> Result<Option<Value>, String> {
-    if let Some(rules) = &field.graph {
-        return from_text(field, rules, text);
-    }
-    let read = |text: &str| match (field.order, field.column.notation) {
-        (Some(_), _) if is_missing(text) => Ok(None),
-        (Some(order), _) => date(text, order).map(|it| Some(it.into())),
-        (None, Some(Notation::Amount)) => {
-            let number = Amount::parse(text).map(|it| it.number);
-            typed(number.as_deref().unwrap_or(text), field.of, field.decimal)
-        }
-        (None, _) => typed(text, field.of, field.decimal),
-    };
-    if !field.column.is_list {
-        return read(text);
-    }
-    let items = members(text)
-        .into_iter()
-        .map(|it| read(&it).map(Option::unwrap_or_default));
-    items.collect::<Result<Value, _>>().map(Some)
 }
 
 #[cfg(test)]
@@ -399,7 +428,6 @@ mod tests {
             path: std::path::Path::new("rows.csv"),
             kind: None,
             name: Some("Name"),
-            is_json: false,
             is_export: false,
             header: None,
             options: &flags.options,
@@ -429,7 +457,7 @@ mod tests {
     fn packed_records_equal_their_json_and_invalid_ones_are_not_packed() {
         let nodes = "id:ID(N),:LABEL,z:LONG,content,a:DOUBLE,t:STRING[],b:BOOLEAN,s\n\
             1,A;B,-7,\"x \"\"y\"\"\",3,p;q,true,é\n\
-            2,,18446744073709551615,,5e-324,,NA,NA\n\
+            2,,9223372036854775807,,5e-324,,NA,NA\n\
             3,B,seven,,,,,\n\
             ,A,1,,,,,\n\
             5,B\n";
@@ -442,7 +470,7 @@ mod tests {
             2,\"\",,,\"\",,\n\
             3,,2023-02-29,,,,\n\
             4,,,,,,18446744073709551615\n";
-        assert_eq!(assert_same_either_way("--property-graph", typed), 2);
+        assert_eq!(assert_same_either_way("--decimal=point", typed), 2);
         let edges =
             "from,to,relation,weight,n\na,b,r,0.5,1\nc,c,,,\na,,r,,2\nb,c,r,1.5,3\nb,d,,,4\n";
         assert_eq!(

@@ -37,8 +37,6 @@ pub(crate) struct Request<'a> {
     pub kind: Option<Kind>,
     /// The label of its memories, and the relation of associations that name none.
     pub name: Option<&'a str>,
-    /// Take it for JSON without looking at it.
-    pub is_json: bool,
     /// `engram export` wrote it.
     pub is_export: bool,
     /// The file has only rows, and this is their header.
@@ -65,20 +63,11 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opene
         Format::Json if request.kind.is_none() && is_diff(&mut source)? => {
             return Ok(Opened::Diff(Box::new(source)));
         }
-        Format::Json if options.property_graph => {
-            // Relationships are read twice, so a pipe is copied.
-            let mut source = Source::of_file(&name, source.into_file()?)?;
+        Format::Json => {
             return Ok(Opened::Records(match apoc_json::is_export(&mut source)? {
                 true => without_empty(apoc_json::parts(source, request)?),
                 false => vec![json(source, request)?],
             }));
-        }
-        Format::Json => {
-            let is_apoc = !source.is_pipe() && apoc_json::is_export(&mut source)?;
-            let (source, mut reading) = json(source, request)?;
-            let warning = "it is an export of APOC, which only --property-graph reads";
-            reading.warnings.extend(is_apoc.then(|| warning.to_owned()));
-            return Ok(Opened::Records(vec![(source, reading)]));
         }
         Format::Empty => {
             let nothing = Source::embedded(&name, b"");
@@ -136,7 +125,7 @@ fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
     }
     let name = request.path.to_string_lossy().to_lowercase();
     let has_extension = |extension: &&str| name.trim_end_matches(".gz").ends_with(extension);
-    if request.is_json || [".json", ".jsonl", ".ndjson"].iter().any(has_extension) {
+    if [".json", ".jsonl", ".ndjson"].iter().any(has_extension) {
         return Ok(Format::Json);
     }
     if gunzipped(source.preview_raw()?)?

@@ -1,4 +1,4 @@
-//! The values of `--property-graph`: all types of Neo4j, in the JSON that Cypher reads back as those types.
+//! The values of properties: all types of Neo4j, in the JSON that Cypher reads back as those types.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::header::{Type, entries};
 use super::mapping::Field;
 use super::notation::{Amount, Notation, Order, date};
-use super::values::{Decimal, is_missing, literal, shown, typed};
+use super::values::{Decimal, is_missing, literal, members, shown, typed};
 use crate::terminal::text::shell_word;
 
 /// Lists of floats from this length are packed. An embedding fits on a relationship only in that form.
@@ -28,7 +28,7 @@ const POINT_KEYS: [&str; 8] = [
     "height",
 ];
 
-/// A type that JSON lacks. Without `--property-graph`, a column of it stays text, or a list of integers.
+/// A type that JSON lacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Tagged {
     Date,
@@ -71,12 +71,14 @@ impl Tagged {
     }
 }
 
-/// How `--property-graph` reads the cells of one column.
-pub(super) struct GraphRules {
+/// How the cells of one column are written.
+pub(super) struct Spelling {
     /// Between the members of a list.
     pub separator: char,
     /// Of the times that name none.
     pub zone: Option<Zone>,
+    /// A backslash escapes the separator, and a date may have a time.
+    pub is_gremlin: bool,
 }
 
 fn tagged(tag: &str, content: impl Into<Value>) -> Value {
@@ -145,12 +147,8 @@ pub(super) fn not_finite(text: &str) -> Option<Value> {
 }
 
 /// The value of a cell that is text; `None` if it is missing.
-pub(super) fn from_text(
-    field: &Field,
-    rules: &GraphRules,
-    text: &str,
-) -> Result<Option<Value>, String> {
-    let column = &field.column;
+pub(super) fn from_text(field: &Field, text: &str) -> Result<Option<Value>, String> {
+    let (column, rules) = (&field.column, &field.spelling);
     if column.is_list
         && field.of == Type::Float
         && let Some(list) = plain_floats(text, rules.separator)
@@ -167,6 +165,7 @@ pub(super) fn from_text(
         })),
         _ if !column.is_list => return scalar(field, rules, text),
         _ if text.is_empty() => Vec::new(),
+        _ if rules.is_gremlin && rules.separator == ';' => members(text),
         _ => text.split(rules.separator).map(str::to_owned).collect(),
     };
     if column.tagged == Some(Tagged::Bytes) {
@@ -210,9 +209,12 @@ fn byte(text: &str) -> Result<u8, String> {
     parsed.map_err(|_| format!("{} is not a byte", shown(text)))
 }
 
-fn scalar(field: &Field, rules: &GraphRules, text: &str) -> Result<Option<Value>, String> {
+fn scalar(field: &Field, rules: &Spelling, text: &str) -> Result<Option<Value>, String> {
     let column = &field.column;
+    // Where no heading states the type, NaN is how pandas writes a missing value.
+    let is_stated = column.declared.is_some() && !column.is_retyped;
     if field.of == Type::Float
+        && is_stated
         && let Some(float) = not_finite(text)
     {
         return Ok(Some(float));
@@ -233,11 +235,11 @@ fn scalar(field: &Field, rules: &GraphRules, text: &str) -> Result<Option<Value>
         .map(|it| it.number);
     let text = amount.as_deref().unwrap_or(text);
     match (field.of, typed(text, field.of, field.decimal)?) {
-        (Type::Integer, Some(value)) if !value.is_i64() => Err(format!(
+        (Type::Integer, Some(value)) if is_stated && !value.is_i64() => Err(format!(
             "{} is not a signed integer of 64 bits",
             shown(text)
         )),
-        (Type::Float, Some(value)) => Ok(value.as_f64().map(Value::from)),
+        (Type::Float, Some(value)) if is_stated => Ok(value.as_f64().map(Value::from)),
         (_, value) => Ok(value.map(from_json)),
     }
 }
@@ -250,12 +252,7 @@ fn instant(iso: &str) -> Result<CypherValue, String> {
     value.map_err(|error| error.message().to_owned())
 }
 
-fn of_type(
-    of: Tagged,
-    text: &str,
-    field: &Field,
-    rules: &GraphRules,
-) -> Result<CypherValue, String> {
+fn of_type(of: Tagged, text: &str, field: &Field, rules: &Spelling) -> Result<CypherValue, String> {
     // Databases and spreadsheets write a space before the time.
     let iso = || match text.split_at_checked("2024-01-31".len()) {
         Some((day, rest)) if rest.starts_with(' ') => format!("{day}T{}", &rest[1..]),
@@ -264,6 +261,7 @@ fn of_type(
     let value = match (of, rules.zone.clone()) {
         (Tagged::Point, _) => return point(text, &field.column.options).map(CypherValue::from),
         (Tagged::Bytes, _) => return Ok(i64::from(byte(text)?).into()),
+        (Tagged::Date, _) if rules.is_gremlin => return instant(&iso()),
         (Tagged::Date, _) => text.parse::<Date>().map(CypherValue::from),
         (Tagged::LocalTime, _) => text.parse::<LocalTime>().map(CypherValue::from),
         (Tagged::LocalDateTime, _) => iso().parse::<LocalDateTime>().map(CypherValue::from),

@@ -22,6 +22,8 @@ pub(super) enum Role {
     From,
     To,
     Relation,
+    /// What tells parallel relationships apart, in an export for another database.
+    Ordinal,
     Weight,
     /// "Directed" or "Undirected", as Gephi writes it.
     Direction,
@@ -51,6 +53,7 @@ impl Role {
         Self::To,
         Self::Direction,
         Self::Relation,
+        Self::Ordinal,
         Self::Weight,
         Self::Confidence,
         Self::Updated,
@@ -77,6 +80,7 @@ impl Role {
             Self::From => "from",
             Self::To => "to",
             Self::Relation => "relation",
+            Self::Ordinal => "engram_ordinal",
             Self::Weight => "weight",
             Self::Direction => "direction",
             Self::Confidence => "confidence",
@@ -308,7 +312,9 @@ pub(super) fn choose(columns: &mut [Column], choices: &[Choice]) -> Vec<String> 
                     let rivals = columns.iter_mut().filter(|it| is_rival(it));
                     rivals.for_each(|rival| rival.role = None);
                 }
-                columns[at].role = Some(role);
+                let column = &mut columns[at];
+                column.role = Some(role);
+                column.id_space = choice.id_space.clone().or(column.id_space.take());
             }
             Chosen::Type(declared) => {
                 columns[at].declared = Some(declared);
@@ -361,6 +367,13 @@ pub(super) fn find(
             .find(|at| names[*at] == name && is_free(&columns[*at]) && fits(*at, is_synonym))
     };
     named(&folded(role.key()), false).or_else(|| role.synonyms().find_map(|it| named(it, true)))
+}
+
+/// Whether `engram export` wrote these columns, so that they are the fields of its records.
+pub(super) fn is_exported(columns: &[Column]) -> bool {
+    let has = |role: Role| (columns.iter()).any(|it| folded(&it.name) == folded(role.key()));
+    let has_others = has(Role::Confidence) && (has(Role::Weight) || has(Role::Content));
+    has(Role::Updated) && (has_others || !columns.iter().any(|it| it.is_marked))
 }
 
 fn has(columns: &[Column], role: Role) -> bool {

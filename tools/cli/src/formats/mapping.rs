@@ -5,11 +5,12 @@ use std::io;
 use std::path::Path;
 
 use engram_cypher::temporal::Zone;
+use engram_types::limits::PROPERTIES_BYTES_MAX;
 
 use super::decode::invalid;
 use super::detect::Request;
-use super::graph_values::{GraphRules, Tagged};
-use super::header::{Column, GENERATED_ID, Role, Type, choose, find, kind_of};
+use super::graph_values::{Spelling, Tagged};
+use super::header::{Column, GENERATED_ID, Role, Type, choose, find, is_exported, kind_of};
 use super::notation::{Notation, Order};
 use super::options::{Chosen, ReadOptions, id_type};
 use super::reading::{ColumnUse, Ends, Reading};
@@ -17,10 +18,12 @@ use super::records::Kind;
 use super::survey::{Contents, Survey};
 use super::table::{Layout, Table};
 use super::values::{Decimal, shown};
-use super::warnings::{flag, kept_as_text, lost_without_flag, order_flags, unused_choice};
+use super::warnings::{flag, kept_as_text, order_flags, unused_choice};
 
 /// The relation of associations for which neither the file nor the command line names one.
 const DEFAULT_RELATION: &str = "related";
+/// A content that is a property too. It leaves half of the room for the other columns.
+const KEPT_TEXT_BYTES_MAX: usize = PROPERTIES_BYTES_MAX / 2;
 /// What pandas calls a row index that has no name.
 const INDEX_HEADINGS: [&str; 3] = ["", "Unnamed: 0", "__index_level_0__"];
 
@@ -32,7 +35,13 @@ pub(super) struct Mapping {
     /// The labels that stand for a label of the file.
     pub relabelled: BTreeMap<String, Vec<String>>,
     pub is_undirected: bool,
+    /// `engram export` wrote the table, so the confidence of an association is all of its evidence.
+    pub is_export: bool,
+    /// As [`super::source::Source::lists_relationships`].
+    pub lists_relationships: bool,
     pub rows: u64,
+    /// As in [`Survey::total_row`].
+    pub total_row: Option<u64>,
     /// `None` if it has a column of embeddings, but no rows.
     pub dimension: Option<u32>,
 }
@@ -42,7 +51,7 @@ pub(super) struct Field {
     pub role: Role,
     /// The name under which it is stored as a property, if it is.
     pub property: Option<String>,
-    /// `--keep-as-property` names its role, so the property has the column's type.
+    /// It fills a field, and is a property with the column's type too.
     pub is_kept: bool,
     pub of: Type,
     pub decimal: Decimal,
@@ -50,8 +59,7 @@ pub(super) struct Field {
     pub order: Option<Order>,
     /// Its place in an id of several columns.
     pub part: Option<usize>,
-    /// Present with `--property-graph`.
-    pub graph: Option<GraphRules>,
+    pub spelling: Spelling,
 }
 
 struct Planner<'a> {
@@ -60,6 +68,10 @@ struct Planner<'a> {
     kind: Kind,
     columns: Vec<Column>,
     survey: Survey,
+    /// `engram export` wrote the table.
+    is_export: bool,
+    /// Its headings are those of another graph database, whose nodes and relationships have only properties.
+    is_graph: bool,
     /// The decimal mark that the cells of the file prove, if they agree.
     decimal: Option<Decimal>,
     warnings: Vec<String>,
@@ -80,25 +92,36 @@ impl Mapping {
         }
         let survey = Survey::of(table, &columns)?;
         let options = request.options;
-        if options.property_graph {
-            (columns.iter_mut()).try_for_each(|column| declare_id(column, options))?;
-        }
+        (columns.iter_mut()).try_for_each(|column| declare_id(column, options))?;
+        let is_export = request.is_export || is_exported(&table.columns);
         let mut planner = Planner {
             layout: table.layout,
             request,
             kind,
-            decimal: proven_decimal(&columns, &survey, options),
+            is_export,
+            is_graph: !is_export && has_graph_headings(&columns, table.layout),
+            decimal: proven_decimal(&columns, &survey),
             columns,
             survey,
             warnings: Vec::new(),
         };
         planner.assign_roles()?;
+        planner.prefix_ids()?;
+        planner.check_float_ids()?;
         let fields = planner.fields()?;
         planner.warn_of_rows();
-        planner.warn_of_graph(&fields);
         let mut reading = Reading::new(file, &table.description, kind);
         (reading.chosen, reading.layout) = (chosen, Some(table.layout));
         Ok(planner.finish(fields, reading))
+    }
+}
+
+/// Whether the headings are those of Neo4j, APOC or Gremlin.
+fn has_graph_headings(columns: &[Column], layout: Layout) -> bool {
+    let mut marked = columns.iter().filter(|it| it.is_marked);
+    match layout {
+        Layout::GraphMl(_) => marked.any(|it| !it.role.is_some_and(Role::is_id)),
+        _ => marked.next().is_some(),
     }
 }
 
@@ -138,7 +161,7 @@ fn declare_id(column: &mut Column, options: &ReadOptions) -> io::Result<()> {
     Ok(())
 }
 
-fn graph_rules(column: &Column, options: &ReadOptions) -> io::Result<GraphRules> {
+fn spelling(column: &Column, options: &ReadOptions, is_gremlin: bool) -> io::Result<Spelling> {
     let unusable =
         |why: &str| invalid(format!("the timezone of {}: {why}", shown(&column.heading)));
     let zone = column
@@ -157,15 +180,19 @@ fn graph_rules(column: &Column, options: &ReadOptions) -> io::Result<GraphRules>
         ));
     }
     let separator = options.array_separator.unwrap_or(';');
-    Ok(GraphRules { separator, zone })
+    Ok(Spelling {
+        separator,
+        zone,
+        is_gremlin,
+    })
 }
 
-fn proven_decimal(columns: &[Column], survey: &Survey, options: &ReadOptions) -> Option<Decimal> {
+fn proven_decimal(columns: &[Column], survey: &Survey) -> Option<Decimal> {
     let is_proven = |decimal| {
         let mut columns = columns.iter().zip(&survey.columns);
         columns.any(|(column, contents)| {
             column.declared != Some(Type::Text)
-                && !(column.is_list && options.property_graph)
+                && !column.is_list
                 && contents.is_numeric(decimal)
                 && contents.numbers(decimal).is_proven
         })
@@ -179,15 +206,15 @@ fn proven_decimal(columns: &[Column], survey: &Survey, options: &ReadOptions) ->
 
 impl Planner<'_> {
     fn assign_roles(&mut self) -> io::Result<()> {
-        let (roles, is_graph) = (Role::of(self.kind), self.is_graph());
+        let roles = Role::of(self.kind);
         for column in &mut self.columns {
             column.role = match (column.role, self.kind) {
                 (Some(Role::Labels), Kind::Edges) if column.is_marked => Some(Role::Relation),
                 // An association is identified by its ends and its relation.
                 (Some(Role::Id), Kind::Edges) if column.is_marked && !column.is_retyped => {
-                    match is_graph && !column.name.is_empty() {
-                        true => Some(Role::Property),
-                        false => Some(Role::Skip),
+                    match column.name.is_empty() {
+                        true => Some(Role::Skip),
+                        false => Some(Role::Property),
                     }
                 }
                 (role @ Some(Role::Property | Role::Skip), _) => role,
@@ -197,9 +224,8 @@ impl Planner<'_> {
         self.keep_caption();
         for &role in roles {
             let mut holders = self.columns.iter().filter(|it| it.role == Some(role));
-            let is_joined = |it: &Column| {
-                role.is_id() && (it.chosen_role().is_some() || is_graph && it.is_marked)
-            };
+            let is_joined =
+                |it: &Column| role.is_id() && (it.chosen_role().is_some() || it.is_marked);
             let second = holders.nth(1);
             if let Some(second) = second.filter(|it| role != Role::Labels && !is_joined(it)) {
                 let (heading, key) = (shown(&second.heading), role.key());
@@ -211,7 +237,9 @@ impl Planner<'_> {
             let Some(at) = find(&self.columns, role, fits) else {
                 continue;
             };
-            let is_unit = matches!(role, Role::Weight | Role::Confidence);
+            let is_evidence =
+                self.is_export && self.kind == Kind::Edges && self.columns[0].is_marked;
+            let is_unit = role == Role::Weight || role == Role::Confidence && !is_evidence;
             if !is_unit || self.columns[at].role.is_some() || self.is_in_unit(role, at)? {
                 self.columns[at].role = Some(role);
             }
@@ -219,20 +247,42 @@ impl Planner<'_> {
         self.find_unnamed_embedding()
     }
 
-    fn is_graph(&self) -> bool {
-        self.request.options.property_graph
+    fn prefix_ids(&mut self) -> io::Result<()> {
+        if !self.request.options.prefix_ids || self.kind == Kind::Edges {
+            return Ok(());
+        }
+        let label = self.request.name.and_then(|it| it.split(':').next());
+        let ids = self.columns.iter_mut();
+        for column in ids.filter(|it| it.role == Some(Role::Id) && it.id_space.is_none()) {
+            let unnamed = || invalid("--prefix-ids needs its label; write LABEL=FILE");
+            column.id_space = Some(label.ok_or_else(unnamed)?.to_owned());
+        }
+        Ok(())
     }
 
-    /// Whether its headings are those of Neo4j, APOC or Gremlin.
-    fn has_graph_headings(&self) -> bool {
-        let mut marked = self
+    /// pandas writes a column of integers with gaps as `7.0`, which would not be the id `7` of another file.
+    fn check_float_ids(&self) -> io::Result<()> {
+        let is_open = |(column, contents): (&Column, &Contents)| {
+            column.role.is_some_and(Role::is_id)
+                && !(column.is_retyped || contents.is_typed || self.is_export)
+                && contents.values > 0
+                && contents.whole_floats == contents.values
+        };
+        let Some(at) = self
             .columns
             .iter()
-            .filter(|it| it.is_marked && it.heading != GENERATED_ID);
-        match self.layout {
-            Layout::GraphMl(_) => marked.any(|it| !it.role.is_some_and(Role::is_id)),
-            _ => marked.next().is_some(),
-        }
+            .zip(&self.survey.columns)
+            .position(is_open)
+        else {
+            return Ok(());
+        };
+        let column = &self.columns[at];
+        Err(invalid(format!(
+            "all ids in column {} end in .0, as if a program had taken them for floats; use {} to drop that, or {} to keep it",
+            shown(&column.heading),
+            flag(column, at, "int"),
+            flag(column, at, "string"),
+        )))
     }
 
     /// Gephi's `Label` of a node is its caption.
@@ -266,17 +316,13 @@ impl Planner<'_> {
         let has_notation = matches!(self.layout, Layout::Delimited { .. })
             && self.columns.iter().any(|it| it.is_marked);
         let is_named = self.request.name.is_some();
-        if self.is_graph() && !role.is_id() {
-            let is_structure = matches!(
-                role,
-                Role::Labels | Role::Relation | Role::Direction | Role::Properties
-            );
-            if !is_structure || self.has_graph_headings() {
-                return false;
-            }
+        let is_asked = self.request.options.keep_as_property.contains(&role);
+        if self.is_graph && !role.is_id() && !is_asked {
+            return false;
         }
         match role {
             Role::Labels => !has_notation,
+            Role::Ordinal => self.is_export,
             Role::Relation => !(is_synonym && (has_notation || is_named || contents.filled == 0)),
             Role::Direction => is_synonym && contents.is_directions(),
             Role::Embedding => {
@@ -311,7 +357,7 @@ impl Planner<'_> {
             .columns
             .iter()
             .any(|it| it.role == Some(Role::Embedding));
-        if self.kind == Kind::Edges || has_embedding || self.is_graph() {
+        if self.kind == Kind::Edges || has_embedding || self.is_graph {
             return Ok(());
         }
         let columns = self.columns.iter_mut().zip(&self.survey.columns);
@@ -339,7 +385,7 @@ impl Planner<'_> {
         if let Some(decimal) = self.request.options.decimal {
             return Ok(decimal);
         }
-        if column.is_list && self.is_graph() {
+        if column.is_list {
             return Ok(self.decimal.unwrap_or(Decimal::Point));
         }
         let [point, comma] = [Decimal::Point, Decimal::Comma].map(|it| contents.numbers(it));
@@ -403,27 +449,14 @@ impl Planner<'_> {
         };
         let holders = self.columns.iter().filter(|it| it.role == Some(role));
         let is_part = role.is_id() && holders.count() > 1;
-        let part = is_part
-            .then(|| {
-                column
-                    .chosen_role()
-                    .map(|it| it.0)
-                    .or(self.is_graph().then_some(at))
-            })
-            .flatten();
-        let is_kept = self.request.options.keep_as_property.contains(&role)
-            || self.is_graph() && role == Role::Id && !column.name.is_empty();
+        let part = is_part.then(|| column.chosen_role().map_or(at, |it| it.0));
+        let is_kept =
+            self.request.options.keep_as_property.contains(&role) || self.is_kept(role, at);
         let property = match role {
             _ if is_kept && !column.name.is_empty() => Some(column.name.clone()),
             _ if is_kept && !is_part => Some(role.key().to_owned()),
-            // So that a filter can name one part.
-            Role::Id if is_part => Some(column.name.clone()).filter(|name| !name.is_empty()),
             Role::Property if column.name.is_empty() => Some(format!("column{}", at + 1)),
             Role::Property => Some(column.name.clone()),
-            // As in Neo4j, `code:ID` is a property too, unless that would only repeat the id.
-            Role::Id if column.is_marked && (column.name != "id" || column.id_space.is_some()) => {
-                Some(column.name.clone()).filter(|name| !name.is_empty())
-            }
             _ => None,
         };
         let decimal = match (role, column.declared) {
@@ -440,6 +473,7 @@ impl Planner<'_> {
             .unwrap_or_else(|| match contents.inferred(decimal) {
                 // The ids 1.1 and 1.10 differ, and a content is a text whatever it says.
                 Type::Integer if role == Role::Id => Type::Integer,
+                _ if is_kept && matches!(role, Role::Weight | Role::Confidence) => Type::Float,
                 _ if is_kept => Type::Text,
                 inferred if column.is_text_or_json && inferred != Type::Json => Type::Text,
                 inferred => inferred,
@@ -448,11 +482,10 @@ impl Planner<'_> {
             Some(notation) => self.order_of(at, notation)?,
             None => None,
         };
-        let graph = self
-            .is_graph()
-            .then(|| graph_rules(&column, self.request.options));
+        let is_gremlin =
+            (self.columns.iter()).any(|it| it.is_marked && it.heading.starts_with('~'));
         let field = Field {
-            graph: graph.transpose()?,
+            spelling: spelling(&column, self.request.options, is_gremlin)?,
             column,
             role,
             property,
@@ -469,6 +502,28 @@ impl Planner<'_> {
             self.warn_of_gaps(&field, &contents);
         }
         Ok(field)
+    }
+
+    /// Whether a column that fills a field is a property too. It is, unless its heading is just the field's name:
+    /// whoever writes `text` or `weight:float` looks for the values under that name.
+    fn is_kept(&mut self, role: Role, at: usize) -> bool {
+        let column = &self.columns[at];
+        let is_declared = column.declared.is_some() || matches!(self.layout, Layout::GraphMl(_));
+        let is_field = column.chosen_role().is_some()
+            || !is_declared && column.name.eq_ignore_ascii_case(role.key());
+        match role {
+            _ if self.is_export || column.name.is_empty() => false,
+            Role::Id => true,
+            Role::Content if !is_field && self.survey.columns[at].longest > KEPT_TEXT_BYTES_MAX => {
+                self.warnings.push(format!(
+                    "column {} has texts of more than {KEPT_TEXT_BYTES_MAX} bytes, so it is stored only as the content",
+                    shown(&column.heading)
+                ));
+                false
+            }
+            Role::Content | Role::Weight | Role::Confidence => !is_field,
+            _ => false,
+        }
     }
 
     /// The order of day and month, for dates. Fails if the column cannot be converted without a guess.
@@ -528,18 +583,6 @@ impl Planner<'_> {
                  missing cells are read as empty"
             ));
         }
-        if let Some(line) = self.survey.total_row {
-            self.warnings.push(format!(
-                "line {line} looks like a row of totals, but is read as a record"
-            ));
-        }
-    }
-
-    fn warn_of_graph(&mut self, fields: &[Field]) {
-        if !self.is_graph() && !self.request.is_export {
-            let is_graph = self.has_graph_headings();
-            (self.warnings).extend(lost_without_flag(fields, &self.survey.columns, is_graph));
-        }
         if self.survey.rows > 0 && self.columns.iter().any(|it| it.heading == GENERATED_ID) {
             self.warnings.push(
                 "no column is an id, so no relationship can refer to its nodes; name one with --column NAME=id".to_owned(),
@@ -549,13 +592,12 @@ impl Planner<'_> {
 
     fn finish(self, fields: Vec<Field>, mut reading: Reading) -> (Mapping, Reading) {
         let with_role = |role| fields.iter().position(|it| it.role == role);
-        let id_space = |role| fields[with_role(role)?].column.id_space.as_deref();
         let implied = match self.kind {
-            // In Neo4j, an id space is no label.
-            Kind::Memories if self.is_graph() => with_role(Role::Id)
+            // In Neo4j, an id space is no label. Here it is one for nodes that would have none.
+            Kind::Memories => with_role(Role::Id)
                 .filter(|_| with_role(Role::Labels).is_none())
-                .and_then(|at| fields[at].column.options.get("label").cloned()),
-            Kind::Memories => id_space(Role::Id).map(str::to_owned),
+                .map(|at| &fields[at].column)
+                .and_then(|it| it.options.get("label").or(it.id_space.as_ref()).cloned()),
             Kind::Edges => self.implied_relation(),
         };
         let mut name = self.request.name.map(str::to_owned).or(implied);
@@ -591,7 +633,7 @@ impl Planner<'_> {
             .map(|(field, contents)| field.described(contents))
             .collect();
         reading.name.clone_from(&name);
-        let has_label_list = self.is_graph() && self.kind == Kind::Memories;
+        let has_label_list = self.is_graph && self.kind == Kind::Memories;
         reading.warnings.extend(self.warnings);
         let dimension = match with_role(Role::Embedding) {
             Some(_) if self.survey.rows == 0 => None,
@@ -621,7 +663,12 @@ impl Planner<'_> {
             kind: self.kind,
             name,
             is_undirected,
+            is_export: self.is_export,
+            lists_relationships: !self.is_export
+                && (self.columns.iter().any(|it| it.is_marked)
+                    || fields.iter().any(|it| it.is_kept)),
             rows: self.survey.rows,
+            total_row: self.survey.total_row,
             dimension,
             fields,
         };
@@ -630,6 +677,12 @@ impl Planner<'_> {
 }
 
 impl Field {
+    /// The id in a cell of this column.
+    pub fn id_in<'a>(&self, cell: &'a str) -> &'a str {
+        let whole = cell.strip_suffix(".0").filter(|_| self.of == Type::Integer);
+        whole.unwrap_or(cell)
+    }
+
     /// It is one of several `:ID` columns, which Neo4j joins without a separator.
     pub fn is_concatenated(&self) -> bool {
         self.part.is_some() && self.column.chosen_role().is_none()
@@ -650,14 +703,11 @@ impl Field {
             Some(name) if self.is_kept => {
                 used_as += &format!(", and property {name} ({})", self.of.name())
             }
-            Some(name) if self.role != Role::Property => {
-                used_as += &format!(", and property {name}")
-            }
             Some(name) if contents.is_typed && !self.column.is_retyped => {
                 used_as += &format!(" {name}")
             }
             Some(name) => {
-                let tagged = self.column.tagged.filter(|_| self.graph.is_some());
+                let tagged = self.column.tagged;
                 let is_list = self.column.is_list && tagged != Some(Tagged::Bytes);
                 let list = if is_list { "list of " } else { "" };
                 let notation = self

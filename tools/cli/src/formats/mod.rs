@@ -4,7 +4,7 @@
 //! format presents its file as a [`table::Table`]. A first pass over it ([`survey`]) finds what the
 //! columns hold, [`mapping`] decides what they mean, and a second pass ([`convert`]) turns the rows
 //! into records, of which [`packer`] takes the usual ones.
-//! With `--property-graph`, [`graph_values`] reads the cells, and [`parallel`] keeps relationships apart.
+//! [`graph_values`] reads the cells, [`parallel`] keeps relationships apart, and [`repeats`] finds ids that come twice.
 //! A writer gets its rows from a [`sheet::Sheet`].
 //!
 //! [`detect`] chooses the reader, and [`ExportFormat`] the writer.
@@ -32,6 +32,7 @@ mod parquet;
 mod reading;
 pub(crate) mod record;
 pub(crate) mod records;
+pub(crate) mod repeats;
 mod server_options;
 mod sheet;
 mod sorter;

@@ -14,25 +14,21 @@ use super::values::Decimal;
 #[derive(Clone, Debug, Default, Args)]
 #[non_exhaustive]
 pub struct ReadOptions {
-    /// Import a property graph, such as files from Neo4j, without loss. Each row of relationships is
-    /// one of its own, dates, times and points keep their types, and columns such as text and weight
-    /// are properties. Relationships that the space has already are left out. A FILE may be
-    /// HEADER,ROWS,.., and a NAME may be LABEL:LABEL
-    #[arg(long)]
-    pub(super) property_graph: bool,
-    /// Character between the members of a list or between labels, with --property-graph [default: ;]
-    #[arg(long, value_name = "CHARACTER", requires = "property_graph", alias = "array-delimiter", value_parser = array_separator)]
+    /// Character between the members of a list or between labels [default: ;]
+    #[arg(long, value_name = "CHARACTER", alias = "array-delimiter", value_parser = array_separator)]
     pub(super) array_separator: Option<char>,
-    /// Type of the property of a column NAME:ID, with --property-graph: string or integer [default:
-    /// string]
-    #[arg(long, value_name = "TYPE", requires = "property_graph", value_parser = id_type)]
+    /// Type of the property of a column NAME:ID: string or integer [default: string]
+    #[arg(long, value_name = "TYPE", value_parser = id_type)]
     pub(super) id_type: Option<Type>,
+    /// Put a table's label before each of its ids, as in Person:1, for tables that number their rows
+    /// alike. --column COLUMN=from:Person and COLUMN=to:City do so for the ends of associations
+    #[arg(long)]
+    pub(super) prefix_ids: bool,
     /// How to use a column, given by name or by number from 1. USE is id, content, labels,
     /// embedding, from, to, relation, weight, confidence, properties or skip; or string, int,
     /// float, boolean or json for a property of that type; number for amounts such as $12.50; or
-    /// date, date-dmy or date-mdy for dates, which become ISO 8601. Several columns for id, from or
-    /// to are joined with ":". With --property-graph, dates keep their type, and USE may also be
-    /// datetime, localdatetime, time, localtime, duration or point
+    /// date, date-dmy, date-mdy, datetime, localdatetime, time, localtime, duration or point.
+    /// Several columns for id, from or to are joined with ":"
     #[arg(long = "column", value_name = "COLUMN=USE", value_parser = choice)]
     pub(super) columns: Vec<Choice>,
     /// Store the id or the content of a table's memories as a property too, under the name of its
@@ -59,10 +55,6 @@ pub struct ReadOptions {
     /// The first row is data. The columns are from, to and weight, unless --column says otherwise
     #[arg(long, conflicts_with = "header_line")]
     pub(super) no_header: bool,
-    /// Keep capital letters in the names of properties [default: NAME and Name in a plain header
-    /// become name]
-    #[arg(long)]
-    pub(super) keep_case: bool,
     /// Keep the spaces around the text of a cell, also without quotation marks
     #[arg(long)]
     pub(super) keep_spaces: bool,
@@ -81,6 +73,8 @@ pub struct ReadOptions {
 pub(super) struct Choice {
     pub column: String,
     pub chosen: Chosen,
+    /// As in `from:Person`.
+    pub id_space: Option<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,13 +127,13 @@ impl ReadOptions {
                 has_table,
             ),
             ("--id-type", self.id_type.is_some(), has_memory_table),
+            ("--prefix-ids", self.prefix_ids, has_memory_table),
             ("--keep-spaces", self.keep_spaces, has_cells),
             ("--separator", self.separator.is_some(), has_cells),
             ("--decimal", self.decimal.is_some(), has_table),
             ("--encoding", self.encoding.is_some(), has_text),
             ("--header-line", self.header_line.is_some(), has_cells),
             ("--no-header", self.no_header, has_cells),
-            ("--keep-case", self.keep_case, has_cells),
             ("--no-quotes", self.no_quotes, has_cells),
             ("--undirected", self.undirected, has_edges),
         ];
@@ -152,16 +146,17 @@ impl ReadOptions {
     pub(crate) fn is_undirected(&self) -> bool {
         self.undirected
     }
-
-    pub(crate) fn is_property_graph(&self) -> bool {
-        self.property_graph
-    }
 }
 
 pub(super) fn choice(text: &str) -> Result<Choice, String> {
     let (column, word) = text
         .rsplit_once('=')
         .ok_or("expected COLUMN=USE, for example name=id")?;
+    let is_id = |(word, space): &(&str, &str)| {
+        Role::named(word).is_some_and(Role::is_id) && !space.is_empty()
+    };
+    let prefixed = word.split_once(':').filter(is_id);
+    let word = prefixed.map_or(word, |it| it.0);
     let chosen = (Role::named(word).map(Chosen::Role))
         .or(Notation::named(word).map(Chosen::Notation))
         .or(Tagged::named(word).map(Chosen::Tagged))
@@ -170,7 +165,11 @@ pub(super) fn choice(text: &str) -> Result<Choice, String> {
         format!("{word:?} is not a use of a column; the column comes first, as in name=id")
     })?;
     let column = column.trim().to_owned();
-    Ok(Choice { column, chosen })
+    Ok(Choice {
+        column,
+        chosen,
+        id_space: prefixed.map(|it| it.1.to_owned()),
+    })
 }
 
 fn kept_role(text: &str) -> Result<Role, String> {

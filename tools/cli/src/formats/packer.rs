@@ -10,6 +10,7 @@ use engram_types::rows::{EdgeRow, MemoryRow, PackedProperties, PackedRow, Packed
 use serde_json::Value;
 
 use super::convert;
+use super::graph_values::from_text;
 use super::header::{Role, Type};
 use super::mapping::{Field, Mapping};
 use super::records::Kind;
@@ -51,10 +52,12 @@ fn text(cell: &Cell) -> Option<&str> {
     }
 }
 
-/// Whether `--property-graph` reads it as any other import does.
+/// Whether the cell needs no conversion that could fail.
 fn is_plain(field: &Field, text: &str) -> bool {
     let is_integer = field.of == Type::Integer && text.parse::<i64>().is_ok();
-    field.column.tagged.is_none() && (field.of == Type::Text || is_integer)
+    let column = &field.column;
+    let is_scalar = column.tagged.is_none() && column.notation.is_none() && !column.is_list;
+    is_scalar && (field.of == Type::Text || is_integer)
 }
 
 fn unit(field: &Field, cell: &Cell) -> Option<f64> {
@@ -125,7 +128,7 @@ impl Packer {
             _ if field.part.is_some() => return None,
             _ if matches!(cell, Cell::Empty) => {}
             Role::Id | Role::From | Role::To => match text(cell) {
-                Some(id) => self.set_id(field, id)?,
+                Some(id) => self.set_id(field, field.id_in(id))?,
                 None => self.set_id(field, &convert::id(json(cell)?).ok()?)?,
             },
             Role::Content | Role::Relation => {
@@ -141,6 +144,7 @@ impl Packer {
                 _ => self.labels.extend(convert::labels(field, json(cell)?)),
             },
             Role::Embedding => self.embedding = convert::embedding(json(cell)?).ok()?,
+            Role::Weight | Role::Confidence if field.is_kept => return None,
             Role::Weight => self.weight = Some(unit(field, cell)?),
             Role::Confidence => self.confidence = Some(unit(field, cell)?),
             Role::Property => self.add_property(field, cell)?,
@@ -149,6 +153,7 @@ impl Packer {
             | Role::Created
             | Role::Updated
             | Role::Direction
+            | Role::Ordinal
             | Role::Properties => return None,
         }
         Some(())
@@ -169,26 +174,19 @@ impl Packer {
 
     /// Stores the text of an id or a content as a property too, if the field asks for that.
     fn keep(&mut self, field: &Field, text: &str) -> Option<()> {
-        match (&field.property, field.is_kept) {
-            (None, _) => Some(()),
-            (Some(_), true) => self.push_typed(field, text),
-            (Some(_), false) => self.push(field, &PackedValue::Text(text)),
+        match field.property {
+            Some(_) => self.push_typed(field, text),
+            None => Some(()),
         }
     }
 
     fn add_property(&mut self, field: &Field, cell: &Cell) -> Option<()> {
-        let column = &field.column;
         match cell {
             Cell::Value(value) => {
                 self.push_json(field, convert::typed_property(field, value.clone()).ok()?)
             }
-            _ if field.graph.is_some() && !is_plain(field, text(cell)?) => {
-                self.push_json(field, convert::property(field, text(cell)?).ok()?)
-            }
-            _ if column.is_list || column.notation.is_some() => {
-                self.push_json(field, convert::property(field, text(cell)?).ok()?)
-            }
-            _ => self.push_typed(field, text(cell)?),
+            _ if is_plain(field, text(cell)?) => self.push_typed(field, text(cell)?),
+            _ => self.push_json(field, from_text(field, text(cell)?).ok()?),
         }
     }
 

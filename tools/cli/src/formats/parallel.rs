@@ -1,10 +1,11 @@
 //! Keeps the relationships of one type between two nodes apart, as Cypher does: all but the first get a position in
 //! their relation (ADR 0050).
 //!
-//! What must hold: a record is left out only if the space has a relationship with its ends, type and properties that no
-//! other record stands for. So an import can be repeated, and a later file never overwrites an earlier one.
+//! What must hold: records whose properties differ never share a relationship. A record is left out only if the space
+//! has a relationship that equals it, and that no other record stands for. So an import can be repeated, and a later
+//! file never overwrites an earlier one.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read as _, Seek as _, Write as _};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use super::error::{LoadError, io_error};
 use super::jsonl::checked_values;
 use super::record::{EdgeRecord, read};
 use super::records::{Conversion, ReadRecords, Record, Records};
-use super::sorter::{Entry, Sorted, Sorter};
+use super::sorter::{Entry, Sorted, Sorter, key_of, no_room};
 use super::source::Source;
 
 /// Relationships of one type from one node to another. A position has 24 bits.
@@ -28,46 +29,99 @@ const PARALLEL_RELATIONSHIPS_MAX: u64 = 1 << 24;
 const IMPORT_TAG: u64 = 0;
 /// In place of a position: the space has the relationship already.
 const PRESENT: u32 = u32::MAX;
+/// In place of a position: the record goes where the one before it does.
+const CONTINUED: u32 = u32::MAX - 1;
+/// Evidence is compared in single precision.
+const EVIDENCE_TOLERANCE: f64 = 1e-6;
 
 /// Sorts the relationships of the space and of the import by their ends and type. Among equals, those of the space come
 /// first, by position, and then the records, by their number in the import.
 #[derive(Default)]
 pub(crate) struct Numbering {
-    sorter: Sorter,
+    members: Sorter,
+    /// The number and the position of each record whose position is not 0.
+    positions: Sorter,
+    open: Option<Open>,
 }
 
-fn entry(from: &str, to: &str, relation: &str, order: u64, properties: &[u8]) -> Entry {
-    let words = |hash: blake3::Hash| {
-        let (words, _) = hash.as_bytes().as_chunks::<8>();
-        [words[0], words[1]].map(u64::from_le_bytes)
-    };
-    let mut key = blake3::Hasher::new();
-    for part in [from, to, Relation::type_of(relation)] {
-        key.update(&(part.len() as u64).to_le_bytes())
-            .update(part.as_bytes());
+/// A relationship of the space, or a record, among those with the same ends and type.
+#[derive(Clone, Copy)]
+struct Member {
+    /// The position of a stored one. That of a record is its number, after all positions.
+    order: u64,
+    properties: u64,
+    /// Records with equal properties add up if this is set. It is set for a stored one if they can be added to it.
+    adds_up: bool,
+    weight: f32,
+    evidence: f32,
+}
+
+fn key(edge: &EdgeRow<'_>) -> [u64; 2] {
+    key_of(&[edge.from, edge.to, Relation::type_of(edge.relation)].map(str::as_bytes))
+}
+
+impl Member {
+    fn new(order: u64, edge: &EdgeRow<'_>, adds_up: bool) -> Self {
+        let properties = edge.properties.0;
+        Self {
+            order,
+            properties: if properties.is_empty() {
+                0
+            } else {
+                key_of(&[properties])[0]
+            },
+            adds_up,
+            weight: edge.weight.unwrap_or(1.0) as f32,
+            evidence: edge.confidence.unwrap_or(1.0) as f32,
+        }
     }
-    let [high, low] = words(key.finalize());
-    [high, low, order, words(blake3::hash(properties))[0]]
-}
 
-/// `None` if the import will reject the record.
-fn entry_of(record: &Record<'_>, order: u64) -> Option<Entry> {
-    if let Some(PackedRow::Edge(it)) = &record.packed {
-        return Some(entry(it.from, it.to, it.relation, order, it.properties.0));
+    fn entry(self, [high, low]: [u64; 2]) -> Entry {
+        let sums = (u64::from(self.weight.to_bits()) << 32) | u64::from(self.evidence.to_bits());
+        [
+            high,
+            low,
+            (self.order << 1) | u64::from(self.adds_up),
+            self.properties,
+            sums,
+        ]
     }
-    let (it, properties) = record.parsed::<EdgeRecord>()?.into_parts().ok()?;
-    Some(entry(
-        &it.from,
-        &it.to,
-        &it.relation,
-        order,
-        &PackedProperties::pack(&properties),
-    ))
+
+    fn of([_, _, order, properties, sums]: Entry) -> Self {
+        Self {
+            order: order >> 1,
+            properties,
+            adds_up: order & 1 == 1,
+            weight: f32::from_bits((sums >> 32) as u32),
+            evidence: f32::from_bits(sums as u32),
+        }
+    }
+
+    /// The sums of weight times evidence, and of evidence.
+    fn sums(members: &[Self]) -> (f64, f64) {
+        let parts = members
+            .iter()
+            .map(|it| (f64::from(it.weight), f64::from(it.evidence)));
+        parts.fold((0.0, 0.0), |sums, (weight, evidence)| {
+            (sums.0 + weight * evidence, sums.1 + evidence)
+        })
+    }
+
+    fn has_sums(self, (products, evidence): (f64, f64)) -> bool {
+        let own = Self::sums(&[self]);
+        (own.0 - products).abs().max((own.1 - evidence).abs()) <= EVIDENCE_TOLERANCE * evidence
+    }
 }
 
-fn no_room(error: impl std::fmt::Display) -> LoadError {
-    let cause = format!("{error}; set TMPDIR to a writable directory with enough space");
-    io_error("the temporary file that sorts relationships")(io::Error::other(cause))
+/// A record with a timestamp, which the next ones may continue: an export writes an association with much evidence as
+/// several records of one weight, of which only the first has the properties.
+struct Open {
+    member: Member,
+    /// Of its ends and type.
+    key: [u64; 2],
+    /// The relation, the timestamp and the number of a record that continues it.
+    next: (String, u64, u64),
+    evidence: f64,
 }
 
 impl Numbering {
@@ -75,15 +129,90 @@ impl Numbering {
     pub fn add_stored(&mut self, edge: &v1::Edge) -> Result<(), LoadError> {
         let properties = checked_values(edge.json_properties()).unwrap_or_default();
         let position = Relation::position_of(&edge.relation).unwrap_or(0);
-        let properties = PackedProperties::pack(&properties);
-        let entry = entry(
-            &edge.from,
-            &edge.to,
-            &edge.relation,
-            position.into(),
-            &properties,
+        let (properties, (weight, evidence)) = (PackedProperties::pack(&properties), edge.stored());
+        let row = EdgeRow {
+            from: &edge.from,
+            to: &edge.to,
+            relation: &edge.relation,
+            weight: Some(weight),
+            confidence: Some(evidence),
+            properties: PackedProperties(&properties),
+        };
+        let is_addressable = relation_at(row.relation, position).is_ok_and(|it| it == row.relation);
+        let member = Member::new(position.into(), &row, is_addressable);
+        self.members.push(member.entry(key(&row))).map_err(no_room)
+    }
+
+    fn add_row(
+        &mut self,
+        number: u64,
+        row: &EdgeRow<'_>,
+        updated: Option<u64>,
+        may_add_up: bool,
+    ) -> io::Result<()> {
+        let is_bare = row.properties.0.is_empty();
+        let adds_up = may_add_up
+            && (is_bare || row.weight.or(row.confidence).is_some())
+            && Relation::position_of(row.relation).is_none();
+        let (member, key) = (
+            Member::new(PARALLEL_RELATIONSHIPS_MAX + number, row, adds_up),
+            key(row),
         );
-        self.sorter.push(entry).map_err(no_room)
+        let Some(updated) = updated else {
+            return self.members.push(member.entry(key));
+        };
+        let (mut next, evidence) = (
+            (row.relation.to_owned(), updated, number),
+            f64::from(member.evidence),
+        );
+        if let Some(open) = self
+            .open
+            .as_mut()
+            .filter(|it| is_bare && it.key == key && it.next == next)
+        {
+            open.next.2 += 1;
+            open.evidence += evidence;
+            return self.positions.push([number, CONTINUED.into(), 0, 0, 0]);
+        }
+        self.close()?;
+        next.2 += 1;
+        self.open = Some(Open {
+            member,
+            key,
+            next,
+            evidence,
+        });
+        Ok(())
+    }
+
+    fn close(&mut self) -> io::Result<()> {
+        let Some(mut open) = self.open.take() else {
+            return Ok(());
+        };
+        open.member.evidence = open.evidence as f32;
+        self.members.push(open.member.entry(open.key))
+    }
+
+    /// Passes over a record that the import will reject.
+    fn add_record(&mut self, number: u64, record: &Record<'_>, may_add_up: bool) -> io::Result<()> {
+        if let Some(PackedRow::Edge(row)) = &record.packed {
+            return self.add_row(number, row, None, may_add_up);
+        }
+        let parsed = record.parsed::<EdgeRecord>();
+        let updated = parsed.as_ref().and_then(|it| it.times().updated);
+        let Some((line, properties)) = parsed.and_then(|it| it.into_parts().ok()) else {
+            return Ok(());
+        };
+        let properties = PackedProperties::pack(&properties);
+        let row = EdgeRow {
+            from: &line.from,
+            to: &line.to,
+            relation: &line.relation,
+            weight: line.weight,
+            confidence: line.confidence,
+            properties: PackedProperties(&properties),
+        };
+        self.add_row(number, &row, updated, may_add_up)
     }
 
     /// Reads the sources, which are no pipes, and replaces them by those of the numbered records. Returns how many
@@ -91,27 +220,31 @@ impl Numbering {
     pub fn apply(mut self, mut sources: Vec<&mut Source>) -> Result<Vec<u64>, LoadError> {
         let (mut ends, mut number) = (Vec::new(), 0);
         for source in &mut sources {
-            let name = source.name.clone();
+            let (name, may_add_up) = (source.name.clone(), !source.lists_relationships);
             let failed = io_error(&name);
             let mut records = source.preview().map_err(&failed)?;
             while let Some(record) = records.next_record_with(true).map_err(&failed)? {
-                if let Some(entry) = entry_of(&record, PARALLEL_RELATIONSHIPS_MAX + number) {
-                    self.sorter.push(entry).map_err(no_room)?;
-                }
+                self.add_record(number, &record, may_add_up)
+                    .map_err(no_room)?;
                 number += 1;
             }
+            self.close().map_err(no_room)?;
             ends.push(number);
         }
-        let mut positions = self.sorter.finish().and_then(positions).map_err(no_room)?;
+        let mut positions = self.place_all()?;
         let mut next = positions.next_entry().map_err(no_room)?;
         let (mut counts, mut start) = (Vec::new(), 0);
         for (source, end) in sources.into_iter().zip(ends) {
             let mut write = || -> io::Result<(File, u64)> {
-                let (mut out, mut present) = (BufWriter::new(tempfile::tempfile()?), 0);
+                let (mut out, mut present, mut position) =
+                    (BufWriter::new(tempfile::tempfile()?), 0, 0);
                 for number in start..end {
-                    let mut position = 0;
-                    if let Some([_, found, ..]) = next.filter(|it| it[0] == number) {
-                        (position, next) = (found as u32, positions.next_entry()?);
+                    let found = next.filter(|it| it[0] == number).map(|it| it[1] as u32);
+                    if found.is_some() {
+                        next = positions.next_entry()?;
+                    }
+                    if found != Some(CONTINUED) {
+                        position = found.unwrap_or(0);
                     }
                     present += u64::from(position == PRESENT);
                     out.write_all(&position.to_le_bytes())?;
@@ -125,37 +258,71 @@ impl Numbering {
         }
         Ok(counts)
     }
-}
 
-/// The number and the position of each record whose position is not 0.
-fn positions(mut sorted: Sorted) -> io::Result<Sorted> {
-    let mut positions = Sorter::default();
-    // Of the current ends and type: how many stored relationships have these properties, and the first free position.
-    let (mut current, mut stored, mut free) = (None, HashMap::<u64, u32>::new(), 0);
-    while let Some([high, low, order, properties]) = sorted.next_entry()? {
-        if current.replace([high, low]) != Some([high, low]) {
-            (stored, free) = (HashMap::new(), 0);
-        }
-        let Some(number) = order.checked_sub(PARALLEL_RELATIONSHIPS_MAX) else {
-            *stored.entry(properties).or_default() += 1;
-            free = order + 1;
-            continue;
-        };
-        let position = match stored.get_mut(&properties) {
-            Some(count @ 1..) => {
-                *count -= 1;
-                PRESENT.into()
+    fn place_all(mut self) -> Result<Sorted, LoadError> {
+        let mut sorted = self.members.finish().map_err(no_room)?;
+        let (mut key, mut members) = (None, Vec::new());
+        loop {
+            let next = sorted.next_entry().map_err(no_room)?;
+            let next_key = next.map(|it| [it[0], it[1]]);
+            if std::mem::replace(&mut key, next_key) != next_key {
+                place(&mut members, &mut self.positions).map_err(no_room)?;
+                members.clear();
             }
-            _ => {
-                free += 1;
-                (free - 1).min(PARALLEL_RELATIONSHIPS_MAX)
+            match next {
+                None => return self.positions.finish().map_err(no_room),
+                Some(_) if members.len() as u64 == PARALLEL_RELATIONSHIPS_MAX => {
+                    let cause = format!(
+                        "more than {PARALLEL_RELATIONSHIPS_MAX} have the same ends and type; use several types"
+                    );
+                    return Err(io_error("the associations")(io::Error::other(cause)));
+                }
+                Some(entry) => members.push(Member::of(entry)),
             }
-        };
-        if position != 0 {
-            positions.push([number, position, 0, 0])?;
         }
     }
-    positions.finish()
+}
+
+/// Finds the positions of the records among members with the same ends and type.
+fn place(members: &mut [Member], positions: &mut Sorter) -> io::Result<()> {
+    let stored_count = members.partition_point(|it| it.order < PARALLEL_RELATIONSHIPS_MAX);
+    if members.len() == stored_count || members.len() == 1 {
+        return Ok(());
+    }
+    let (stored, records) = members.split_at_mut(stored_count);
+    let mut free = stored.last().map_or(0, |it| it.order + 1);
+    let mut unclaimed = HashMap::<u64, VecDeque<Member>>::new();
+    for member in &*stored {
+        unclaimed
+            .entry(member.properties)
+            .or_default()
+            .push_back(*member);
+    }
+    // The records of each relationship, in the order of their first ones.
+    records.sort_by_key(|it| (it.adds_up, it.properties));
+    let add_up = |one: &Member, next: &Member| {
+        one.adds_up && next.adds_up && one.properties == next.properties
+    };
+    let mut relationships = Vec::from_iter(records.chunk_by(add_up));
+    relationships.sort_unstable_by_key(|it| it[0].order);
+    for records in relationships {
+        let alike = unclaimed.entry(records[0].properties).or_default();
+        let (adds_up, sums) = (records[0].adds_up, Member::sums(records));
+        let position = match alike.iter().position(|it| !adds_up || it.has_sums(sums)) {
+            Some(equal) => alike.remove(equal).map(|_| PRESENT.into()),
+            None => (alike.iter().position(|it| it.adds_up))
+                .and_then(|at| alike.remove(at))
+                .map(|it| it.order),
+        };
+        let position = position.unwrap_or_else(|| {
+            free += 1;
+            (free - 1).min(PARALLEL_RELATIONSHIPS_MAX)
+        });
+        for record in records.iter().filter(|_| position != 0) {
+            positions.push([record.order - PARALLEL_RELATIONSHIPS_MAX, position, 0, 0, 0])?;
+        }
+    }
+    Ok(())
 }
 
 fn renumber(source: &mut Source, positions: File, rows: u64) {

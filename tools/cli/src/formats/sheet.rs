@@ -9,6 +9,7 @@ use std::fs::File;
 use std::io::{self, BufRead as _, BufReader, BufWriter, Seek as _, Write as _};
 use std::path::Path;
 
+use engram_types::model::Relation;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
@@ -27,6 +28,8 @@ pub(super) struct Sheet {
     /// `None` for a property that gets no column.
     properties: BTreeMap<String, Option<Scalar>>,
     has_further_properties: bool,
+    /// It has a parallel relationship.
+    pub has_ordinals: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -63,6 +66,7 @@ impl Sheet {
             keys: BTreeSet::new(),
             properties: BTreeMap::new(),
             has_further_properties: false,
+            has_ordinals: false,
         })
     }
 
@@ -75,6 +79,8 @@ impl Sheet {
                 .into_iter()
                 .for_each(|(name, value)| self.add_property(name, &value));
         }
+        let relation = fields.get(Role::Relation.key()).and_then(Value::as_str);
+        self.has_ordinals |= relation.and_then(Relation::position_of).is_some();
         self.keys.extend(fields.into_iter().map(|(key, _)| key));
         writeln!(self.records, "{text}")
     }
@@ -114,7 +120,11 @@ impl Sheet {
     pub fn columns(&self) -> Vec<SheetColumn> {
         let column = |role: Role| {
             let (of, is_optional) = match role {
-                Role::Direction | Role::Properties | Role::Property | Role::Skip => return None,
+                Role::Direction
+                | Role::Ordinal
+                | Role::Properties
+                | Role::Property
+                | Role::Skip => return None,
                 Role::Weight | Role::Confidence => (Type::Float, false),
                 Role::Created | Role::Updated => (Type::Integer, false),
                 Role::Expires => (Type::Integer, true),

@@ -6,13 +6,15 @@ use std::fs::File;
 use std::io::{self, BufWriter, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 
-/// Entries that are sorted in memory, which takes 32 MiB. More go to the file, in runs of this length.
+use super::error::{LoadError, io_error};
+
+/// Entries that are sorted in memory, which takes 40 MiB. More go to the file, in runs of this length.
 const SORTED_ENTRIES_MAX: usize = 1 << 20;
 /// Entries that are read from a run at once.
 const BLOCK_ENTRIES: usize = 1 << 10;
 const ENTRY_BYTES: usize = size_of::<Entry>();
 
-pub(super) type Entry = [u64; 4];
+pub(super) type Entry = [u64; 5];
 
 pub(super) struct Sorter {
     entries: Vec<Entry>,
@@ -33,6 +35,24 @@ pub(super) struct Sorted {
     runs: Vec<Run>,
     /// The next entry of each run.
     heads: BinaryHeap<Reverse<(Entry, usize)>>,
+}
+
+/// 128 bits that stand for these parts in an [`Entry`].
+pub(super) fn key_of(parts: &[&[u8]]) -> [u64; 2] {
+    let mut hasher = blake3::Hasher::new();
+    for part in parts {
+        hasher
+            .update(&(part.len() as u64).to_le_bytes())
+            .update(part);
+    }
+    let hash = hasher.finalize();
+    let (words, _) = hash.as_bytes().as_chunks::<8>();
+    [words[0], words[1]].map(u64::from_le_bytes)
+}
+
+pub(super) fn no_room(error: impl std::fmt::Display) -> LoadError {
+    let cause = format!("{error}; set TMPDIR to a writable directory with enough space");
+    io_error("the temporary file that sorts the records")(io::Error::other(cause))
 }
 
 impl Default for Sorter {
@@ -106,7 +126,7 @@ impl Sorted {
             file.seek(SeekFrom::Start((run.unread.start * ENTRY_BYTES) as u64))?;
             file.read_exact(&mut bytes)?;
             run.unread.start += count;
-            let entries = bytes.as_chunks::<8>().0.as_chunks::<4>().0.iter();
+            let entries = bytes.as_chunks::<8>().0.as_chunks::<5>().0.iter();
             run.block = Vec::from_iter(entries.map(|it| it.map(u64::from_le_bytes))).into_iter();
         }
         self.heads
@@ -121,7 +141,7 @@ mod tests {
 
     #[test]
     fn runs_of_any_length_merge_in_order() {
-        let entry = |it: u64| [it * 7_919 % 13, it * 104_729 % 1_000, it, u64::MAX - it];
+        let entry = |it: u64| [it * 7_919 % 13, it * 104_729 % 1_000, it, u64::MAX - it, 0];
         let mut expected = Vec::from_iter((0..3_000).map(entry));
         expected.sort_unstable();
         for run_entries in [7, 1_500, 3_000, SORTED_ENTRIES_MAX] {

@@ -29,6 +29,8 @@ pub struct Source {
     pub(crate) tag: Option<Tag>,
     /// Its associations create the memories that they join, if those do not exist.
     pub(crate) creates_ends: bool,
+    /// Each of its associations is a relationship of its own, as in a graph database, and never evidence for another.
+    pub(crate) lists_relationships: bool,
 }
 
 enum Data {
@@ -158,6 +160,7 @@ impl Source {
             records: None,
             tag: None,
             creates_ends: false,
+            lists_relationships: false,
         }
     }
 
@@ -175,6 +178,17 @@ impl Source {
             bytes,
             Data::File { file, start: 0 },
         ))
+    }
+
+    /// Copies a pipe to a temporary file, so that it can be checked before anything is stored.
+    pub(crate) fn spooled(self) -> Result<Self, LoadError> {
+        if !matches!(self.data, Data::Pipe(_)) {
+            return Ok(self);
+        }
+        let name = self.name.clone();
+        let file = self.into_file();
+        file.and_then(|it| Self::of_file(&name, it))
+            .map_err(io_error(&name))
     }
 
     /// The records of a file with this many rows.
@@ -229,10 +243,6 @@ impl Source {
         self.records
     }
 
-    pub(crate) fn is_pipe(&self) -> bool {
-        matches!(self.data, Data::Pipe(_))
-    }
-
     /// The records from the start, without using the source up.
     pub(crate) fn preview(&mut self) -> io::Result<Records<'_>> {
         if let Some(conversion) = self.conversion() {
@@ -262,16 +272,13 @@ impl Source {
         Ok(*self.records.insert(records))
     }
 
-    /// The decompressed size, unless the source is a pipe.
-    pub(crate) fn length(&mut self) -> io::Result<Option<u64>> {
-        if self.is_pipe() {
-            return Ok(None);
-        }
+    /// The decompressed size of a source that is no pipe.
+    pub(crate) fn length(&mut self) -> io::Result<u64> {
         let (head, raw) = peek(self.data.preview()?)?;
         if head.starts_with(GZIP_MAGIC) {
-            return io::copy(&mut decompressed(raw)?, &mut io::sink()).map(Some);
+            return io::copy(&mut decompressed(raw)?, &mut io::sink());
         }
-        Ok(Some(self.bytes))
+        Ok(self.bytes)
     }
 
     /// The decompressed bytes from the start.

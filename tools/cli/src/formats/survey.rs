@@ -16,6 +16,9 @@ use super::values::{
 /// Cells at the start of a column that may be something else before it has a date or an amount.
 const OTHER_CELLS_TOLERATED: u64 = 1_000;
 
+/// What the first cell of a row of sums says.
+const TOTAL_WORDS: [&str; 4] = ["total", "totals", "grand total", "sum"];
+
 /// A line and its cell, for a message.
 pub(super) type Example = (u64, String);
 
@@ -25,7 +28,7 @@ pub(super) struct Survey {
     pub sound_rows: u64,
     /// Rows that have fewer cells than the table has columns, and the line of the first.
     pub short_rows: Option<(u64, u64)>,
-    /// The line of the last row, if that looks like a spreadsheet's sum.
+    /// The line of the last row, if that is a spreadsheet's sum of the others. It is not among the contents.
     pub total_row: Option<u64>,
     pub has_undirected: bool,
     pub columns: Vec<Contents>,
@@ -41,6 +44,10 @@ pub(super) struct Contents {
     /// The file states the types.
     pub is_typed: bool,
     pub codes: u64,
+    /// Integers that are written as `7.0`.
+    pub whole_floats: u64,
+    /// Bytes of the longest text.
+    pub longest: usize,
     booleans: u64,
     literals: u64,
     directions: u64,
@@ -86,6 +93,9 @@ pub(super) struct Amounts {
 pub(super) struct Numbers {
     pub count: u64,
     has_floats: bool,
+    sum: f64,
+    /// The last one, with its line.
+    last: (u64, f64),
     /// A cell has this mark, and is no number with the other one.
     pub is_proven: bool,
     /// A number that is not from 0 to 1.
@@ -96,6 +106,16 @@ pub(super) struct Numbers {
 impl Survey {
     /// `columns` are those of the table after `--column`.
     pub fn of(table: &Table, columns: &[Column]) -> io::Result<Self> {
+        match Self::without(None, table, columns)? {
+            Self {
+                total_row: line @ Some(_),
+                ..
+            } => Self::without(line, table, columns),
+            survey => Ok(survey),
+        }
+    }
+
+    fn without(total_row: Option<u64>, table: &Table, columns: &[Column]) -> io::Result<Self> {
         let mut survey = Self {
             rows: 0,
             sound_rows: 0,
@@ -108,14 +128,15 @@ impl Survey {
         let (mut rows, mut row) = ((table.rows)()?, Row::default());
         while rows.read(&mut row)? {
             survey.rows += 1;
-            if row.problem.is_some() {
+            if row.problem.is_some() || Some(row.line) == total_row {
                 continue;
             }
             survey.sound_rows += 1;
             if named.is_some_and(|last| row.cells.len() <= last) {
                 survey.short_rows.get_or_insert((0, row.line)).0 += 1;
             }
-            let is_total = matches!(row.cells.first(), Some(Cell::Text(it)) if it.eq_ignore_ascii_case("total"));
+            let is_word = |text: &str| TOTAL_WORDS.iter().any(|it| text.eq_ignore_ascii_case(it));
+            let is_total = matches!(row.cells.first(), Some(Cell::Text(it)) if is_word(it.trim_end_matches(':')));
             survey.total_row = is_total.then_some(row.line);
             survey.has_undirected |= row.is_undirected;
             for ((contents, column), cell) in survey.columns.iter_mut().zip(columns).zip(&row.cells)
@@ -123,6 +144,10 @@ impl Survey {
                 contents.add(row.line, cell, column);
             }
         }
+        let is_sum = |line: &u64| {
+            (survey.columns.iter().flat_map(|it| &it.numbers)).any(|it| it.ends_with_sum(*line))
+        };
+        survey.total_row = total_row.or(survey.total_row.filter(is_sum));
         Ok(survey)
     }
 }
@@ -134,6 +159,7 @@ impl Contents {
         match cell {
             Cell::Empty | Cell::NotANumber | Cell::Bad(_) => {}
             Cell::Text(text) | Cell::Value(Value::String(text)) => {
+                self.longest = self.longest.max(text.len());
                 if let Ok(integer) = text.parse::<i64>() {
                     return self.add_integer(line, text, integer);
                 }
@@ -240,6 +266,10 @@ impl Contents {
         }
         self.values += 1;
         self.codes += u64::from(is_code(text));
+        self.whole_floats += u64::from(
+            text.strip_suffix(".0")
+                .is_some_and(|it| it.parse::<i64>().is_ok()),
+        );
         self.booleans += u64::from(boolean(text).is_some());
         self.directions += u64::from(is_direction(text));
         let marks = [Decimal::Point, Decimal::Comma];
@@ -294,9 +324,17 @@ impl Contents {
 }
 
 impl Numbers {
+    /// Whether the number on this line is the sum of several before it.
+    fn ends_with_sum(&self, line: u64) -> bool {
+        let (at, last) = self.last;
+        at == line && self.count > 2 && (self.sum - 2.0 * last).abs() < 1e-6 * last.abs()
+    }
+
     fn add(&mut self, line: u64, number: &Number) {
         self.count += 1;
         self.has_floats |= number.is_f64();
+        self.last = (line, number.as_f64().unwrap_or(0.0));
+        self.sum += self.last.1;
         if !number.as_f64().is_some_and(|it| (0.0..=1.0).contains(&it)) {
             (self.outside_unit).get_or_insert_with(|| (line, number.to_string()));
         }

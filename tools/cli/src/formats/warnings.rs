@@ -33,6 +33,7 @@ pub(super) fn unused_choice(field: &Field, at: usize, kind: Kind) -> Option<Stri
         Chosen::Role(role) => role == field.role || field.column.is_marked,
         _ if field.role == Role::Property => true,
         Chosen::Type(_) if field.is_kept => true,
+        Chosen::Type(Type::Integer) if field.role.is_id() => true,
         Chosen::Type(Type::Integer | Type::Float) => is_numeric,
         Chosen::Type(Type::Text) | Chosen::Tagged(_) => !is_numeric,
         Chosen::Type(_) | Chosen::Notation(_) => false,
@@ -52,66 +53,13 @@ pub(super) fn unused_choice(field: &Field, at: usize, kind: Kind) -> Option<Stri
     ))
 }
 
-/// What a table loses without `--property-graph`. `is_graph`: its headings are those of a graph database.
-pub(super) fn lost_without_flag(
-    fields: &[Field],
-    contents: &[Contents],
-    is_graph: bool,
-) -> Option<String> {
-    // An export of Engram has these columns for the fields of its memories.
-    let is_graph = is_graph && fields.iter().all(|it| it.role != Role::Updated);
-    let filled = || {
-        fields
-            .iter()
-            .zip(contents)
-            .filter(|it| it.1.filled > 0)
-            .map(|it| it.0)
-    };
-    let is_retyped = |it: &&Field| it.role == Role::Property && it.column.tagged.is_some();
-    let is_taken = |it: &&Field| {
-        let is_value = !matches!(
-            it.role,
-            Role::From | Role::To | Role::Labels | Role::Relation | Role::Skip
-        );
-        is_graph
-            && is_value
-            && it.property.is_none()
-            && !it.column.name.is_empty()
-            && it.column.chosen_role().is_none()
-    };
-    let losses = [
-        (
-            "the type of",
-            Vec::from_iter(filled().filter(is_retyped)),
-            "is not kept",
-        ),
-        (
-            "Cypher finds no property for",
-            Vec::from_iter(filled().filter(is_taken)),
-            "",
-        ),
-    ];
-    let losses = losses
-        .iter()
-        .filter(|it| !it.1.is_empty())
-        .map(|(before, fields, after)| {
-            let headings = Vec::from_iter(fields.iter().map(|it| shown(&it.column.heading)));
-            format!("{before} {} {after}", headings.join(", "))
-                .trim_end()
-                .to_owned()
-        });
-    let losses = Vec::from_iter(losses).join(", and ");
-    (!losses.is_empty())
-        .then(|| format!("{losses}; --property-graph keeps every column and its type"))
-}
-
 /// A property whose values are stored as text, although they look like something else.
 pub(super) fn kept_as_text(field: &Field, at: usize, contents: &Contents) -> Option<String> {
     let column = &field.column;
     if field.role != Role::Property || field.of != Type::Text && !contents.is_typed {
         return None;
     }
-    if field.graph.is_some() && column.tagged.is_some() {
+    if column.tagged.is_some() {
         return None;
     }
     let (heading, dates, amounts) = (shown(&column.heading), &contents.dates, &contents.amounts);
@@ -123,7 +71,7 @@ pub(super) fn kept_as_text(field: &Field, at: usize, contents: &Contents) -> Opt
              read as 1969 to 2068"
         ));
     }
-    let is_of_admin = field.graph.is_some() && column.is_untyped && column.declared.is_some();
+    let is_of_admin = column.is_untyped && column.declared.is_some();
     if is_of_admin && column.name == column.heading && column.name.contains(':') {
         return Some(format!(
             "the heading {heading} ends in no type of Neo4j 5, so all of it is the name of a text \
@@ -143,7 +91,7 @@ pub(super) fn kept_as_text(field: &Field, at: usize, contents: &Contents) -> Opt
             Err(_) => order_flags(column, at),
         };
         return Some(format!(
-            "line {line}: {cell} looks like a date, but {stored}; {flags} converts it to ISO 8601"
+            "line {line}: {cell} looks like a date, but {stored}; {flags} makes it a date"
         ));
     }
     let has_amounts = is_most(amounts.count + numbers.count);

@@ -71,6 +71,13 @@ impl Staged {
         }))
     }
 
+    pub fn is_for_database(&self) -> bool {
+        matches!(
+            self.format,
+            ExportFormat::Neo4j | ExportFormat::Gremlin | ExportFormat::Graphml
+        )
+    }
+
     pub fn add(&mut self, kind: Kind, record: &impl Serialize) -> io::Result<()> {
         match kind {
             Kind::Memories => self.memories.add(record),

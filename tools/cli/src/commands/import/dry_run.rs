@@ -5,10 +5,9 @@ use serde_json::{Value, json};
 
 use super::ImportArgs;
 use super::inputs::Inputs;
-use super::summary::{Warnings, add_repeats, merged_relationships};
+use super::summary::Warnings;
 use crate::bulk::gaps::Gaps;
 use crate::bulk::rehearse::{Rehearsal, Rehearsed};
-use crate::bulk::repeats::Repeats;
 use crate::context::ClientArgs;
 use crate::formats::Reading;
 use crate::formats::jsonl::Embeddings;
@@ -40,7 +39,6 @@ pub(super) async fn run(
             metric: metric_of(space.metric()),
         },
         is_bulk: args.bulk,
-        repeats: Repeats::default(),
         gaps: Gaps::default(),
     };
     let (mut files, mut lines) = (Vec::new(), Vec::new());
@@ -69,9 +67,8 @@ pub(super) async fn run(
     }
     if args.from.is_none() {
         warnings.add(rehearsal.gaps.warnings());
-        warnings.add(merged_relationships(args, &rehearsal.repeats));
     }
-    let mut value = json!({
+    let value = json!({
         "dry_run": true,
         "space": args.space,
         "dimension": space.dimension,
@@ -81,9 +78,6 @@ pub(super) async fn run(
         "files": files,
         "warnings": warnings.all,
     });
-    if args.from.is_none() {
-        add_repeats(&rehearsal.repeats, &mut value, &mut lines);
-    }
     lines.push(format!(
         "{} and {} would be imported, and {} refused; nothing was written",
         counted(memories, "memory", "memories"),

@@ -15,7 +15,6 @@ pub(super) fn for_records(args: &ImportArgs, inputs: &mut Inputs) -> Result<Vec<
     }
     if !inputs.has(Kind::Edges) {
         let options = [
-            ("--replace", args.replace),
             ("--require-ends", args.require_ends),
             ("--create-ends", args.create_ends),
         ];
@@ -47,10 +46,7 @@ pub(super) fn for_database(args: &ImportArgs) -> Vec<String> {
 pub(super) fn against_export(args: &ImportArgs) -> Vec<&'static str> {
     let mut options = shape(args);
     options.retain(|it| *it != "--replicas");
-    options.extend(given(&[
-        ("--dimension", args.dimension.is_some()),
-        ("--property-graph", args.reading.is_property_graph()),
-    ]));
+    options.extend(given(&[("--dimension", args.dimension.is_some())]));
     options
 }
 
@@ -68,7 +64,6 @@ pub(super) fn for_diff(args: &ImportArgs) -> Option<String> {
         ("--replace", args.replace),
         ("--on-error", args.on_error != OnError::default()),
         ("--report", args.report.is_some()),
-        ("--property-graph", args.reading.is_property_graph()),
         ("--in-flight", args.in_flight != IN_FLIGHT_DEFAULT),
     ]);
     unused.extend(shape(args));

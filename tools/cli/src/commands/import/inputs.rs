@@ -87,10 +87,7 @@ impl Named {
             .map(|it| Self::parse(it, Some(Kind::Edges)));
         let others = args.files.iter().map(|it| Self::parse(it, None));
         let all = memories.chain(edges).chain(others);
-        match args.reading.is_property_graph() {
-            true => all.flat_map(Self::into_group).collect(),
-            false => all.collect(),
-        }
+        all.flat_map(Self::into_group).collect()
     }
 }
 
@@ -108,7 +105,7 @@ impl Inputs {
         check_combination(args, &files)?;
         let sources = files.iter().map(|file| Source::open(&file.path));
         for (file, source) in files.iter().zip(sources.collect::<Result<Vec<_>, _>>()?) {
-            inputs.add(args, file, source)?;
+            inputs.add(args, file, source.spooled()?)?;
         }
         if let Some(column) = args.reading.unused_column(&inputs.readings)
             && (inputs.diff.is_some() || !inputs.is_empty()?)
@@ -136,24 +133,6 @@ impl Inputs {
     }
 
     fn add(&mut self, args: &ImportArgs, file: &Named, source: Source) -> Result<(), Failure> {
-        // Looking into a pipe waits for its writer, which may still be filling an earlier one. JSON
-        // memories and their rows stay streamed, so the --edges after them are taken for JSON too.
-        let is_streamed = |input: &Input| {
-            input.memories.as_ref().is_some_and(Source::is_pipe)
-                || input.embeddings.is_some()
-                    && args.embeddings.as_ref().is_some_and(|it| !it.is_file())
-        };
-        let is_json =
-            source.is_pipe() && file.kind == Some(Kind::Edges) && self.all.iter().any(is_streamed);
-        if source.is_pipe() && !is_json {
-            let earlier = self
-                .all
-                .iter_mut()
-                .flat_map(|it| [&mut it.memories, &mut it.edges]);
-            for pipe in earlier.flatten().filter(|it| it.is_pipe()) {
-                pipe.count()?;
-            }
-        }
         let header = file.header.as_ref().filter(|_| !file.is_header());
         let header = header
             .map(|path| formats::header_of(path, &args.reading).map_err(io_error(&name_of(path))));
@@ -163,7 +142,6 @@ impl Inputs {
             path: &file.path,
             kind: file.kind,
             name: file.name.as_deref(),
-            is_json,
             is_export: args.from.is_some(),
             options: &args.reading,
         };
@@ -178,14 +156,12 @@ impl Inputs {
                 return Err(Failure::usage(message, "engram import SPACE FILE"));
             }
         };
-        for (mut source, reading) in parts {
+        for (source, reading) in parts {
             if file.is_header() && source.is_known_empty() {
                 continue;
             }
             let mut input = Input::default();
             if let Some(path) = &file.embeddings {
-                // The count is needed anyway. Taking it now serves a writer that fills one pipe after the other.
-                source.count()?;
                 input.embeddings = Some(Rows::open(path)?);
             }
             match reading.kind {

@@ -3,6 +3,7 @@
 mod apply;
 mod create;
 mod dry_run;
+mod ids;
 mod ignored;
 mod inputs;
 mod neo4j;
@@ -41,7 +42,8 @@ pub struct ImportArgs {
     /// Name of the space
     pub space: String,
     /// Files of memories or associations, in any order; - reads standard input. NAME labels the
-    /// file's memories, or is the relation of its associations that name none
+    /// file's memories, or is the relation of its associations that name none. As for neo4j-admin, a
+    /// FILE may be HEADER,ROWS,.. and the NAME of its files LABEL:LABEL
     #[arg(value_name = "[NAME=]FILE")]
     pub files: Vec<PathBuf>,
     /// A file that holds memories
@@ -65,8 +67,8 @@ pub struct ImportArgs {
     /// that already exist are left unchanged
     #[arg(long, conflicts_with = "bulk")]
     pub keep_times: bool,
-    /// Replace the evidence and properties of each listed association instead of adding to them,
-    /// so that the import can be repeated. Several lines for one association still add up
+    /// Let the files overrule the space: their associations replace those with the same ends and
+    /// relation, and a memory replaces one with other labels, or an earlier row of its file
     #[arg(long, conflicts_with_all = ["bulk", "keep_times", "from"])]
     pub replace: bool,
     /// Reject an association unless both of its memories exist or are in this import
@@ -134,16 +136,17 @@ pub async fn run(
     if let Some(diff) = inputs.diff.take() {
         return Box::pin(apply::run(*diff, args, client_args)).await;
     }
-    // A bulk load stores nothing unless all of its input can be read.
-    if !args.bulk {
-        inputs.all.iter_mut().try_for_each(Input::check)?;
+    inputs.all.iter_mut().try_for_each(Input::check)?;
+    // An export has each memory and each association once, under the name that it must get again.
+    let is_copy = args.from.is_some();
+    if !is_copy {
+        ids::check_files(&mut inputs, args.replace)?;
     }
     let mut warnings = Warnings::new(client_args.output);
     warnings.add(inputs.warnings());
     warnings.add(ignored::for_records(args, &mut inputs)?);
-    let is_graph = args.reading.is_property_graph();
     if args.dry_run {
-        if is_graph {
+        if !is_copy {
             relationships::keep_apart(&mut inputs.all, None).await?;
         }
         return dry_run::run(args, inputs, warnings, client_args, seams).await;
@@ -170,9 +173,12 @@ pub async fn run(
     let space = described.space.unwrap_or_default();
     let colocated = colocated(args, &described.partitions, &mut inputs.all)?;
     let mut present = None;
-    if is_graph {
+    if !is_copy {
         // A bulk load needs an empty space, and must send the same records when it is resumed.
         let stored = (!args.replace && !args.bulk).then(|| client.space(&args.space));
+        if let Some(space) = stored.as_ref().filter(|_| colocated.is_none()) {
+            Box::pin(ids::check_space(&mut inputs, space)).await?;
+        }
         present = Some(relationships::keep_apart(&mut inputs.all, stored.as_ref()).await?);
     }
     let embeddings = Embeddings {
@@ -210,7 +216,7 @@ pub async fn run(
         let importing = loader.import(inputs.all, &rules, &described.partitions, &mut rejects);
         let (loaded, findings) = Box::pin(importing)
             .await
-            .map_err(|it| failure_of(it, is_graph))?;
+            .map_err(|it| failure_of(it, is_copy))?;
         (Counts::of_import(kinds, &loaded, &findings), findings)
     };
     if let Some(present) = present {
@@ -251,9 +257,9 @@ pub async fn run(
     ))
 }
 
-fn failure_of(error: LoadError, is_graph: bool) -> Failure {
+fn failure_of(error: LoadError, is_copy: bool) -> Failure {
     match error {
-        LoadError::Client { error } if is_graph => {
+        LoadError::Client { error } if !is_copy => {
             let mut failure = Failure::of_steps(error);
             failure.next += "; the same command then stores what is missing";
             failure
@@ -305,13 +311,12 @@ fn colocated(
             "engram cluster partitions",
         )
     })?;
-    let creates_ends = sources.1.creates_ends;
+    let (creates_ends, lists_relationships) =
+        (sources.1.creates_ends, sources.1.lists_relationships);
     let written = colocate_sources((&memories.path, &edges.path), sources, &ranges, directory);
     let written = written.map_err(|error| Failure::usage(error.to_string(), ""))?;
     first.memories = Some(Source::open(&written.memories)?);
-    second
-        .edges
-        .insert(Source::open(&written.edges)?)
-        .creates_ends = creates_ends;
+    let edges = second.edges.insert(Source::open(&written.edges)?);
+    (edges.creates_ends, edges.lists_relationships) = (creates_ends, lists_relationships);
     Ok(Some(written))
 }

@@ -1,4 +1,4 @@
-//! `engram import --property-graph`: makes each record of associations a relationship of its own.
+//! Compares the associations of an import with those of the space, so that none is lost or doubled.
 
 use engram_client::{SpaceClient, types as v1};
 

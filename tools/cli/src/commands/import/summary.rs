@@ -7,7 +7,6 @@ use crate::bulk::colocate::Colocated;
 use crate::bulk::fill::Filled;
 use crate::bulk::load::{Findings, Loaded};
 use crate::bulk::rejects::Rejects;
-use crate::bulk::repeats::Repeats;
 use crate::context::ClientArgs;
 use crate::terminal::failure::Failure;
 use crate::terminal::output::Output;
@@ -72,11 +71,11 @@ impl Counts {
         }
     }
 
-    /// The relationships that `--property-graph` has left out.
+    /// The records of associations that were left out.
     pub fn add_present(&mut self, count: u64) {
         self.json["edges_present"] = json!(count);
         if count > 0 {
-            let count = counted(count, "relationship was", "relationships were");
+            let count = counted(count, "association was", "associations were");
             self.lines.push(format!(
                 "{count} in the space already, with the same properties"
             ));
@@ -92,7 +91,6 @@ impl Counts {
         // An export may well have gaps and empty files.
         if args.from.is_none() {
             warnings.add(findings.gaps.warnings());
-            warnings.add(merged_relationships(args, &findings.repeats));
             // An empty input is often a failed command before the pipe.
             for file in &findings.empty_files {
                 warnings.output.warn(&format!("{file} has no records"));
@@ -153,10 +151,6 @@ pub(super) fn report(
     value["timestamps_ignored"] = json!(findings.dropped_times);
     value["ends_created"] = json!(findings.ends_created);
     lines.extend(remarks(args, findings));
-    // An export writes evidence beyond 1 as repeated rows.
-    if args.from.is_none() {
-        add_repeats(&findings.repeats, &mut value, &mut lines);
-    }
     lines.push(refusals(rejects));
     lines.extend(colocated.map(placement));
     client_args.output.print(&value, || lines.join("\n"))
@@ -203,41 +197,6 @@ fn remarks(args: &ImportArgs, findings: &Findings) -> Vec<String> {
         ));
     }
     lines
-}
-
-pub(super) fn merged_relationships(args: &ImportArgs, repeats: &Repeats) -> Option<String> {
-    // With these options, the repeats are meant to add up.
-    let is_meant = args.keep_times || args.reading.is_undirected();
-    let (file, line) = repeats.edges.first.as_ref().filter(|_| !is_meant)?;
-    Some(format!(
-        "{file}, line {line}: rows with the same ends and relation become one association; \
-         --property-graph keeps each as a relationship of its own"
-    ))
-}
-
-pub(super) fn add_repeats(repeats: &Repeats, value: &mut Value, lines: &mut Vec<String>) {
-    let kinds = [
-        (
-            "repeated_memories",
-            &repeats.memories,
-            "the id of an earlier row (the last one is kept)",
-        ),
-        (
-            "repeated_edges",
-            &repeats.edges,
-            "an association (evidence adds up, and later properties win)",
-        ),
-    ];
-    for (key, repeated, what) in kinds {
-        if let Some((file, line)) = &repeated.first {
-            value[key] = json!(repeated.count);
-            let count = counted(repeated.count, "row repeats", "rows repeat");
-            lines.push(format!(
-                "{count} {what}; the first: {}, line {line}",
-                escape(file)
-            ));
-        }
-    }
 }
 
 fn placement(colocated: &Colocated) -> String {

@@ -28,8 +28,6 @@ pub(super) struct Dialect {
     pub first_line: u64,
     /// The header comes from another file, so it does not count as a line.
     pub has_added_header: bool,
-    /// A separator between the braces of a heading does not end it.
-    pub joins_options: bool,
     pub shape: Shape,
 }
 
@@ -192,7 +190,6 @@ impl Sample<'_> {
             has_quotes: !self.options.no_quotes && shape != Shape::Dictionaries,
             first_line,
             has_added_header: self.has_added_header,
-            joins_options: self.options.property_graph,
             shape,
         }
     }
@@ -200,20 +197,18 @@ impl Sample<'_> {
     fn rows(&self, separator: u8) -> impl Iterator<Item = Split> {
         self.lines.iter().map(move |(line, text)| {
             let mut row = split(*line, text, separator);
-            if self.options.property_graph {
-                row.cells = rejoined(row.cells, separator);
-            }
+            row.cells = rejoined(row.cells, separator);
             row
         })
     }
 
-    /// With `--property-graph`, nodes need no ids. Their header is the first line.
+    /// The nodes of Neo4j need no ids. Their header is the first line.
     fn header_without_ids(&self, kind: Option<Kind>) -> Option<Dialect> {
         let separators = self.separators.iter().copied();
         let separators = separators.filter(|it| *it != b' ' || self.separators.len() == 1);
         let firsts = separators.filter_map(|it| Some((self.rows(it).next()?, it)));
         let (row, separator) = firsts.max_by_key(|(row, _)| row.cells.len())?;
-        (self.options.property_graph && lacks_ids(&columns(&row, &self.options.columns), kind))
+        lacks_ids(&columns(&row, &self.options.columns), kind)
             .then(|| self.dialect(separator, row.line, Shape::Header))
     }
 

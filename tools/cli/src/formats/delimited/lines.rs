@@ -343,7 +343,6 @@ mod tests {
                 keeps_spaces: false,
                 first_line: 1,
                 has_added_header: false,
-                joins_options: false,
                 shape,
             };
             // No line fits into one byte.

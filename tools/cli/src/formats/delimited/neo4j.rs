@@ -1,4 +1,4 @@
-//! The rules by which `--property-graph` reads the CSV files of neo4j-admin and of APOC.
+//! The rules for the CSV files of neo4j-admin and of APOC.
 
 use std::io;
 
@@ -20,6 +20,10 @@ pub(super) struct CellRules {
     pub keeps_spaces: bool,
     /// `""` in such a column is a value. APOC quotes missing values too.
     pub keeps_empty: bool,
+    /// `engram export` wrote it, so its cells are not padded.
+    pub is_exported: bool,
+    /// It has an apostrophe before each text that a spreadsheet would run.
+    pub is_escaped: bool,
     /// The nodes have no ids. With a row and its line, this gives one that is the same in every import.
     pub id_seed: Option<String>,
 }
@@ -48,9 +52,7 @@ pub(super) fn lacks_ids(columns: &[Column], wanted: Option<Kind>) -> bool {
     let has_end = columns
         .iter()
         .any(|it| matches!(it.role, Some(Role::From | Role::To)));
-    wanted.map_or(has_labels, |it| it == Kind::Memories)
-        && !has_end
-        && !can_be(columns, Kind::Memories)
+    has_labels && wanted != Some(Kind::Edges) && !has_end && !can_be(columns, Kind::Memories)
 }
 
 /// Whether a space follows a separator of the header, outside the options of a heading.

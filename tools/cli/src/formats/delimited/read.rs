@@ -1,6 +1,5 @@
 //! Delimited text as a table.
 
-use std::collections::HashMap;
 use std::io;
 
 use engram_code::encoding::{is_binary, unix_lines};
@@ -11,9 +10,10 @@ use super::dialect::{Dialect, Shape, detect};
 use super::formula::unescape;
 use super::lines::{Line, Lines};
 use super::neo4j::{self, CellRules};
+use super::write::EXACT_HEADING;
 use crate::formats::decode::invalid;
 use crate::formats::detect::Request;
-use crate::formats::header::{Column, Role, folded};
+use crate::formats::header::{Column, Role, is_exported};
 use crate::formats::stored::Stored;
 use crate::formats::table::{Cell, Layout, ReadRows, Row, Table, check_width};
 use crate::formats::values::{literal, shown};
@@ -41,16 +41,12 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
     let mut columns = reader.columns();
     apoc::mark_edges(&mut columns);
     check_width(columns.len())?;
-    // Programs that write types and roles into their headers tell `Name` from `name`.
-    let is_plain = !reader.is_exported
-        && !columns.iter().any(|it| it.is_marked)
-        && apoc::start_of_edges(&columns).is_none();
-    let options = request.options;
-    if is_plain && !options.keep_case && !options.property_graph {
-        lower_case(&mut columns);
-    }
     let mut rules = CellRules::default();
-    if options.property_graph && dialect.shape == Shape::Header {
+    if is_exported(&columns) {
+        rules.is_exported = true;
+        rules.is_escaped = !reader.headings.iter().any(|it| it == EXACT_HEADING);
+        dialect.keeps_spaces |= !rules.is_escaped;
+    } else if dialect.shape == Shape::Header {
         rules = neo4j::prepare(&mut columns, &reader.headings, request)?;
         let header = unix_lines(&sample)
             .lines()
@@ -60,7 +56,7 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
         rules.keeps_spaces = !header.is_some_and(|it| neo4j::is_padded(&it, dialect.separator));
         dialect.keeps_spaces |= rules.keeps_spaces && rules.verbatim.contains(&true);
     }
-    rules.keeps_all_spaces = options.keep_spaces;
+    rules.keeps_all_spaces = request.options.keep_spaces;
     let separator = match dialect.separator {
         b'\t' => "tabs".to_owned(),
         b' ' => "spaces".to_owned(),
@@ -90,22 +86,6 @@ fn table(stored: Stored, request: Request<'_>) -> io::Result<Table> {
     })
 }
 
-/// Gives `NAME` and `Name` the spelling `name`, unless two columns would get it. `camelCase` stays.
-fn lower_case(columns: &mut [Column]) {
-    let mut counts: HashMap<String, usize> = HashMap::new();
-    for column in columns.iter() {
-        *counts.entry(column.name.to_lowercase()).or_default() += 1;
-    }
-    for column in columns {
-        let mut pairs = column.name.chars().zip(column.name.chars().skip(1));
-        let is_camel = pairs.any(|(one, next)| one.is_lowercase() && next.is_uppercase());
-        let lower = column.name.to_lowercase();
-        if !is_camel && counts[&lower] == 1 {
-            column.name = lower;
-        }
-    }
-}
-
 struct Reader {
     lines: Lines,
     line: Line,
@@ -114,8 +94,6 @@ struct Reader {
     rules: CellRules,
     /// The file's line ends are converted, and so are those within its cells.
     has_returns: bool,
-    /// `engram export` wrote it: cells are not padded, and formulas are escaped.
-    is_exported: bool,
 }
 
 /// Whether it is evidently neither empty nor padded.
@@ -141,10 +119,8 @@ impl Reader {
             lines.read(&mut line)?;
         }
         let cells = line.cells.iter();
-        let mut headings: Vec<String> = cells.map(|(cell, _)| unpadded(cell).to_owned()).collect();
-        if dialect.joins_options {
-            headings = neo4j::rejoined(headings, dialect.separator);
-        }
+        let headings = cells.map(|(cell, _)| unpadded(cell).to_owned()).collect();
+        let mut headings = neo4j::rejoined(headings, dialect.separator);
         // Without a heading, a cell in these columns is more likely a stray separator than data.
         while headings.pop_if(|last| last.is_empty()).is_some() {}
         Ok(Self {
@@ -152,9 +128,6 @@ impl Reader {
             dialect,
             has_returns: line.ends_with_return,
             line,
-            is_exported: !rules.verbatim.contains(&true)
-                && (headings.iter())
-                    .any(|it| folded(&Column::parse(it).name) == folded(Role::Updated.key())),
             headings,
             rules,
         })
@@ -182,7 +155,7 @@ impl Reader {
         for (at, cell) in cells.iter_mut().enumerate() {
             if let (Cell::Text(spare), (text, _)) = (&mut *cell, &mut self.line.cells[at])
                 && is_bare(text)
-                && !self.is_exported
+                && !self.rules.is_escaped
                 && !(self.has_returns && text.contains('\r'))
             {
                 std::mem::swap(spare, text);
@@ -235,8 +208,9 @@ impl Reader {
         if text.is_empty() && is_quoted && is_verbatim && rules.keeps_empty {
             return Cell::Text(text);
         }
-        let text = match (self.is_exported, is_quoted || rules.keeps_all_spaces) {
-            (true, _) => unescape(&text),
+        let text = match (rules.is_exported, is_quoted || rules.keeps_all_spaces) {
+            (true, _) if rules.is_escaped => unescape(&text),
+            (true, _) => text,
             (false, is_kept) if is_verbatim && (is_kept || rules.keeps_spaces) => text,
             (false, _) if unpadded(&text).len() == text.len() => text,
             (false, true) if !text.trim().is_empty() => text,

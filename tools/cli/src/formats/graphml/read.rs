@@ -20,7 +20,6 @@ use crate::formats::values::{Decimal, shown, typed};
 const CAPTION: &str = "caption";
 
 pub(in crate::formats) fn tables(stored: &Stored, request: Request<'_>) -> io::Result<Vec<Table>> {
-    let (wanted, keeps_all_floats) = (request.kind, request.options.property_graph);
     // Its errors name a file that is not GraphML better than those of the scan.
     Reader::new(stored, Kind::Memories, &Usage::default())?;
     let usages = scan(stored)?;
@@ -32,7 +31,6 @@ pub(in crate::formats) fn tables(stored: &Stored, request: Request<'_>) -> io::R
             columns: Reader::new(&stored, kind, &usage)?.columns,
             rows: Box::new(move || {
                 let mut reader = Reader::new(&stored, kind, &usage)?;
-                reader.keeps_all_floats = keeps_all_floats;
                 Ok(Box::new(std::iter::from_fn(move || {
                     reader.next_row().transpose()
                 })))
@@ -41,7 +39,7 @@ pub(in crate::formats) fn tables(stored: &Stored, request: Request<'_>) -> io::R
     };
     let kinds = [Kind::Memories, Kind::Edges].into_iter();
     kinds
-        .filter(|kind| wanted.is_none_or(|it| it == *kind))
+        .filter(|kind| request.kind.is_none_or(|it| it == *kind))
         .map(table)
         .collect()
 }
@@ -67,8 +65,6 @@ struct Reader {
     /// The column of the attribute with labels or a relation, if the file has it.
     attribute: Option<usize>,
     open: Vec<Open>,
-    /// NaN and the infinities are values.
-    keeps_all_floats: bool,
 }
 
 impl Reader {
@@ -99,7 +95,6 @@ impl Reader {
             key_bytes: 0,
             attribute,
             open: Vec::new(),
-            keeps_all_floats: false,
         };
         let (mut has_root, mut is_gephi) = (false, false);
         while let Some(item) = reader.events.next_item()? {
@@ -295,7 +290,7 @@ impl Reader {
                 let text = text.map(|it| with_mark(it, ORDINAL_SYMBOL, ORDINAL_MARK));
                 row.cells[at] = cell(text, of);
             }
-            Some(&(at, Type::Float)) if self.keeps_all_floats => {
+            Some(&(at, Type::Float)) => {
                 let special = text.as_deref().and_then(not_finite);
                 row.cells[at] = special.map_or_else(|| cell(text, Type::Float), Cell::Value);
             }

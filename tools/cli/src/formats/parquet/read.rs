@@ -26,14 +26,10 @@ pub(in crate::formats) fn table(stored: Stored, options: &ReadOptions) -> io::Re
     let schema = reader.metadata().file_metadata().schema_descr();
     check_width(schema.num_columns())?;
     let root = schema.root_schema_ptr();
-    let column = |field: &TypePtr| match field.name().starts_with(['~', ':']) {
-        _ if options.property_graph => {
-            let mut column = Column::parse(field.name());
-            column.tagged = column.tagged.or(temporal_type(field));
-            column
-        }
-        true => Column::parse(field.name()),
-        false => Column::plain(field.name()),
+    let column = |field: &TypePtr| {
+        let mut column = Column::parse(field.name());
+        column.tagged = column.tagged.or(temporal_type(field));
+        column
     };
     let columns = Vec::from_iter(root.get_fields().iter().map(column));
     let mut chosen = columns.clone();

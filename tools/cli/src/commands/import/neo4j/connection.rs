@@ -1,4 +1,4 @@
-//! The client's side of one connection in Bolt 5.0 to 5.4. After a [`Fault`] it is not used again.
+//! The client's side of one connection in Bolt 5.0 to 5.4, or 6.0. After a [`Fault`] it is not used again.
 
 use std::io;
 use std::time::Duration;
@@ -21,8 +21,14 @@ const SOURCE_GREETING_WAIT_MAX: Duration = Duration::from_secs(20);
 const SOURCE_SILENCE_MAX: Duration = Duration::from_secs(300);
 const READ_BYTES: usize = 64 << 10;
 
-const MAJOR: u8 = 5;
-const NEWEST_MINOR: u8 = 4;
+/// Major and minor.
+type Version = (u8, u8);
+/// The best first. Only Bolt 6 carries the values of Neo4j's type `VECTOR`.
+const VERSIONS: [Version; 6] = [(6, 0), (5, 4), (5, 3), (5, 2), (5, 1), (5, 0)];
+/// Asks the server to list its versions.
+const MANIFEST: [u8; 4] = [0, 0, 1, 0xFF];
+/// Ranges of versions in such a list.
+const MANIFEST_RANGES_MAX: u64 = 256;
 const STRUCTURE: u8 = 0xB0;
 const HELLO: u8 = 0x01;
 const RUN: u8 = 0x10;
@@ -68,6 +74,8 @@ pub(super) struct Connection {
     stream: Box<dyn Stream>,
     inbox: Inbox,
     seams: Seams,
+    /// What the server calls itself.
+    pub agent: String,
 }
 
 pub(super) fn map<const N: usize>(entries: [(&str, Value); N]) -> Map {
@@ -91,9 +99,10 @@ impl Connection {
                 stream: dial(seams, endpoint, tls).await?,
                 inbox: Inbox::default(),
                 seams: seams.clone(),
+                agent: String::new(),
             };
-            let minor = connection.negotiate(endpoint).await?;
-            connection.log_on(minor, routing, auth).await?;
+            let version = connection.negotiate(endpoint).await?;
+            connection.log_on(version, routing, auth).await?;
             Ok(connection)
         };
         let opened = seams
@@ -102,15 +111,8 @@ impl Connection {
         opened.unwrap_or_else(|late| Err(Fault::Broken(late.to_string())))
     }
 
-    /// Returns the minor version.
-    async fn negotiate(&mut self, endpoint: &Endpoint) -> Result<u8, Fault> {
-        let offers = [
-            MAGIC,
-            [0, NEWEST_MINOR, NEWEST_MINOR, MAJOR],
-            [0; 4],
-            [0; 4],
-            [0; 4],
-        ];
+    async fn negotiate(&mut self, endpoint: &Endpoint) -> Result<Version, Fault> {
+        let offers = [MAGIC, MANIFEST, [0, 0, 0, 6], [0, 4, 4, 5], [0; 4]];
         self.stream.write_all(offers.as_flattened()).await?;
         self.stream.flush().await?;
         let mut answer = [0; 4];
@@ -119,11 +121,16 @@ impl Connection {
                 "it closed the connection; it may require TLS, as with bolt+s://".to_owned(),
             ));
         }
+        if answer == MANIFEST {
+            answer = self.choose_from_manifest().await?;
+        }
         let (problem, next) = match answer {
-            [0, 0, minor @ ..=NEWEST_MINOR, MAJOR] => return Ok(minor),
+            [0, 0, minor, major] if VERSIONS.contains(&(major, minor)) => {
+                return Ok((major, minor));
+            }
             [0, 0, ..] => (
-                "does not speak Bolt 5",
-                "for Neo4j 4 and earlier, export files and use --property-graph",
+                "speaks neither Bolt 5 nor Bolt 6.0",
+                "for Neo4j 4 and earlier, export files and import them",
             ),
             // An alert of TLS.
             [0x15, 3, ..] => ("requires TLS", "bolt+s://HOST or neo4j+s://HOST"),
@@ -138,18 +145,58 @@ impl Connection {
         )))
     }
 
-    async fn log_on(&mut self, minor: u8, routing: Option<Map>, auth: Map) -> Result<(), Fault> {
+    /// Tells the server the best version that it lists, and returns that; zeros if there is none.
+    async fn choose_from_manifest(&mut self) -> Result<[u8; 4], Fault> {
+        let count = self.varint().await?;
+        if count > MANIFEST_RANGES_MAX {
+            return Err(unexpected());
+        }
+        let mut ranges = vec![[0; 4]; count as usize];
+        self.stream.read_exact(ranges.as_flattened_mut()).await?;
+        let _capabilities = self.varint().await?;
+        let is_listed = |&(major, minor): &Version| {
+            let has = |&[_, older, newest, of]: &[u8; 4]| {
+                of == major && (newest.saturating_sub(older)..=newest).contains(&minor)
+            };
+            ranges.iter().any(has)
+        };
+        let (major, minor) = VERSIONS.into_iter().find(is_listed).unwrap_or_default();
+        // The last byte asks for no capability.
+        self.stream.write_all(&[0, 0, minor, major, 0]).await?;
+        Ok([0, 0, minor, major])
+    }
+
+    async fn varint(&mut self) -> Result<u64, Fault> {
+        let mut value = 0;
+        for shift in (0..u64::BITS).step_by(7) {
+            let byte = self.stream.read_u8().await?;
+            value |= u64::from(byte & 0x7F) << shift;
+            if byte < 0x80 {
+                return Ok(value);
+            }
+        }
+        Err(unexpected())
+    }
+
+    async fn log_on(
+        &mut self,
+        version: Version,
+        routing: Option<Map>,
+        auth: Map,
+    ) -> Result<(), Fault> {
         let agent = Value::from(format!("engram/{}", self.seams.version));
         let mut hello = Vec::from(map([("user_agent", agent.clone())]).entries());
         hello.extend(routing.map(|it| ("routing".into(), it.into())));
-        if minor >= 3 {
+        if version >= (5, 3) {
             hello.push(("bolt_agent".into(), map([("product", agent)]).into()));
         }
-        if minor == 0 {
+        if version == (5, 0) {
             hello.extend_from_slice(auth.entries());
         }
-        self.ask(HELLO, &[Map::from_iter(hello).into()]).await?;
-        if minor > 0 {
+        let answer = self.ask(HELLO, &[Map::from_iter(hello).into()]).await?;
+        self.agent
+            .extend(answer.get("server").and_then(Value::as_str));
+        if version > (5, 0) {
             self.ask(LOGON, &[auth.into()]).await?;
         }
         Ok(())
@@ -309,7 +356,8 @@ fn decoded(bytes: &[u8]) -> Result<Message, Fault> {
                     .unwrap_or_default()
                     .to_owned()
             };
-            let (code, message) = (text("code"), text("message"));
+            // Bolt 5.7 has renamed it.
+            let (code, message) = (text("code") + &text("neo4j_code"), text("message"));
             Err(Fault::Refused { code, message })
         }
         _ => Err(unexpected()),

@@ -33,15 +33,12 @@ pub(super) async fn compare(
         ("nodes".to_owned(), NODES.to_owned()),
         ("relationships".to_owned(), RELATIONSHIPS.to_owned()),
     ];
-    let labels = database
-        .rows("CALL db.labels() YIELD label RETURN label")
-        .await?;
+    let labels = database.rows(database.product.labels).await?;
     for name in labels.iter().filter_map(|it| it.get("label")?.as_str()) {
         let statement = format!("MATCH (n:{}) RETURN count(n) AS count", quoted(name));
         statements.push((format!("(:{name})"), statement));
     }
-    let listing = "CALL db.relationshipTypes() YIELD relationshipType RETURN relationshipType";
-    let types = database.rows(listing).await?;
+    let types = database.rows(database.product.types).await?;
     for name in types
         .iter()
         .filter_map(|it| it.get("relationshipType")?.as_str())

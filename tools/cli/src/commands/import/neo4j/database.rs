@@ -9,6 +9,7 @@ use tokio_rustls::TlsConnector;
 
 use super::address::{Address, Endpoint, Security};
 use super::connection::{Connection, Fault, Record, map};
+use super::products::{MEMGRAPH, NEO4J, Product};
 use super::tls;
 use crate::formats::ServerOptions;
 use crate::terminal::failure::{Exit, Failure};
@@ -26,6 +27,7 @@ pub(super) struct Database {
     /// `None` for the user's home database.
     pub name: Option<String>,
     pub user: String,
+    pub product: &'static Product,
     password: Option<String>,
     tls: Option<TlsConnector>,
     seams: Seams,
@@ -56,6 +58,7 @@ impl Database {
                 .or_else(|| variable("NEO4J_DATABASE")),
             user: user.unwrap_or_else(|| "neo4j".to_owned()),
             password: variable(PASSWORD_VARIABLE),
+            product: &NEO4J,
             seams: seams.clone(),
             connection: None,
         };
@@ -69,7 +72,11 @@ impl Database {
             database.password = Some(terminal.read_secure_line()?);
             connected = database.connect().await;
         }
-        database.connection = Some(connected.map_err(|fault| database.failure(fault))?);
+        let connection = connected.map_err(|fault| database.failure(fault))?;
+        if connection.agent.contains("Memgraph") {
+            database.product = &MEMGRAPH;
+        }
+        database.connection = Some(connection);
         Ok(database)
     }
 
@@ -230,7 +237,7 @@ impl Database {
             ),
             _ => (
                 Exit::Refused,
-                "export files from that server, and import them with --property-graph".to_owned(),
+                "export files from that server, and import them".to_owned(),
             ),
         };
         Failure::new(exit, format!("{address} refused: {message} ({code})"), next)

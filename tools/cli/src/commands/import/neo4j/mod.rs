@@ -1,6 +1,6 @@
 //! `engram import --from bolt://HOST`: copies a running database with its indexes and constraints.
 //!
-//! What must hold: the source is only read, with statements that the manual of Neo4j 5 documents. The password appears in
+//! What must hold: the source is only read, with statements that its manual documents. The password appears in
 //! no message and in no file. Memory does not grow with the database.
 
 mod address;
@@ -9,6 +9,7 @@ mod counts;
 mod database;
 mod journal;
 mod parts;
+mod products;
 mod schema;
 mod tls;
 mod transfer;
@@ -58,6 +59,7 @@ pub(super) async fn run(
     }
     // This also finds a wrong name of the database before a space is created.
     let nodes = counts::in_source(&mut database, counts::NODES).await?;
+    products::check_for_fields(&mut database).await?;
     let mut definitions = schema::read(&mut database).await?;
     if args.dry_run {
         let relationships = counts::in_source(&mut database, counts::RELATIONSHIPS).await?;

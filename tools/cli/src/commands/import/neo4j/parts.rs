@@ -20,12 +20,6 @@ const COPIED_NODES_MAX: usize = 8_192;
 /// Records of one part that cannot be read. With more, the copy ends.
 const UNREADABLE_RECORDS_MAX: usize = 65_536;
 
-const IDS: &str = "MATCH (n) RETURN elementId(n) AS id";
-const NODES: &str = "UNWIND $ids AS id MATCH (n) WHERE elementId(n) = id \
-                     RETURN id, labels(n) AS labels, properties(n) AS properties";
-const RELATIONSHIPS: &str = "UNWIND $ids AS id MATCH (a) WHERE elementId(a) = id WITH id, a MATCH (a)-[r]->(b) \
-                             RETURN id, type(r) AS type, elementId(b) AS target, properties(r) AS properties";
-
 /// Records in a temporary file, since one node may have any number of relationships.
 pub(super) struct Part {
     pub records: BufWriter<File>,
@@ -56,7 +50,9 @@ pub(super) async fn list_ids(
         seen(*count);
         writeln!(out, "{}", json!(values.first().and_then(Value::as_str)))
     };
-    let (mut out, _) = database.read((IDS, Map::default()), start, add).await?;
+    let (mut out, _) = database
+        .read((database.product.ids, Map::default()), start, add)
+        .await?;
     out.flush()?;
     Ok(file.sync_all()?)
 }
@@ -82,8 +78,8 @@ pub(super) async fn read(
         })
     };
     let statement = match stage {
-        Stage::Nodes => NODES,
-        Stage::Relationships => RELATIONSHIPS,
+        Stage::Nodes => database.product.nodes,
+        Stage::Relationships => database.product.relationships,
     };
     let statement = (statement, map([("ids", ids.into())]));
     let read = database.read(statement, start, |part: &mut Part, _: &[String], record| {
@@ -124,6 +120,17 @@ impl Part {
     }
 }
 
+/// The type of a value in whose place Neo4j has sent a map, because the version of Bolt lacks it.
+fn placeholder(value: &Value) -> Option<&str> {
+    match value {
+        Value::List(items) => items.iter().find_map(placeholder),
+        Value::Map(map) if map.get("reason")?.as_str()? == "UNKNOWN_TYPE" => {
+            map.get("originalType")?.as_str()
+        }
+        _ => None,
+    }
+}
+
 /// The id of the node, and the record for the loader.
 fn line(values: &[Value]) -> Result<(String, String), Unreadable> {
     let first = values
@@ -131,6 +138,13 @@ fn line(values: &[Value]) -> Result<(String, String), Unreadable> {
         .and_then(Value::as_str)
         .unwrap_or_default()
         .to_owned();
+    let mut stored = values.last().and_then(Value::as_map).into_iter().flatten();
+    if let Some((key, original)) = stored.find_map(|(key, it)| Some((key, placeholder(it)?))) {
+        let reason = format!(
+            "the server sent a placeholder for the property {key:?} of type {original}, which needs a newer Bolt"
+        );
+        return Err(Unreadable { first, reason });
+    }
     let properties = |map: &Map| {
         serde_json::Value::from_iter(map.iter().map(|(key, it)| (&**key, stored_json(it))))
     };

@@ -26,8 +26,8 @@ pub(super) fn quoted(name: &str) -> String {
 pub(super) async fn read(database: &mut Database) -> Result<Vec<Definition>, Failure> {
     let mut definitions = Vec::new();
     for (listing, is_constraint) in [
-        ("SHOW CONSTRAINTS YIELD *", true),
-        ("SHOW INDEXES YIELD *", false),
+        (database.product.constraints, true),
+        (database.product.indexes, false),
     ] {
         let definition = |name: &str, statement: Result<String, String>| Definition {
             name: name.to_owned(),
@@ -43,7 +43,8 @@ pub(super) async fn read(database: &mut Database) -> Result<Vec<Definition>, Fai
             }
             rows => rows?,
         };
-        for row in &rows {
+        for row in rows.into_iter().map(database.product.definition) {
+            let row = &row;
             let (name, kind) = (text(row, "name"), text(row, "type"));
             let statement = match is_constraint {
                 true => constraint(row),

@@ -164,6 +164,7 @@ impl Transfer<'_> {
         match place.stage {
             Stage::Nodes => input.memories = Some(source),
             Stage::Relationships => {
+                source.lists_relationships = true;
                 Numbering::default().apply(vec![&mut source])?;
                 input.edges = Some(source);
             }
