@@ -21,13 +21,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     scalar("apoc.coll.avg", LIST, Types::FLOAT, "The mean of a list of numbers.",
         |call| total(call)?.mean(call.list(0).len() as i64)),
     scalar("apoc.coll.contains", LIST_AND_VALUE, Types::BOOLEAN, "Whether a list has an item.",
-        |call| Ok(call.list(0).contains(call.value(1)).into())),
+        |call| Ok(call.items(0).contains(call.value(1)).into())).taking_null(),
     scalar("apoc.coll.containsAll", TWO_LISTS, Types::BOOLEAN, "Whether the first list has all items of the second.",
-        |call| Ok(set_of(call, 1).is_subset(&set_of(call, 0)).into())),
+        |call| Ok((!call.items(0).is_empty() && !call.value(1).is_null() && set_of(call, 1).is_subset(&set_of(call, 0))).into())).taking_null(),
     scalar("apoc.coll.containsDuplicates", LIST, Types::BOOLEAN, "Whether an item occurs twice.",
         |call| Ok((set_of(call, 0).len() < call.items(0).len()).into())).taking_null(),
     scalar("apoc.coll.different", LIST, Types::BOOLEAN, "Whether no item occurs twice.",
-        |call| Ok((set_of(call, 0).len() == call.items(0).len()).into())),
+        |call| Ok((!call.value(0).is_null() && set_of(call, 0).len() == call.items(0).len()).into())).taking_null(),
     scalar("apoc.coll.disjunction", TWO_LISTS, Types::LIST, "The distinct items that only one list has.",
         |call| distinct(sifted(call, (0, 1), false).chain(sifted(call, (1, 0), false)))).taking_null(),
     scalar("apoc.coll.dropDuplicateNeighbors", LIST, Types::LIST, "The first of each run of equal items.",
@@ -38,7 +38,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
         |call| frequencies(call, 2)).taking_null(),
     scalar("apoc.coll.fill", &[any("value"), whole("count")], Types::LIST, "A value, so many times.", fill),
     scalar("apoc.coll.flatten", &[list("list"), flag("recursive")], Types::LIST,
-        "The items, with those of each inner list in its place.", flatten),
+        "The items, with those of each inner list in its place.", flatten).taking_null(),
     scalar("apoc.coll.frequencies", LIST, Types::LIST, "A map of `item` and `count` for each distinct item.",
         |call| frequencies(call, 1)).taking_null(),
     scalar("apoc.coll.frequenciesAsMap", LIST, Types::MAP, "The count of each distinct item, under its text.",
@@ -46,13 +46,13 @@ pub(super) const FUNCTIONS: &[Function] = &[
     scalar("apoc.coll.indexOf", LIST_AND_VALUE, Types::INTEGER, "The first position of an item, or -1.",
         |call| Ok(call.items(0).iter().position(|it| it == call.value(1)).map_or(-1, |it| it as i64).into())).taking_null(),
     scalar("apoc.coll.insert", PLACED_VALUE, Types::LIST, "The list with a value before a position.",
-        |call| spliced(call, 0, std::slice::from_ref(call.value(2)))),
+        |call| spliced(call, 0, std::slice::from_ref(call.value(2)))).taking_null(),
     scalar("apoc.coll.insertAll", &[list("list"), whole("index"), list("values")], Types::LIST,
-        "The list with values before a position.", |call| spliced(call, 0, call.items(2))),
+        "The list with values before a position.", |call| spliced(call, 0, call.items(2))).taking_null(),
     scalar("apoc.coll.intersection", TWO_LISTS, Types::LIST, "The distinct items that both lists have.",
         |call| distinct(sifted(call, (0, 1), true))).taking_null(),
     scalar("apoc.coll.isEqualCollection", TWO_LISTS, Types::BOOLEAN, "Whether the lists have the same items equally often.",
-        |call| Ok((FxHashMap::from_iter(counted(call.items(0))) == FxHashMap::from_iter(counted(call.items(1)))).into())),
+        |call| Ok((call.value(0).is_null() == call.value(1).is_null() && FxHashMap::from_iter(counted(call.items(0))) == FxHashMap::from_iter(counted(call.items(1)))).into())).taking_null(),
     scalar("apoc.coll.max", LIST, Types::ANY, "The largest item that is not null.", |call| extreme(call, Ordering::Greater)),
     scalar("apoc.coll.min", LIST, Types::ANY, "The smallest item that is not null.", |call| extreme(call, Ordering::Less)),
     scalar("apoc.coll.occurrences", LIST_AND_VALUE, Types::INTEGER, "How often a list has an item.",
@@ -65,24 +65,24 @@ pub(super) const FUNCTIONS: &[Function] = &[
     scalar("apoc.coll.randomItem", LIST, Types::ANY, "A random item, or null.",
         |call| Ok(call.items(0).get(call.random_below(call.items(0).len().max(1))).cloned().into())).reading(Source::Random),
     scalar("apoc.coll.randomItems", &[list("list"), whole("count"), flag("allowRepick")], Types::LIST, "Some random items.",
-        random_items).reading(Source::Random),
+        random_items).reading(Source::Random).taking_null(),
     scalar("apoc.coll.remove", &[list("list"), whole("index"), optional("length", Types::NUMBER)], Types::LIST,
         "The list without the items from a position on, one by default.", |call| spliced(call, call.position(2, 1)?.unwrap_or(0), &[])),
     scalar("apoc.coll.removeAll", TWO_LISTS, Types::LIST, "The items of the first list that the second lacks.",
         |call| unless_null(call, collected(sifted(call, (0, 1), false).cloned()))).taking_null(),
     scalar("apoc.coll.runningTotal", LIST, Types::LIST, "The sum up to each number.", running_total),
     scalar("apoc.coll.set", PLACED_VALUE, Types::LIST, "The list with another value at a position.",
-        |call| spliced(call, 1, std::slice::from_ref(call.value(2)))),
+        |call| spliced(call, 1, std::slice::from_ref(call.value(2)))).taking_null(),
     scalar("apoc.coll.shuffle", LIST, Types::LIST, "The items in random order.",
-        |call| Ok(shuffled(call).into())).reading(Source::Random),
+        |call| Ok(shuffled(call).into())).reading(Source::Random).taking_null(),
     scalar("apoc.coll.sort", LIST, Types::LIST,
-        "The items in the order of `ORDER BY`. They must hold no nodes, relationships or paths.", sort),
+        "The items in the order of `ORDER BY`. They must hold no nodes, relationships or paths.", sort).taking_null(),
     scalar("apoc.coll.sortMaps", LIST_AND_KEY, Types::LIST, "Maps by a key, the largest first. With `^key`, the smallest first.",
-        |call| collected(sorted_by(call, &[call.text(1)])?)).reading(Source::Entities),
+        |call| collected(sorted_by(call, &[call.text_or(1, "")])?)).reading(Source::Entities).taking_null(),
     scalar("apoc.coll.sortMulti", &[list("list"), optional("keys", Types::LIST), optional("limit", Types::NUMBER), optional("skip", Types::NUMBER)],
         Types::LIST, "The same by several keys.", sort_multi).reading(Source::Entities),
     scalar("apoc.coll.sortNodes", LIST_AND_KEY, Types::LIST, "The same for nodes.",
-        |call| collected(sorted_by(call, &[call.text(1)])?)).reading(Source::Entities),
+        |call| collected(sorted_by(call, &[call.text_or(1, "")])?)).reading(Source::Entities).taking_null(),
     scalar("apoc.coll.subtract", TWO_LISTS, Types::LIST, "The distinct items of the first list that the second lacks.",
         |call| unless_null(call, distinct(sifted(call, (0, 1), false)))).taking_null(),
     scalar("apoc.coll.sum", LIST, Types::FLOAT, "The sum of a list of numbers.", |call| Ok(total(call)?.sum()?.as_number().into())),
@@ -154,7 +154,7 @@ fn fill(call: &Call) -> Result<Value> {
 
 fn flatten(call: &Call) -> Result<Value> {
     call.reserve(1, call.value(0).size_bytes())?;
-    let mut items = call.list(0).clone();
+    let mut items = List::from_iter(call.items(0).iter().cloned());
     loop {
         items = items.iter().flat_map(Value::as_items).cloned().collect();
         if !call.flag_or(1, false) || items.iter().all(|it| it.as_list().is_none()) {
@@ -163,13 +163,13 @@ fn flatten(call: &Call) -> Result<Value> {
     }
 }
 
-/// Replaces `removed` items from the position in argument 1. A position outside the list changes nothing.
+/// Replaces `removed` items from the position in argument 1. A position outside the list, or a null, changes nothing.
 fn spliced(call: &Call, removed: usize, added: &[Value]) -> Result<Value> {
     let items = call.items(0);
-    let Some(at) = call
-        .position(1, 0)?
-        .filter(|it| it.saturating_add(removed.min(1)) <= items.len())
-    else {
+    let Some(at) = call.position(1, 0)?.filter(|it| {
+        it.saturating_add(removed.min(1)) <= items.len()
+            && !call.arguments.iter().any(Value::is_null)
+    }) else {
         return Ok(call.value(0).clone());
     };
     let rest = items.get(at.saturating_add(removed)..).unwrap_or_default();

@@ -1,5 +1,8 @@
 //! `apoc.convert.*`, mostly to and from JSON.
 
+use std::sync::LazyLock;
+
+use regex::{Captures, Regex};
 use serde_json::{Value as Json, json};
 
 use super::coll::distinct;
@@ -140,6 +143,7 @@ fn property(call: &Call) -> Result<Value> {
 fn parsed(call: &Call, text: &str, path: &str) -> Result<Value> {
     call.reserve(text.len(), PARSED_GROWTH)?;
     let json: Json = serde_json::from_str(text)
+        .or_else(|error| serde_json::from_str(&standard_json(text)).map_err(|_| error))
         .map_err(|it| call.invalid(format!("the text is not JSON: {it}")))?;
     if path.contains(['*', '?', '(', ':', ',']) || path.contains("..") {
         return Err(call.invalid(format!(
@@ -164,6 +168,31 @@ fn parsed(call: &Call, text: &str, path: &str) -> Result<Value> {
         )));
     }
     Ok(value)
+}
+
+/// Rewrites what APOC accepts beyond JSON: single quotes, keys without quotes, and comments.
+fn standard_json(text: &str) -> String {
+    static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
+        let pattern = r#"(?s)"(?:[^"\\]|\\.)*"?|'((?:[^'\\]|\\.)*)'?|([\w$]+)(\s*:)?|/\*.*?(?:\*/|$)|//[^\n]*"#;
+        Regex::new(pattern).expect("the pattern is valid")
+    });
+    let rewrite = |found: &Captures| match (found.get(1), found.get(3)) {
+        (Some(text), _) => {
+            let unescape = |it: &str| {
+                it.replace("\\'", "'")
+                    .replace("\\\"", "\"")
+                    .replace('"', "\\\"")
+            };
+            format!(
+                "\"{}\"",
+                Vec::from_iter(text.as_str().split("\\\\").map(unescape)).join("\\\\")
+            )
+        }
+        (_, Some(_)) => format!("\"{}\":", &found[2]),
+        _ if found[0].starts_with('/') => " ".to_owned(),
+        _ => found[0].to_owned(),
+    };
+    TOKEN.replace_all(text, rewrite).into_owned()
 }
 
 fn value_of(json: &Json) -> Value {

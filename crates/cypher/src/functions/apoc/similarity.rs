@@ -2,9 +2,9 @@
 
 use super::text;
 use super::text::clean;
-use crate::Result;
 use crate::functions::{Call, Function, Parameter, scalar};
 use crate::value::Types;
+use crate::{Result, Value};
 
 /// The product of the lengths of two texts whose distance is computed, which cannot be interrupted.
 const COMPARED_PAIRS_MAX: usize = 1 << 28;
@@ -15,7 +15,7 @@ const TEXTS: &[Parameter] = &[text("first"), text("second")];
 #[rustfmt::skip]
 pub(super) const FUNCTIONS: &[Function] = &[
     scalar("apoc.text.compareCleaned", TEXTS, Types::BOOLEAN, "Whether `apoc.text.clean` makes the texts equal.",
-        |call| Ok((clean(call.text(0)) == clean(call.text(1))).into())),
+        |call| Ok((!call.arguments.iter().any(Value::is_null) && clean(call.text(0)) == clean(call.text(1))).into())).taking_null(),
     scalar("apoc.text.distance", TEXTS, Types::INTEGER, "The same as `apoc.text.levenshteinDistance`.",
         |call| Ok((compared(call, strsim::levenshtein)? as i64).into())),
     scalar("apoc.text.fuzzyMatch", TEXTS, Types::BOOLEAN, "Whether the texts differ by at most two edits, or by fewer if the first is short.", |call| {

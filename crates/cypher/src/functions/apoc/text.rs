@@ -1,7 +1,9 @@
 //! `apoc.text.*`. Positions count Unicode code points, as in the functions of the language.
 
 use base64::Engine as _;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+use base64::alphabet;
+use base64::engine::DecodePaddingMode;
+use base64::engine::general_purpose::{GeneralPurpose, GeneralPurposeConfig};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use regex::{Captures, Regex};
 use unicode_normalization::UnicodeNormalization as _;
@@ -13,6 +15,12 @@ use crate::functions::{Body, Call, Function, Parameter, Source, optional, scalar
 use crate::value::Types;
 use crate::{Result, Value};
 
+/// Java's decoder takes Base64 with or without padding.
+const BASE64: GeneralPurposeConfig = GeneralPurposeConfig::new()
+    .with_decode_padding_mode(DecodePaddingMode::Indifferent)
+    .with_decode_allow_trailing_bits(true);
+const STANDARD: GeneralPurpose = GeneralPurpose::new(&alphabet::STANDARD, BASE64);
+const URL_SAFE: GeneralPurpose = GeneralPurpose::new(&alphabet::URL_SAFE, BASE64);
 const TEXT: &[Parameter] = &[text("text")];
 const PADDING: &[Parameter] = &[
     text("text"),
@@ -324,6 +332,16 @@ fn format(call: &Call) -> Result<Value> {
     formatted(call.text(0), call.items(1), &reserve).map(Value::from)
 }
 
+/// Java rounds a number's shortest decimal form, and a half away from zero.
+fn half_up(number: f64, places: usize) -> String {
+    let shortest = number.to_string();
+    let decimals = shortest.split_once('.').map_or("", |it| it.1);
+    match decimals.len() == places + 1 && decimals.ends_with('5') {
+        true => format!("{:.places$}", number.abs().next_up().copysign(number)),
+        false => format!("{number:.places$}"),
+    }
+}
+
 /// Fills placeholders as Java's `String.format` does. `reserve` is asked before the result grows to so many bytes.
 pub(crate) fn formatted(
     text: &str,
@@ -362,7 +380,7 @@ pub(crate) fn formatted(
             ("d", Some(value)) if let Some(number) = value.as_whole() => number.to_string(),
             ("x", Some(value)) if let Some(number) = value.as_whole() => format!("{number:x}"),
             ("f", Some(value)) if let Some(number) = value.as_number() => {
-                format!("{number:.*}", precision.map_or(6, usize::from))
+                half_up(number, precision.map_or(6, usize::from))
             }
             _ => {
                 return Err(invalid(format!(
