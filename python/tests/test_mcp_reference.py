@@ -103,7 +103,6 @@ def test_a_file_imports_however_it_was_saved(tmp_path):
         "plain": "\n".join(LINES).encode(),
         "bom": ("\r\n".join(LINES) + "\r\n\r\n").encode("utf-8-sig"),
         "utf-16": "\r\n".join(LINES).encode("utf-16"),
-        "windows": "\r\n".join(LINES).encode("cp1252"),
         "joined": "".join(LINES).encode(),
     }
 

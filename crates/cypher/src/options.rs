@@ -1,8 +1,10 @@
 //! What the caller supplies to one execution of a statement.
 
-use std::io::Read;
 use std::ops::ControlFlow;
 use std::time::Duration;
+
+use engram_encoding::streams::Reader;
+use engram_encoding::text::Encoding;
 
 use crate::error::Result;
 use crate::limits::Limits;
@@ -82,9 +84,9 @@ pub trait RowSink {
 /// What surrounds a statement: files, its caller and the server.
 #[doc(hidden)]
 pub trait Environment {
-    /// The file at a URL of `LOAD CSV`, as UTF-8. If reading fails with an [`Error`](crate::Error) inside, that is the
-    /// error of the statement.
-    fn open(&self, url: &str) -> Result<Box<dyn Read + '_>>;
+    /// The file at a URL of `LOAD CSV`, decompressed, and the encoding that its server declares. If reading fails
+    /// with an [`Error`](crate::Error) inside, that is the error of the statement.
+    fn open(&self, url: &str) -> Result<(Reader<'static>, Option<&'static Encoding>)>;
 
     /// The name of the database that the statement runs on.
     fn database(&self) -> String;

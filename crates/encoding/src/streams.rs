@@ -1,10 +1,8 @@
-//! Removes gzip compression and byte order marks from a stream.
+//! Removes gzip compression from a stream.
 
 use std::io::{self, BufRead, BufReader, Cursor, ErrorKind, Read};
 
 use flate2::bufread::GzDecoder;
-
-use crate::text::Mixed;
 
 pub type Reader<'a> = Box<dyn Read + Send + 'a>;
 
@@ -37,30 +35,6 @@ pub fn gunzipped(source: Reader<'_>) -> io::Result<(Vec<u8>, Reader<'_>)> {
         }
     }
     Ok((head, source))
-}
-
-/// Transcodes UTF-16 to UTF-8, and removes a byte order mark. Other bytes pass unchanged.
-pub fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
-    let (head, mut source) = peek(source)?;
-    type CodeUnit = fn([u8; 2]) -> u16;
-    let (mark_bytes, unit): (usize, Option<CodeUnit>) = match head.as_slice() {
-        [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(invalid("it is encoded as UTF-32; save it as UTF-8"));
-        }
-        [0, 0, ..] => return Err(invalid("it is binary data, not text")),
-        [0xef, 0xbb, 0xbf, ..] => (3, None),
-        [0xff, 0xfe, ..] => (2, Some(u16::from_le_bytes)),
-        [0xfe, 0xff, ..] => (2, Some(u16::from_be_bytes)),
-        // Data files start with ASCII, so zero bytes reveal UTF-16 that has no mark.
-        [_, 0, _, 0, ..] => (0, Some(u16::from_le_bytes)),
-        [0, _, 0, _, ..] => (0, Some(u16::from_be_bytes)),
-        _ => (0, None),
-    };
-    source.read_exact(&mut [0; 3][..mark_bytes])?;
-    Ok(match unit {
-        None => source,
-        Some(unit) => Box::new(Mixed::utf16(source, unit)),
-    })
 }
 
 /// All members of a gzip file. Like gzip, and unlike flate2's `MultiGzDecoder`, it accepts zero

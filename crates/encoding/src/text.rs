@@ -1,239 +1,331 @@
-//! Text as editors save it, as UTF-8 with `\n` line ends.
+//! Bytes as text. The encoding is that of a byte order mark, or else the [`Charset`]; it is never guessed.
 
-use std::io::{self, BufRead as _, Cursor, Read};
+use std::io::{self, BufRead as _, Cursor, ErrorKind, Read};
 
-use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
+pub use encoding_rs::Encoding;
+use encoding_rs::{Decoder, DecoderResult, UTF_8};
 
-const BLOCK_BYTES: u64 = 64 << 10;
-/// Bytes that are not UTF-8 which any text may have. Beyond that they must be under a third of it:
-/// more means an encoding for another script, which Windows-1252 would turn into nonsense.
-const FOREIGN_BYTES_FREE: usize = 8;
+const BLOCK_BYTES: usize = 64 << 10;
+/// Bytes at the start of a page in which it may declare its encoding.
+const DECLARATION_BYTES: usize = 16 << 10;
 
-#[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum NotText {
-    #[error("it is not a text file")]
-    Binary,
-    #[error("its encoding is not UTF-8, UTF-16 or Windows-1252; save it as UTF-8")]
-    Encoding,
+/// The encoding of a text that has no byte order mark.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Charset {
+    /// `None` is UTF-8.
+    pub encoding: Option<&'static Encoding>,
+    /// How the user can name another encoding, for errors.
+    pub option: Option<&'static str>,
 }
 
-/// Decodes UTF-8 or UTF-16, with or without a byte order mark, or Windows-1252.
-pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
-    if bytes.starts_with(b"\xff\xfe\0\0") || bytes.starts_with(b"\0\0\xfe\xff") {
-        return Err(NotText::Encoding);
+/// Why bytes are refused. The message follows the file's name.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotText {
+    #[error("it is not a text file{}", .0.map_or_else(String::new, |it| format!(", unless it is UTF-16 without a byte order mark; name that encoding as utf-16le or utf-16be with {it}")))]
+    Binary(Option<&'static str>),
+    #[error("line {line} is not valid {encoding}; {}", advice(*.option))]
+    Invalid {
+        line: u64,
+        encoding: &'static str,
+        option: Option<&'static str>,
+    },
+    #[error("it declares the encoding {}, but looks like UTF-8; correct its declaration{}", .0, .1.map_or_else(String::new, |it| format!(", or name the right one with {it}")))]
+    Misdeclared(&'static str, Option<&'static str>),
+}
+
+fn advice(option: Option<&str>) -> String {
+    match option {
+        Some(it) => {
+            format!("save the file as UTF-8, or name its encoding, such as windows-1252, with {it}")
+        }
+        None => "save the file as UTF-8".to_owned(),
     }
-    let (encoding, mark) = Encoding::for_bom(bytes).unwrap_or_else(|| (unmarked(bytes), 0));
-    let (bytes, mut text, mut foreign) = (&bytes[mark..], String::new(), 0);
-    if encoding == UTF_8 {
-        foreign = push_mixed(&mut text, bytes);
-    } else {
-        let decoded = encoding.decode_without_bom_handling_and_without_replacement(bytes);
-        text = decoded.ok_or(NotText::Binary)?.into_owned();
+}
+
+impl From<NotText> for io::Error {
+    fn from(error: NotText) -> Self {
+        Self::new(ErrorKind::InvalidData, error)
     }
-    // DOS editors end a file with Ctrl-Z.
-    text.truncate(text.trim_end_matches('\x1a').len());
-    if is_binary(&text) {
-        return Err(NotText::Binary);
-    }
-    if foreign > FOREIGN_BYTES_FREE.max(bytes.len() / 3) {
-        return Err(NotText::Encoding);
-    }
-    Ok(match memchr::memchr2(b'\r', 0, text.as_bytes()) {
-        Some(_) => unix_lines(&text).replace('\0', ""),
-        None => text,
+}
+
+/// The encoding with this name in the WHATWG's list.
+pub fn encoding_named(name: &str) -> Result<&'static Encoding, String> {
+    Encoding::for_label_no_replacement(name.as_bytes()).ok_or_else(|| {
+        "expected an encoding such as utf-8, utf-16le, windows-1252, shift_jis or gbk".to_owned()
     })
+}
+
+impl Charset {
+    /// The value of a command's `--encoding`.
+    pub fn of_flag(encoding: Option<&'static Encoding>) -> Self {
+        let option = Some("--encoding");
+        Self { encoding, option }
+    }
+
+    /// The encoding that HTML or XML declares at the start of `bytes`, or else this one.
+    pub fn of_markup(self, bytes: &[u8]) -> Result<Self, NotText> {
+        let Some(declared) = declaration(bytes).filter(|it| *it != UTF_8) else {
+            return Ok(self);
+        };
+        // Editors convert a file without updating its declaration. The sample may end within a character.
+        let is_utf8 = str::from_utf8(bytes).map_or_else(
+            |it| it.error_len().is_none() && !bytes[..it.valid_up_to()].is_ascii(),
+            |it| !it.is_ascii(),
+        );
+        match is_utf8 {
+            false => Ok(Self {
+                encoding: Some(declared),
+                option: None,
+            }),
+            true if self.encoding.is_some() || Encoding::for_bom(bytes).is_some() => Ok(self),
+            true => Err(NotText::Misdeclared(declared.name(), self.option)),
+        }
+    }
+
+    /// The stream as UTF-8. Reading fails with a [`NotText`] when it reaches an invalid byte.
+    pub fn reader<R: Read>(self, source: R) -> Decoded<R> {
+        Decoded {
+            source,
+            blocks: Blocks::new(self),
+            text: Cursor::default(),
+            end: None,
+        }
+    }
+
+    /// A whole file, with `\n` line ends.
+    pub fn decode(self, bytes: &[u8]) -> Result<String, NotText> {
+        let mut text = String::new();
+        Blocks::new(self).decode(bytes, true, &mut text)?;
+        // DOS editors end a file with Ctrl-Z.
+        text.truncate(text.trim_end_matches('\x1a').len());
+        if is_binary(&text) {
+            return Err(NotText::Binary(self.option));
+        }
+        Ok(match memchr::memchr2(b'\r', 0, text.as_bytes()) {
+            Some(_) => unix_lines(&text).replace('\0', ""),
+            None => text,
+        })
+    }
+
+    /// The first bytes of a file with invalid ones replaced, only to recognise its format.
+    pub fn preview(self, head: &[u8]) -> String {
+        self.encoding.unwrap_or(UTF_8).decode(head).0.into_owned()
+    }
+}
+
+/// The encoding in a `meta` element or an XML declaration.
+fn declaration(bytes: &[u8]) -> Option<&'static Encoding> {
+    let head = String::from_utf8_lossy(&bytes[..bytes.len().min(DECLARATION_BYTES)]);
+    let declared = head.to_ascii_lowercase().split('<').find_map(|tag| {
+        let key = match tag.get(..4)? {
+            "meta" => "charset",
+            "?xml" => "encoding",
+            _ => return None,
+        };
+        let (_, value) = tag.split_once(key)?;
+        let value = value.trim_start_matches([' ', '=', '"', '\'']);
+        encoding_named(value.split([' ', '"', '\'', ';', '/', '>']).next()?).ok()
+    });
+    // A declaration that reads as ASCII is not in UTF-16, whatever it says.
+    declared.map(Encoding::output_encoding)
+}
+
+/// [`Charset::decode`] for a file whose encoding no option can name.
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
+    Charset::default().decode(bytes)
 }
 
 pub fn unix_lines(text: &str) -> String {
     text.replace("\r\n", "\n").replace('\r', "\n")
 }
 
-/// In UTF-16, spaces, line ends and Latin letters put zeros on one side of their two bytes.
-fn unmarked(bytes: &[u8]) -> &'static Encoding {
-    if memchr::memchr(0, bytes).is_none() {
-        return UTF_8;
-    }
-    let odd = memchr::memchr_iter(0, bytes)
-        .filter(|at| at % 2 == 1)
-        .count();
-    let even = memchr::memchr_iter(0, bytes).count() - odd;
-    // Stray zeros in other text are rarer than its spaces and line ends.
-    let blanks = memchr::memchr2_iter(b' ', b'\n', bytes).count();
-    match (
-        odd + even > (blanks / 2).max(bytes.len() / 200).max(1),
-        odd > 2 * even,
-        even > 2 * odd,
-    ) {
-        (true, true, _) => UTF_16LE,
-        (true, _, true) => UTF_16BE,
-        _ => UTF_8,
-    }
-}
-
-pub fn is_binary(text: &str) -> bool {
+pub fn is_binary(bytes: impl AsRef<[u8]>) -> bool {
+    let bytes = bytes.as_ref();
     let is_unusual = |byte: &u8| u8::from(matches!(byte, 0..=8 | 0x0e..=0x1a | 0x1c..=0x1f));
     // A sum that fits a byte is vectorised.
     let unusual = |block: &[u8]| usize::from(block.iter().map(is_unusual).sum::<u8>());
-    let blocks = text.as_bytes().chunks(128);
-    text.starts_with("%PDF-") || blocks.map(unusual).sum::<usize>() > 1 + text.len() / 50
+    bytes.starts_with(b"%PDF-")
+        || bytes.chunks(128).map(unusual).sum::<usize>() > 1 + bytes.len() / 50
 }
 
-/// Appends UTF-8 as it is and any other byte as Windows-1252, so that one pasted character does not
-/// change how the rest is read. Returns the number of other bytes.
-fn push_mixed(text: &mut String, bytes: &[u8]) -> usize {
-    if let Ok(valid) = str::from_utf8(bytes) {
-        text.push_str(valid);
-        return 0;
-    }
-    let mut foreign = 0;
-    for chunk in bytes.utf8_chunks() {
-        text.push_str(chunk.valid());
-        text.push_str(&WINDOWS_1252.decode_without_bom_handling(chunk.invalid()).0);
-        foreign += chunk.invalid().len();
-    }
-    foreign
+/// Decodes the blocks of one text, and counts its lines for errors.
+struct Blocks {
+    decoder: Decoder,
+    option: Option<&'static str>,
+    line: u64,
+    /// The last byte of the text so far.
+    last: Option<u8>,
 }
 
-/// [`push_mixed`] for a stream.
-pub struct Mixed<R> {
+impl Blocks {
+    fn new(charset: Charset) -> Self {
+        Self {
+            decoder: charset.encoding.unwrap_or(UTF_8).new_decoder(),
+            option: charset.option,
+            line: 1,
+            last: None,
+        }
+    }
+
+    /// Fills the empty `text`, up to the first invalid byte.
+    fn decode(&mut self, bytes: &[u8], is_last: bool, text: &mut String) -> Result<(), NotText> {
+        let decoder = &mut self.decoder;
+        let longest = decoder.max_utf8_buffer_length_without_replacement(bytes.len());
+        text.reserve(longest.unwrap_or_default());
+        let (result, _) = decoder.decode_to_string_without_replacement(bytes, text, is_last);
+        let (is_valid, encoding) = (result == DecoderResult::InputEmpty, decoder.encoding());
+        // ASCII in UTF-16 or UTF-32 is valid UTF-8 too, with zeros in the first line or right after it.
+        let first_line = || {
+            text.bytes()
+                .take(text.find('\n').map_or(usize::MAX, |it| it + 2))
+        };
+        let has_zeros = || first_line().any(|it| it == 0);
+        if self.last.is_none()
+            && (has_zeros() || !is_valid && encoding == UTF_8 && is_binary(bytes))
+        {
+            text.clear();
+            return Err(NotText::Binary(self.option));
+        }
+        if is_valid && is_last {
+            return Ok(());
+        }
+        let text = text.as_bytes();
+        for at in memchr::memchr2_iter(b'\n', b'\r', text) {
+            let before = at.checked_sub(1).map_or(self.last, |it| Some(text[it]));
+            self.line += u64::from((before, text[at]) != (Some(b'\r'), b'\n'));
+        }
+        self.last = text.last().copied().or(self.last);
+        is_valid.then_some(()).ok_or(NotText::Invalid {
+            line: self.line,
+            encoding: encoding.name(),
+            option: self.option,
+        })
+    }
+}
+
+/// See [`Charset::reader`].
+pub struct Decoded<R> {
     source: R,
-    /// Present if the source is UTF-16.
-    unit: Option<fn([u8; 2]) -> u16>,
-    undecoded: Vec<u8>,
-    decoded: Cursor<Vec<u8>>,
-    has_foreign_bytes: bool,
+    blocks: Blocks,
+    text: Cursor<Vec<u8>>,
+    /// What follows `text`, if no further block does.
+    end: Option<Result<(), NotText>>,
 }
 
-impl<R: Read> Mixed<R> {
-    pub fn new(source: R) -> Self {
-        Self {
-            source,
-            unit: None,
-            undecoded: Vec::new(),
-            decoded: Cursor::default(),
-            has_foreign_bytes: false,
-        }
-    }
-
-    /// Transcodes UTF-16 in the byte order of `unit` instead. Invalid input becomes a byte that is
-    /// invalid in UTF-8, so that its line is rejected and not stored with a replacement character.
-    #[doc(hidden)]
-    pub fn utf16(source: R, unit: fn([u8; 2]) -> u16) -> Self {
-        Self {
-            unit: Some(unit),
-            ..Self::new(source)
-        }
-    }
-
-    /// Whether any byte so far was read as Windows-1252.
-    pub fn has_foreign_bytes(&self) -> bool {
-        self.has_foreign_bytes
-    }
-
-    fn refill(&mut self) -> io::Result<()> {
-        let read = (self.source.by_ref().take(BLOCK_BYTES)).read_to_end(&mut self.undecoded)?;
-        let ended = (read as u64) < BLOCK_BYTES;
-        self.decoded = Cursor::new(match self.unit {
-            Some(unit) => self.take_utf16(unit, ended),
-            None => self.take_mixed(ended)?,
-        });
-        Ok(())
-    }
-
-    fn take_utf16(&mut self, unit: fn([u8; 2]) -> u16, ended: bool) -> Vec<u8> {
-        const INVALID: u8 = 0xff;
-        let pairs = self.undecoded.as_chunks::<2>().0;
-        let mut units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        // The second half of a surrogate pair may be in the next block.
-        units.pop_if(|last| !ended && (0xd800..0xdc00).contains(last));
-        self.undecoded.drain(..units.len() * 2);
-        let mut text = Vec::with_capacity(units.len());
-        for letter in char::decode_utf16(units) {
-            match letter {
-                Ok(letter) => text.extend(letter.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(INVALID),
-            }
-        }
-        if ended && self.undecoded.pop().is_some() {
-            text.push(INVALID);
-        }
-        text
-    }
-
-    fn take_mixed(&mut self, ended: bool) -> io::Result<Vec<u8>> {
-        // The rest of a character may be in the next block.
-        let tail = &self.undecoded[self.undecoded.len().saturating_sub(size_of::<char>())..];
-        let last = tail.utf8_chunks().last().filter(|_| !ended);
-        let whole = self.undecoded.len() - last.map_or(0, |chunk| chunk.invalid().len());
-        let mut text = String::new();
-        let foreign = push_mixed(&mut text, &self.undecoded[..whole]);
-        self.has_foreign_bytes |= foreign > 0;
-        if foreign > FOREIGN_BYTES_FREE.max(whole / 3) {
-            return Err(io::Error::other(NotText::Encoding));
-        }
-        self.undecoded.drain(..whole);
-        Ok(text.into_bytes())
-    }
-}
-
-impl<R: Read> Read for Mixed<R> {
+impl<R: Read> Read for Decoded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        if self.decoded.fill_buf()?.is_empty() {
-            self.refill()?;
+        while self.text.fill_buf()?.is_empty() {
+            if let Some(end) = self.end {
+                return end.map(|()| 0).map_err(io::Error::from);
+            }
+            let (mut bytes, mut text) = (Vec::with_capacity(BLOCK_BYTES), String::new());
+            let mut block = self.source.by_ref().take(BLOCK_BYTES as u64);
+            let is_last = block.read_to_end(&mut bytes)? < BLOCK_BYTES;
+            let decoded = self.blocks.decode(&bytes, is_last, &mut text);
+            self.end = (is_last || decoded.is_err()).then_some(decoded);
+            self.text = Cursor::new(text.into_bytes());
         }
-        self.decoded.read(buffer)
+        self.text.read(buffer)
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use encoding_rs::{SHIFT_JIS, UTF_16BE, UTF_16LE, WINDOWS_1250, WINDOWS_1251, WINDOWS_1254};
+
     use super::*;
 
     const CLEAN: &str = "Café “Quay”\n\ncosts 5 €";
 
+    fn utf16(text: &str, unit: fn(u16) -> [u8; 2]) -> Vec<u8> {
+        text.encode_utf16().flat_map(unit).collect()
+    }
+
+    fn streamed(bytes: &[u8], charset: Charset) -> Result<String, String> {
+        io::read_to_string(charset.reader(bytes)).map_err(|it| it.to_string())
+    }
+
     #[test]
-    fn every_common_way_to_save_a_text_reads_the_same() {
-        let utf16 =
-            |text: &str, unit: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(unit).collect();
-        let marked = format!("\u{feff}{CLEAN}");
-        let saved: [Vec<u8>; 10] = [
-            CLEAN.replace('5', "5\0").into(),
-            marked.clone().into(),
-            CLEAN.replace('\n', "\r\n").into(),
-            CLEAN.replace('\n', "\r").into(),
-            WINDOWS_1252.encode(CLEAN).0.into(),
-            [CLEAN.trim_end_matches('€').as_bytes(), b"\x80"].concat(),
+    fn a_byte_order_mark_decides_before_the_flag() {
+        let marked = format!("\u{feff}{}", CLEAN.replace('\n', "\r\n"));
+        let (little, big) = (
             utf16(&marked, u16::to_le_bytes),
             utf16(&marked, u16::to_be_bytes),
-            utf16(CLEAN, u16::to_le_bytes),
-            utf16(CLEAN, u16::to_be_bytes),
-        ];
-        for bytes in saved {
-            assert_eq!(decode(&bytes).as_deref(), Ok(CLEAN), "{bytes:?}");
+        );
+        for bytes in [marked.as_bytes(), &little, &big] {
+            for encoding in [None, Some(SHIFT_JIS)] {
+                assert_eq!(
+                    Charset::of_flag(encoding).decode(bytes).as_deref(),
+                    Ok(CLEAN)
+                );
+            }
         }
     }
 
     #[test]
-    fn what_would_be_misread_is_refused() {
+    fn another_encoding_is_read_only_when_it_is_named() {
+        for (city, encoding) in [
+            ("Łódź", WINDOWS_1250),
+            ("Muğla", WINDOWS_1254),
+            ("Москва", WINDOWS_1251),
+            ("大阪", SHIFT_JIS),
+        ] {
+            let text = format!("id,name,city\r\n0,Bo,Oslo\r1,Ann Lee,{city}\n");
+            let bytes = encoding.encode(&text).0;
+            let error = streamed(&bytes, Charset::of_flag(None)).unwrap_err();
+            assert!(
+                error.starts_with("line 3 is not valid UTF-8") && error.ends_with("--encoding"),
+                "{error}"
+            );
+            assert_eq!(
+                streamed(&bytes, Charset::of_flag(Some(encoding))).unwrap(),
+                text
+            );
+        }
+        for text in ["id,name\n1,Ann", "Имя\nАнна", CLEAN] {
+            for (bytes, encoding) in [
+                (utf16(text, u16::to_le_bytes), UTF_16LE),
+                (utf16(text, u16::to_be_bytes), UTF_16BE),
+            ] {
+                assert!(
+                    streamed(&bytes, Charset::of_flag(None))
+                        .unwrap_err()
+                        .contains("utf-16le")
+                );
+                assert_eq!(
+                    streamed(&bytes, Charset::of_flag(Some(encoding))).unwrap(),
+                    text
+                );
+            }
+        }
+        let error = streamed(b"a\n\x91", Charset::of_flag(Some(SHIFT_JIS))).unwrap_err();
+        assert!(
+            error.starts_with("line 2 is not valid Shift_JIS"),
+            "{error}"
+        );
+    }
+
+    #[test]
+    fn binary_data_is_refused() {
         let all: Vec<u8> = (0..=255).collect();
         for binary in [
             &b"\x89PNG\r\n\x1a\n\0\0\0\rIHDR"[..],
             b"%PDF-1.7\n",
             &all,
-            b"\x01\0\x02\0\x03\0",
+            b"\xff\xfe\0\0a\0\0\0",
         ] {
-            assert_eq!(decode(binary), Err(NotText::Binary), "{binary:?}");
+            assert_eq!(decode(binary), Err(NotText::Binary(None)), "{binary:?}");
         }
-        let russian = encoding_rs::WINDOWS_1251.encode("Маяк стоит на скале").0;
-        assert_eq!(decode(&russian), Err(NotText::Encoding));
     }
 
     #[test]
-    fn a_stream_keeps_characters_that_span_blocks() {
-        let euros = "€".repeat(BLOCK_BYTES as usize);
-        let (bytes, mut text) = ([euros.as_bytes(), b"\xe9"].concat(), String::new());
-        Mixed::new(&bytes[..]).read_to_string(&mut text).unwrap();
-        assert_eq!(text, euros + "é");
+    fn characters_and_line_ends_may_span_blocks() {
+        let text = "€\r\n".repeat(BLOCK_BYTES);
+        assert_eq!(streamed(text.as_bytes(), Charset::default()).unwrap(), text);
+        let error = streamed(&[text.as_bytes(), b"\xe9"].concat(), Charset::default()).unwrap_err();
+        assert!(
+            error.starts_with(&format!("line {} ", BLOCK_BYTES + 1)),
+            "{error}"
+        );
     }
 }

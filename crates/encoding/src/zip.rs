@@ -1,21 +1,19 @@
-//! ZIP archives: any member of a file, or the first file of a stream that cannot seek.
+//! ZIP archives: any member of a file, or the only file of a stream.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, Read, Seek as _, SeekFrom};
 
-use flate2::Crc;
-use flate2::bufread::DeflateDecoder;
+use flate2::CrcReader;
+use flate2::read::DeflateDecoder;
 use rawzip::{
     CompressionMethod, FileReader, RECOMMENDED_BUFFER_SIZE, ZipArchive, ZipArchiveEntryWayfinder,
 };
 
-use crate::streams::{Reader, invalid};
+use crate::streams::{Reader, invalid, peek};
 
 pub const ZIP_MAGIC: &[u8] = b"PK\x03\x04";
-const DESCRIPTOR_MAGIC: [u8; 4] = *b"PK\x07\x08";
-const IS_ENCRYPTED: u16 = 1;
-/// The checksum and the sizes follow the data.
-const HAS_DESCRIPTOR: u16 = 8;
+/// Size of a ZIP archive that `LOAD CSV` reads, in bytes. It is copied to a temporary file first.
+const SPOOLED_ZIP_BYTES_MAX: u64 = 4 << 30;
 
 /// An archive whose members are streamed from its file.
 pub struct Archive(ZipArchive<FileReader>);
@@ -29,6 +27,7 @@ pub struct Member {
     place: ZipArchiveEntryWayfinder,
     method: CompressionMethod,
     is_encrypted: bool,
+    crc: u32,
 }
 
 fn damaged(error: impl std::fmt::Display) -> io::Error {
@@ -58,6 +57,7 @@ impl Archive {
                 place: header.wayfinder(),
                 method: header.compression_method(),
                 is_encrypted: header.flags().is_encrypted(),
+                crc: header.crc32(),
             })?;
         }
         Ok(())
@@ -65,99 +65,84 @@ impl Archive {
 
     pub fn read(&self, member: &Member) -> io::Result<Reader<'_>> {
         let entry = self.0.get_entry(member.place).map_err(damaged)?;
-        let content: Reader<'_> = match member.method {
-            _ if member.is_encrypted => return Err(invalid("it is encrypted")),
-            CompressionMethod::STORE => Box::new(entry.reader()),
-            CompressionMethod::DEFLATE => {
-                Box::new(flate2::read::DeflateDecoder::new(entry.reader()))
-            }
-            _ => return Err(invalid("its compression is not Deflate")),
-        };
+        let content = member.inflated(entry.reader())?;
         Ok(Box::new(entry.verifying_reader(content)))
     }
-}
 
-enum Data<R> {
-    Stored(io::Take<R>),
-    Deflated(DeflateDecoder<R>),
-}
-
-struct Entry<R> {
-    data: Data<R>,
-    crc: Crc,
-    /// `None` until the descriptor has been read.
-    expected: Option<u32>,
-}
-
-/// Leading directories are skipped.
-pub fn first_file(source: Reader<'_>) -> io::Result<Reader<'_>> {
-    let mut source = BufReader::new(source);
-    loop {
-        let mut header = [0; 30];
-        source.read_exact(&mut header)?;
-        let short = |at: usize| u16::from_le_bytes([header[at], header[at + 1]]);
-        let long = |at: usize| u32::from(short(at)) | u32::from(short(at + 2)) << 16;
-        let (flags, method, size, name_bytes) =
-            (short(6), short(8), long(18), usize::from(short(26)));
-        if !header.starts_with(ZIP_MAGIC) {
-            return Err(invalid(
-                "the ZIP archive does not begin with a file; unpack it",
-            ));
-        }
-        let mut name = vec![0; name_bytes + usize::from(short(28))];
-        source.read_exact(&mut name)?;
-        let is_sized = flags & HAS_DESCRIPTOR == 0;
-        if name[..name_bytes].ends_with(b"/") && is_sized {
-            io::copy(&mut source.by_ref().take(size.into()), &mut io::sink())?;
-            continue;
-        }
-        if name[..name_bytes].ends_with(b".xml")
-            || name.starts_with(b"_rels/")
-            || name.starts_with(b"mimetype")
-        {
-            return Err(invalid("it is a workbook; save it as CSV"));
-        }
-        let data = match method {
-            _ if flags & IS_ENCRYPTED != 0 => {
-                return Err(invalid("the ZIP archive is encrypted; unpack it"));
+    fn only_file(&self) -> io::Result<Member> {
+        let mut found = None;
+        self.for_each_member(|member| {
+            let name = String::from_utf8_lossy(&member.name).into_owned();
+            if name.ends_with('/') || is_hidden(&name) {
+                return Ok(());
             }
-            0 if is_sized && size != u32::MAX => Data::Stored(source.take(size.into())),
-            8 => Data::Deflated(DeflateDecoder::new(source)),
-            _ => {
-                return Err(invalid(
-                    "the ZIP archive has an unusual compression; unpack it",
-                ));
+            if name == "mimetype" || name == "[Content_Types].xml" || name.starts_with("xl/") {
+                return Err(invalid("it is a workbook; save it as CSV"));
             }
-        };
-        return Ok(Box::new(Entry {
-            data,
-            crc: Crc::new(),
-            expected: is_sized.then(|| long(14)),
-        }));
+            match found.replace((name.clone(), member)) {
+                Some((first, _)) => Err(invalid(format!(
+                    "the ZIP archive has several files, such as {first:?} and {name:?}; unpack the one to read"
+                ))),
+                None => Ok(()),
+            }
+        })?;
+        found
+            .map(|it| it.1)
+            .ok_or_else(|| invalid("the ZIP archive has no file that is not hidden"))
     }
 }
 
-impl<R: BufRead> Read for Entry<R> {
+impl Member {
+    fn inflated<'a>(&self, stored: impl Read + Send + 'a) -> io::Result<Reader<'a>> {
+        match self.method {
+            _ if self.is_encrypted => Err(invalid("it is encrypted")),
+            CompressionMethod::STORE => Ok(Box::new(stored)),
+            CompressionMethod::DEFLATE => Ok(Box::new(DeflateDecoder::new(stored))),
+            _ => Err(invalid("its compression is not Deflate")),
+        }
+    }
+}
+
+/// Whether a path with slashes is, or lies in, a hidden file or the metadata of macOS.
+pub fn is_hidden(path: &str) -> bool {
+    let is_hidden =
+        |part: &str| part.starts_with('.') && part != "." || part.eq_ignore_ascii_case("__MACOSX");
+    path.split('/').any(is_hidden)
+}
+
+/// The one file of an archive, beside directories and hidden files. Any other stream is returned as it is.
+pub fn unzipped(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    let (head, source) = peek(source)?;
+    if !head.starts_with(ZIP_MAGIC) {
+        return Ok(source);
+    }
+    // The list of an archive's files is at its end.
+    let mut file = tempfile::tempfile()?;
+    if io::copy(&mut source.take(SPOOLED_ZIP_BYTES_MAX + 1), &mut file)? > SPOOLED_ZIP_BYTES_MAX {
+        let limit = SPOOLED_ZIP_BYTES_MAX >> 30;
+        return Err(invalid(format!(
+            "the ZIP archive has more than {limit} GiB; unpack it, or use gzip"
+        )));
+    }
+    let archive = Archive::open(file.try_clone()?)?;
+    let member = archive.only_file()?;
+    let entry = archive.0.get_entry(member.place).map_err(damaged)?;
+    let (start, end) = entry.compressed_data_range();
+    file.seek(SeekFrom::Start(start))?;
+    let content = member.inflated(file.take(end - start))?;
+    Ok(Box::new(Verified(CrcReader::new(content), member.crc)))
+}
+
+/// Checks the sum at the end. The library's own verifier borrows the archive, so it cannot be returned.
+struct Verified<R>(CrcReader<R>, u32);
+
+impl<R: Read> Read for Verified<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let read = match &mut self.data {
-            Data::Stored(it) => it.read(buffer)?,
-            Data::Deflated(it) => it.read(buffer)?,
-        };
-        self.crc.update(&buffer[..read]);
-        if read > 0 || buffer.is_empty() {
-            return Ok(read);
-        }
-        if let (None, Data::Deflated(it)) = (self.expected, &mut self.data) {
-            let mut word = [0; 4];
-            it.get_mut().read_exact(&mut word)?;
-            if word == DESCRIPTOR_MAGIC {
-                it.get_mut().read_exact(&mut word)?;
+        match self.0.read(buffer)? {
+            0 if !buffer.is_empty() && self.0.crc().sum() != self.1 => {
+                Err(damaged("its checksum is wrong"))
             }
-            self.expected = Some(u32::from_le_bytes(word));
-        }
-        match self.expected == Some(self.crc.sum()) {
-            true => Ok(0),
-            false => Err(invalid("the ZIP archive is damaged or truncated")),
+            read => Ok(read),
         }
     }
 }

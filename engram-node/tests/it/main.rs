@@ -19,6 +19,7 @@ mod cypher;
 mod directions;
 mod disasters;
 mod edges;
+mod encodings;
 mod faults;
 mod files;
 mod formats;

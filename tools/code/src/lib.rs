@@ -14,7 +14,7 @@
 )]
 
 #[cfg(not(target_family = "wasm"))]
-pub mod encoding;
+mod encoding;
 #[cfg(not(target_family = "wasm"))]
 pub mod git;
 #[cfg(not(target_family = "wasm"))]

@@ -27,9 +27,10 @@ export class NeedsCommand extends Error {}
 /**
  * Throws the reason why the file cannot be added.
  * @param {File} file
+ * @param {string} encoding That of a file without a byte order mark.
  * @returns {Promise<TextDocument>}
  */
-export async function documentOfFile(file) {
+export async function documentOfFile(file, encoding) {
   const name = file.name.toLowerCase();
   const head = await file.slice(0, SNIFFED_BYTES).text().catch(() => {
     throw new NeedsCommand("it is a directory, or cannot be read");
@@ -42,7 +43,7 @@ export async function documentOfFile(file) {
   if (foreign) throw new NeedsCommand(`it is ${foreign[0]}`);
   const tooLarge = new Error(`it is larger than ${FILE_BYTES_MAX >> 20} MiB; split it`);
   if (file.size > FILE_BYTES_MAX) throw tooLarge;
-  const text = decode(new Uint8Array(await file.arrayBuffer())).trimEnd();
+  const text = decode(new Uint8Array(await file.arrayBuffer()), encoding).trimEnd();
   if (new Blob([text]).size > FILE_BYTES_MAX) throw tooLarge;
   if (!text) throw new Error("it is empty");
   return { id: file.name, ...(isMarkdown ? markdownDocument(text) : { text }) };

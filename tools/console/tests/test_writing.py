@@ -12,8 +12,7 @@ LONG = "# Canal\n\n" + "\n\n".join(
 READABLE = {
     "bom.md": '\ufeff---\r\ntitle: "Quay: a plan"\r\ntags: [a]\r\n---\r\n# Other\r\n\r\nCafé\r\n'.encode(),
     "marked.txt": "Grüße\r\nvom Kai 🙂\r\n".encode("utf-16"),
-    "unmarked.txt": "old line\rends here\x1a".encode("utf-16-be"),
-    "windows.txt": "Caf\xe9 \u20ac5 and ".encode("cp1252") + "naïve".encode(),
+    "dos.txt": b"old line\rends here\x1a",
     "setext.md": b"```\n# code\n```\nQuay\n====\ntext",
     "long.md": LONG.encode(),
     "template.vue": b"<html>{{ x }}</html>",
@@ -24,7 +23,8 @@ UNREADABLE = {
     "-letter.docx": (b"PK\x03\x04", "engram add SPACE ./-letter.docx"),
     "rows.json": (b'{"text": "a"}\n{"text": "b"}', "It is a file of records"),
     "<b class=planted>.png": (bytes(range(32)) * 8, "It is not a text file"),
-    "russian.txt": ("Привет, это русский текст".encode("cp1251"), "save it as UTF-8"),
+    "russian.txt": ("Привет, это русский текст".encode("cp1251"), "Line 1 is not valid utf-8"),
+    "unmarked.txt": ("old line".encode("utf-16-be"), "UTF-16 without a byte order mark"),
     "empty.txt": (b" \r\n", "It is empty"),
     "huge.txt": (b"a" * (8 << 20) + b"b", "larger than 8 MiB"),
 }
@@ -78,6 +78,13 @@ def test_a_file_that_the_console_cannot_read_is_named_and_not_stored(page, node,
     ):
         assert line.startswith(f"{name}Not added") and reason.replace("SPACE", space) in line
     assert chunks(node, space) == {} and page.texts(".planted") == []
+
+
+def test_a_file_is_read_in_the_chosen_encoding(page, node, space, tmp_path):
+    page.open(node, "add", space=space)
+    page.find("#encoding option[value=windows-1250]").click()
+    choose_files(page, tmp_path, {"city.txt": "Łódź".encode("cp1250")})
+    assert chunks(node, space)["city.txt"][0] == "Łódź"
 
 
 def test_a_dropped_file_replaces_a_memory_only_with_consent(page, node, space):

@@ -1,7 +1,8 @@
 // Stores a text that the user types, or files.
 
 import { ApiError, call } from "../api.js";
-import { button, field, fill, form, h, textField } from "../dom.js";
+import { button, field, fill, form, h, selectField, textField } from "../dom.js";
+import { ENCODINGS } from "../files/decode.js";
 import { NeedsCommand, documentOfFile, markdownDocument } from "../files/document.js";
 import { count, sentence, shellWord } from "../format.js";
 import { memoryLink, readMemory } from "../memory.js";
@@ -70,19 +71,22 @@ function textForm({ space, signal }, hasIndex) {
 function filePicker({ space, signal }) {
   const input = h("input", { id: "files", type: "file", multiple: true, hidden: true });
   const results = h("ul", { class: "rows files", "aria-live": "polite" });
+  const encodings = selectField("Encoding", "encoding", ENCODINGS[0], ENCODINGS.map((it) => [it, it]));
   const zone = h(
     "div",
     { class: "drop state" },
     h("h2", {}, "Drop text or Markdown files here"),
     h("p", {}, "A file's name becomes its id. PDF, Word, HTML and other documents need the command line."),
     button("Choose files", () => input.click()),
+    encodings,
     input,
   );
   let queue = Promise.resolve();
   /** @param {FileList | null | undefined} list */
   const take = (list) => {
     const files = [...list ?? []];
-    queue = queue.then(() => addFiles(space, files, results, signal)).catch((error) => reportFailure(error));
+    const encoding = encodings.querySelector("select")?.value ?? ENCODINGS[0];
+    queue = queue.then(() => addFiles(space, files, encoding, results, signal)).catch((error) => reportFailure(error));
   };
   input.addEventListener("change", () => {
     take(input.files);
@@ -99,10 +103,11 @@ function filePicker({ space, signal }) {
  * Adds files one at a time, and gives each a line in `results`.
  * @param {string} space
  * @param {File[]} files
+ * @param {string} encoding
  * @param {HTMLElement} results
  * @param {AbortSignal} signal
  */
-async function addFiles(space, files, results, signal) {
+async function addFiles(space, files, encoding, results, signal) {
   if (files.length === 0) return;
   if (files.length > FILES_MAX) {
     return results.prepend(h("li", { class: "stack tight" }, `The console takes ${FILES_MAX} files at a time. For more:`, command(space, "DIRECTORY")));
@@ -121,7 +126,7 @@ async function addFiles(space, files, results, signal) {
   for (const line of lines) {
     try {
       if (readable.has(line.file.name)) throw new Error("another of these files has the same name");
-      await documentOfFile(line.file);
+      await documentOfFile(line.file, encoding);
       readable.set(line.file.name, line);
     } catch (error) {
       const reason = h("p", { class: "muted" }, `${sentence(/** @type {Error} */ (error).message)}.`, error instanceof NeedsCommand && " To add it:");
@@ -145,7 +150,7 @@ async function addFiles(space, files, results, signal) {
     show(badge("Adding…", "accent"));
     try {
       // Read again, so that only one file is in memory at a time.
-      const document = await documentOfFile(file).catch((error) => Promise.reject(beforeWrite(error)));
+      const document = await documentOfFile(file, encoding).catch((error) => Promise.reject(beforeWrite(error)));
       const { unchanged, chunks } = await addDocument(space, document);
       show(badge(unchanged ? "Unchanged" : `Added, ${count(chunks, "chunk")}`, "good"), null, memoryLink(space, id));
       stored++;

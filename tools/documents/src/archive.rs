@@ -3,12 +3,13 @@
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 
+use engram_encoding::text::Charset;
 use flate2::bufread::DeflateDecoder;
 use rawzip::{CompressionMethod, ZipArchive, ZipArchiveEntryWayfinder, ZipSliceArchive};
 use roxmltree::{Document, Node, ParsingOptions};
 
 use crate::format::ZIP_MAGIC;
-use crate::{Error, Format, UNPACKED_BYTES_MAX, decode};
+use crate::{Error, Format, UNPACKED_BYTES_MAX};
 
 pub(crate) struct Archive<'a> {
     zip: ZipSliceArchive<&'a [u8]>,
@@ -55,8 +56,14 @@ impl<'a> Archive<'a> {
     /// The HTML or XML of an entry, if the archive has it.
     pub fn text(&mut self, name: &str) -> Result<Option<String>, Error> {
         let mut bytes = Vec::new();
-        let is_found = self.unpack(name, &mut bytes)?;
-        Ok(is_found.then(|| decode::markup(&bytes)))
+        if !self.unpack(name, &mut bytes)? {
+            return Ok(None);
+        }
+        let text = Charset::default()
+            .of_markup(&bytes)
+            .and_then(|it| it.decode(&bytes));
+        text.map(Some)
+            .map_err(|it| Error::damaged(format!("{name}: {it}")))
     }
 
     /// Counts all XML entries against the budget, before another reader decompresses them.

@@ -1,7 +1,7 @@
 //! Converts one file in a child process, so that a crash, an endless loop or a decompression bomb
 //! costs only that file.
 //!
-//! The parent writes the format as a line of JSON and then the file, reads the result as JSON, and kills
+//! The parent writes the format and the encoding as a line of JSON and then the file, reads the result as JSON, and kills
 //! the child at the deadline. The child limits its CPU time, and watches its resident memory. A limit on its address space
 //! would not do: mimalloc reserves gigabytes that it never touches, and macOS does not enforce it.
 
@@ -11,6 +11,7 @@ use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread;
 use std::time::Duration;
 
+use engram_encoding::text::{Encoding, encoding_named};
 use engram_platform::process::{exceeded_cpu_time, limit_cpu_time, resident_bytes};
 
 use crate::{
@@ -37,20 +38,34 @@ type Answer = Result<Converted, Error>;
 ///
 /// # Errors
 /// As [`convert`], and if the conversion crashes or takes too much time or memory.
-pub fn convert_in_child(bytes: &[u8], format: Format) -> Result<Converted, Error> {
+pub fn convert_in_child(
+    bytes: &[u8],
+    format: Format,
+    encoding: Option<&'static Encoding>,
+) -> Result<Converted, Error> {
     if bytes.len() > CONVERTED_FILE_BYTES_MAX {
         return Err(Error::FileSize);
     }
     let mut command = Command::new(std::env::current_exe().map_err(process_error)?);
-    ask(command.arg(SUBCOMMAND), bytes, format, CONVERSION_WAIT_MAX)
+    ask(
+        command.arg(SUBCOMMAND),
+        bytes,
+        (format, encoding.map(Encoding::name)),
+        CONVERSION_WAIT_MAX,
+    )
 }
 
 fn process_error(error: impl std::fmt::Display) -> Error {
     Error::Process(error.to_string())
 }
 
-fn ask(command: &mut Command, bytes: &[u8], format: Format, time: Duration) -> Answer {
-    let header = serde_json::to_string(&format).map_err(process_error)? + "\n";
+fn ask(
+    command: &mut Command,
+    bytes: &[u8],
+    header: (Format, Option<&str>),
+    time: Duration,
+) -> Answer {
+    let header = serde_json::to_string(&header).map_err(process_error)? + "\n";
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -100,9 +115,14 @@ fn read_and_convert() -> Answer {
     let mut stdin = io::stdin().lock();
     let (mut header, mut bytes) = (String::new(), Vec::new());
     stdin.read_line(&mut header).map_err(process_error)?;
-    let format = serde_json::from_str(&header).map_err(process_error)?;
+    let (format, encoding): (Format, Option<&str>) =
+        serde_json::from_str(&header).map_err(process_error)?;
     stdin.read_to_end(&mut bytes).map_err(process_error)?;
-    convert(bytes, format)
+    convert(
+        bytes,
+        format,
+        encoding.and_then(|it| encoding_named(it).ok()),
+    )
 }
 
 /// Runs `work` on a thread, and abandons it if the process exceeds `memory` bytes.
@@ -133,7 +153,7 @@ mod tests {
         ask(
             Command::new("sh").args(["-c", script]),
             &vec![0; 1 << 20],
-            Format::Pdf,
+            (Format::Pdf, None),
             time,
         )
     }

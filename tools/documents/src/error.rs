@@ -52,6 +52,8 @@ pub enum Error {
     #[doc(hidden)]
     #[error("it is a binary workbook; save it as .xlsx")]
     BinaryWorkbook,
+    #[error("{0}")]
+    NotText(String),
 }
 
 impl Error {

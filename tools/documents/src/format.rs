@@ -1,5 +1,6 @@
 //! The formats, and how their first bytes tell them apart.
 
+use engram_encoding::text::Charset;
 use memchr::memmem::find;
 use serde::{Deserialize, Serialize};
 
@@ -51,7 +52,7 @@ impl Format {
         if head.starts_with(COMPOUND_MAGIC) {
             return Some(Self::Word);
         }
-        let text = crate::decode::text(head, None);
+        let text = Charset::default().preview(head);
         let text = text.trim_start();
         if text.starts_with("%PDF-") {
             Some(Self::Pdf)

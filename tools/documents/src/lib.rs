@@ -4,13 +4,12 @@
 //! [`convert`] parses in the calling process. [`convert_in_child`] runs it in a process that calls
 //! [`serve`], and so also bounds time and memory, and survives a crash of a parser.
 //!
-//! What must hold: this crate uses no other crate of Engram, and follows no reference out of a file.
+//! What must hold: this crate follows no reference out of a file.
 //! The same bytes give the same text. The text has no control characters but tabs and line feeds,
 //! and no line of it spans two pages.
 
 mod archive;
 mod child;
-mod decode;
 mod epub;
 mod error;
 mod format;
@@ -30,6 +29,7 @@ mod table;
 mod tests;
 mod word;
 
+use engram_encoding::text::{Charset, Encoding, NotText};
 use serde::{Deserialize, Serialize};
 
 pub use self::child::{SUBCOMMAND, convert_in_child, serve};
@@ -59,11 +59,15 @@ pub struct Converted {
     pub scanned_pages: Vec<u32>,
 }
 
-/// Converts a file in this process, without a limit on time or memory.
+/// Converts a file in this process, without a limit on time or memory. `encoding` is that of `--encoding`.
 ///
 /// # Errors
 /// If the file is damaged, encrypted, scanned, too large, or of another format.
-pub fn convert(bytes: Vec<u8>, format: Format) -> Result<Converted, Error> {
+pub fn convert(
+    bytes: Vec<u8>,
+    format: Format,
+    encoding: Option<&'static Encoding>,
+) -> Result<Converted, Error> {
     if bytes.len() > CONVERTED_FILE_BYTES_MAX {
         return Err(Error::FileSize);
     }
@@ -78,15 +82,40 @@ pub fn convert(bytes: Vec<u8>, format: Format) -> Result<Converted, Error> {
         (Format::Spreadsheet, Some(Format::Html)) => Format::Html,
         _ => format,
     });
+    let charset = Charset::of_flag(encoding);
     match format {
         Format::Pdf => pdf::convert(bytes),
         Format::Word => word::convert(&bytes),
-        Format::Html => html::convert(&bytes),
-        Format::Rtf => rtf::convert(&bytes),
+        Format::Html => html::convert(&bytes, charset),
+        Format::Rtf => rtf::convert(&bytes, charset),
         Format::Epub => epub::convert(&bytes),
-        Format::Notebook => notebook::convert(&bytes),
-        Format::Spreadsheet => sheet::convert(&bytes),
+        Format::Notebook => notebook::convert(&bytes, charset),
+        Format::Spreadsheet => sheet::convert(&bytes, charset),
         Format::Slides => slides::convert(&bytes),
-        Format::Csv => sheet::delimited::convert(&bytes, format),
+        Format::Csv => sheet::delimited::convert(&text(&bytes, charset, format)?),
     }
+}
+
+/// The text of a file that claims to have this format.
+fn text(bytes: &[u8], charset: Charset, format: Format) -> Result<String, Error> {
+    let is_markup = charset
+        .preview(&bytes[..bytes.len().min(SNIFFED_BYTES)])
+        .trim_start()
+        .starts_with('<');
+    let charset = if is_markup || format == Format::Html {
+        charset.of_markup(bytes)
+    } else {
+        Ok(charset)
+    };
+    charset
+        .and_then(|it| it.decode(bytes))
+        .map_err(|error| match error {
+            // UTF-16 without a byte order mark keeps the advice to name it.
+            NotText::Binary(_)
+                if !matches!(bytes, [0, 1..=255, 0, ..] | [1..=255, 0, _, 0, ..]) =>
+            {
+                Error::OtherFormat(format)
+            }
+            other => Error::NotText(other.to_string()),
+        })
 }

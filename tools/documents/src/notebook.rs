@@ -2,14 +2,16 @@
 
 use serde_json::Value;
 
+use engram_encoding::text::Charset;
+
 use crate::markdown::Writer;
-use crate::{Converted, Error, Format, decode, html, label_tables};
+use crate::{Converted, Error, Format, html, label_tables};
 
 /// Bytes of the output of a notebook's cell that `add` keeps. Logs would otherwise drown the text.
 const CELL_OUTPUT_BYTES_MAX: usize = 2 << 10;
 
-pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
-    let json = decode::text(bytes, None);
+pub(crate) fn convert(bytes: &[u8], charset: Charset) -> Result<Converted, Error> {
+    let json = crate::text(bytes, charset, Format::Notebook)?;
     if !json.trim_start().starts_with('{') {
         return Err(Error::OtherFormat(Format::Notebook));
     }

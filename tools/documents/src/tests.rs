@@ -11,11 +11,11 @@ use crate::archive::Archive;
 use crate::{Converted, Error, Format, convert};
 
 fn read(bytes: impl AsRef<[u8]>, format: Format) -> Converted {
-    convert(bytes.as_ref().to_vec(), format).unwrap()
+    convert(bytes.as_ref().to_vec(), format, None).unwrap()
 }
 
 fn error(bytes: impl AsRef<[u8]>, format: Format) -> Error {
-    convert(bytes.as_ref().to_vec(), format).unwrap_err()
+    convert(bytes.as_ref().to_vec(), format, None).unwrap_err()
 }
 
 fn zip(entries: &[(&str, &str)]) -> Vec<u8> {
@@ -315,9 +315,24 @@ fn html_keeps_what_a_reader_sees() {
 #[test]
 fn html_is_read_in_its_encoding() {
     let page = "<meta charset='windows-1251'><title>Маяк</title>свет";
-    let utf16 = Vec::from_iter(page.encode_utf16().flat_map(u16::to_le_bytes));
+    let marked = format!("\u{feff}{page}");
+    let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+    let refusal = |bytes: &[u8]| error(bytes, Format::Html).to_string();
+    assert!(refusal(page.as_bytes()).starts_with("it declares the encoding windows-1251, but"));
+    assert!(refusal(b"<p>\n\xec\xe0").starts_with("line 2 is not valid UTF-8"));
+    let named = |bytes: &[u8], encoding| {
+        convert(bytes.to_vec(), Format::Html, Some(encoding))
+            .unwrap()
+            .text
+    };
+    assert_eq!(named(page.as_bytes(), encoding_rs::UTF_8), "свет");
+    assert_eq!(named(b"<p>\n\xec\xe0", encoding_rs::WINDOWS_1251), "ма");
+    assert_eq!(
+        named(b"<meta charset=cp1251>\xec\xe0", encoding_rs::WINDOWS_1252),
+        "ма"
+    );
     for bytes in [
-        page.as_bytes(),
+        marked.as_bytes(),
         &encoding_rs::WINDOWS_1251.encode(page).0,
         &utf16,
     ] {
@@ -335,10 +350,14 @@ fn rtf_keeps_headings_tables_and_every_script() {
     let converted = read(file, Format::Rtf);
     let text = "# Café\n\nмаяк €😀\n\na | b\n\n{end}";
     assert_eq!((&*converted.title, &*converted.text), ("Dues", text));
-    assert_eq!(
-        read(r"{\rtf1\ansi маяк 10{\super 3}}", Format::Rtf).text,
-        "маяк 10^3"
+    let pasted = r"{\rtf1\ansi маяк 10{\super 3}}";
+    assert!(
+        error(pasted, Format::Rtf)
+            .to_string()
+            .ends_with("--encoding")
     );
+    let named = convert(pasted.into(), Format::Rtf, Some(encoding_rs::UTF_8));
+    assert_eq!(named.unwrap().text, "маяк 10^3");
     assert!(matches!(
         error(r"{\rtf1 cut", Format::Rtf),
         Error::Damaged(_)

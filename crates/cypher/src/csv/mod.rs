@@ -26,7 +26,7 @@ pub(crate) struct Rows<R> {
 struct Column {
     name: Arc<str>,
     position: usize,
-    /// Spreadsheets save formatted but empty columns, which have no header.
+    /// The index that pandas writes has no name.
     is_named: bool,
 }
 
@@ -63,7 +63,7 @@ impl<R: Read> Rows<R> {
         let width = self.columns.len();
         if cells.iter().skip(width).any(|it| !it.is_null()) {
             return Err(malformed(format!(
-                "the row has {} cells, but the header has {width}; put double quotes around a cell that holds the delimiter",
+                "the row has {} cells, but the header has {width}; put double quotes around a cell that holds the delimiter, name every column, and remove any title above the header",
                 cells.len()
             )));
         }
@@ -79,8 +79,14 @@ impl<R: Read> Rows<R> {
 }
 
 fn columns(header: &[Value]) -> Result<Vec<Column>> {
+    fn name_of(cell: &Value) -> Option<&str> {
+        cell.as_str().map(str::trim).filter(|it| !it.is_empty())
+    }
+    // Spreadsheets pad a title, and save formatted but empty columns.
+    let last = header.iter().rposition(|it| name_of(it).is_some());
+    let header = &header[..=last.unwrap_or(0)];
     let mut columns = Vec::from_iter(header.iter().enumerate().map(|(position, cell)| {
-        let name = cell.as_str().filter(|it| !it.is_empty());
+        let name = name_of(cell);
         Column {
             name: name.map_or_else(|| format!("column{}", position + 1).into(), Arc::from),
             position,

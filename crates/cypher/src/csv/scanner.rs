@@ -2,6 +2,8 @@
 
 use std::io::{self, BufRead as _, BufReader, Read};
 
+use engram_encoding::separator;
+
 use super::malformed;
 use crate::error::{Error, ErrorKind, Result};
 use crate::value::Value;
@@ -11,8 +13,8 @@ const CSV_ROW_BYTES_MAX: usize = 8 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 /// What a cell takes beyond its text.
 const CELL_BYTES: usize = 2 * size_of::<Value>();
-/// In the order of preference. Spreadsheets use a semicolon where numbers have a decimal comma.
-const USUAL_DELIMITERS: [char; 3] = [',', ';', '\t'];
+/// The first wins a tie.
+const USUAL_DELIMITERS: &[u8] = b",;\t|";
 
 type Cover<'c> = &'c mut dyn FnMut(usize) -> Result<()>;
 
@@ -21,6 +23,8 @@ pub(super) struct Scanner<R> {
     delimiter: Option<char>,
     /// Whether the first row is a header, whose names show the delimiter.
     may_detect: bool,
+    /// Whether the header has a space after each delimiter, which then is no part of any cell.
+    is_padded: bool,
     /// The current line, without its end.
     text: String,
     follows_return: bool,
@@ -36,6 +40,7 @@ impl<R: Read> Scanner<R> {
             source: BufReader::with_capacity(BUFFER_BYTES, source),
             delimiter,
             may_detect,
+            is_padded: false,
             text: String::new(),
             follows_return: false,
             lines: 0,
@@ -52,14 +57,11 @@ impl<R: Read> Scanner<R> {
             if !self.read_line(cover)? {
                 return Ok(None);
             }
-            // Excel's way to name the delimiter.
-            let named = self
-                .text
-                .strip_prefix("sep=")
-                .and_then(|it| it.parse().ok());
-            if named.is_some() && self.lines == 1 {
-                self.delimiter = self.delimiter.or(named);
-            } else if !self.text.is_empty() {
+            if self.lines == 1
+                && let Some(named) = separator::declared(&self.text)
+            {
+                self.delimiter.get_or_insert(named.into());
+            } else if !self.text.trim_matches(' ').is_empty() {
                 let cells = self.cells(cover)?;
                 if !cells.iter().all(Value::is_null) {
                     self.width = cells.len();
@@ -71,11 +73,16 @@ impl<R: Read> Scanner<R> {
 
     fn cells(&mut self, cover: Cover<'_>) -> Result<Vec<Value>> {
         let detect = || {
-            detected(&self.text)
-                .filter(|_| self.may_detect)
-                .unwrap_or(',')
+            let found = self
+                .may_detect
+                .then(|| separator::detected(&self.text, USUAL_DELIMITERS, true));
+            found.flatten().map_or(',', char::from)
         };
         let delimiter = *self.delimiter.get_or_insert_with(detect);
+        if self.may_detect && self.width == 0 {
+            let mut names = self.text.split(delimiter).skip(1).peekable();
+            self.is_padded = names.peek().is_some() && names.all(|it| it.starts_with(' '));
+        }
         let (mut cells, mut at) = (Vec::with_capacity(self.width), 0);
         loop {
             if cells.len() == cells.capacity() {
@@ -97,6 +104,7 @@ impl<R: Read> Scanner<R> {
                 Some(end) => at += end + delimiter.len_utf8(),
                 None => return Ok(cells),
             }
+            at += usize::from(self.is_padded && self.text[at..].starts_with(' '));
         }
     }
 
@@ -107,40 +115,32 @@ impl<R: Read> Scanner<R> {
         delimiter: char,
         cover: Cover<'_>,
     ) -> Result<(String, usize)> {
-        // A backslash is text, as in `"C:\"`, until one stands before a quote that could not close the cell.
-        let (mut cell, mut has_escapes) = (String::new(), false);
+        let mut cell = String::new();
         loop {
-            let Some((before, after)) = self.text[at..].split_once('"') else {
-                cell.extend([&self.text[at..], "\n"]);
-                if !self.read_line(cover)? {
+            let rest = &self.text[at..];
+            let mut part = unquoted(rest, delimiter, true);
+            // Most programs do not escape backslashes. Neo4j's reading would leave their `"C:\"` open.
+            if at > 0
+                && !matches!(part, (_, End::Closed(_)))
+                && let plain @ (_, End::Closed(_)) = unquoted(rest, delimiter, false)
+            {
+                part = plain;
+            }
+            cell += &part.0;
+            match part.1 {
+                End::Closed(length) => return Ok((cell, at + length)),
+                End::Open if self.read_line(cover)? => cell.push('\n'),
+                End::Open => {
                     return Err(malformed(
                         "a cell opens a double quote that nothing closes; add the closing quote",
                     ));
                 }
-                at = 0;
-                continue;
-            };
-            at += before.len() + 1;
-            let next = after.trim_start_matches(|it| it == ' ' && it != delimiter);
-            let (closes, is_doubled) = (
-                next.is_empty() || next.starts_with(delimiter),
-                after.starts_with('"'),
-            );
-            match before.strip_suffix('\\') {
-                Some(before) if has_escapes || !closes && !is_doubled => {
-                    cell.extend([before, "\""]);
-                    has_escapes = true;
-                }
-                _ if is_doubled => {
-                    cell.extend([before, "\""]);
-                    at += 1;
-                }
-                _ if closes => return Ok((cell + before, at)),
-                _ => {
+                End::TextFollows => {
                     let message = "text follows the closing quote of a cell; double each quote inside a cell, or name the delimiter with FIELDTERMINATOR";
                     return Err(malformed(message));
                 }
             }
+            at = 0;
         }
     }
 
@@ -185,26 +185,36 @@ impl<R: Read> Scanner<R> {
     }
 }
 
-/// The usual delimiter that the line has most often outside quotes. A comma before a space is likely part of a name.
-fn detected(line: &str) -> Option<char> {
-    let outside = String::from_iter(line.split('"').step_by(2));
-    let evidence = |delimiter: &char| {
-        let pieces = outside.split(*delimiter).skip(1);
-        let weight = |next: &str| {
-            if *delimiter == ',' && next.starts_with(' ') {
-                1
-            } else {
-                2
+/// How a line leaves a quoted cell.
+enum End {
+    /// By a quote, after so many bytes.
+    Closed(usize),
+    Open,
+    TextFollows,
+}
+
+/// The text of a quoted cell within one line. With `has_escapes`, a backslash escapes a quote or a backslash.
+fn unquoted(line: &str, delimiter: char, has_escapes: bool) -> (String, End) {
+    let (mut cell, mut rest) = (String::new(), line);
+    while let Some(at) = memchr::memchr2(b'"', b'\\', rest.as_bytes()) {
+        cell += &rest[..at];
+        let (sign, skipped) = match rest.as_bytes()[at..] {
+            [b'"', b'"', ..] => (b'"', 2),
+            [b'\\', escaped @ (b'"' | b'\\'), ..] if has_escapes => (escaped, 2),
+            [b'\\', ..] => (b'\\', 1),
+            _ => {
+                let after = &rest[at + 1..];
+                let next = after.trim_start_matches(|it| it == ' ' && it != delimiter);
+                return match next.is_empty() || next.starts_with(delimiter) {
+                    true => (cell, End::Closed(line.len() - after.len())),
+                    false => (cell, End::TextFollows),
+                };
             }
         };
-        pieces.map(weight).sum::<usize>()
-    };
-    // Of equals, `max_by_key` takes the last.
-    USUAL_DELIMITERS
-        .into_iter()
-        .rev()
-        .filter(|it| evidence(it) > 0)
-        .max_by_key(evidence)
+        cell.push(sign.into());
+        rest = &rest[at + skipped..];
+    }
+    (cell + rest, End::Open)
 }
 
 fn unreadable(error: io::Error) -> Error {

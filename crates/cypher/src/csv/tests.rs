@@ -45,6 +45,8 @@ fn a_file_reads_the_same_however_a_spreadsheet_saves_it() {
         clean.replace('\n', "\r\n"),
         clean.replace('\n', "\r"),
         clean.trim_end().to_owned(),
+        clean.replace("id,note\n", "id ,note \n  \n"),
+        "id, note\n1, \"a, b; c\n\"\"d\"\"\"\n2, \n3, \"\"\n".to_owned(),
         format!("{clean},\n\n,\n\x1a"),
         "id;note\n1;\"a, b; c\n\"\"d\"\"\"\n2;\n3;\"\"\n".to_owned(),
         "\"id\"\t\"note\"\n1\t\"a, b; c\n\"\"d\"\"\"\n2\n3\t\"\"\n".to_owned(),
@@ -73,6 +75,21 @@ fn cells_keep_their_text_and_rows_their_lines() {
 }
 
 #[test]
+fn backslashes_in_quotes_are_read_as_neo4j_reads_them() {
+    for (line, cells) in [
+        (r#""a\\b",a\\b,"a\b""#, &[r"a\b", r"a\\b", r"a\b"][..]),
+        (
+            r#""C:\\","5\", x","\"a\"""#,
+            &[r"C:\", r#"5", x"#, r#""a""#],
+        ),
+        (r#""C:\","D:\""#, &[r"C:\", r"D:\"]),
+    ] {
+        let expected = Value::List(cells.iter().copied().collect());
+        assert_eq!(rows(line, false), [(1, Ok(expected))], "{line}");
+    }
+}
+
+#[test]
 fn a_row_that_could_be_misread_is_named_by_its_line() {
     for (text, expected) in [
         (
@@ -87,6 +104,10 @@ fn a_row_that_could_be_misread_is_named_by_its_line() {
             "a,b\r\n\r\n1,2,3\r\n",
             "3 the row has 3 cells, but the header has 2",
         ),
+        (
+            "Report,,\na,b,c\n",
+            "2 the row has 3 cells, but the header has 1",
+        ),
         ("a,a\n", "1 two columns are named 'a'"),
     ] {
         let shown = shown(text, true);
@@ -100,7 +121,7 @@ fn a_row_that_could_be_misread_is_named_by_its_line() {
 proptest! {
     #[test]
     fn quoted_cells_read_back(table in prop::collection::vec(prop::collection::vec("[a\",;\n \\\\é]{0,5}", 1..4), 1..4)) {
-        let quote = |cell: &String| format!("\"{}\"", cell.replace('"', "\"\""));
+        let quote = |cell: &String| format!("\"{}\"", cell.replace('\\', "\\\\").replace('"', "\"\""));
         let lines = table.iter().map(|row| Vec::from_iter(row.iter().map(quote)).join(","));
         let read = rows(&Vec::from_iter(lines).join("\r\n"), false).into_iter().map(|it| it.1.unwrap());
         let expected = table.iter().map(|row| Value::List(row.iter().map(String::as_str).collect()));

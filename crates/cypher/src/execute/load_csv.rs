@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use engram_encoding::text::Charset;
+
 use super::{Executor, Flow, Sink, proceed, type_error};
 use crate::csv::Rows;
 use crate::error::{Error, ErrorKind, Result};
@@ -37,7 +39,12 @@ impl<'a> Executor<'a> {
             ));
         };
         self.row[op.origin.line] = Value::Null;
-        let mut rows = Rows::new(environment.open(url)?, op.with_headers, op.delimiter);
+        let (bytes, declared) = environment.open(url)?;
+        let charset = Charset {
+            encoding: op.encoding.or(declared),
+            option: Some("`AS row ENCODING 'NAME'` or `engram query --encoding NAME`"),
+        };
+        let mut rows = Rows::new(charset.reader(bytes), op.with_headers, op.delimiter);
         let (file, budget) = (shown(url), self.budget);
         let mut held = budget.reserve();
         loop {

@@ -127,6 +127,7 @@ impl<'q> Planner<'q> {
             slot: self.declare(&load.variable.text),
             with_headers: load.with_headers,
             delimiter: load.delimiter,
+            encoding: load.encoding,
             origin,
         }));
         self.push(op, |_| load.variable.text.clone());

@@ -285,6 +285,7 @@ pub(crate) struct LoadCsv {
     pub slot: Slot,
     pub with_headers: bool,
     pub delimiter: Option<char>,
+    pub encoding: Option<&'static engram_encoding::text::Encoding>,
     pub origin: CsvOrigin,
 }
 

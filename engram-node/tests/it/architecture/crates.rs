@@ -15,7 +15,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("crates/encoding", &[]),
     ("crates/http", &["platform"]),
     ("crates/embed", &["types http platform"]),
-    ("crates/cypher", &["types"]),
+    ("crates/cypher", &["types encoding"]),
     ("crates/bolt", &["cypher"]),
     ("crates/seams", &["types platform"]),
     ("engram-core", &["types platform"]),
@@ -30,7 +30,7 @@ const CRATES: &[(&str, &[&str])] = &[
     ("wasm", &["core proto pack code"]),
     ("tools/backup", &[CLIENT]),
     ("tools/code", &[CLIENT, "encoding"]),
-    ("tools/documents", &["platform"]),
+    ("tools/documents", &["platform encoding"]),
     ("tools/mcp", &[CLIENT, "code"]),
     (
         "tools/cli",

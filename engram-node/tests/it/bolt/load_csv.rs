@@ -61,6 +61,9 @@ fn serve(listener: &TcpListener) {
         let answer = match path.strip_prefix("/open/to") {
             Some(target) => format!("302 Found\r\nLocation: {target}\r\n\r\n"),
             None if path == "/stop" => return,
+            None if path == "/open/wide" => {
+                "200 OK\r\nContent-Type: text/csv; charset=\"UTF-16LE\"\r\n\r\nn\0a\0m\0e\0\n\0A\0n\0n\0".to_owned()
+            }
             None if path == "/open/cut" => {
                 "200 OK\r\nContent-Length: 99\r\n\r\nname\nAn".to_owned()
             }
@@ -80,7 +83,7 @@ async fn no_redirect_leaves_the_listed_prefix() {
         .unwrap();
     let node = Node::start(&[&format!("--load-csv-from=http://{address}/open/")]).await;
     let mut wire = node.client();
-    for path in ["open/a.csv", "open/to/open/a.csv"] {
+    for path in ["open/a.csv", "open/to/open/a.csv", "open/wide"] {
         assert_eq!(
             wire.query(&load(&format!("http://{address}/{path}"))),
             "['Ann']"

@@ -322,7 +322,11 @@ async fn odd_files_never_stop_a_run() {
         "utf16.py",
         Vec::from_iter(utf16.encode_utf16().flat_map(u16::to_le_bytes)),
     );
-    tree.write("latin.py", b"def greet():\n    return 'caf\xe9'\n");
+    tree.write(
+        "latin.py",
+        b"# -*- coding: latin-1 -*-\ndef greet():\n    return 'caf\xe9'\n",
+    );
+    tree.write("other.py", b"def greet():\n    return '\xa3\xf3d\x9f'\n");
     symlink(".", tree.root.join("loop")).unwrap();
     symlink("self.py", tree.root.join("self.py")).unwrap();
     fs::set_permissions(
@@ -330,7 +334,14 @@ async fn odd_files_never_stop_a_run() {
         fs::Permissions::from_mode(0o000),
     )
     .unwrap();
-    let mut expected = vec!["binary.py", "huge.py", "loop", "minified.js", "self.py"];
+    let mut expected = vec![
+        "binary.py",
+        "huge.py",
+        "loop",
+        "minified.js",
+        "other.py",
+        "self.py",
+    ];
     // Root reads any file, and some file systems refuse such a name.
     expected.extend(
         fs::read(tree.root.join("locked.py"))
@@ -346,6 +357,12 @@ async fn odd_files_never_stop_a_run() {
         Vec::from_iter(report.skipped.iter().map(|it| it.path.as_str())),
         expected
     );
+    let other = report
+        .skipped
+        .iter()
+        .find(|it| it.path == "other.py")
+        .unwrap();
+    assert!(other.reason.starts_with("line 2 is not valid UTF-8"));
     // The link to a directory is no source file.
     assert_eq!(report.state.skipped, expected.len() as u64 - 1);
     assert_eq!(report.state.unread_paths, [".hidden/secret.py"]);

@@ -89,6 +89,8 @@ fn a_compressed_file_reads_like_a_plain_one() {
     for packing in [
         "gzip -c plain.csv > people.csv",
         zip,
+        "mkdir -p data __MACOSX; cp plain.csv data; echo x | tee .gitkeep __MACOSX/._plain.csv > data/.DS_Store; \
+         python3 -m zipfile -c people.csv .gitkeep __MACOSX data",
         "iconv -t UTF-16 plain.csv > people.csv",
     ] {
         let counted = shell.json(
@@ -101,6 +103,12 @@ fn a_compressed_file_reads_like_a_plain_one() {
         4,
         &format!("{zip}; truncate -s 50 people.csv; {PEOPLE} RETURN count(*)'"),
         "ExternalResourceFailed",
+    );
+    let several = "echo hello > README.txt; python3 -m zipfile -c people.csv README.txt plain.csv";
+    shell.says(
+        4,
+        &format!("{several}; {PEOPLE} RETURN count(*)'"),
+        "several files",
     );
 }
 

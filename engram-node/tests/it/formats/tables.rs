@@ -35,8 +35,7 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
         csv.replace('\n', "\r").into(),
         format!("\u{feff}{}", csv.trim_end()).into(),
         utf16(format!("\u{feff}{}", with("\t")), u16::to_le_bytes),
-        utf16(csv.clone(), u16::to_be_bytes),
-        csv.chars().map(|it| it as u8).collect(),
+        utf16(format!("\u{feff}{csv}"), u16::to_be_bytes),
         format!("\"Shops\" by id,,\n# made today\n,,,\n\n{csv},,,,\n  \n").into(),
         format!(
             "{header},,\n{}",
@@ -122,7 +121,11 @@ fn an_ambiguous_file_names_the_flag_that_settles_it() {
         shell.first(russian, "--encoding windows-1251"),
         property(json!("Маяк"))
     );
-    shell.says(0, "engram import s --dry-run f", "--encoding NAME");
+    shell.says(
+        2,
+        "engram import s --dry-run f",
+        "line 2 is not valid UTF-8",
+    );
     assert_eq!(
         shell.first("x,y\nid,n\na,1\n", "--header-line 2"),
         property(json!(1))

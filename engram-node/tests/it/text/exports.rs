@@ -244,13 +244,7 @@ fn whatsapp_reads_alike_from_every_phone_and_in_every_encoding() {
     let utf16 = format!("\u{feff}{}", android.replace('\n', "\r\n"));
     let mut saved = Vec::from(others.map(|it| chat(it).into_bytes()));
     saved.push(utf16.encode_utf16().flat_map(u16::to_le_bytes).collect());
-    saved.push(
-        android
-            .replace('\n', "\r")
-            .chars()
-            .map(|it| it as u8)
-            .collect(),
-    );
+    saved.push(android.replace('\n', "\r").into_bytes());
     for bytes in saved {
         project.write("WhatsApp Chat with Bob (1).txt", &bytes);
         let counts = project.import(&["WhatsApp Chat with Bob (1).txt"]);

@@ -15,7 +15,7 @@ fn a_directory_is_read_as_git_would_and_skips_are_explained() {
         "a.md",
         "---\r\ntitle: Café\r\ntags: [x]\r\n---\r\nOpens at six.\r\n",
     );
-    project.write("sub/b.txt", b"Caf\xe9 cr\xe8me");
+    project.write("sub/b.txt", "Café crème");
     project.write("sub/rows.jsonl", "{\"id\": 1, \"text\": \"one\"}\n");
     for (name, content) in [
         ("run.log", "x"),

@@ -27,6 +27,7 @@ class Adding(SpaceBase):
         labels: Sequence[str] = (),
         properties: Properties | None = None,
         format: str | None = None,
+        encoding: str | None = None,
         links: bool = True,
         remove: bool = True,
         confirm: bool = False,
@@ -39,6 +40,7 @@ class Adding(SpaceBase):
         documents whose files are gone from these paths. A directory that has become empty, or a
         record with the id of another memory, is refused unless you `confirm`.
         `id` and `title` apply to a single file.
+        `encoding`, such as "windows-1252", applies to every file that does not state its own.
         """
         named = [paths] if isinstance(paths, str | os.PathLike) else list(paths)
         if not named:
@@ -50,6 +52,7 @@ class Adding(SpaceBase):
             "id": id,
             "title": title,
             "format": format,
+            "encoding": encoding,
             "no-links": not links,
             "no-remove": not remove,
             "yes": confirm,

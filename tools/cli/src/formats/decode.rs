@@ -1,8 +1,9 @@
-//! Recognises compression and text encodings by content, since a pipe has no file extension.
+//! Recognises compression by content, since a pipe has no file extension.
 
 use std::io;
 
 pub(crate) use engram_encoding::streams::{GZIP_MAGIC, Reader, gunzipped, invalid, peek};
+pub(crate) use engram_encoding::text::{Charset, Encoding, encoding_named};
 
 pub(crate) const PARQUET_MAGIC: &[u8] = b"PAR1";
 /// Formats that are recognised only to name them in an error.
@@ -51,15 +52,17 @@ pub(crate) fn uncompressed(source: Reader<'_>) -> io::Result<Reader<'_>> {
 }
 
 /// The text as UTF-8, without a byte order mark.
-pub(crate) fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
+pub(crate) fn decoded(source: Reader<'_>, charset: Charset) -> io::Result<Reader<'_>> {
     let (head, source) = peek(source)?;
-    match head.as_slice() {
-        [0x93, b'N', b'U', b'M', b'P', b'Y', ..] => Err(invalid(
+    match head.starts_with(b"\x93NUMPY") {
+        true => Err(invalid(
             "it is a .npy file, not JSON; pass it as --embeddings",
         )),
-        [0, 0, rest @ ..] if !rest.starts_with(b"\xfe\xff") => {
-            Err(invalid("it is binary data, not JSON"))
-        }
-        _ => engram_encoding::streams::utf8(source),
+        false => Ok(Box::new(charset.reader(source))),
     }
+}
+
+/// [`decoded`] for a file whose encoding no option can name.
+pub(crate) fn utf8(source: Reader<'_>) -> io::Result<Reader<'_>> {
+    decoded(source, Charset::default())
 }

@@ -3,10 +3,8 @@
 use std::io::{self, Read as _};
 use std::path::Path;
 
-use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
-
 use super::convert::converted;
-use super::decode::{PARQUET_MAGIC, gunzipped, invalid, peek, utf8};
+use super::decode::{Charset, PARQUET_MAGIC, gunzipped, invalid, peek};
 use super::diff_file::is_header;
 use super::mapping::Mapping;
 use super::options::ReadOptions;
@@ -23,8 +21,8 @@ enum Format {
     Json,
     /// CSV, TSV or an edge list.
     Delimited,
-    /// With the encoding that it declares, unless that is one of those that are detected.
-    GraphMl(Option<&'static Encoding>),
+    /// With the encoding that it declares.
+    GraphMl(Charset),
     Parquet,
     /// Nothing but comments.
     Empty,
@@ -53,10 +51,11 @@ pub(crate) enum Opened {
 
 pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opened> {
     let options = request.options;
-    let (name, mut warning) = (source.name.clone(), None);
-    let mut text = |source: Source, declared| -> io::Result<Stored> {
-        let stored = Stored::new(source.into_file()?, options.encoding.or(declared));
-        warning = stored.check_encoding()?;
+    let (name, charset) = (source.name.clone(), Charset::of_flag(options.encoding));
+    source.charset = charset;
+    let text = |source: Source, charset| -> io::Result<Stored> {
+        let stored = Stored::new(source.into_file()?, charset);
+        stored.check_encoding()?;
         Ok(stored.with_header(request.header))
     };
     let tables: Vec<Table> = match format_of(&mut source, request)? {
@@ -73,14 +72,13 @@ pub(crate) fn open(mut source: Source, request: Request<'_>) -> io::Result<Opene
             let nothing = Source::embedded(&name, b"");
             return Ok(Opened::Records(vec![json(nothing, request)?]));
         }
-        Format::Delimited => delimited::tables(text(source, None)?, request)?,
+        Format::Delimited => delimited::tables(text(source, charset)?, request)?,
         Format::GraphMl(declared) => graphml::tables(&text(source, declared)?, request)?,
         Format::Parquet => vec![parquet::table(uncompressed(source)?, options)?],
     };
     let (mut parts, mut chosen) = (Vec::new(), Vec::new());
     for table in tables {
         let (mapping, mut reading) = Mapping::of(&table, &name, request)?;
-        reading.warnings.extend(warning.take());
         chosen.append(&mut reading.chosen);
         parts.push((converted(&name, table, mapping), reading));
     }
@@ -107,7 +105,11 @@ pub(crate) fn header_of(path: &Path, options: &ReadOptions) -> io::Result<String
     if !path.metadata()?.is_file() {
         return Err(invalid("it is no regular file; save the header in one"));
     }
-    let sample = Stored::new(std::fs::File::open(path)?, options.encoding).sample()?;
+    let sample = Stored::new(
+        std::fs::File::open(path)?,
+        Charset::of_flag(options.encoding),
+    )
+    .sample()?;
     let first = sample.split(['\n', '\r']).find(|it| !it.trim().is_empty());
     let empty = || invalid("it is empty, but the first of several files must have their header");
     first.map(str::to_owned).ok_or_else(empty)
@@ -134,17 +136,16 @@ fn format_of(source: &mut Source, request: Request<'_>) -> io::Result<Format> {
     {
         return Ok(Format::Parquet);
     }
-    let mut head = Vec::new();
-    let text = utf8(source.preview_bytes()?)?;
-    text.take(SAMPLE_BYTES_MAX as u64).read_to_end(&mut head)?;
-    let is_whole = head.len() < SAMPLE_BYTES_MAX && request.options.header_line.is_none();
-    let head = String::from_utf8_lossy(&head);
+    let mut bytes = Vec::new();
+    (source.preview_bytes()?.take(SAMPLE_BYTES_MAX as u64)).read_to_end(&mut bytes)?;
+    let is_whole = bytes.len() < SAMPLE_BYTES_MAX && request.options.header_line.is_none();
+    let head = source.charset.preview(&bytes);
     let head = head.trim_start_matches(|it: char| it.is_whitespace() || it == '\u{feff}');
     let is_xml = ["<?xml", "<!", "<graphml"]
         .iter()
         .any(|it| head.starts_with(it));
     Ok(if is_xml {
-        Format::GraphMl(declared_encoding(head))
+        Format::GraphMl(source.charset.of_markup(&bytes)?)
     } else if is_json(head) && ![".csv", ".tsv"].iter().any(has_extension) || head.is_empty() {
         Format::Json
     } else if is_whole && !delimited::has_rows(head) {
@@ -169,22 +170,13 @@ fn is_json(head: &str) -> bool {
     ) || head.split(['\n', '\r']).any(is_record)
 }
 
-fn declared_encoding(head: &str) -> Option<&'static Encoding> {
-    let declaration = head.strip_prefix("<?xml")?.split_once("?>")?.0;
-    let value = declaration.split_once("encoding")?.1;
-    let encoding = Encoding::for_label(value.split(['"', '\'']).nth(1)?.as_bytes())?;
-    // Editors change these encodings without changing the declaration.
-    let is_detected = encoding.output_encoding() == UTF_8 || encoding == WINDOWS_1252;
-    (!is_detected).then_some(encoding)
-}
-
 /// Parquet is read from its end, which gzip does not allow.
 fn uncompressed(source: Source) -> io::Result<Stored> {
-    let stored = Stored::new(source.into_file()?, None);
+    let stored = Stored::new(source.into_file()?, Charset::default());
     let (head, raw) = peek(Box::new(stored.rewound()?))?;
     Ok(match head.starts_with(PARQUET_MAGIC) {
         true => stored,
-        false => Stored::new(temporary_copy(gunzipped(raw)?.1)?, None),
+        false => Stored::new(temporary_copy(gunzipped(raw)?.1)?, Charset::default()),
     })
 }
 

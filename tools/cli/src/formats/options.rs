@@ -1,8 +1,8 @@
 //! The options of `engram import` that settle what a file leaves open.
 
 use clap::Args;
-use encoding_rs::Encoding;
 
+use super::decode::{Encoding, encoding_named};
 use super::graph_values::Tagged;
 use super::header::{Role, Type};
 use super::notation::Notation;
@@ -45,9 +45,9 @@ pub struct ReadOptions {
     /// Decimal mark of numbers [default: detected]
     #[arg(long, value_enum)]
     pub(super) decimal: Option<Decimal>,
-    /// Encoding of CSV, edge lists and GraphML, for example shift_jis [default: UTF-8, UTF-16 or
-    /// Windows-1252]
-    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    /// Encoding of the files that have no byte order mark and declare none, for example windows-1252
+    /// or shift_jis [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding_named)]
     pub(super) encoding: Option<&'static Encoding>,
     /// Line of the header; the lines above it are skipped [default: detected]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
@@ -109,7 +109,8 @@ impl ReadOptions {
         let layouts = || readings.iter().filter_map(|it| it.layout);
         let has_cells =
             layouts().any(|it| matches!(it, Layout::Delimited { .. } | Layout::EdgeList));
-        let has_text = layouts().any(|it| it != Layout::Parquet);
+        let has_text =
+            readings.is_empty() || readings.iter().any(|it| it.layout != Some(Layout::Parquet));
         let has_table = layouts().next().is_some();
         let has_edges = readings.iter().any(|it| it.kind == Kind::Edges);
         let has_memory_table =
@@ -205,9 +206,4 @@ fn array_separator(text: &str) -> Result<char, String> {
 pub(super) fn id_type(text: &str) -> Result<Type, String> {
     let of = Type::named(text).filter(|it| matches!(it, Type::Text | Type::Integer));
     of.ok_or_else(|| "expected string or integer".to_owned())
-}
-
-fn encoding(label: &str) -> Result<&'static Encoding, String> {
-    Encoding::for_label_no_replacement(label.as_bytes())
-        .ok_or_else(|| "expected a name such as utf-8, windows-1251, shift_jis or gbk".to_owned())
 }

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use engram_platform::files;
 use tempfile::SpooledTempFile;
 
-use super::decode::{GZIP_MAGIC, Reader, decompressed, peek, utf8};
+use super::decode::{Charset, GZIP_MAGIC, Reader, decoded, decompressed, peek};
 use super::error::{LoadError, io_error};
 use super::lines::{Lines, count};
 use super::records::{Conversion, Records, Tag};
@@ -31,6 +31,7 @@ pub struct Source {
     pub(crate) creates_ends: bool,
     /// Each of its associations is a relationship of its own, as in a graph database, and never evidence for another.
     pub(crate) lists_relationships: bool,
+    pub(crate) charset: Charset,
 }
 
 enum Data {
@@ -161,6 +162,7 @@ impl Source {
             tag: None,
             creates_ends: false,
             lists_relationships: false,
+            charset: Charset::default(),
         }
     }
 
@@ -249,7 +251,13 @@ impl Source {
             return (conversion.open)().map(Records::Converted);
         }
         let tag = self.tag.clone();
-        Ok(Records::Json(Lines::new(utf8(self.preview_bytes()?)?), tag))
+        Ok(Records::Json(Lines::new(self.preview_text()?), tag))
+    }
+
+    /// The text from the start, without using the source up.
+    pub(crate) fn preview_text(&mut self) -> io::Result<Reader<'_>> {
+        let charset = self.charset;
+        decoded(self.preview_bytes()?, charset)
     }
 
     /// The bytes from the start, without using the source up.
@@ -267,8 +275,8 @@ impl Source {
         if let Some(records) = self.records {
             return Ok(records);
         }
-        let text = self.data.preview().and_then(decompressed).and_then(utf8);
-        let records = text.and_then(count).map_err(io_error(&self.name))?;
+        let records = self.preview_text().and_then(count);
+        let records = records.map_err(io_error(&self.name))?;
         Ok(*self.records.insert(records))
     }
 
@@ -304,8 +312,11 @@ impl Source {
         if let Some(conversion) = self.conversion() {
             return (conversion.open)().map(Records::Converted);
         }
-        let tag = self.tag.take();
-        Ok(Records::Json(Lines::new(utf8(self.into_bytes()?)?), tag))
+        let (tag, charset) = (self.tag.take(), self.charset);
+        Ok(Records::Json(
+            Lines::new(decoded(self.into_bytes()?, charset)?),
+            tag,
+        ))
     }
 }
 

@@ -4,11 +4,7 @@ use std::fs::File;
 use std::io::{self, Read as _, Seek as _};
 use std::sync::Arc;
 
-use encoding_rs::Encoding;
-use encoding_rs_io::DecodeReaderBytesBuilder;
-use engram_code::encoding::{Mixed, NotText};
-
-use super::decode::{Reader, decompressed, invalid, utf8};
+use super::decode::{Charset, Reader, decoded, decompressed};
 
 /// The beginning of a text, from which its format and dialect are detected.
 pub(super) const SAMPLE_BYTES_MAX: usize = 256 << 10;
@@ -16,19 +12,18 @@ pub(super) const SAMPLE_BYTES_MAX: usize = 256 << 10;
 #[derive(Clone)]
 pub(super) struct Stored {
     file: Arc<File>,
-    /// `None`: UTF-8, UTF-16 or Windows-1252.
-    encoding: Option<&'static Encoding>,
+    charset: Charset,
     /// A line from another file, which precedes the text.
     header: String,
 }
 
 impl Stored {
-    pub fn new(file: File, encoding: Option<&'static Encoding>) -> Self {
+    pub fn new(file: File, charset: Charset) -> Self {
         let file = Arc::new(file);
         let header = String::new();
         Self {
             file,
-            encoding,
+            charset,
             header,
         }
     }
@@ -59,12 +54,7 @@ impl Stored {
     }
 
     fn own_text(&self) -> io::Result<Reader<'static>> {
-        let Some(encoding) = self.encoding else {
-            return Ok(Box::new(Mixed::new(utf8(self.bytes()?)?)));
-        };
-        let mut decoder = DecodeReaderBytesBuilder::new();
-        decoder.encoding(Some(encoding)).bom_override(true);
-        Ok(Box::new(decoder.strip_bom(true).build(self.bytes()?)))
+        decoded(self.bytes()?, self.charset)
     }
 
     /// The first lines of the text.
@@ -77,36 +67,8 @@ impl Stored {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads the whole text, and returns a warning if its encoding is in doubt.
-    pub fn check_encoding(&self) -> io::Result<Option<String>> {
-        let with_flag = |error: io::Error| match error.get_ref() {
-            Some(cause) if cause.is::<NotText>() => invalid(format!(
-                "{cause}, or name its encoding with --encoding NAME"
-            )),
-            _ => error,
-        };
-        if let Some(encoding) = self.encoding {
-            let is_damaged = has_replacement(self.text()?)?;
-            return Ok(is_damaged.then(|| {
-                let name = encoding.name();
-                format!("some bytes are not valid {name}, and are read as U+FFFD; check --encoding")
-            }));
-        }
-        let mut text = Mixed::new(utf8(self.bytes()?)?);
-        io::copy(&mut text, &mut io::sink()).map_err(with_flag)?;
-        Ok(text.has_foreign_bytes().then(|| {
-            "it is not UTF-8, and is read as Windows-1252; --encoding NAME changes that".to_owned()
-        }))
+    /// Reads the whole text, so that an invalid byte is found before anything is stored.
+    pub fn check_encoding(&self) -> io::Result<()> {
+        io::copy(&mut self.own_text()?, &mut io::sink()).map(drop)
     }
-}
-
-fn has_replacement(text: Reader<'_>) -> io::Result<bool> {
-    let mut last = [0; 3];
-    for byte in io::BufReader::new(text).bytes() {
-        last = [last[1], last[2], byte?];
-        if last == "\u{fffd}".as_bytes() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }

@@ -7,19 +7,18 @@ mod table;
 use html5gum::{StartTag, State, Token, Tokenizer};
 
 use self::table::OpenTable;
+use engram_encoding::text::Charset;
+
 use crate::markdown::Writer;
 use crate::math::Equation;
 use crate::scripts::{self, SCRIPT_DEPTH_MAX, Script};
-use crate::{Converted, Error, Format, decode};
+use crate::{Converted, Error, Format};
 
 /// Open elements of an HTML page that `add` tracks. It reads deeper ones as part of their parent.
 const OPEN_ELEMENTS_MAX: usize = 512;
 
-pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
-    let html = decode::markup(bytes);
-    if decode::is_binary(&html) {
-        return Err(Error::OtherFormat(Format::Html));
-    }
+pub(crate) fn convert(bytes: &[u8], charset: Charset) -> Result<Converted, Error> {
+    let html = crate::text(bytes, charset, Format::Html)?;
     let mut writer = Writer::default();
     let title = write(&html, &mut writer);
     writer.finish(&title)

@@ -18,7 +18,7 @@ use hayro_font::hayro_syntax::{LoadPdfError, Pdf};
 
 use self::content::Interpreter;
 use crate::markdown::{Writer, one_line};
-use crate::{Converted, Error, Format, SNIFFED_BYTES, decode};
+use crate::{Converted, Error, Format, SNIFFED_BYTES};
 
 pub(crate) fn convert(bytes: Vec<u8>) -> Result<Converted, Error> {
     let head = &bytes[..bytes.len().min(SNIFFED_BYTES)];
@@ -72,7 +72,7 @@ pub(crate) fn convert(bytes: Vec<u8>) -> Result<Converted, Error> {
 fn text_string(bytes: &[u8]) -> String {
     const FROM_128: &str = "•†‡…—–ƒ⁄‹›−‰„“”‘’‚™ﬁﬂŁŒŠŸŽıłœšž €";
     if encoding_rs::Encoding::for_bom(bytes).is_some() || str::from_utf8(bytes).is_ok() {
-        return decode::text(bytes, None);
+        return encoding_rs::UTF_8.decode(bytes).0.into_owned();
     }
     let special = |byte: u8| FROM_128.chars().nth(byte.checked_sub(128)?.into());
     bytes

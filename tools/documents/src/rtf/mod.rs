@@ -4,7 +4,8 @@ mod table;
 
 use std::collections::BTreeMap;
 
-use encoding_rs::{Encoding, WINDOWS_1252};
+use encoding_rs::{Encoding, UTF_8, WINDOWS_1252};
+use engram_encoding::text::{Charset, NotText};
 
 use self::table::Rows;
 use crate::markdown::Writer;
@@ -18,7 +19,8 @@ const RTF_DEPTH_MAX: usize = 1_024;
 /// Optional groups that hold text.
 const TEXT_GROUPS: [&[u8]; 3] = [b"\\footnote", b"\\shpinst", b"\\moMath"];
 
-pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
+pub(crate) fn convert(bytes: &[u8], charset: Charset) -> Result<Converted, Error> {
+    let is_utf8 = charset.encoding == Some(UTF_8) || bytes.starts_with(b"\xef\xbb\xbf");
     let bytes = bytes
         .strip_prefix(b"\xef\xbb\xbf")
         .unwrap_or(bytes)
@@ -26,13 +28,23 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
     if !bytes.starts_with(b"{\\rtf") {
         return Err(Error::OtherFormat(Format::Rtf));
     }
+    let is_valid = str::from_utf8(bytes).is_ok();
     let mut reader = Reader {
         rest: bytes,
-        is_utf8: str::from_utf8(bytes).is_ok(),
+        is_utf8: is_utf8 && is_valid,
+        encoding: charset.encoding.filter(|it| *it != UTF_8),
         ..Reader::default()
     };
     reader.read()?;
     reader.end_paragraph();
+    // Scripts paste UTF-8 into templates, whatever code page those declare.
+    let declared = reader.encoding.unwrap_or(WINDOWS_1252);
+    if is_valid && !bytes.is_ascii() && !is_utf8 && declared != UTF_8 && charset.encoding.is_none()
+    {
+        return Err(Error::NotText(
+            NotText::Misdeclared(declared.name(), charset.option).to_string(),
+        ));
+    }
     let converted = reader.writer.finish(&reader.title)?;
     match converted.text.is_empty() && reader.has_images {
         true => Err(Error::Scanned),
@@ -76,7 +88,7 @@ struct Group {
 #[derive(Default)]
 struct Reader<'a> {
     rest: &'a [u8],
-    /// Scripts paste UTF-8 into templates, whatever code page those declare.
+    /// Whether the bytes beyond ASCII that are not escaped are UTF-8.
     is_utf8: bool,
     writer: Writer,
     group: Group,
@@ -386,7 +398,7 @@ fn code_page(number: i32) -> Option<&'static Encoding> {
         949 => Some(encoding_rs::EUC_KR),
         950 => Some(encoding_rs::BIG5),
         10_000 => Some(encoding_rs::MACINTOSH),
-        65_001 => Some(encoding_rs::UTF_8),
+        65_001 => Some(UTF_8),
         _ => Encoding::for_label(format!("windows-{number}").as_bytes()),
     }
 }

@@ -5,13 +5,15 @@ pub(crate) mod delimited;
 mod excel;
 pub(crate) mod numbers;
 
+use engram_encoding::text::Charset;
+
 use crate::archive::Archive;
 use crate::format::{COMPOUND_MAGIC, ZIP_MAGIC};
 use crate::markdown::Writer;
 use crate::table::Table;
-use crate::{Converted, Error, Format, decode, office, open_document};
+use crate::{Converted, Error, Format, office, open_document};
 
-pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
+pub(crate) fn convert(bytes: &[u8], charset: Charset) -> Result<Converted, Error> {
     if bytes.starts_with(COMPOUND_MAGIC) {
         return match office::has_stream(bytes, "EncryptedPackage") {
             true => Err(Error::Encrypted),
@@ -19,7 +21,7 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
         };
     }
     if !bytes.starts_with(ZIP_MAGIC) {
-        return exported_text(bytes);
+        return exported_text(bytes, charset);
     }
     let mut archive = Archive::open(bytes, Format::Spreadsheet)?;
     if archive.has("content.xml") {
@@ -39,14 +41,13 @@ pub(crate) fn convert(bytes: &[u8]) -> Result<Converted, Error> {
 }
 
 /// Banks and shops export CSV and fragments of HTML under Excel's extensions, because Excel opens them.
-fn exported_text(bytes: &[u8]) -> Result<Converted, Error> {
-    let text = decode::text(bytes, None).to_ascii_lowercase();
-    let converted = match text.trim_start().starts_with('<') {
-        true if text.contains("<td") => crate::html::convert(bytes).ok(),
-        true => None,
-        false => return delimited::convert(bytes, Format::Spreadsheet),
-    };
-    converted.ok_or(Error::OtherFormat(Format::Spreadsheet))
+fn exported_text(bytes: &[u8], charset: Charset) -> Result<Converted, Error> {
+    let text = crate::text(bytes, charset, Format::Spreadsheet)?;
+    match text.trim_start().starts_with('<') {
+        true if text.to_ascii_lowercase().contains("<td") => crate::html::convert(bytes, charset),
+        true => Err(Error::OtherFormat(Format::Spreadsheet)),
+        false => delimited::convert(&text),
+    }
 }
 
 /// Leaves out an empty sheet. Its name is no heading of level 1, which would become the title.

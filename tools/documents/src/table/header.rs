@@ -3,7 +3,7 @@
 //! A row of data that is taken for the header would put a wrong name before every value, so an
 //! unmarked header must look like one, and differ from the rows beneath it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::{Cell, Header, Row};
@@ -15,11 +15,6 @@ const HEADER_ROWS: usize = 5;
 const NAME_BYTES: usize = 150;
 /// A table with so many rows beneath its first holds data, and does not lay out a page.
 const DATA_ROWS: usize = 5;
-/// What people write where a number is missing, in lower case and with only its letters.
-const NO_VALUE: [&str; 16] = [
-    "", "na", "nan", "nil", "no", "none", "null", "unknown", "missing", "pending", "tba", "tbc",
-    "tbd", "free", "x", "ka",
-];
 
 /// Whether the text is a number, an amount or a date in figures.
 pub(crate) fn is_value(text: &str) -> bool {
@@ -41,7 +36,7 @@ pub(crate) fn is_year(text: &str) -> bool {
 /// header still applies, unless these rows clearly have their own.
 pub(super) fn find(rows: &[Row], likelihood: Option<Header>) -> Option<Range<usize>> {
     let rows = &rows[..rows.len().min(SAMPLED_ROWS)];
-    let next_gap = |from| (from..rows.len()).find(|at| rows[*at].follows_gap);
+    let next_gap = |from| (from..rows.len()).find(|at| rows[*at].gap > 0);
     let own = next_gap(1).unwrap_or(rows.len());
     // An empty row may stand between a header and its rows.
     let sample = &rows[..next_gap(own.max(3)).unwrap_or(rows.len())];
@@ -66,29 +61,30 @@ pub(super) fn find(rows: &[Row], likelihood: Option<Header>) -> Option<Range<usi
     is_header.then_some(start..end)
 }
 
-/// Whether the first of `rows` names the columns of a new table, although it has the shape of the data `above`. It must
-/// repeat one of the `labels` in its column, or have names in all the columns of numbers, above or beneath it.
-pub(super) fn begins_table(above: &[Row], rows: &[Row], labels: &BTreeMap<usize, String>) -> bool {
-    let above = &above[above.len().saturating_sub(SAMPLED_ROWS)..];
-    let body = rows[1..].iter().take(SAMPLED_ROWS);
-    let body = &rows[1..=body.take_while(|it| !it.follows_gap).count()];
-    let label_of = |cell: &Cell| labels.get(&cell.columns.start).map_or("", String::as_str);
-    let is_lower = |text: &str| text.starts_with(char::is_lowercase);
-    let is_name = |cell: &Cell| {
-        let letters = cell
-            .text
-            .to_lowercase()
-            .replace(|it: char| !it.is_alphabetic(), "");
-        (is_year(&cell.text) || !NO_VALUE.contains(&letters.as_str()))
-            && (is_lower(label_of(cell)) || !is_lower(&cell.text))
+/// The header of a new table in the first of `rows`, which follow an empty row. Words alone may as well be data, so it
+/// must be marked or bold, or stand above numbers in a column where the rows `above` have none.
+pub(super) fn find_next(above: &[Row], rows: &[Row]) -> Option<Range<usize>> {
+    let by_numbers = || {
+        let found = find(rows, Some(Header::Expected))?;
+        let above = &above[above.len().saturating_sub(SAMPLED_ROWS)..];
+        let rest = &rows[found.end..];
+        let body = &rest[..rest
+            .iter()
+            .take(SAMPLED_ROWS)
+            .take_while(|it| it.gap == 0)
+            .count()];
+        let is_new = |cell: &Cell| {
+            has_values(cell, body) && !beneath(cell, above).any(|it| is_value(&it.text))
+        };
+        rows[found.end - 1]
+            .cells
+            .iter()
+            .any(is_new)
+            .then_some(found)
     };
-    let cells = &rows[0].cells;
-    let is_data = |cell: &Cell| beneath(cell, above).any(|it| it.text == cell.text);
-    let is_numeric = |cell: &&Cell| has_values(cell, above) || has_values(cell, body);
-    let mut numeric = cells.iter().filter(is_numeric).peekable();
-    !cells.iter().any(is_data)
-        && (cells.iter().any(|it| *it.text == *label_of(it))
-            || numeric.peek().is_some() && numeric.all(is_name))
+    find(rows, None)
+        .or_else(by_numbers)
+        .filter(|it| it.start == 0)
 }
 
 /// Whether the rows have numbers in the cell's column.
@@ -105,11 +101,11 @@ fn is_marked(row: &Row, widest: &Row) -> bool {
     row.is_marked && (row.cells.len() > 1 || has_corner)
 }
 
-pub(super) fn is_bold(row: &Row) -> bool {
+fn is_bold(row: &Row) -> bool {
     row.cells.iter().all(|it| it.is_bold)
 }
 
-fn has_amounts(row: &Row) -> bool {
+pub(super) fn has_amounts(row: &Row) -> bool {
     (row.cells.iter()).any(|it| is_value(&it.text) && !is_year(&it.text))
 }
 
@@ -174,7 +170,7 @@ fn stands_out(row: &Row, body: &[Row], likelihood: Option<Header>) -> bool {
     let is_bold = is_bold(row) && !is_bold(first);
     let distinct = BTreeSet::from_iter(row.cells.iter().map(|it| &it.text)).len();
     match likelihood {
-        None => (is_bold && !has_amounts(row)) || (has_values && distinct > 2),
+        None => is_bold && !has_amounts(row),
         _ if is_bold || has_values => true,
         Some(Header::Expected) => true,
         Some(Header::Likely) => distinct > 2,

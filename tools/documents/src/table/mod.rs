@@ -72,7 +72,8 @@ struct Row {
     cells: Vec<Cell>,
     /// The file says that it is a header.
     is_marked: bool,
-    follows_gap: bool,
+    /// The empty rows before it.
+    gap: usize,
     before: Vec<Block>,
 }
 
@@ -106,6 +107,8 @@ pub(crate) struct Table {
     labels: BTreeMap<usize, String>,
     /// The texts of each row of the header.
     header_rows: BTreeSet<Vec<Rc<str>>>,
+    /// Whether the rows since an empty one may belong to another table, and so get no names.
+    is_in_doubt: bool,
     bytes: usize,
 }
 
@@ -139,7 +142,7 @@ impl Table {
 
     /// Merges a cell of the current row with the one above it.
     pub fn repeat_above(&mut self, column: usize) {
-        let above = self.rows.last().filter(|_| !self.current.follows_gap);
+        let above = self.rows.last().filter(|_| self.current.gap == 0);
         let mut cells = above.iter().flat_map(|row| &row.cells);
         let cell = cells.find(|it| it.columns.start == column).cloned();
         self.current.cells.extend(cell);
@@ -191,7 +194,9 @@ impl Table {
     }
 
     pub fn skip_rows(&mut self, count: usize) {
-        self.current.follows_gap |= count > 0 && self.merged.is_empty();
+        if self.merged.is_empty() {
+            self.current.gap = self.current.gap.saturating_add(count);
+        }
         self.advance(count);
     }
 
@@ -222,37 +227,44 @@ impl Table {
         let cells = rows.iter().flat_map(|row| &row.cells);
         let starts = Vec::from_iter(BTreeSet::from_iter(cells.map(|it| it.columns.start)));
         let (mut blocks, mut header, mut likelihood) = (Vec::new(), 0..0, self.header);
+        // A double-spaced file has an empty line after every row.
+        let spacing = rows
+            .iter()
+            .skip(1)
+            .map(|it| it.gap)
+            .min()
+            .filter(|_| rows.len() > 2);
+        let mut follows_gap = false;
+        for row in &mut rows {
+            row.gap = row.gap.saturating_sub(spacing.unwrap_or(0));
+        }
         for at in 0..rows.len() {
             blocks.append(&mut rows[at].before);
             let row = &rows[at];
-            let has_labels = !self.labels.is_empty();
-            if at >= header.end && has_labels && self.header_rows.contains(&texts(row)) {
+            let (has_labels, is_body) = (!self.labels.is_empty(), at >= header.end);
+            if is_body && has_labels && self.header_rows.contains(&texts(row)) {
+                (follows_gap, self.is_in_doubt) = (false, false);
                 continue;
             }
-            // An empty row among the data is more common than a second table of the same width, so that needs proof.
-            let is_as_wide = |names: &Vec<_>| names.len() == row.cells.len();
-            let goes_on =
-                has_labels && self.header_rows.iter().any(is_as_wide) && !header::is_bold(row);
-            let is_second = at >= header.end
-                && row.follows_gap
-                && goes_on
-                && header::begins_table(&rows[header.end..at], &rows[at..], &self.labels);
-            let may_begin = at == 0 || row.follows_gap && !goes_on || row.is_marked;
-            if at >= header.end && may_begin || is_second {
-                let likelihood = match is_second {
-                    true => Some(Header::Expected),
-                    false => (!has_labels).then_some(likelihood),
-                };
-                if let Some(found) = header::find(&rows[at..], likelihood) {
-                    header = at + found.start..at + found.end;
-                    self.name_columns(&rows[header.clone()]);
-                }
+            follows_gap = is_body && has_labels && (follows_gap || row.gap > 0);
+            let mut found = None;
+            // A single cell is a title or a note, so the next wider row decides.
+            if follows_gap && (row.cells.len() > 1 || row.is_marked) {
+                found = header::find_next(&rows[header.end..at], &rows[at..]);
+                self.is_in_doubt |= !header::has_amounts(row);
+                follows_gap = false;
+            } else if is_body && (at == 0 || row.is_marked || row.gap > 0 && !has_labels) {
+                found = header::find(&rows[at..], (!has_labels).then_some(likelihood));
+            }
+            if let Some(found) = found {
+                header = at + found.start..at + found.end;
+                self.name_columns(&rows[header.clone()]);
             }
             // Titles are narrow. After rows of data, an empty row need not begin a table.
             if row.cells.len() > 2 {
                 likelihood = Header::Possible;
             }
-            if at < header.end || self.labels.is_empty() {
+            if at < header.end || self.labels.is_empty() || follows_gap || self.is_in_doubt {
                 unlabelled(row, &starts, &mut blocks);
             } else {
                 // The chunker keeps a paragraph whole if it fits.
@@ -274,7 +286,7 @@ impl Table {
             names.dedup();
             (column, label(&names.join(" ")))
         });
-        self.labels = labels.collect();
+        (self.labels, self.is_in_doubt) = (labels.collect(), false);
         self.header_rows = header.iter().map(texts).collect();
     }
 

@@ -114,11 +114,14 @@ fn csv_is_read_as_people_save_it() {
         "Ship: Tug | Credit: 7",
     ];
     let file = "Ship;Debit;Credit\nCafé;5,50;\nTug;;7\n";
-    let utf16 = Vec::from_iter(file.encode_utf16().flat_map(u16::to_le_bytes));
+    let utf16 = Vec::from_iter(
+        format!("\u{feff}{file}")
+            .encode_utf16()
+            .flat_map(u16::to_le_bytes),
+    );
     for bytes in [
         file.as_bytes(),
         &utf16,
-        &encoding_rs::WINDOWS_1252.encode(file).0,
         file.replace('\n', "\r").as_bytes(),
         file.replace('\n', "\r\n\r\n").as_bytes(),
         file.replace(';', "\t").as_bytes(),
@@ -135,7 +138,7 @@ fn csv_is_read_as_people_save_it() {
 
 #[test]
 fn a_slip_in_a_csv_file_moves_no_value_to_another_column() {
-    let gap = "Name,City,Age\nAnn,Oslo,31\n\nBob,Rome,unknown\nCleo,Bern,22\nDan,Riga,43";
+    let gap = "Name,City,Age\nAnn,Oslo,31\n\nBob,,40\nCleo,Bern,22\nDan,Riga,43";
     assert_eq!(
         rows(gap, Format::Csv)[3],
         "Name: Cleo | City: Bern | Age: 22"
@@ -147,43 +150,60 @@ fn a_slip_in_a_csv_file_moves_no_value_to_another_column() {
 }
 
 #[test]
-fn a_second_table_of_the_same_width_has_its_own_header() {
-    let last = |text: String| rows(text, Format::Csv).pop().unwrap();
-    let after_gap = |rows| last(format!("Name,City,Age\nAnn,Oslo,31\nBob,Rome,40\n\n{rows}"));
-    for (rows, expected) in [
+fn after_an_empty_row_values_get_names_only_if_their_header_is_certain() {
+    let people = "Name,City,Age\nAnn,Oslo,31\nBob,Rome,40";
+    let patients = "Patient,Diagnosis\nAnn,flu\nBob,gout";
+    for (first, second, expected) in [
+        (patients, "Doctor,Speciality\nCleo,cancer", "Cleo | cancer"),
         (
+            patients,
+            "Doctors\nDoctor,Speciality\nCleo,cancer",
+            "Cleo | cancer",
+        ),
+        (
+            patients,
+            "Doctor,Speciality,Ward\nCleo,cancer,east",
+            "Cleo | cancer | east",
+        ),
+        (patients, "Doctor,Field\nCleo,skin\n\nDan,5", "Dan | 5"),
+        (
+            patients,
+            "Doctor,Field\nCleo,skin\n\nPatient,Diagnosis\nDan,flu",
+            "Patient: Dan | Diagnosis: flu",
+        ),
+        (patients, "Item,Price\nTea,3\nJam,4", "Item: Jam | Price: 4"),
+        (people, "Item,Price\nTea,3\nJam,4", "Item: Jam | Price: 4"),
+        (
+            people,
             "Item,Shop,Price\nTea,Mill,3\nJam,Farm,4",
-            "Item: Jam | Shop: Farm | Price: 4",
+            "Jam | Farm | 4",
         ),
         (
-            "Pet,Kind,Owner\nRex,dog,Ann",
-            "Pet: Rex | Kind: dog | Owner: Ann",
+            people,
+            "Cleo,Bern,Adult\nDan,Riga,43\nEve,Graz,9",
+            "Eve | Graz | 9",
         ),
+        (people, "Region,2023,2024\nNorth,5,6", "North | 5 | 6"),
         (
-            "Name,Team,role\nCleo,Red,cook",
-            "Name: Cleo | Team: Red | role: cook",
+            people,
+            "Guests\nDan,Riga,43\nEve,Graz,n/a",
+            "Name: Eve | City: Graz | Age: n/a",
         ),
-        (
-            "Cleo,Bern,N/A\nDan,Riga,43\nEve,Graz,9",
-            "Name: Eve | City: Graz | Age: 9",
-        ),
-        (
-            "Cleo,Bern,adult\nDan,Riga,43\nEve,Graz,9",
-            "Name: Eve | City: Graz | Age: 9",
-        ),
-        (
-            "Cleo,Oslo,Adult\nDan,Riga,43\nEve,Graz,9",
-            "Name: Eve | City: Graz | Age: 9",
-        ),
-        (
-            "Cleo,Bern,2001\nDan,Riga,43\nEve,Graz,9",
-            "Name: Eve | City: Graz | Age: 9",
-        ),
+        (people, "Source: the census", "Source: the census"),
     ] {
-        assert_eq!(after_gap(rows), expected);
+        let text = format!("{first}\n\n{second}");
+        for saved in [
+            text.replace('\n', "\r\r\n"),
+            text.replace("\n\n", "\n,\n"),
+            text,
+        ] {
+            assert_eq!(
+                rows(&saved, Format::Csv).pop().unwrap(),
+                expected,
+                "{saved:?}"
+            );
+        }
     }
-    let narrow = "Name,Age\nAnn,31\nBob,40\n\nItem,Price\nTea,3\nJam,4";
-    assert_eq!(last(narrow.to_owned()), "Item: Jam | Price: 4");
 }
 
 #[test]

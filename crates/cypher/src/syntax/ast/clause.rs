@@ -53,6 +53,8 @@ pub struct LoadCsv {
     pub variable: Name,
     /// `FIELDTERMINATOR`
     pub delimiter: Option<char>,
+    /// `ENCODING`
+    pub encoding: Option<&'static engram_encoding::text::Encoding>,
 }
 
 /// The body of `WITH` or `RETURN`.

@@ -10,7 +10,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use engram_cypher::{Error, ErrorKind};
 use engram_encoding::streams::Reader;
+use engram_encoding::text::{Encoding, encoding_named};
 use percent_encoding::percent_decode_str;
+use reqwest::header::CONTENT_TYPE;
 use reqwest::redirect::Policy;
 use reqwest::{Response, Url};
 
@@ -28,6 +30,9 @@ pub struct CsvSources {
     directories: Vec<PathBuf>,
     prefixes: Arc<[Url]>,
 }
+
+/// A file's bytes, and the encoding that its server declares.
+pub(super) type Opened = (Reader<'static>, Option<&'static Encoding>);
 
 pub(super) fn unreadable(message: impl Into<String>) -> Error {
     Error::new(ErrorKind::Argument, "ExternalResourceFailed", message)
@@ -100,9 +105,9 @@ impl CsvSources {
         self.directories.is_empty() && self.prefixes.is_empty()
     }
 
-    pub(super) fn open(&self, url: &str, link: &Link) -> Result<Reader<'static>, Error> {
+    pub(super) fn open(&self, url: &str, link: &Link) -> Result<Opened, Error> {
         match (path_in(url), Url::parse(url)) {
-            (Some(path), _) => self.open_file(&path),
+            (Some(path), _) => Ok((self.open_file(&path)?, None)),
             (None, Ok(url)) if is_web(&url) && is_listed(&self.prefixes, &url) => {
                 self.download(url, link)
             }
@@ -140,7 +145,7 @@ impl CsvSources {
         }
     }
 
-    fn download(&self, url: Url, link: &Link) -> Result<Reader<'static>, Error> {
+    fn download(&self, url: Url, link: &Link) -> Result<Opened, Error> {
         let policy = || {
             let prefixes = Arc::clone(&self.prefixes);
             Policy::custom(move |attempt| {
@@ -158,17 +163,34 @@ impl CsvSources {
         let response = within_deadline(link, async move { client.get(url).send().await })?;
         let response = response.map_err(|it| failed(engram_http::describe(it)))?;
         match response.status() {
-            status if status.is_success() => Ok(Box::new(Download {
-                link: link.clone(),
-                response: Some(response),
-                chunk: Bytes::new(),
-            })),
+            status if status.is_success() => {
+                let declared = charset_of(&response);
+                let download = Download {
+                    link: link.clone(),
+                    response: Some(response),
+                    chunk: Bytes::new(),
+                };
+                Ok((Box::new(download), declared))
+            }
             status if status.is_redirection() => Err(failed(
                 "it redirects too often, or to a URL that --load-csv-from does not list".to_owned(),
             )),
             status => Err(failed(format!("the server answered {status}"))),
         }
     }
+}
+
+fn charset_of(response: &Response) -> Option<&'static Encoding> {
+    let kind = response
+        .headers()
+        .get(CONTENT_TYPE)?
+        .to_str()
+        .ok()?
+        .to_ascii_lowercase();
+    let name = kind
+        .split(';')
+        .find_map(|it| it.trim().strip_prefix("charset="))?;
+    encoding_named(name.trim_matches('"')).ok()
 }
 
 fn within_deadline<T: Send + 'static>(

@@ -1,15 +1,14 @@
 //! What surrounds a statement on a node: the files that it may read, its caller and the settings.
 
-use std::io::{self, Cursor, Read};
+use std::io::Cursor;
 use std::sync::Arc;
 use std::time::Duration;
 
 use engram_cypher::{Environment, Error, Map, Value};
-use engram_encoding::streams::{self, Reader};
-use engram_encoding::text::Mixed;
-use engram_encoding::zip;
+use engram_encoding::streams::{Reader, gunzipped};
+use engram_encoding::zip::unzipped;
 
-use super::csv_sources::{CsvSources, path_in, unreadable};
+use super::csv_sources::{CsvSources, Opened, path_in, unreadable};
 use super::link::Link;
 use super::running::limits;
 use super::{QueryRoom, Statement};
@@ -61,20 +60,14 @@ impl Surroundings<'_> {
     }
 }
 
-fn decoded(source: Reader<'_>) -> io::Result<Box<dyn Read + '_>> {
-    let source = match streams::gunzipped(source)? {
-        (head, source) if head.starts_with(zip::ZIP_MAGIC) => zip::first_file(source)?,
-        (_, source) => source,
-    };
-    Ok(Box::new(Mixed::new(streams::utf8(source)?)))
-}
-
 impl Environment for Surroundings<'_> {
-    fn open(&self, url: &str) -> Result<Box<dyn Read + '_>, Error> {
-        let source = self
-            .supplied(url)
-            .map_or_else(|| self.sources().open(url, self.0), Ok)?;
-        decoded(source).map_err(|error| {
+    fn open(&self, url: &str) -> Result<Opened, Error> {
+        let (source, declared) = match self.supplied(url) {
+            Some(source) => (source, None),
+            None => self.sources().open(url, self.0)?,
+        };
+        let bytes = gunzipped(source).and_then(|it| unzipped(it.1));
+        bytes.map(|it| (it, declared)).map_err(|error| {
             error.downcast().unwrap_or_else(|error| {
                 unreadable(format!("LOAD CSV cannot read the file: {error}"))
             })

@@ -68,6 +68,7 @@ const SELECTED: &[(&str, &[&str])] = &[
         &["COMPARED_PAIRS_MAX"],
     ),
     ("crates/encoding/src/streams.rs", &["GZIP_LAYERS_MAX"]),
+    ("crates/encoding/src/zip.rs", &["SPOOLED_ZIP_BYTES_MAX"]),
     ("crates/cypher/src/fulltext/search.rs", &["FUZZY_TERMS_MAX"]),
     ("crates/cypher/src/functions/string.rs", &["DELIMITERS_MAX"]),
     ("crates/cypher/src/limits.rs", &["DEFINITIONS_MAX"]),

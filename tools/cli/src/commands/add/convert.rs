@@ -10,7 +10,7 @@ use engram_documents::{
 use engram_types::text::document::PAGES;
 
 use super::input::{Format, Problem, place, text_document};
-use crate::formats::decode::Reader;
+use crate::formats::decode::{Charset, Reader};
 
 /// Scanned pages that a warning lists.
 const PAGES_SHOWN: usize = 10;
@@ -63,37 +63,37 @@ pub(super) fn read(
     path: &Path,
     source: Reader<'_>,
     format: documents::Format,
+    charset: Charset,
 ) -> Result<(v1::Document, Option<String>), Problem> {
     let mut bytes = Vec::new();
-    if format == documents::Format::Csv {
-        // It declares no encoding, so it is decoded or refused like any text.
-        bytes = text_document(source)?.text.into_bytes();
-    } else {
-        (source.take(CONVERTED_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
-    }
+    (source.take(CONVERTED_FILE_BYTES_MAX as u64 + 1)).read_to_end(&mut bytes)?;
+    let as_text = || text_document(Box::new(&bytes[..]), charset);
+    // A CSV file has the limits of any text.
+    let plain = (format == documents::Format::Csv)
+        .then(as_text)
+        .transpose()?;
     let is_doc = path
         .extension()
         .is_some_and(|it| it.eq_ignore_ascii_case("doc"));
-    match documents::convert_in_child(&bytes, format) {
-        Ok(converted) => {
+    match (
+        documents::convert_in_child(&bytes, format, charset.encoding),
+        plain,
+    ) {
+        (Ok(converted), _) => {
             let warning = scan_warning(path, &converted.scanned_pages);
             Ok((document(converted), warning))
         }
         // Plain text has this extension, too.
-        Err(Error::OtherFormat(_)) if is_doc => {
-            let document = text_document(Box::new(std::io::Cursor::new(bytes)))?;
-            Ok((document, None))
-        }
+        (Err(Error::OtherFormat(_)), _) if is_doc => Ok((as_text()?, None)),
         // Without the names of its columns in each row, it may fit.
-        Err(error) if format == documents::Format::Csv => {
-            let document = text_document(Box::new(std::io::Cursor::new(bytes)))?;
+        (Err(error), Some(document)) => {
             let warning = format!(
                 "{}: it is added as plain text, because as a table {error}",
                 place(path, None)
             );
             Ok((document, Some(warning)))
         }
-        Err(error) => Err(Problem::new(None, error)),
+        (Err(error), None) => Err(Problem::new(None, error)),
     }
 }
 

@@ -8,10 +8,12 @@ use std::sync::Arc;
 use engram_platform::files::with_slashes;
 use ignore::{DirEntry, WalkBuilder};
 
+use super::AddArgs;
 use super::input::{Format, Input, Problem, open, place};
 use super::notes::is_obsidian_data;
 use super::summary::Summary;
 use super::unreadable;
+use crate::formats::decode::Charset;
 use crate::formats::source::is_stdin;
 use crate::terminal::failure::Failure;
 
@@ -68,6 +70,7 @@ pub(super) struct Finder<'a> {
     /// The directory of `--local`.
     database: Option<PathBuf>,
     format: Option<Format>,
+    charset: Charset,
     summary: &'a mut Summary,
     only: Option<Arc<BTreeSet<PathBuf>>>,
     found: Found,
@@ -76,13 +79,14 @@ pub(super) struct Finder<'a> {
 impl<'a> Finder<'a> {
     pub fn new(
         database: Option<&Path>,
-        format: Option<Format>,
+        args: &AddArgs,
         summary: &'a mut Summary,
     ) -> io::Result<Self> {
         Ok(Self {
             working_directory: Path::new(".").canonicalize()?,
             database: database.map(Path::canonicalize).transpose()?,
-            format,
+            format: args.format,
+            charset: args.charset(),
             summary,
             only: None,
             found: Found::default(),
@@ -165,6 +169,7 @@ impl<'a> Finder<'a> {
             stored_directory: None,
             id: String::new(),
             format: self.format.or(Format::of_extension(path)),
+            charset: self.charset,
             pipe: None,
         }
     }

@@ -5,12 +5,11 @@ use std::path::{Path, PathBuf};
 
 use clap::ValueEnum;
 use engram_client::types as v1;
-use engram_code::encoding::{Mixed, decode};
 
 use super::markdown::FRONT_MATTER;
 use super::notes::Note;
 use super::{convert, record};
-use crate::formats::decode::{Reader, gunzipped, uncompressed, utf8};
+use crate::formats::decode::{Charset, Reader, decoded, gunzipped, uncompressed};
 use crate::formats::error::LoadError;
 use crate::formats::lines::Lines;
 use crate::formats::source::{Source, name_of};
@@ -73,6 +72,7 @@ pub(super) struct Input {
     pub id: String,
     /// `None` until the content has decided it.
     pub format: Option<Format>,
+    pub charset: Charset,
     /// A pipe stays open, because it can be read only once.
     pub pipe: Option<Source>,
 }
@@ -124,18 +124,18 @@ impl Input {
             None => self.detect_format()?,
         };
         self.format = Some(format);
-        let (path, origin) = (self.path.clone(), self.origin.clone());
+        let (path, origin, charset) = (self.path.clone(), self.origin.clone(), self.charset);
         let bytes = self.bytes(last)?;
         Ok(match (format, convert::needed_for(format)) {
-            (Format::Jsonl, _) => Documents::Records(lines(bytes)?),
+            (Format::Jsonl, _) => Documents::Records(lines(bytes, charset)?),
             (Format::Markdown, _) => {
-                let note = Note::read(&text_document(bytes)?.text, &origin);
+                let note = Note::read(&text_document(bytes, charset)?.text, &origin);
                 let warning = (note.warning).map(|it| format!("{}: {it}", place(&path, None)));
                 Documents::Converted(Some(markdown_document(note).into()), warning)
             }
-            (_, None) => Documents::One(Some(text_document(bytes)?.into())),
+            (_, None) => Documents::One(Some(text_document(bytes, charset)?.into())),
             (_, Some(format)) => {
-                let (document, warning) = convert::read(&path, bytes, format)?;
+                let (document, warning) = convert::read(&path, bytes, format, charset)?;
                 Documents::Converted(Some(Box::new(document)), warning)
             }
         })
@@ -146,7 +146,8 @@ impl Input {
             let first = lines.next_line().ok().flatten();
             first.is_some_and(|line| line.text.is_ok_and(record::is_record))
         };
-        if lines(self.bytes(false)?).is_ok_and(starts_with_record) {
+        let charset = self.charset;
+        if lines(self.bytes(false)?, charset).is_ok_and(starts_with_record) {
             return Ok(Format::Jsonl);
         }
         let path = self.path.clone();
@@ -168,7 +169,7 @@ pub(super) enum Documents<'a> {
     One(Option<Box<v1::Document>>),
     /// With a warning about what was left out.
     Converted(Option<Box<v1::Document>>, Option<String>),
-    Records(Lines<Mixed<Reader<'a>>>),
+    Records(Lines<Reader<'a>>),
 }
 
 impl Documents<'_> {
@@ -196,15 +197,15 @@ impl Documents<'_> {
     }
 }
 
-fn lines(bytes: Reader<'_>) -> io::Result<Lines<Mixed<Reader<'_>>>> {
-    Ok(Lines::new(Mixed::new(utf8(uncompressed(bytes)?)?)))
+fn lines(bytes: Reader<'_>, charset: Charset) -> io::Result<Lines<Reader<'_>>> {
+    Ok(Lines::new(decoded(uncompressed(bytes)?, charset)?))
 }
 
-pub(super) fn read_text(path: &Path) -> Result<String, Problem> {
-    Ok(text_document(gunzipped(open(path)?.into_raw()?)?.1)?.text)
+pub(super) fn read_text(path: &Path, charset: Charset) -> Result<String, Problem> {
+    Ok(text_document(gunzipped(open(path)?.into_raw()?)?.1, charset)?.text)
 }
 
-pub(super) fn text_document(source: Reader<'_>) -> Result<v1::Document, Problem> {
+pub(super) fn text_document(source: Reader<'_>, charset: Charset) -> Result<v1::Document, Problem> {
     let too_large = || {
         let limit = TEXT_FILE_BYTES_MAX >> 20;
         Problem::new(None, format!("it is larger than {limit} MiB; split it"))
@@ -214,7 +215,9 @@ pub(super) fn text_document(source: Reader<'_>) -> Result<v1::Document, Problem>
     if bytes.len() > TEXT_FILE_BYTES_MAX {
         return Err(too_large());
     }
-    let mut text = decode(&bytes).map_err(|error| Problem::new(None, error))?;
+    let mut text = charset
+        .decode(&bytes)
+        .map_err(|error| Problem::new(None, error))?;
     text.truncate(text.trim_end().len());
     if text.len() > TEXT_FILE_BYTES_MAX {
         return Err(too_large());

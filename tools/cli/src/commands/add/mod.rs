@@ -37,6 +37,7 @@ use self::stored::{DIRECTORY, Stored};
 use self::summary::Summary;
 use super::space::embedder_name;
 use crate::context::ClientArgs;
+use crate::formats::decode::{Charset, Encoding, encoding_named};
 use crate::options::fields::{all_properties, parse_property};
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::hex;
@@ -116,6 +117,10 @@ pub struct AddArgs {
     /// Format of every input [default: by the file's extension, or by content]
     #[arg(long, value_enum)]
     format: Option<Format>,
+    /// Encoding of the files that have no byte order mark and declare none, for example windows-1252
+    /// or shift_jis [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding_named)]
+    encoding: Option<&'static Encoding>,
 }
 
 pub(crate) async fn run(
@@ -137,7 +142,7 @@ pub(crate) async fn run(
     }
     let mut summary = Summary::default();
     messages::suggest_for_exports(args, &mut summary)?;
-    let finder = Finder::new(client_args.local.as_deref(), args.format, &mut summary)?;
+    let finder = Finder::new(client_args.local.as_deref(), args, &mut summary)?;
     let mut found = finder.find(&args.paths_or_stdin()?)?;
     let checked = Checked::of(&mut found.inputs, &mut summary)?;
     args.name_single_document(&mut found)?;
@@ -232,6 +237,10 @@ fn unreadable(path: &Path, problem: &Problem) -> Failure {
 }
 
 impl AddArgs {
+    fn charset(&self) -> Charset {
+        Charset::of_flag(self.encoding)
+    }
+
     fn paths_or_stdin(&self) -> Result<Vec<PathBuf>, Failure> {
         match (self.paths.is_empty(), std::io::stdin().is_terminal()) {
             (false, _) => Ok(self.paths.clone()),

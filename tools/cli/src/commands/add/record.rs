@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use engram_client::types as v1;
-use engram_code::encoding::unix_lines;
+use engram_encoding::text::unix_lines;
 use engram_types::text::document::PROPERTY;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;

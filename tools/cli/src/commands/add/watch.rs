@@ -258,7 +258,7 @@ impl Watch<'_> {
 
     /// Finds the files, and watches their directories. Returns the paths to which the walk was limited.
     fn walk(&mut self, only: Only, summary: &mut Summary) -> Result<(Found, Only), Failure> {
-        let finder = Finder::new(self.client_args.local.as_deref(), self.args.format, summary)?;
+        let finder = Finder::new(self.client_args.local.as_deref(), self.args, summary)?;
         let mut found = finder.only(only.clone()).find(&self.args.paths)?;
         let roots = Vec::from_iter(found.roots.iter().map(|it| it.origin.clone()));
         // A named link may lead elsewhere by now.

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::ImportArgs;
 use crate::context::ClientArgs;
-use crate::formats::decode::{Reader, utf8};
+use crate::formats::decode::Reader;
 use crate::formats::diff_file::{Kind, Operation};
 use crate::formats::error::io_error;
 use crate::formats::jsonl::Embeddings;
@@ -32,7 +32,7 @@ struct Operations<'a> {
 impl<'a> Operations<'a> {
     fn new(source: &'a mut Source, embeddings: Option<Embeddings>) -> Result<Self, Failure> {
         let file = source.name.clone();
-        let text = source.preview_bytes().and_then(utf8);
+        let text = source.preview_text();
         let mut lines = Lines::new(text.map_err(io_error(&file))?);
         // The header, by which the file was recognised.
         lines.next_line().map_err(io_error(&file))?;

@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use engram_client::types as v1;
+use engram_encoding::zip::unzipped;
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use serde_json::json;
 
-use crate::formats::decode::gunzipped;
+use crate::formats::decode::{Charset, Encoding, gunzipped};
 use crate::terminal::failure::Failure;
 
 /// The parameter from which a node takes them.
@@ -23,7 +24,7 @@ const SUPPLIED_CSV_BYTES_MAX: usize = 11 << 20;
 pub(super) struct Files(Vec<(String, Vec<u8>)>);
 
 impl Files {
-    pub fn read(paths: &[PathBuf]) -> Result<Self, Failure> {
+    pub fn read(paths: &[PathBuf], encoding: Option<&'static Encoding>) -> Result<Self, Failure> {
         let mut files: Vec<(String, Vec<u8>)> = Vec::new();
         for path in paths {
             let name = path
@@ -37,7 +38,7 @@ impl Files {
                     "rename one",
                 ));
             }
-            let bytes = compressed(path).map_err(|error| {
+            let bytes = compressed(path, encoding).map_err(|error| {
                 Failure::usage(
                     format!("cannot read {}: {error}", path.display()),
                     "check the path after --csv",
@@ -77,8 +78,13 @@ impl Files {
 }
 
 /// Stops after one byte too many.
-fn compressed(path: &Path) -> io::Result<Vec<u8>> {
-    let (plain, mut bytes) = (gunzipped(Box::new(File::open(path)?))?.1, Vec::new());
+fn compressed(path: &Path, encoding: Option<&'static Encoding>) -> io::Result<Vec<u8>> {
+    let (mut plain, mut bytes) = (gunzipped(Box::new(File::open(path)?))?.1, Vec::new());
+    if encoding.is_some() {
+        // The byte order mark keeps the statement's ENCODING from decoding the text again.
+        let text = Charset::of_flag(encoding).reader(unzipped(plain)?);
+        plain = Box::new("\u{feff}".as_bytes().chain(text));
+    }
     GzEncoder::new(plain, Compression::default())
         .take(SUPPLIED_CSV_BYTES_MAX as u64 + 1)
         .read_to_end(&mut bytes)?;

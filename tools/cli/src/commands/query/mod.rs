@@ -22,12 +22,11 @@ use self::print::Format;
 use self::script::Script;
 use self::session::Session;
 use crate::context::ClientArgs;
-use crate::formats::decode::{Reader, gunzipped, invalid};
+use crate::formats::decode::{Charset, Encoding, Reader, encoding_named, gunzipped, invalid};
 use crate::formats::source::{is_stdin, name_of};
 use crate::options::point::AsOfArgs;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::output::Output;
-use crate::terminal::text;
 
 /// A file of statements or of parameters, after decompression.
 const SCRIPT_BYTES_MAX: u64 = 256 << 20;
@@ -52,6 +51,10 @@ pub struct QueryArgs {
     /// Let LOAD CSV read this file of yours, as 'file:///NAME'. Repeatable
     #[arg(long, value_name = "FILE")]
     csv: Vec<PathBuf>,
+    /// Encoding of the files of --file, --params-file and --csv that have no byte order mark, for
+    /// example windows-1252 [default: utf-8]
+    #[arg(long, value_name = "NAME", value_parser = encoding_named)]
+    encoding: Option<&'static Encoding>,
     /// Run all statements as one transaction
     #[arg(long, conflicts_with_all = ["stale", "as_of"])]
     transaction: bool,
@@ -94,7 +97,7 @@ pub(super) async fn run(
     client_args: &ClientArgs,
 ) -> Result<Exit, Failure> {
     let parameters = parameters::of(args)?;
-    let (input, files) = (input(args)?, files::Files::read(&args.csv)?);
+    let (input, files) = (input(args)?, files::Files::read(&args.csv, args.encoding)?);
     let space = (args.past.fixed(&client_args.connect()?, &args.space)).await?;
     let format = format_of(client_args.output, matches);
     let mut session = Session::new(space, args, (parameters, files), format);
@@ -141,10 +144,10 @@ fn input(args: &QueryArgs) -> Result<Option<(Option<String>, String)>, Failure> 
         let message = "standard input cannot hold both the statements and the parameters";
         return Err(Failure::usage(message, "--params-file FILE"));
     }
-    Ok(Some((Some(name_of(path)), read_text(path)?)))
+    Ok(Some((Some(name_of(path)), read_text(path, args)?)))
 }
 
-fn read_text(path: &Path) -> Result<String, Failure> {
+fn read_text(path: &Path, args: &QueryArgs) -> Result<String, Failure> {
     let read = || {
         let source: Reader<'_> = match is_stdin(path) {
             true => Box::new(io::stdin()),
@@ -156,7 +159,7 @@ fn read_text(path: &Path) -> Result<String, Failure> {
             let limit = SCRIPT_BYTES_MAX >> 20;
             return Err(invalid(format!("it has more than {limit} MiB; split it")));
         }
-        text::decode(&bytes).map_err(invalid)
+        Ok(Charset::of_flag(args.encoding).decode(&bytes)?)
     };
     read().map_err(|error| Failure::usage(format!("{}: {error}", name_of(path)), ""))
 }

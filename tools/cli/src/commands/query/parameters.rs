@@ -36,7 +36,7 @@ pub(super) fn name_in(text: &str) -> Result<String, String> {
 pub(super) fn of(args: &QueryArgs) -> Result<Parameters, Failure> {
     let mut parameters = match &args.params_file {
         None => Parameters::new(),
-        Some(path) => object(&read_text(path)?).map_err(|reason| {
+        Some(path) => object(&read_text(path, args)?).map_err(|reason| {
             let message = format!("{}: {reason}", name_of(path));
             Failure::usage(message, r#"a JSON object such as {"limit": 10}"#)
         })?,

@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::io;
 
-use engram_code::encoding::unix_lines;
+use engram_encoding::separator::{declared, detected};
+use engram_encoding::text::unix_lines;
 
 use super::neo4j::{lacks_ids, rejoined};
 use crate::formats::decode::invalid;
@@ -63,7 +64,7 @@ pub(super) fn detect(text: &str, request: Request<'_>) -> io::Result<Dialect> {
         ));
     }
     let mut lines = (1..).zip(text.split('\n')).peekable();
-    let hint = lines.peek().and_then(|(_, line)| separator_hint(line));
+    let hint = lines.peek().and_then(|(_, line)| declared(line));
     let lines = lines.skip(usize::from(hint.is_some()));
     let lines = lines.filter(|(number, line)| match options.header_line {
         Some(header) => *number == header,
@@ -121,18 +122,9 @@ pub(in crate::formats) fn has_rows(text: &str) -> bool {
             .nth(1)
             .is_none_or(char::is_whitespace);
         let is_remark = is_comment(line) && (is_prose || !line.contains([',', ';', '|', '\t']));
-        has_cell && !is_remark && separator_hint(line).is_none()
+        has_cell && !is_remark && declared(line).is_none()
     };
     text.split(['\n', '\r']).any(is_row)
-}
-
-/// Excel's `sep=;`.
-fn separator_hint(line: &str) -> Option<u8> {
-    let (key, rest) = line
-        .trim_start_matches('"')
-        .split_at_checked("sep=".len())?;
-    let separator = rest.bytes().next().filter(u8::is_ascii)?;
-    key.eq_ignore_ascii_case("sep=").then_some(separator)
 }
 
 /// A header may start with the column `#`.
@@ -249,13 +241,9 @@ impl Sample<'_> {
 
     /// The first row with several cells, or else the first row.
     fn first_row(&self) -> Option<(u8, Split)> {
-        let split_rows = |it: &u8| self.rows(*it).filter(|row| row.cells.len() > 1).count();
-        let is_usual = |it: &&u8| 2 * split_rows(it) >= self.lines.len();
-        let separator = *self
-            .separators
-            .iter()
-            .find(is_usual)
-            .unwrap_or(&self.separators[0]);
+        let text = Vec::from_iter(self.lines.iter().map(|it| it.1)).join("\n");
+        let separator = detected(&text, &self.separators, !self.options.no_quotes)
+            .unwrap_or(self.separators[0]);
         let row = self.rows(separator).find(|row| row.filled() > 1);
         Some((separator, row.or_else(|| self.rows(separator).next())?))
     }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use engram_code::encoding::{is_binary, unix_lines};
+use engram_encoding::text::{is_binary, unix_lines};
 use serde_json::Value;
 
 use super::apoc;

@@ -233,7 +233,7 @@ impl Symbols {
                 implementations.push((id(symbol.symbol.clone()), id(base.symbol)));
             }
         }
-        let text = crate::encoding::decode(&document.text).ok();
+        let text = engram_encoding::text::decode(&document.text).ok();
         Document {
             path: document
                 .relative_path

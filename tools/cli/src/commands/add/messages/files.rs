@@ -5,15 +5,14 @@ use std::fs;
 use std::io::{self, BufRead, BufReader, Read, Seek as _};
 use std::path::{Path, PathBuf};
 
-use engram_encoding::text::Mixed;
-use engram_encoding::zip::{Archive, Member, ZIP_MAGIC};
+use engram_encoding::zip::{Archive, Member, ZIP_MAGIC, is_hidden};
 use engram_platform::files::with_slashes;
 use ignore::WalkBuilder;
 use indicatif::ProgressBar;
 
 use super::super::input::{Problem, open};
 use super::{slack, whatsapp};
-use crate::formats::decode::{Reader, decompressed, invalid, utf8};
+use crate::formats::decode::{Charset, Reader, decompressed, invalid};
 use crate::formats::source::{is_stdin, name_of};
 
 /// Bytes to which the chats of one file, directory or archive of `engram add --messages` expand.
@@ -65,6 +64,7 @@ pub(super) struct Files {
     /// Without links. `None` for a pipe.
     absolute: Option<PathBuf>,
     store: Store,
+    charset: Charset,
     /// Those that may have text, by name.
     entries: Vec<Entry>,
     bar: ProgressBar,
@@ -87,9 +87,8 @@ fn too_large() -> io::Error {
 
 fn push(entries: &mut Vec<Entry>, entry: Entry) -> io::Result<()> {
     let name = entry.name.to_lowercase();
-    let is_hidden = |part: &str| part.starts_with('.') && part != "." || part == "__macosx";
     let has_text = |it: &&str| name.trim_end_matches(".gz").ends_with(it);
-    if name.split('/').any(is_hidden) || !EXTENSIONS.iter().any(has_text) {
+    if is_hidden(&name) || !EXTENSIONS.iter().any(has_text) {
         return Ok(());
     }
     if entries.len() == EXPORT_FILES_MAX {
@@ -146,7 +145,7 @@ fn list_file(path: &Path, entries: &mut Vec<Entry>) -> Result<Store, Problem> {
 }
 
 impl Files {
-    pub fn open(path: &Path, bar: &ProgressBar) -> Result<Self, Problem> {
+    pub fn open(path: &Path, charset: Charset, bar: &ProgressBar) -> Result<Self, Problem> {
         let mut entries = Vec::new();
         let store = match !is_stdin(path) && path.is_dir() {
             true => list_directory(path, &mut entries)?,
@@ -157,6 +156,7 @@ impl Files {
             path: path.to_owned(),
             absolute: path.canonicalize().ok().filter(|_| !is_stdin(path)),
             store,
+            charset,
             entries,
             bar: bar.clone(),
             expanded: Cell::new(0),
@@ -275,14 +275,15 @@ impl<'a> File<'a> {
     /// The beginning of its text.
     pub fn head(self) -> io::Result<String> {
         let mut bytes = Vec::new();
-        (decoded(self.raw()?)?.take(HEAD_BYTES)).read_to_end(&mut bytes)?;
-        Ok(String::from_utf8_lossy(&bytes).into_owned())
+        (decompressed(self.raw()?)?.take(HEAD_BYTES)).read_to_end(&mut bytes)?;
+        Ok(self.files.charset.preview(&bytes))
     }
 
     /// Its text as UTF-8, which advances the progress bar.
     pub fn text(self) -> io::Result<impl BufRead + 'a> {
         let raw = Box::new(self.files.bar.wrap_read(self.raw()?));
-        Ok(limited(decoded(raw)?, &self.files.expanded))
+        let text = self.files.charset.reader(decompressed(raw)?);
+        Ok(limited(text, &self.files.expanded))
     }
 
     /// Reads its text once before [`Self::text`] does.
@@ -321,14 +322,11 @@ impl<'a> File<'a> {
                 _ if path.is_file() => Box::new(fs::File::open(path)?),
                 _ => continue,
             };
-            return Ok(Some(limited(decoded(raw)?, &files.expanded)));
+            let text = files.charset.reader(decompressed(raw)?);
+            return Ok(Some(limited(text, &files.expanded)));
         }
         Ok(None)
     }
-}
-
-fn decoded(raw: Reader<'_>) -> io::Result<Mixed<Reader<'_>>> {
-    Ok(Mixed::new(utf8(decompressed(raw)?)?))
 }
 
 fn limited<R: Read>(text: R, expanded: &Cell<u64>) -> BufReader<Limited<'_, R>> {

@@ -121,7 +121,10 @@ pub(super) fn suggest_for_exports(args: &AddArgs, summary: &mut Summary) -> Resu
     for path in args.paths.iter().filter(|_| args.format.is_none()) {
         let extension = path.extension().unwrap_or_default();
         let may_be = ["zip", "json", "txt"].iter().any(|it| extension == *it) && path.is_file();
-        if !may_be || !Files::open(path, &ProgressBar::hidden()).is_ok_and(|it| it.is_export()) {
+        if !may_be
+            || !Files::open(path, args.charset(), &ProgressBar::hidden())
+                .is_ok_and(|it| it.is_export())
+        {
             continue;
         }
         let name = path.to_string_lossy();
@@ -169,7 +172,8 @@ struct Reading<'a> {
 
 impl Reading<'_> {
     fn input(&mut self, path: &Path, bar: &ProgressBar) -> Result<(), Failure> {
-        let files = Files::open(path, bar).map_err(|problem| unreadable(path, &problem))?;
+        let files = Files::open(path, self.args.charset(), bar)
+            .map_err(|problem| unreadable(path, &problem))?;
         let chats = files.chats(&mut self.outbox.warnings);
         for file in chats.map_err(|problem| unreadable(path, &problem))? {
             let read = self.file(file);

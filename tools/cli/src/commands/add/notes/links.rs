@@ -22,6 +22,7 @@ use crate::commands::add::input::{Format, read_text};
 use crate::commands::add::markdown::Markdown;
 use crate::commands::add::stored::{DIRECTORY, ORIGIN, filter_of_path};
 use crate::commands::add::summary::Summary;
+use crate::formats::decode::Charset;
 
 const RELATION: &str = "links_to";
 /// The `source` of these associations. Those of other sources are never changed.
@@ -73,6 +74,8 @@ pub(in crate::commands::add) struct Linker {
     documents: BTreeMap<String, Vec<String>>,
     targets: Targets,
     notes: BTreeMap<String, Linked>,
+    /// By origin. `--encoding` applies only to the inputs, not to the other notes of their vaults.
+    charsets: BTreeMap<String, Charset>,
 }
 
 impl Linker {
@@ -84,6 +87,7 @@ impl Linker {
         for input in &found.inputs {
             if input.format == Some(Format::Markdown) && !input.origin.is_empty() {
                 bases.push(base_of(&input.origin, input.stored_directory.as_deref()).0);
+                self.charsets.insert(input.origin.clone(), input.charset);
             }
         }
         self.is_current &= bases.iter().all(|it| self.covers(it));
@@ -211,7 +215,8 @@ impl Linker {
             let known = earlier.filter(|it| {
                 (it.version, &it.base, it.is_in_vault) == (file.version, &base, is_in_vault)
             });
-            let note = known.or_else(|| read(file, base, is_in_vault));
+            let charset = self.charsets.get(&file.origin).copied().unwrap_or_default();
+            let note = known.or_else(|| read(file, base, is_in_vault, charset));
             self.notes.extend(note.map(|it| (file.id.clone(), it)));
         }
     }
@@ -357,11 +362,11 @@ fn base_of(origin: &str, directory: Option<&str>) -> (String, bool) {
     }
 }
 
-fn read(file: &StoredFile, base: String, is_in_vault: bool) -> Option<Linked> {
+fn read(file: &StoredFile, base: String, is_in_vault: bool, charset: Charset) -> Option<Linked> {
     let mut links = BTreeSet::new();
     if file.has_links {
         let path = Some(Path::new(&file.origin)).filter(|path| path.is_file())?;
-        let text = read_text(path).ok()?;
+        let text = read_text(path, charset).ok()?;
         let is_named = is_in_vault || is_written_as_title(&name_of(&file.origin));
         links.extend(Marks::of(&text, &Markdown::parse(&text, is_named)).links);
     }
