@@ -52,7 +52,7 @@ impl SpaceClient {
         send_write!(self, request, call, edits.replace_edges)
     }
 
-    /// Removes a memory, its out-edges, and the associations that point to it.
+    /// As [`Self::forget_with`], and also counts the incoming associations that it removes.
     ///
     /// # Errors
     /// See [`Error`]. After an unknown outcome, call it again: that removes what is left.

@@ -85,7 +85,7 @@ impl SpaceClient {
         mutate!(self, "remember", id, request, Remember => Remembered)
     }
 
-    /// Removes a memory and its out-edges.
+    /// Removes a memory and its associations in both directions.
     ///
     /// # Errors
     /// See [`Error`].

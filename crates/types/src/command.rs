@@ -91,6 +91,8 @@ pub enum InternalCommand {
     AnnounceIdProperties { is_complete: bool },
     /// Changes the partition's part of the directory of unique values.
     Directory(DirectoryCommand),
+    /// Purges earlier versions of memories, each named by the command that replaced it. Answers `DONE`.
+    EraseVersions(Vec<(MemoryHash, Sequence)>),
     /// Gives the vector index the codes that the cluster map of this index names.
     #[serde(skip)]
     SetCodes { codes: IndexCodes, map_index: u64 },

@@ -22,6 +22,7 @@ impl InternalCommand {
             | Self::AnnounceIdProperties { .. }
             | Self::Directory(_)
             | Self::Claimed(_) => Release::FOURTH,
+            Self::EraseVersions(_) => Release::FIFTH,
         }
     }
 

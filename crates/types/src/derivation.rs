@@ -13,7 +13,8 @@ use crate::text::document::{DOCUMENT, PROPERTY};
 pub const SEMANTIC_PREFIX: &str = "semantic:";
 /// The field of a semantic memory's property `engram` with the ids of its episodes.
 pub const EPISODES: &str = "episodes";
-/// Its field with the documents of those episodes that are chunks. A chunk's id changes when its document does.
+/// Its field with its other sources: the episodes that have left it, and the documents of the episodes that are
+/// chunks. A chunk's id changes when its document does.
 pub const DOCUMENTS: &str = "documents";
 /// The fields of the property `engram` that are stored with the tag of their scope: ids of memories, and a message's place.
 pub const ID_FIELDS: [&str; 4] = [DOCUMENT, EPISODES, DOCUMENTS, crate::conversation::TURN];

@@ -20,8 +20,6 @@ pub use linkage::group;
 pub use plan::{Episode, Plan, Semantic, committed_runs, is_committed, plan};
 pub use record::{Member, Record, derived_from};
 
-use crate::filter::Filter;
-use crate::scope::Scope;
 use crate::types::{Unit, Value};
 
 /// The value of [`Rules::within`] that stands for the scope of an episode, and not for a property.
@@ -86,14 +84,6 @@ impl Rules {
     #[must_use]
     pub fn series(&self) -> u128 {
         digest(&(&self.filter, &self.within))
-    }
-
-    /// The scope in which the semantic memory of this episode is made: the one that a run stays in.
-    fn memory_scope(&self, episode: &Member) -> Option<Scope> {
-        if self.within == WITHIN_SCOPES {
-            return Scope::of_id(episode.id.as_str());
-        }
-        Filter::parse_extended(&self.filter).ok()?.scope().cloned()
     }
 
     /// Names the episodes of a series that have this value of the property `within`.

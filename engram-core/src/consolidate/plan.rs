@@ -1,6 +1,6 @@
 //! Decides which records a run stages.
 //!
-//! Each scope is planned by itself. A run stages all records of a scope before it settles any, so
+//! The episodes of each owner in each scope are planned by themselves. A run stages all of their records before it settles any, so
 //! one settled record proves that the whole plan is stored: a later run finishes it. Otherwise the
 //! later run ignores what was staged, and from the same episodes it makes the same plan.
 
@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Member, Record, Rules, digest, group};
 use crate::kernel::Row;
 use crate::limits::SEMANTIC_EPISODES_MAX;
+use crate::scope::Scope;
 use crate::types::MemoryId;
 
 /// An episode that no semantic memory stands for.
@@ -68,18 +69,22 @@ pub fn is_committed(record: &Record, runs: &BTreeSet<u128>) -> bool {
 /// If the vectors differ in length.
 #[must_use]
 pub fn plan(rules: &Rules, episodes: Vec<Episode>, semantics: Vec<Semantic>) -> Plan {
-    let mut scopes: BTreeMap<u128, (Vec<Episode>, Vec<Semantic>)> = BTreeMap::new();
+    let mut parts = BTreeMap::<_, (Vec<Episode>, Vec<Semantic>)>::new();
     for episode in episodes {
-        scopes.entry(episode.scope).or_default().0.push(episode);
+        let key = (episode.scope, Scope::of_id(episode.member.id.as_str()));
+        parts.entry(key).or_default().0.push(episode);
     }
     for semantic in semantics {
-        if let Some((_, existing)) = scopes.get_mut(&semantic.record.scope) {
+        let key = (semantic.record.scope, Scope::of_id(semantic.id.as_str()));
+        if let Some((_, existing)) = parts.get_mut(&key) {
             existing.push(semantic);
         }
     }
-    let plans = scopes.into_iter();
+    let plans = parts.into_iter();
     plans
-        .flat_map(|(scope, (episodes, semantics))| plan_scope(rules, scope, episodes, semantics))
+        .flat_map(|((scope, _), (episodes, semantics))| {
+            plan_scope(rules, scope, episodes, semantics)
+        })
         .collect()
 }
 
@@ -100,8 +105,10 @@ fn plan_scope(
     if semantics.iter().any(is_left) {
         return Plan::new();
     }
-    let has_room = |it: &Semantic| (1..SEMANTIC_EPISODES_MAX).contains(&it.record.settled.len());
-    semantics.retain(|it| it.row.is_some() && has_room(it));
+    let has_room = |it: &Record| {
+        !it.settled.is_empty() && it.settled.len().max(it.former.len()) < SEMANTIC_EPISODES_MAX
+    };
+    semantics.retain(|it| it.row.is_some() && has_room(&it.record));
     semantics.sort_unstable_by(|one, other| one.id.cmp(&other.id));
     let sizes = Vec::from_iter(semantics.iter().map(|it| it.record.settled.len()));
     let run = digest(&(
@@ -126,12 +133,13 @@ fn plan_scope(
             within: rules.within.clone(),
             settled: existing.map_or_else(Vec::new, |it| it.record.settled.clone()),
             staged: places.map(|place| members[place].clone()).collect(),
+            former: existing.map_or_else(BTreeSet::new, |it| it.record.former.clone()),
             run,
             rest,
         };
         (
             existing.map_or_else(
-                || record.id_in(rules.memory_scope(&record.staged[0]).as_ref()),
+                || record.id_in(Scope::of_id(record.staged[0].id.as_str()).as_ref()),
                 |it| it.id.clone(),
             ),
             record,

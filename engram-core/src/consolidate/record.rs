@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::{SEMANTIC_PREFIX, canonical, digest};
 use crate::derivation::{DOCUMENTS, EPISODES, semantic_filters};
-use crate::scope::{Scope, id_in};
+use crate::scope::{Scope, id_in, split_id};
 use crate::types::{HashSlot, MemoryId, Value, Values};
 
 /// Hexadecimal digits of a member's digest.
@@ -64,6 +64,9 @@ pub struct Record {
     pub settled: Vec<Member>,
     /// The episodes that a run is about to add.
     pub staged: Vec<Member>,
+    /// The episodes that have left it, and their documents. Its earlier versions may have their text, so a purge of
+    /// one has to find it.
+    pub former: BTreeSet<String>,
     /// The digest of the input of the run that wrote it last; 0 if that run was abandoned.
     pub run: u128,
     /// The digest of the episodes that this run left ungrouped.
@@ -124,6 +127,27 @@ impl Record {
         self.settled.iter().chain(&self.staged)
     }
 
+    /// Whether it lists episodes of another scope than that of its semantic memory. Releases before 0.5 made those.
+    #[must_use]
+    pub fn crosses_scopes(&self, id: &str) -> bool {
+        (self.members()).any(|it| split_id(it.id.as_str()).0 != split_id(id).0)
+    }
+
+    /// The record after some episodes have left it.
+    #[must_use]
+    pub fn without(&self, has_left: impl Fn(&Member) -> bool) -> Self {
+        let mut record = self.clone();
+        for member in record.settled.extract_if(.., |it| has_left(it)) {
+            record.former.extend(member.document().map(str::to_owned));
+            record.former.insert(member.id.into());
+        }
+        if self.staged.iter().all(&has_left) {
+            return record.unstaged();
+        }
+        record.staged.retain(|it| !has_left(it));
+        record
+    }
+
     /// The record after those of the staged episodes have joined that are still `unchanged`. An
     /// episode that joins again replaces its earlier entry.
     #[must_use]
@@ -131,6 +155,9 @@ impl Record {
         let mut record = self.clone();
         let is_new = |old: &Member| unchanged.iter().any(|it| it.id == old.id);
         record.settled.retain(|old| !is_new(old));
+        for member in &unchanged {
+            record.former.remove(member.id.as_str());
+        }
         record.settled.extend(unchanged);
         record.staged.clear();
         record
@@ -169,7 +196,8 @@ impl Record {
             ),
         ];
         let mut fields = Values::from(fields.map(|(key, value)| (key.to_owned(), value)));
-        let documents = BTreeSet::from_iter(self.members().filter_map(Member::document));
+        let mut documents = BTreeSet::from_iter(self.members().filter_map(Member::document));
+        documents.extend(self.former.iter().map(String::as_str));
         if !documents.is_empty() {
             let documents = Value::List(documents.into_iter().map(text).collect());
             fields.insert(DOCUMENTS.to_owned(), documents);
@@ -199,7 +227,14 @@ impl Record {
         let members: Vec<Member> = ids.iter().enumerate().map(member).collect::<Option<_>>()?;
         let (settled, staged) = members.split_at_checked(usize::try_from(*support).ok()?)?;
         let (run, rest) = text("run")?.split_once('/')?;
+        let others = fields.get(DOCUMENTS).and_then(Value::as_list);
+        let others = others.into_iter().flatten().filter_map(Value::as_text);
+        let mut former = BTreeSet::from_iter(others.map(str::to_owned));
+        for document in members.iter().filter_map(Member::document) {
+            former.remove(document);
+        }
         Some(Self {
+            former,
             series: hex(text("series")?)?,
             scope: hex(text("scope")?)?,
             within: text("within")?.to_owned(),

@@ -171,6 +171,7 @@ fn later_episodes_join_and_the_id_stays() {
 fn a_record_survives_its_property() {
     let member = |id: &str| Member::new(MemoryId::new(id).unwrap(), None, "text", &[]);
     let record = Record {
+        former: ["gone".to_owned()].into(),
         settled: vec![member("a"), member("notes.md#0123456789ab")],
         staged: vec![member("chat#1")],
         within: "user".into(),

@@ -154,6 +154,10 @@ impl Partition {
                 step.announce_id_properties(*is_complete)?;
                 Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
             }
+            InternalCommand::EraseVersions(versions) => {
+                step.erase_versions(versions)?;
+                Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
+            }
             InternalCommand::Directory(command) => {
                 let outcome = self.apply_directory(step, stamp, command)?;
                 Effect::of(outcome, TableChange::default(), Writes::Nothing)

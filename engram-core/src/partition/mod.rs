@@ -65,8 +65,8 @@ pub use checkpoint::CheckpointError;
 pub use checkpoint::cache::{CacheError, CacheKey, PartitionCache};
 pub use checkpoint::restore::{Restored, Verify};
 pub use history::{
-    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, HistoryStatus, MergeGrowth,
-    MergedSide, PlanPage, RestorePin,
+    AddedEdge, ChangePage, ChangeQuery, DiffPage, DiffPlace, EarlierVersions, HistoryStatus,
+    MergeGrowth, MergedSide, PlanPage, RestorePin,
 };
 pub(crate) use history::{loaded_changes, loaded_undo};
 #[doc(hidden)]

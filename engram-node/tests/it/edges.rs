@@ -233,25 +233,14 @@ async fn a_new_memory_under_a_detached_id_has_no_incoming_associations() {
         "associate test kept hub --relation r --durability local",
     );
 
-    let stale = expect(
-        &rig,
-        4,
-        "forget test hub --detach --expected-version 999999",
-    );
+    let stale = expect(&rig, 4, "forget test hub --expected-version 999999");
     assert_eq!(stale["error"]["code"], "VERSION_MISMATCH");
-    assert_eq!(
-        expect(&rig, 0, "forget test hub --detach")["detached"],
-        many + 1
-    );
+    assert_eq!(expect(&rig, 0, "forget test hub")["detached"], many + 1);
     expect(&rig, 0, "forget test plain");
     expect(&rig, 0, "forget test purged --purge");
     expect(&rig, 0, "remember test --id one --label old");
     expect(&rig, 0, "remember test --id two --label old");
-    let answer = expect(
-        &rig,
-        0,
-        r#"forget test --filter label="old" --yes --detach"#,
-    );
+    let answer = expect(&rig, 0, r#"forget test --filter label="old" --yes"#);
     assert_eq!(
         (&answer["forgotten"], &answer["detached"]),
         (&json!(2), &json!(60))
@@ -259,7 +248,7 @@ async fn a_new_memory_under_a_detached_id_has_no_incoming_associations() {
 
     let ids = ["hub", "purged", "one", "two", "plain", "kept"];
     remember(&rig, &ids);
-    assert_eq!(ids.map(|id| incoming(&rig, id)), [0, 0, 0, 0, 30, 30]);
+    assert_eq!(ids.map(|id| incoming(&rig, id)), [0, 0, 0, 0, 0, 30]);
     rig.equal(1).await;
 }
 
@@ -291,7 +280,7 @@ async fn repeating_an_interrupted_detachment_finishes_it() {
         .unwrap();
 
     rig.kill(index);
-    let line = format!("forget test hub --detach --expected-version {version}");
+    let line = format!("forget test hub --expected-version {version}");
     let (exit, answer) = run(&rig, &line, "4s");
     assert_eq!(
         (exit, &answer["error"]["outcome"]),

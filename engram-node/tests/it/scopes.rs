@@ -182,18 +182,35 @@ fn what_was_derived_goes_with_its_scope(db: &Db) {
         .map(|id| format!(r#"{{"id":"{id}","content":"of {id}","embedding":[1,0]}}"#));
     db.write("episodes.jsonl", episodes.join("\n"));
     db.write("met.txt", "I met Alice Zorblat.");
-    for (space, within) in [("apart", "--within {scope}"), ("mixed", "")] {
+    for space in ["apart", "mixed"] {
         db.run(&format!(
-            "space create {space} --dimension 2 --keywords --history off --partitions 3
-            import {space} episodes.jsonl
-            consolidate {space} {within} --forget-older-than 1ms"
+            "space create {space} --dimension 2 --keywords --history off --partitions 3"
         ));
     }
+    db.run("import apart episodes.jsonl\n consolidate apart --forget-older-than 1ms");
+    // As a release before 0.5 made it: outside the scopes, for the episodes of both.
+    let mut old =
+        db.json("list apart --filter \"scope='ann' and label='engram:semantic'\"")["memories"][0]
+            .take();
+    old["properties"]["engram"]["episodes"][1] = "{bob}2".into();
+    let old = serde_json::json!({
+        "id": "semantic:old", "content": old["content"], "labels": old["labels"], "properties": old["properties"],
+    });
+    db.write("old.jsonl", old.to_string());
+    db.run("import mixed --memories old.jsonl");
     for scope in ["ann", "bob"] {
         let ids = db.ids(&format!("apart --scope {scope}"));
         assert!(ids.iter().any(|id| id.starts_with("semantic:")), "{ids:?}");
     }
+    let listed = db.json("consolidate mixed")["across_scopes"].take();
+    assert_eq!(listed, serde_json::json!(["semantic:old"]));
     assert!(db.state("mixed").concat().contains("{ann}"));
+    db.run(
+        "space create plain --dimension 2 --partitions 3
+        import plain --memories old.jsonl
+        forget plain --scope ann --whole-scope --yes",
+    );
+    assert!(db.ids("plain").is_empty());
     db.run(
         "add mixed met.txt --id {ann}met
         forget mixed met --scope ann

@@ -265,6 +265,8 @@ impl Caller {
                 let request = v1::ForgetRequest {
                     id: self.id(cell),
                     purge: op == Op::Purge(cell),
+                    // One log entry, which leaves the incoming edges dangling.
+                    replay: op == Op::Forget(cell),
                     ..Default::default()
                 };
                 return space.forget_with(request).await.map(|_| Answer::new());

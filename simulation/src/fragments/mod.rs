@@ -87,8 +87,13 @@ impl Layouts {
 
     /// Its incoming relationships stay, and show again if it comes back.
     async fn forget(&self, id: &str) -> Result<(), String> {
+        let request = v1::ForgetRequest {
+            id: id.to_owned(),
+            replay: true,
+            ..Default::default()
+        };
         for space in &self.spaces {
-            retry(&self.context.clock, || space.forget(id)).await?;
+            retry(&self.context.clock, || space.forget_with(request.clone())).await?;
         }
         Ok(())
     }

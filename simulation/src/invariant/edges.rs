@@ -181,7 +181,7 @@ fn check_own(
 
 /// Whether a removal that a read may know may have taken a contribution away.
 pub(super) fn is_covered(story: &EdgeStory<'_>, contribution: &Record, read: &Record) -> bool {
-    let mut removals = story.removals.iter().chain(&story.purges);
+    let mut removals = story.removals.iter().chain(&story.detaches);
     removals.any(|removal| may_cover(removal, contribution) && removal.invoked < read.completed)
 }
 
@@ -339,7 +339,8 @@ mod tests {
         let records = [given, forget, read((7, 8), 0, 0)];
         assert_eq!(found(&records), 0);
         let [given, forget, read] = records;
-        assert_eq!(found(&[given, forget, again, read]), 1);
+        assert_eq!(found(&[given.clone(), read.clone()]), 1);
+        assert_eq!(found(&[given, forget, again, read]), 0);
     }
 
     #[test]

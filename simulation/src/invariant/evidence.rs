@@ -38,9 +38,9 @@ pub struct EdgeStory<'a> {
     pub contributions: BTreeMap<u32, Contribution<'a>>,
     /// Dissociations, and forgettings of the source.
     pub removals: Vec<&'a Record>,
-    /// Purges of the target. They remove the edge only once the cluster has finished its upgrade,
-    /// so they may cover evidence but never surely do.
-    pub purges: Vec<&'a Record>,
+    /// Forgettings of the target. They miss a `local` contribution that the leader lacks, so they may cover evidence
+    /// but never surely do.
+    pub detaches: Vec<&'a Record>,
     /// Writes and forgettings of each end.
     ends: [Vec<&'a Record>; 2],
 }
@@ -111,8 +111,8 @@ pub fn stories(records: &[Record]) -> Stories<'_> {
         let forgets = of_source.filter(|it| matches!(it.op, Op::Forget { .. }));
         story.removals.extend(forgets);
         let of_target = story.ends[1].iter().copied();
-        let purges = of_target.filter(|it| matches!(it.op, Op::Forget { purge: true, .. }));
-        story.purges.extend(purges);
+        let detaches = of_target.filter(|it| matches!(it.op, Op::Forget { .. }));
+        story.detaches.extend(detaches);
     }
     stories
 }

@@ -40,6 +40,7 @@ pub fn refused_from(command: &PartitionCommand) -> Option<Fullness> {
             | InternalCommand::Decide { .. }
             | InternalCommand::Resolve { .. }
             | InternalCommand::AnnounceIdProperties { .. }
+            | InternalCommand::EraseVersions(_)
             | InternalCommand::DeleteDecisions(_) => None,
             InternalCommand::Directory(command) => matches!(
                 command,

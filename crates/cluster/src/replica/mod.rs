@@ -190,6 +190,11 @@ impl Replicas {
         self.shared.fetch_or_warn(partition, Purpose::Visit)
     }
 
+    /// The partition, unless it is closed. It does not block.
+    pub(crate) fn if_open(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        self.shared.registry.find(partition, Purpose::Visit).ok()
+    }
+
     /// As [`Self::partition`], on a blocking thread if it has to be opened.
     pub(crate) async fn fetch(&self, id: PartitionId, purpose: Purpose) -> Option<Arc<Partition>> {
         if let found @ (Ok(_) | Err(None)) = self.shared.registry.find(id, purpose) {

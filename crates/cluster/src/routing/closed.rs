@@ -50,6 +50,13 @@ impl Here {
         (self.locals().replicas()).map_or_else(|| self.partitions(), |it| it.open_partitions())
     }
 
+    /// The replica of the partition on this node, unless it is closed.
+    #[must_use]
+    pub fn open_partition(&self, partition: PartitionId) -> Option<Arc<Partition>> {
+        (self.locals().replicas())
+            .map_or_else(|| self.partition(partition), |it| it.if_open(partition))
+    }
+
     pub(crate) fn summary(&self, partition: PartitionId) -> Option<Arc<Summary>> {
         self.locals().replicas()?.summary(partition)
     }

@@ -102,10 +102,13 @@ readers! {
     "directory": base::directory::filling::StatusQuery => engram_core::partition::DirectoryStatus, Record;
     "directory-values": base::directory::filling::ValuesQuery => engram_core::partition::ScannedValues, Record;
     "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, RecordInProtobuf;
+    "earlier-versions": purge::VersionsQuery => engram_core::partition::EarlierVersions, Record;
     "excerpt": base::directory::ExcerptQuery => engram_core::partition::Excerpted, Record;
+    "expired": memories::expiry::ExpiredQuery => Vec<engram_core::types::MemoryId>, Record;
     "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
     "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
     "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
+    "own-device": memories::consolidate::combined::OwnDevice => Option<engram_core::device_sync::DeviceId>, Record;
     "plain-ids": base::directory::filling::PlainIdsQuery => engram_core::partition::StoredIds, Record;
     "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
@@ -139,11 +142,13 @@ macro_rules! operations {
     ($consumer:ident) => { $consumer! {
         memories_server::{Memories, MemoriesServer} with max_decoding_message_size, max_encoding_message_size {
             Remember: Write, once remember(it: RememberRequest) -> RememberResponse
-                = adds(&it.space, 1, it).remembering(it.memory.as_slice());
+                = adds(&it.space, 1, it).at(it.memory.as_ref().map_or("", |it| &it.id)).remembering(it.memory.as_slice());
             Get: Read, large get(it: GetRequest) -> GetResponse = reads(&it.space);
             Forget: Write, once forget(it: ForgetRequest) -> ForgetResponse = forgets(&it.space, it.purge, 1);
-            Associate: Write, once associate(it: AssociateRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
-            Strengthen: Write, once strengthen(it: StrengthenRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
+            Associate: Write, once associate(it: AssociateRequest) -> EdgeChangeResponse
+                = adds(&it.space, 0, it).at_source(it.edge.as_ref());
+            Strengthen: Write, once strengthen(it: StrengthenRequest) -> EdgeChangeResponse
+                = adds(&it.space, 0, it).at_source(it.edge.as_ref());
             Dissociate: Write, once dissociate(it: DissociateRequest) -> EdgeChangeResponse = changes(&it.space);
             Pipeline: Read, custom pipeline(_: Streaming<Calls>) -> Answers<CallAnswers> as PipelineStream;
             Neighbors: Read, large neighbors(it: NeighborsRequest) -> NeighborsResponse = reads(&it.space);
@@ -151,7 +156,7 @@ macro_rules! operations {
             FindPath: Read, large find_path(it: FindPathRequest) -> FindPathResponse = reads(&it.space);
             Recall: Read, large recall(it: RecallRequest) -> RecallResponse = reads(&it.space);
             Spread: Read, custom spread(it: SpreadRequest) -> Answers<SpreadEvent> as SpreadStream
-                = adds(&it.space, 0, it).unless(it.reinforcement.is_none());
+                = adds(&it.space, 0, it).at_each(&it.seeds, |it| &it.id, 0).unless(it.reinforcement.is_none());
             Import: Write, custom import(_: Streaming<ImportBatch>) -> Answers<ImportAck> as ImportStream;
             BulkLoad: Write, custom bulk_load(_: Streaming<BulkLoadPart>) -> Answers<BulkLoadProgress> as BulkLoadStream;
             Export: Read, custom export(it: ExportRequest) -> Answers<ExportBatch> as ExportStream = reads(&it.space);
@@ -167,19 +172,21 @@ macro_rules! operations {
 
         edits_server::{Edits, EditsServer} {
             Update: Write, once update(it: UpdateRequest) -> UpdateResponse
-                = adds(&it.space, 0, it).updating(std::slice::from_ref(it));
+                = adds(&it.space, 0, it).at(&it.id).updating(std::slice::from_ref(it));
             ForgetWhere: Write, once forget_where(it: ForgetWhereRequest) -> ForgetWhereResponse
                 = forgets(&it.space, it.purge, u32::MAX.into());
             ForgetAndDetach: Write, once forget_and_detach(it: ForgetRequest) -> ForgetAndDetachResponse
                 = forgets(&it.space, it.purge, 1);
-            PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse = adds(&it.space, 0, it);
+            PutEdge: Write, once put_edge(it: PutEdgeRequest) -> EdgeChangeResponse
+                = adds(&it.space, 0, it).at(it.edge.as_ref().map_or("", |it| &it.from));
             UpdateMany: Write, once update_many(it: UpdateManyRequest) -> ImportAck
-                = adds(&it.space, 0, it).updating(&it.updates);
-            ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck = adds_records(&it.space, (0, it.edges.len()), it);
+                = adds(&it.space, 0, it).at_each(&it.updates, |it| &it.id, 0).updating(&it.updates);
+            ImportEdges: Write, once import_edges(it: ImportEdgesRequest) -> ImportAck
+                = adds_records(&it.space, (0, it.edges.len()), it).at_each(&it.edges, |it| &it.from, 0);
             ReplaceEdges: Write, once replace_edges(it: ReplaceEdgesRequest) -> ReplaceEdgesResponse
                 = match it.edges.is_empty() {
                     true => changes(&it.space),
-                    false => adds(&it.space, 0, it),
+                    false => adds(&it.space, 0, it).at(&it.from),
                 };
         }
 
@@ -200,7 +207,7 @@ macro_rules! operations {
             Search: Read, large retrieve for search(it: RetrievalRequest) -> RetrievalResponse = reads(&it.space).asking(it.mode(), &it.vector);
             Context: Read, large retrieve_context for context(it: RetrievalContextRequest) -> RetrievalContextResponse
                 = reads(&it.space).asking(it.mode(), &it.vector);
-            Supersede: Write, repeatable supersede(it: SupersedeRequest) -> SupersedeResponse = adds(&it.space, 0, it).rewriting(2);
+            Supersede: Write, repeatable supersede(it: SupersedeRequest) -> SupersedeResponse = adds(&it.space, 0, it).at(&it.id).rewriting(2);
         }
 
         conversations_server::{Conversations, ConversationsServer} with max_decoding_message_size, max_encoding_message_size {

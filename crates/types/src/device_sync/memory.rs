@@ -197,6 +197,12 @@ pub struct MemoryState {
 }
 
 impl MemoryState {
+    /// `None` without an image.
+    #[must_use]
+    pub fn id(&self) -> Option<&MemoryId> {
+        self.image.as_ref().map(|it| &it.memory.id)
+    }
+
     /// Checks a state that another side has sent, and readies it for the log of this space.
     ///
     /// # Errors

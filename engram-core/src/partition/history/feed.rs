@@ -23,7 +23,7 @@ use crate::types::{EdgeKey, Memory, MemoryHash, MemoryId, Sequence};
 /// Entries of the change log that one page looks at.
 const CHANGES_PER_PAGE_MAX: planted::Limit = planted::limit(1_024, 5);
 /// Versions that one search for former memories looks at.
-const VERSIONS_PER_SCAN: planted::Limit = planted::limit(65_536, 7);
+pub(super) const VERSIONS_PER_SCAN: planted::Limit = planted::limit(65_536, 7);
 /// A page ends with the change that brings it to this size, in bytes.
 pub(super) const PAGE_BYTES: usize = 1 << 20;
 /// Bytes of the changes that a replica keeps decoded for its watchers.

@@ -51,7 +51,17 @@ pub struct MergeGrowth {
     /// The memories and edges that it writes, and the bytes of their ids and values.
     pub records: usize,
     pub bytes: usize,
+    /// Each change of a record in a scope: the id of the memory or of the edge's source, by how much it changes the
+    /// number of memories, and its bytes.
+    pub in_scopes: Vec<(MemoryId, i8, usize)>,
     pub next: Option<Position>,
+}
+
+impl MergeGrowth {
+    fn note(&mut self, id: Option<&MemoryId>, memories: i8, bytes: usize) {
+        let id = id.filter(|id| crate::scope::split_id(id.as_str()).0.is_some());
+        (self.in_scopes).extend(id.map(|id| (id.clone(), memories, bytes)));
+    }
 }
 
 impl Partition {
@@ -76,18 +86,23 @@ impl Partition {
             let bytes = match merger.due(&logged)? {
                 Some(Subject::Memory(hash)) => match merger.memory(*hash)?.write {
                     Some(Some(image)) => {
-                        page.created += u64::from(ours.memory(*hash, ours.sequence)?.is_none());
+                        let is_new = ours.memory(*hash, ours.sequence)?.is_none();
+                        page.created += u64::from(is_new);
+                        page.note(Some(&image.memory.id), is_new.into(), image.bytes());
                         image.bytes()
                     }
                     Some(None) => {
                         page.forgotten += 1;
+                        page.note(ours.any_id(*hash)?.as_ref(), -1, 0);
                         continue;
                     }
                     None => continue,
                 },
                 Some(Subject::Edge(key)) => match merger.edge(key)? {
                     EdgeDecision::Write(write) if write.added.is_some() => {
-                        write.to.as_str().len() + values_bytes(&write.properties)
+                        let bytes = write.to.as_str().len() + values_bytes(&write.properties);
+                        page.note(write.from.as_ref(), 0, bytes);
+                        bytes
                     }
                     _ => continue,
                 },

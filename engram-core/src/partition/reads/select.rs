@@ -94,6 +94,28 @@ impl Partition {
         self.health.check()?;
         Ok(ids)
     }
+
+    /// Those of the memories that are stored, but have expired by this time.
+    ///
+    /// # Errors
+    /// When storage cannot be read.
+    pub fn expired_among(
+        &self,
+        ids: &[MemoryId],
+        now_millis: u64,
+    ) -> Result<Vec<MemoryId>, ReadError> {
+        let (view, mut expired) = (self.view(), Vec::new());
+        for id in ids {
+            let memory = view.record(id.hash())?.map(|record| record.memory);
+            expired.extend(
+                memory
+                    .filter(|it| it.is_expired(now_millis))
+                    .map(|it| it.id),
+            );
+        }
+        self.health.check()?;
+        Ok(expired)
+    }
 }
 
 impl Published {

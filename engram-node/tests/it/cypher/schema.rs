@@ -150,7 +150,7 @@ async fn no_write_of_memories_changes_it() {
             let line = format!(r#"forget {name} --filter "property.keep != true" --yes {purge}"#);
             assert_eq!(node.command(&line)["forgotten"], 1);
         }
-        for flag in ["", "--purge", "--detach"] {
+        for flag in ["", "--purge"] {
             let refusal = failure(&node, &format!("forget {name} {SCHEMA_ID} {flag}"));
             assert!(refusal.contains("DROP statements"), "{refusal}");
         }

@@ -159,7 +159,7 @@ async fn a_moment_has_the_records_and_settings_of_its_time() {
         // A new follower continues where the killed one was.
         if number == 2 {
             drop(follower);
-            db.run("forget s n1 --detach --purge\n space alter s --protect");
+            db.run("forget s n1 --purge\n space alter s --protect");
             follower = follow();
         }
         space.run(text).await;

@@ -43,9 +43,9 @@ async fn a_scope_has_a_quota_and_goes_back_alone() {
         whole.scope("bob").error("CREATE ()").await.code,
         "QUOTA_EXCEEDED"
     );
-    // A call on the whole space is not held to it, but counts.
-    whole.run("CREATE ({_id: '{bob}more'})").await;
-    assert_eq!(db.json("quota s --scope bob")["memories"]["used"], 6);
+    let unscoped = whole.error("CREATE ({_id: '{bob}more'})").await;
+    assert_eq!(unscoped.code, "QUOTA_EXCEEDED");
+    assert_eq!(db.json("quota s --scope bob")["memories"]["used"], 5);
     db.run("quota s --each-scope --memories none\n quota s --scope ann --memories none");
 
     let (ann, bob) = (whole.scope("ann"), whole.scope("bob"));

@@ -31,7 +31,7 @@ async fn a_branch_takes_every_write_and_survives_restarts_and_a_move() {
          associate test@idea c d --relation near --durability local
          strengthen test@idea d c --relation back
          associate test@idea row1 row2 --relation next --source rows
-         forget test@idea --filter \"label = 'old'\" --detach --yes",
+         forget test@idea --filter \"label = 'old'\" --yes",
     );
     // An export shows the change of local durability once the log has adopted it.
     rig.wait("the local change was not adopted", async || {

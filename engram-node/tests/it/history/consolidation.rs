@@ -209,7 +209,10 @@ pub fn users_stay_apart_and_search_names_the_episodes(db: &Db) {
         [1, 0]
     );
     assert_eq!(summarize()["unused_summaries"], json!(["a"]));
-    db.run("forget users c");
+    db.run(
+        "associate users a b --relation with
+         consolidate users --filter property.user='ann' --within user --forget-older-than 0s",
+    );
     let search = "search users oolong --mode keyword --explain --filter";
     let hits = db.json(&format!("{search} property.user='ann'"))["hits"].take();
     assert_eq!(column(&hits, "id"), [id]);
@@ -236,12 +239,13 @@ pub fn the_policy_spares_the_young_the_changed_and_the_associated(db: &Db) {
     assert!(forgotten("--forget-older-than 1d").is_empty());
     db.write("moved.json", "[0, 0, 1]");
     db.run("update policy e --content rain --vector-file moved.json");
-    let expected = BTreeSet::from(["b", "c", "d"].map(String::from));
+    // Without `e`, its group has ended, so `d` stays too.
+    let expected = BTreeSet::from(["b", "c"].map(String::from));
     assert_eq!(forgotten("--forget-older-than 0s --dry-run"), expected);
-    assert_eq!(db.ids("policy").len(), 8);
+    assert_eq!(db.ids("policy").len(), 7);
     assert_eq!(forgotten("--forget-older-than 0s"), expected);
-    assert_eq!(db.ids("policy")[..3], ["a", "e", "f"]);
-    assert_eq!(semantics(db, "policy").len(), 2);
+    assert_eq!(db.ids("policy")[..4], ["a", "d", "e", "f"]);
+    assert_eq!(semantics(db, "policy").len(), 1);
 }
 
 pub fn a_purge_reaches_semantic_memories_and_their_branches(db: &Db) {
@@ -328,13 +332,15 @@ fn a_purge_does_not_rely_on_the_replacement_of_another_call() {
 fn a_purge_does_not_copy_the_text_of_an_episode_that_expires() {
     let db = Db::local();
     fill_small(&db, "s");
-    // Without `b`, the most central episode is `c`.
     db.run(
         "consolidate s --within user
          update s c --expires-in 30d
          forget s b --purge",
     );
-    assert_eq!(semantics(&db, "s")[0]["content"], "Ann drinks green tea");
+    let [trains] = &semantics(&db, "s")[..] else {
+        panic!("the group of `a` alone has stayed");
+    };
+    assert_eq!(members(trains), &json!(["d", "e"]));
 }
 
 pub fn a_schedule_runs_by_itself(db: &Db) {

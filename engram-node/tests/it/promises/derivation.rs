@@ -216,7 +216,7 @@ fn the_associations_of_a_semantic_memory_stay_as_the_user_left_them() {
          associate s c {id} --relation instance_of --weight 0.25 --replace
          associate s {id} n --relation see --weight 0.5
          associate s {id} n --relation see --weight 1
-         update s a --content changed
+         update s a --label changed
          consolidate s"
     ));
     let check = || {

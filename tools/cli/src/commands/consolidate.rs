@@ -37,7 +37,7 @@ pub struct ConsolidateArgs {
     /// Consolidate only the memories that match this filter
     #[arg(long, value_name = "EXPR")]
     filter: Option<String>,
-    /// Group only episodes with the same value of this property, such as a user's id; '{scope}' groups within each scope
+    /// Group only episodes with the same value of this property, such as a user's id; scopes are always kept apart
     #[arg(long, value_name = "PROPERTY", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     within: Option<String>,
     /// Least mean cosine between the episodes of two groups that merge [default: 0.7]
@@ -119,6 +119,7 @@ pub(crate) async fn run(args: &ConsolidateArgs, client_args: &ClientArgs) -> Res
         "consolidated": report.consolidated,
         "summarized": report.summarized,
         "unused_summaries": report.unused_summaries,
+        "across_scopes": report.across_scopes,
         "groups": Vec::from_iter(groups.iter().map(group_json)),
         "forgotten": forgotten,
     });
@@ -199,7 +200,19 @@ fn report_text(
                 .map(|id| format!("  {}", escape(id))),
         );
     }
-    if groups.len().max(forgotten.len()) > SHOWN {
+    let mixed = &report.across_scopes;
+    if !mixed.is_empty() {
+        let what =
+            "an earlier release made these semantic memories outside the scopes of their episodes";
+        lines.push(format!("{what}; `engram forget` removes one:"));
+        lines.extend(
+            mixed
+                .iter()
+                .take(SHOWN)
+                .map(|id| format!("  {}", escape(id))),
+        );
+    }
+    if groups.len().max(forgotten.len()).max(mixed.len()) > SHOWN {
         lines.push(format!("only {SHOWN} are listed; --output json lists all"));
     }
     if args.dry_run {

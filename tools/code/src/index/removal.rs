@@ -13,7 +13,7 @@ use super::renames::{Identity, Renames};
 use super::stored::is_live;
 use super::write::{Writer, concurrently};
 use super::{IndexError, authored};
-use crate::schema::{self, label, property};
+use crate::schema::{label, property};
 
 /// A memory whose file or symbol does not exist.
 struct Leaving {
@@ -161,15 +161,7 @@ impl Writer {
             expected_version: Some(leaving.memory.version),
             ..Default::default()
         };
-        let forgotten = match leaving
-            .edges
-            .iter()
-            .any(|edge| edge.to == *id && !schema::is_derived(edge))
-        {
-            true => self.space.forget_and_detach(request).await.map(drop),
-            false => self.space.forget_with(request).await.map(drop),
-        };
-        match forgotten {
+        match self.space.forget_with(request).await.map(drop) {
             Err(error) if error.code == "VERSION_MISMATCH" => self.keep(leaving).await,
             forgotten => {
                 self.written.lock().report.moved += u64::from(is_moved);

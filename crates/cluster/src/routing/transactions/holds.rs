@@ -37,6 +37,7 @@ impl Kind {
                 | Some(
                     InternalCommand::Commit(_)
                     | InternalCommand::SetCodes { .. }
+                    | InternalCommand::EraseVersions(_)
                     | InternalCommand::AnnounceIdProperties { .. },
                 ),
             ) => Self::Change,

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Detach, Op, OpOutcome};
-use engram_core::types::{HashSlot, MemoryHash, Release};
+use engram_core::types::{HashSlot, MemoryHash};
+use engram_core::walk::Ask;
 use futures::future::join_all;
 
-use super::GraphRoom;
-use crate::api::base::failure::{Failure, InputError};
+use super::{GraphRoom, walk};
+use crate::api::base::failure::Failure;
 use crate::api::base::input::Requester;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
@@ -25,14 +26,6 @@ pub(in crate::api) struct Detaching<'a> {
 }
 
 impl GraphRoom {
-    /// Whether a call detaches. A purge does so only once the upgrade is finished.
-    pub(in crate::api) fn detaches(&self, asked: bool, purge: bool) -> Result<bool, InputError> {
-        if asked {
-            self.require_finished_upgrade("detaching a memory")?;
-        }
-        Ok(asked || purge && self.router().map().release >= Release::SECOND)
-    }
-
     /// The number of associations removed. `positions` gets the partitions that had any.
     pub(in crate::api) async fn detach(
         &self,
@@ -53,6 +46,43 @@ impl GraphRoom {
             }
         }
         Ok(total)
+    }
+
+    /// Detaches memories under a request of its own. It writes nothing unless a memory points to one of them.
+    pub(in crate::api) async fn detach_if_needed(
+        &self,
+        reading: &Reading<'_>,
+        targets: &[MemoryHash],
+        positions: &mut Positions,
+    ) -> Result<(), Failure> {
+        if targets.is_empty() {
+            return Ok(());
+        }
+        let asks = Vec::from_iter(reading.space.partitions.iter().map(|place| Ask {
+            partition: place.id,
+            own: Vec::new(),
+            out_edges: false,
+            into: targets.to_vec(),
+            edges_max: 1,
+        }));
+        let rules = walk::Rules {
+            relations: Vec::new(),
+            filter: String::new(),
+            now_millis: self.router().seams().clock.wall_millis(),
+            decay: None,
+        };
+        let answers = self.read_round(reading, &rules, &asks, positions).await?;
+        if answers.iter().all(|it| it.edges.is_empty() && !it.is_cut) {
+            return Ok(());
+        }
+        let detaching = Detaching {
+            space: reading.space,
+            requester: self.requester(None)?,
+            targets: targets.iter().copied().collect(),
+            purge: false,
+            deadline: reading.deadline,
+        };
+        self.detach(&detaching, positions).await.map(drop)
     }
 
     /// Detaches memories that are about to be purged, under a request of its own.

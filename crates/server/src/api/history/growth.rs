@@ -13,7 +13,7 @@ use tokio::sync::oneshot;
 
 use super::HistoryRoom;
 use crate::api::base::access::rules::stored_bytes;
-use crate::api::base::access::{Amount, Reservation};
+use crate::api::base::access::{Additions, Amount, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::partition_read::PartitionRead;
 use crate::api::base::reads::{Reading, linearizable};
@@ -45,8 +45,9 @@ impl HistoryRoom {
         let (reading, mut positions) = (linearizable(&forked, deadline), Positions::default());
         let counted = self.gather(&reading, CountQuery::default(), &mut positions);
         let memories = counted.await?.count;
-        self.reserve_planned(parent, Amount { memories, bytes: 0 }, 0)
-            .await
+        let mut added = Additions::default();
+        added.add("", memories, 0);
+        self.reserve_planned(parent, &added).await
     }
 
     /// A job may go on without its call. So the room stays reserved until the result of this is dropped, and the job
@@ -64,11 +65,22 @@ impl HistoryRoom {
         }
         let places = target.space.partitions.iter().zip(specs);
         let parts = places.map(|(place, spec)| self.growth_of_part(target, *place, spec));
-        let (mut added, mut freed) = (Amount::default(), 0);
-        for (more, forgotten) in try_join_all(parts).await? {
-            (added, freed) = (added.plus(more), freed + forgotten);
+        let (mut added, mut total, mut freed) = (Additions::default(), Amount::default(), 0);
+        for page in try_join_all(parts).await?.into_iter().flatten() {
+            total = total.plus(Amount {
+                memories: page.created,
+                bytes: stored_bytes(page.records, page.bytes),
+            });
+            freed += page.forgotten;
+            for (id, memories, bytes) in page.in_scopes {
+                match u64::try_from(memories) {
+                    Ok(memories) => added.add(id.as_str(), memories, stored_bytes(1, bytes)),
+                    Err(_) => added.free(id.as_str()),
+                }
+            }
         }
-        let room = self.reserve_planned(&charged, added, freed).await?;
+        let added = added.with_total(total, freed);
+        let room = self.reserve_planned(&charged, &added).await?;
         let ((ends, ended), mut maps) = (oneshot::channel(), self.router().watch_map());
         let space = target.space.config.space;
         self.router().seams().spawn("merge-room", async move {
@@ -83,23 +95,19 @@ impl HistoryRoom {
         Ok(Some(ends))
     }
 
-    /// With the memories that it forgets.
     async fn growth_of_part(
         &self,
         target: &Reading<'_>,
         place: PartitionRecord,
         spec: &MergeSpec,
-    ) -> Result<(Amount, u64), Failure> {
-        let (mut added, mut freed, mut next) = (Amount::default(), 0, Some(Position::default()));
+    ) -> Result<Vec<MergeGrowth>, Failure> {
+        let (mut pages, mut next) = (Vec::new(), Some(Position::default()));
         while let Some(from) = next {
             let query = MergeGrowthQuery(spec.clone(), from);
             let page = self.read_one(target, place, query).await?.answer;
-            added = added.plus(Amount {
-                memories: page.created,
-                bytes: stored_bytes(page.records, page.bytes),
-            });
-            (freed, next) = (freed + page.forgotten, page.next);
+            next = page.next;
+            pages.push(page);
         }
-        Ok((added, freed))
+        Ok(pages)
     }
 }

@@ -93,7 +93,7 @@ impl HistoryRoom {
             let documents = Vec::from_iter(plan.documents.iter().map(|it| it.id.clone()));
             Box::pin(self.repeat_purges(&target, job.source, &documents)).await?;
         }
-        Ok(())
+        Box::pin(self.follow_merged(&target, &sides, positions)).await
     }
 
     /// If a change has won against a forget, its memory gets the incoming associations that the forget

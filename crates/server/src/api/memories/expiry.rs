@@ -1,24 +1,29 @@
 //! The sweep that removes expired memories through the log.
 //!
-//! Reads hide a memory from its expiry on, so the sweep only frees its space. The leader of each
-//! partition proposes the removals, and each replica checks the time again by the write's stamp.
+//! Reads hide a memory from its expiry on. The leader of each partition removes the associations that point to it and
+//! then proposes its removal, and each replica checks the time again by the write's stamp. A write to the id of an
+//! expired memory does not wait for the sweep, but takes the same steps first.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engram_cluster::control::SpaceRecord;
+use engram_cluster::control::PartitionRecord;
+use engram_cluster::routing::Refusal;
 use engram_core::command::{Op, OpOutcome};
-use engram_core::partition::{Partition, ReadError};
+use engram_core::partition::{Lock, Partition, ReadError};
 use engram_core::types::{MemoryId, SpaceId};
+use serde::{Deserialize, Serialize};
+use tokio::sync::{Mutex, OwnedMutexGuard};
 
 use super::MemoriesRoom;
+use super::consolidate::follow::Touched;
 use super::content::names::is_name;
 use super::pipeline::Repair;
 use crate::api::base::failure::Failure;
-use crate::api::base::reads::linearizable;
+use crate::api::base::partition_read::PartitionRead;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
-use crate::api::base::writes::write_of;
 
 const JOB: &str = "expiry";
 const SWEEP_PERIOD: Duration = Duration::from_secs(1);
@@ -26,7 +31,115 @@ const SWEEP_WAIT: Duration = Duration::from_secs(5);
 /// Expired memories that one log entry removes.
 const EXPIRED_PER_SWEEP_MAX: usize = 1_024;
 
+/// One removal at a time runs in each space. A slower one could otherwise detach the memory that has taken the id.
+#[derive(Default)]
+pub(super) struct Turns(parking_lot::Mutex<BTreeMap<SpaceId, Weak<Mutex<()>>>>);
+
+impl Turns {
+    async fn take(&self, space: SpaceId) -> OwnedMutexGuard<()> {
+        let turn = {
+            let mut turns = self.0.lock();
+            turns.retain(|_, it| it.strong_count() > 0);
+            let turn = turns
+                .get(&space)
+                .and_then(Weak::upgrade)
+                .unwrap_or_default();
+            turns.insert(space, Arc::downgrade(&turn));
+            turn
+        };
+        turn.lock_owned().await
+    }
+}
+
+/// Asks which of some memories are stored, but have expired by this time.
+#[derive(Clone, Serialize, Deserialize)]
+pub(in crate::api) struct ExpiredQuery(Vec<MemoryId>, u64);
+
+impl PartitionRead for ExpiredQuery {
+    fn answer(&self, partition: &Partition) -> Result<Vec<MemoryId>, Refusal> {
+        match partition.has_expired(self.1) {
+            true => Ok(partition.expired_among(&self.0, self.1)?),
+            false => Ok(Vec::new()),
+        }
+    }
+
+    fn awaits(&self, _lock: &Lock) -> bool {
+        false
+    }
+}
+
 impl MemoriesRoom {
+    /// Comes before a write to these ids, so that a new memory has none of the associations of an expired one.
+    pub(super) async fn remove_expired_among(
+        &self,
+        reading: &Reading<'_>,
+        ids: Vec<&MemoryId>,
+    ) -> Result<(), Failure> {
+        if self.expired_among(reading, &ids).await?.is_empty() {
+            return Ok(());
+        }
+        let _turn = self.state.expiries.take(reading.space.config.space).await;
+        let expired = self.expired_among(reading, &ids).await?;
+        for part in expired.chunks(EXPIRED_PER_SWEEP_MAX) {
+            Box::pin(self.release_expired(reading, part)).await?;
+            self.expire(reading, part.to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// Asks only the partitions of which no replica here shows that nothing has expired.
+    async fn expired_among(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[&MemoryId],
+    ) -> Result<Vec<MemoryId>, Failure> {
+        let now_millis = self.router().seams().clock.wall_millis();
+        let mut shares = BTreeMap::<_, Option<(PartitionRecord, ExpiredQuery)>>::new();
+        for id in ids {
+            let place = reading.space.partition_of(id.hash_slot());
+            let share = shares.entry(place.id).or_insert_with(|| {
+                let here = self.router().here().open_partition(place.id);
+                let is_asked = here.is_none_or(|it| it.has_expired(now_millis));
+                is_asked.then(|| (place, ExpiredQuery(Vec::new(), now_millis)))
+            });
+            if let Some((_, query)) = share {
+                query.0.push((*id).clone());
+            }
+        }
+        let reads = Vec::from_iter(shares.into_values().flatten());
+        let positions = &mut Positions::default();
+        Ok(self.read_each(reading, reads, positions).await?.concat())
+    }
+
+    /// Removes the associations that point to expired memories, and their part in semantic memories.
+    async fn release_expired(
+        &self,
+        reading: &Reading<'_>,
+        ids: &[MemoryId],
+    ) -> Result<(), Failure> {
+        let hashes = Vec::from_iter(ids.iter().map(MemoryId::hash));
+        let positions = &mut Positions::default();
+        self.detach_if_needed(reading, &hashes, positions).await?;
+        let touched = Touched::removed(ids.iter().map(MemoryId::to_string));
+        self.follow(reading, touched, positions).await
+    }
+
+    /// Returns how many it has removed.
+    async fn expire(&self, reading: &Reading<'_>, ids: Vec<MemoryId>) -> Result<usize, Failure> {
+        let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
+        let (request, positions) = (
+            (self.requester(None)?, reading.deadline),
+            &mut Positions::default(),
+        );
+        let outcomes = self
+            .write_shares(reading.space, ops, request, positions)
+            .await?;
+        let is_removed = |it: &&OpOutcome| **it == OpOutcome::Forgotten { existed: true };
+        let removed = outcomes.values().filter(is_removed).count();
+        metrics::counter!("engram_memories_expired_total").increment(removed as u64);
+        Ok(removed)
+    }
+
     pub(in crate::api) fn start_expiry(&self) {
         self.job(JOB).every(SWEEP_PERIOD, self.clone(), |it, _| {
             Box::pin(async move {
@@ -36,8 +149,8 @@ impl MemoriesRoom {
         });
     }
 
-    /// Says whether a partition may have more to remove at once. `stalled` collects the spaces whose names cannot be
-    /// removed, so that a round waits for each only once.
+    /// Says whether a partition may have more to remove at once. `stalled` collects the spaces whose sweep has
+    /// failed, so that a round waits for each only once.
     pub(crate) async fn sweep_partitions(&self, stalled: &mut BTreeSet<SpaceId>) -> bool {
         let (here, mut has_more) = (self.router().here(), false);
         let now_millis = self.router().seams().clock.wall_millis();
@@ -47,10 +160,7 @@ impl MemoriesRoom {
             }
             let id = partition.id();
             match self.sweep(partition, now_millis, stalled).await {
-                Ok(removed) => {
-                    metrics::counter!("engram_memories_expired_total").increment(removed as u64);
-                    has_more |= removed == EXPIRED_PER_SWEEP_MAX;
-                }
+                Ok(removed) => has_more |= removed == EXPIRED_PER_SWEEP_MAX,
                 Err(error) => {
                     tracing::debug!(partition = %id, %error, "the expiry sweep failed");
                     self.job(JOB).record_failure();
@@ -68,7 +178,7 @@ impl MemoriesRoom {
     ) -> Result<usize, Failure> {
         let router = self.router();
         let map = router.map();
-        let Some((space, place)) = map.partition(partition.id()) else {
+        let Some((space, _)) = map.partition(partition.id()) else {
             return Ok(0);
         };
         // A restore rebuilds tags and branches with the memories that they had, even if those have expired since.
@@ -81,6 +191,9 @@ impl MemoriesRoom {
         {
             return Ok(0);
         }
+        if stalled.contains(&space.config.space) {
+            return Ok(0);
+        }
         let has_text = space.text.is_some();
         if has_text {
             let due = (now_millis, EXPIRED_PER_SWEEP_MAX);
@@ -89,59 +202,42 @@ impl MemoriesRoom {
         }
         let find = move || {
             let ids = partition.expired(now_millis, EXPIRED_PER_SWEEP_MAX)?;
-            let (mut plain, mut linking, mut names) = (Vec::new(), Vec::new(), BTreeSet::new());
-            for id in ids {
-                let own = match has_text {
-                    true => partition.former_targets(&[id.hash()], is_name)?,
-                    false => Vec::new(),
-                };
-                match own.is_empty() {
-                    true => plain.push(id),
-                    false => linking.push(id),
-                }
-                names.extend(own);
+            let (mut hashes, mut own) =
+                (Vec::from_iter(ids.iter().map(MemoryId::hash)), ids.clone());
+            if partition.own_device()?.is_some() {
+                // The hub may have put the expiry off, so a device gets the rest from there.
+                let mut unsent = partition.sync_versions(&hashes)?;
+                unsent.retain(|(_, _, is_pending)| *is_pending);
+                let unsent = BTreeSet::from_iter(unsent.into_iter().map(|(hash, ..)| hash));
+                own.retain(|id| unsent.contains(&id.hash()));
+                hashes.clear();
             }
-            Ok((plain, linking, names))
+            let names = match has_text {
+                true => partition.former_targets(&hashes, is_name)?,
+                false => Vec::new(),
+            };
+            Ok((ids, own, names))
         };
         let found: Result<_, ReadError> = router.seams().blocking(find).await;
-        let (mut ids, linking, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
-        if !names.is_empty() && !stalled.contains(&space.config.space) {
-            // While another partition is down, the memories that lead to the names wait for a later sweep.
-            match Box::pin(self.forget_names_of_expired(space, &names)).await {
-                Ok(()) => ids.extend(linking),
-                Err(error) => {
-                    tracing::debug!(partition = %place.id, %error, "expired documents wait");
-                    self.job(JOB).record_failure();
-                    stalled.insert(space.config.space);
-                }
+        let (ids, own, names) = found.map_err(|error| Failure::Disk(error.to_string()))?;
+        let reading = linearizable(space, router.deadline(SWEEP_WAIT));
+        let released = async {
+            // First: once the links are gone, not even a purge finds the names.
+            let repair = Repair::of_names(names.iter().map(MemoryId::hash).collect());
+            if !names.is_empty() {
+                self.repair(&reading, repair, &mut Positions::default())
+                    .await?;
             }
-        }
-        if ids.is_empty() {
-            return Ok(0);
-        }
-        let ops = (0..).zip(ids.into_iter().map(Op::Expire)).collect();
-        let write = write_of(self.requester(None)?, ops);
-        let applied = router
-            .write(place, write, router.deadline(SWEEP_WAIT))
-            .await?;
-        let removed =
-            |(_, outcome): &&(u32, OpOutcome)| *outcome == OpOutcome::Forgotten { existed: true };
-        Ok(applied.outcomes.iter().filter(removed).count())
-    }
-
-    /// Comes first: once the links are gone, not even a purge finds the names. A device gets this from its hub,
-    /// which may have put the expiry off.
-    async fn forget_names_of_expired(
-        &self,
-        space: &SpaceRecord,
-        names: &BTreeSet<MemoryId>,
-    ) -> Result<(), Failure> {
-        let reading = linearizable(space, self.router().deadline(SWEEP_WAIT));
-        if !self.device_status(&reading).await?.link.is_empty() {
-            return Ok(());
-        }
-        let repair = Repair::of_names(names.iter().map(MemoryId::hash).collect());
-        let positions = &mut Positions::default();
-        self.repair(&reading, repair, positions).await.map(drop)
+            // A write may have taken one of the ids meanwhile.
+            let turn = self.state.expiries.take(space.config.space).await;
+            let own = Vec::from_iter(&own);
+            let own = self.expired_among(&reading, &own).await?;
+            self.release_expired(&reading, &own).await.map(|()| turn)
+        };
+        // While another partition is down, the memories wait for a later sweep.
+        let _turn =
+            (Box::pin(released).await).inspect_err(|_| stalled.extend([space.config.space]))?;
+        let reading = linearizable(space, router.deadline(SWEEP_WAIT));
+        self.expire(&reading, ids).await
     }
 }

@@ -1,4 +1,4 @@
-//! Forget: removes one memory, its out-edges and, on request, the associations that point to it.
+//! Forget: removes one memory, its associations in both directions, and its part in what was derived from it.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,11 @@ use engram_core::planted;
 use engram_proto::v1;
 
 use super::MemoriesRoom;
+use super::consolidate::follow::Touched;
 use super::documents::Forgotten;
 use super::pipeline::{Chunks, Intent, Repair};
 use super::purge::Spared;
-use crate::api::base::failure::Failure;
+use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::schemas::check_unreserved;
@@ -28,9 +29,8 @@ impl MemoriesRoom {
         if let Some(response) = Box::pin(self.forget_schema_for_0_3(&request, deadline)).await? {
             return Ok(response);
         }
-        check_unreserved(&request.id, [])?;
         let v1::ForgetAndDetachResponse { existed, token, .. } =
-            self.forget_one(request, false, deadline).await?;
+            self.forget_and_detach(request, deadline).await?;
         Ok(v1::ForgetResponse { existed, token })
     }
 
@@ -40,27 +40,49 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<v1::ForgetAndDetachResponse, Failure> {
         check_unreserved(&request.id, [])?;
-        self.forget_one(request, true, deadline).await
+        match request.replay {
+            true => self.forget_record(&request, deadline).await,
+            false => self.forget_one(request, deadline).await,
+        }
+    }
+
+    /// The replayed changes include whatever followed from this one.
+    async fn forget_record(
+        &self,
+        request: &v1::ForgetRequest,
+        deadline: Deadline,
+    ) -> Result<v1::ForgetAndDetachResponse, Failure> {
+        if request.purge {
+            return Err(InputError::Invalid("a replayed forget cannot purge".into()).into());
+        }
+        let space = self.space(&request.space, deadline).await?;
+        let requester = self.requester(request.request.as_ref())?;
+        let op = Op::Forget(input::forget(&request.id, request.expected_version, false)?);
+        let (outcome, token) = self.write_one(&space, requester, op, deadline).await?;
+        Ok(v1::ForgetAndDetachResponse {
+            existed: outcome == OpOutcome::Forgotten { existed: true },
+            detached: 0,
+            token: Some(token),
+        })
     }
 
     /// The memory goes first, so that a compare-and-set that fails changes nothing.
     pub(in crate::api) async fn forget_one(
         &self,
         request: v1::ForgetRequest,
-        detach: bool,
         deadline: Deadline,
     ) -> Result<v1::ForgetAndDetachResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.as_ref())?;
         let purge = request.purge && !(requester.retried && planted!("retried-purge-only-forgets"));
         let forget = input::forget(&request.id, request.expected_version, purge)?;
-        let detaching = self.detaches(detach, purge)?.then(|| Detaching {
+        let detaching = Detaching {
             space: &space,
             requester,
             targets: [forget.id.hash()].into(),
             purge,
             deadline,
-        });
+        };
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let targets = Box::pin(self.targets_of(&reading, &[forget.id.hash()])).await?;
         if purge && forget.expected == Expected::Anything {
@@ -91,9 +113,9 @@ impl MemoriesRoom {
         let repair = Repair::of_chunks(Chunks::Forgotten(Forgotten {
             id: request.id.clone(),
             targets,
-            detach,
             purge,
             newest_millis,
+            ..Forgotten::default()
         }));
         let mut intent = match may_have_marks && !purge {
             true => self.intend(&space, &repair).await,
@@ -103,19 +125,19 @@ impl MemoriesRoom {
         let written = self.write_one(&space, requester, op, deadline).await;
         self.discard_if_refused(&mut intent, written.as_ref().err())
             .await;
-        let (existed, token) = match (written, &detaching) {
-            (Ok((OpOutcome::Forgotten { existed }, token)), _) => (existed, token),
-            (Ok((other, _)), _) => return Err(unfit(&other)),
-            (Err(mismatch @ Failure::Rejected(Rejection::VersionMismatch { .. })), Some(rest)) => {
-                return self.resume_detaching(rest, forget).await?.ok_or(mismatch);
+        let (existed, token) = match written {
+            Ok((OpOutcome::Forgotten { existed }, token)) => (existed, token),
+            Ok((other, _)) => return Err(unfit(&other)),
+            Err(mismatch @ Failure::Rejected(Rejection::VersionMismatch { .. })) => {
+                return (self.resume_detaching(&detaching, forget).await?).ok_or(mismatch);
             }
-            (Err(cause), _) if !branches.is_empty() => {
+            Err(cause) if !branches.is_empty() => {
                 return Err(Failure::Incomplete {
                     what: "the memory was purged from the branches, but maybe not from the space",
                     cause: cause.to_string(),
                 });
             }
-            (Err(failure), _) => return Err(failure),
+            Err(failure) => return Err(failure),
         };
         let mut positions = Positions::from_token(Some(token))?;
         let repaired = self
@@ -138,10 +160,12 @@ impl MemoriesRoom {
                 cause: cause.to_string(),
             })?;
         }
-        let detached = match &detaching {
-            Some(detaching) => self.detach(detaching, &mut positions).await?,
-            None => 0,
-        };
+        let detached = self.detach(&detaching, &mut positions).await;
+        if !purge {
+            let touched = Touched::removed([request.id]);
+            self.follow(&reading, touched, &mut positions).await?;
+        }
+        let detached = detached?;
         Ok(v1::ForgetAndDetachResponse {
             existed,
             detached,

@@ -19,10 +19,11 @@ use engram_proto::v1;
 use futures::future::join_all;
 
 use super::MemoriesRoom;
+use super::consolidate::follow::Touched;
 use super::content::names::without_names;
 use super::documents::{has_marks, is_first_chunk, is_part_of_document};
 use super::list::PageQuery;
-use super::pipeline::{Intent, Repair, by_home};
+use super::pipeline::{Chunks, Intent, Repair, by_home};
 use super::purge::{Spared, derivation_of};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -53,8 +54,6 @@ impl MemoriesRoom {
         }
         let filter = Filter::parse(&request.filter).map_err(InputError::from)?;
         let space = self.space(&request.space, deadline).await?;
-        let detach = self.detaches(request.detach, request.purge)?;
-        let request = v1::ForgetWhereRequest { detach, ..request };
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         let mut progress = Progress::default();
         let mut ended = self.forget_pages(&reading, &request, &mut progress).await;
@@ -131,7 +130,7 @@ impl MemoriesRoom {
                 Box::pin(self.prepare_purge(reading, &ids, &spared)).await?;
                 Box::pin(self.purge_code_facts(reading, &ids, &spared)).await?;
             }
-            if request.detach && !page.memories.is_empty() {
+            if !page.memories.is_empty() {
                 self.detach_listed(reading, request, &hashes, progress)
                     .await?;
             }
@@ -141,8 +140,7 @@ impl MemoriesRoom {
                 true => self.intend(reading.space, &repair).await,
                 false => Intent::default(),
             };
-            self.forget_listed(reading, request, &page.memories, progress)
-                .await?;
+            Box::pin(self.forget_page(reading, request, &page.memories, progress)).await?;
             if request.purge {
                 // Also after, for a consolidation that ran meanwhile. What has replaced a semantic
                 // memory may pass the filter too.
@@ -154,37 +152,80 @@ impl MemoriesRoom {
                 .await?;
             query.after = page.next;
             if page.next.is_none() && !std::mem::take(&mut progress.missed) {
-                if request.purge {
-                    Box::pin(self.purge_episodes_of_scope(reading, request, &spared)).await?;
-                    let former = self.former_memories(reading, &filter, &spared).await?;
-                    Box::pin(self.purge_code_facts(reading, &former, &spared)).await?;
-                    let documents = self.with_parts(reading, former.clone(), progress).await?;
-                    Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await?;
-                    Box::pin(self.purge_former(reading, &former, &spared, Expected::Anything))
-                        .await?;
-                }
-                if request.purge && reading.space.text.is_some() {
-                    // Chunks and names that were removed earlier may have been on any partition.
-                    self.detach_listed(reading, request, &[], progress).await?;
-                }
+                Box::pin(self.forget_past(reading, (request, &filter), progress)).await?;
                 return Ok(true);
             }
         }
         Ok(false)
     }
 
-    /// Semantic memories outside a scope may stand for episodes of it that neither exist nor are in history.
-    async fn purge_episodes_of_scope(
+    /// Forgets the listed memories, and takes them out of their semantic memories.
+    async fn forget_page(
         &self,
         reading: &Reading<'_>,
         request: &v1::ForgetWhereRequest,
-        spared: &Spared,
+        listed: &[v1::Memory],
+        progress: &mut Progress,
     ) -> Result<(), Failure> {
-        let filter = Filter::parse(&request.filter).map_err(InputError::from)?;
-        let Some(scope) = filter.scope().filter(|_| filter.is_whole_scope()) else {
-            return Ok(());
-        };
+        if request.purge {
+            return self.forget_listed(reading, request, listed, progress).await;
+        }
+        let touched = Touched::removed(listed.iter().map(|it| it.id.clone()));
+        // A repetition cannot find the memories that are gone.
+        let mut intent = Intent::default();
+        if reading.space.extensions.was_consolidated && !listed.is_empty() {
+            let repair = Repair::of_chunks(Chunks::Touched(touched.clone()));
+            intent = self.intend(reading.space, &repair).await;
+        }
+        self.forget_listed(reading, request, listed, progress)
+            .await?;
+        self.follow(reading, touched, &mut progress.positions)
+            .await?;
+        self.discard(&mut intent).await;
+        Ok(())
+    }
+
+    /// Follows the last page, for what no listing shows.
+    async fn forget_past(
+        &self,
+        reading: &Reading<'_>,
+        (request, filter): (&v1::ForgetWhereRequest, &str),
+        progress: &mut Progress,
+    ) -> Result<(), Failure> {
+        let (asked, spared) = (Filter::parse(&request.filter), Spared::default());
+        let asked = asked.map_err(InputError::from)?;
+        let episodes = Box::pin(self.episodes_of_scope(reading, &asked)).await?;
+        if !request.purge {
+            let whole = self.space_with_id(reading.space.config.space)?;
+            let whole = Reading::new(&whole, &Freshness::Linearizable, reading.deadline);
+            let touched = Touched::removed(episodes);
+            return self.follow(&whole, touched, &mut progress.positions).await;
+        }
+        Box::pin(self.purge_semantics_of(reading, &episodes, &spared)).await?;
+        let former = self.former_memories(reading, filter, &spared).await?;
+        Box::pin(self.purge_code_facts(reading, &former, &spared)).await?;
+        let documents = self.with_parts(reading, former.clone(), progress).await?;
+        Box::pin(self.purge_parts_of_absent(reading, documents, progress)).await?;
+        Box::pin(self.purge_former(reading, &former, &spared, Expected::Anything)).await?;
+        Box::pin(self.purge_earlier_versions(reading, filter)).await?;
+        // The files may hold versions that history has not kept. Those of chunks and names may be on any partition.
+        let scope = asked.scope().filter(|_| reading.space.text.is_none());
+        let holders = reading.space.clone().narrowed_to(scope);
+        let holders = Reading::new(&holders, &Freshness::Linearizable, reading.deadline);
+        self.detach_listed(&holders, request, &[], progress).await
+    }
+
+    /// If the filter selects a whole scope: its episodes that semantic memories outside it stand for. They may
+    /// neither exist nor be in history.
+    async fn episodes_of_scope(
+        &self,
+        reading: &Reading<'_>,
+        filter: &Filter,
+    ) -> Result<Vec<String>, Failure> {
         let mut episodes = Vec::new();
+        let Some(scope) = filter.scope().filter(|_| filter.is_whole_scope()) else {
+            return Ok(episodes);
+        };
         let mut note = |memory: v1::Memory| {
             let derivation = derivation_of(&memory);
             let sources = derivation.iter().flat_map(|it| it.sources());
@@ -194,14 +235,16 @@ impl MemoriesRoom {
                     .filter(|it| scope.contains(it)),
             );
         };
-        let mixed = format!(
-            "{} and not property.engram.within = {WITHIN_SCOPES:?}",
-            semantic_filter()
-        );
-        self.visit_matches(reading, &mixed, &mut note).await?;
-        self.purge_semantics_of(reading, &episodes, spared)
-            .await
-            .map(drop)
+        let whole = self.space_with_id(reading.space.config.space)?;
+        if whole.config.dimension > 0 {
+            let whole = Reading::new(&whole, &Freshness::Linearizable, reading.deadline);
+            let mixed = format!(
+                "{} and not property.engram.within = {WITHIN_SCOPES:?}",
+                semantic_filter()
+            );
+            self.visit_matches(&whole, &mixed, &mut note).await?;
+        }
+        Ok(episodes)
     }
 
     /// A document goes whole, even if only its first chunk has passed the filter.

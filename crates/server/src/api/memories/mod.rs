@@ -8,7 +8,7 @@ pub(super) mod cypher_values;
 mod departures;
 pub(super) mod documents;
 pub(super) mod duplicates;
-mod expiry;
+pub(super) mod expiry;
 pub(super) mod export;
 pub(super) mod fact_versions;
 mod forget;
@@ -50,6 +50,7 @@ struct State {
     loads: Semaphore,
     consolidations: consolidate::Consolidations,
     intents: OnceLock<pipeline::Intents>,
+    expiries: expiry::Turns,
     /// Repairs that may begin before all others fail.
     #[cfg(all(test, feature = "rocksdb"))]
     repairs_left: std::sync::atomic::AtomicI64,
@@ -62,6 +63,7 @@ impl MemoriesRoom {
             loads: Semaphore::new(load::LOADS_MAX),
             consolidations: Default::default(),
             intents: OnceLock::new(),
+            expiries: Default::default(),
             #[cfg(all(test, feature = "rocksdb"))]
             repairs_left: i64::MAX.into(),
         };

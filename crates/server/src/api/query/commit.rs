@@ -98,9 +98,10 @@ impl QueryRoom {
         let ops = Vec::from_iter((0..).zip(draft.ops));
         let door = Door::Atomic { exempt };
         let staged = self.stage(&space, ops, door, deadline).await?;
+        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
+        let touched = self.before_write(&reading, &staged.ops).await?;
         draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
         let mut repair = staged.repair;
-        let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
         for id in &draft.orphans.documents {
             let mut first = Forgotten::detached(id.to_string());
             first.newest_millis = self.newest_chunk_millis(&reading, &first.id).await?;
@@ -119,8 +120,9 @@ impl QueryRoom {
             .fulfil(&reading, (repair, intent), &mut positions)
             .await
             .and(departed);
-        repaired.map(|()| positions).map_err(|cause| {
-            let what = "the transaction was committed, but the chunks and names of its documents are not up to date";
+        let followed = self.follow(&reading, touched, &mut positions).await;
+        repaired.and(followed).map(|()| positions).map_err(|cause| {
+            let what = "the transaction was committed, but the chunks, names and semantic memories that derive from it are not up to date";
             let cause = cause.to_string();
             QueryFailure::PartlyCommitted { what, cause }.into()
         })

@@ -1,4 +1,4 @@
-//! One side of a sync forgets a memory with `--detach`, and the other edits it: the result is that of a merge.
+//! One side of a sync forgets a memory, and the other edits it: the result is that of a merge.
 
 use engram_core::types::HashSlot;
 use serde_json::{Value, json};
@@ -49,7 +49,7 @@ fn race(
     };
     phone.run(&sync);
     forgets.run(&format!(
-        "forget {space} m --detach\n forget {space} gone\n forget {space} secret --purge"
+        "forget {space} m\n forget {space} gone\n forget {space} secret --purge"
     ));
     edits.run(&format!(
         "update {space} m --content edited\n associate {space} n m --relation r"
@@ -113,14 +113,14 @@ fn a_statement_detaches(hub: &Db) {
     );
 
     // Without a conflict, one push removes them.
-    laptop.run("forget c m --detach\n sync push c");
+    laptop.run("forget c m\n sync push c");
     hub.run("remember c again --id m");
     assert_eq!(evidence(hub, "c"), json!({}));
 }
 
 fn a_purge_brings_nothing_back(hub: &Db) {
     let laptop = create(hub, "p", 3, "--ours");
-    hub.run("forget p m --detach");
+    hub.run("forget p m");
     laptop.run("update p m --content edited");
     hub.answer("forget p m --purge", 1);
     laptop.run("sync all p");
@@ -135,7 +135,7 @@ fn a_purge_brings_nothing_back(hub: &Db) {
 
 fn a_purge_follows_a_detach(hub: &Db) {
     let laptop = create(hub, "q", 3, "--theirs");
-    laptop.run("forget q m --detach");
+    laptop.run("forget q m");
     laptop.answer("forget q m --purge", 1);
     hub.run("update q m --content edited");
     laptop.run("sync all q");
@@ -159,7 +159,7 @@ fn a_long_pull_keeps_them(hub: &Db) {
         lines += &format!("{}\n", Value::from_iter([("id", id)]));
     }
     hub.write("filler.jsonl", lines);
-    hub.run("import l --memories filler.jsonl\n forget l m --detach");
+    hub.run("import l --memories filler.jsonl\n forget l m");
     laptop.run("update l m --content edited\n sync pull l\n sync push l");
     assert_eq!(evidence(hub, "l"), whole);
 }

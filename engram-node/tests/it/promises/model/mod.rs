@@ -10,6 +10,7 @@ macro_rules! fail {
     };
 }
 
+mod consolidation;
 mod nodes;
 mod oracle;
 mod past;

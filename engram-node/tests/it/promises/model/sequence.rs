@@ -24,8 +24,6 @@ const CYPHER_SEED_MIN: u64 = 1_600;
 const SYNCS_MAX: usize = 3;
 /// Makes a section longer than half a chunk, so that each is a chunk of its own.
 const FILLER_WORDS: usize = 150;
-/// The notes whose forgets also remove the associations to them.
-const DETACHED_NOTES: [&str; 4] = ["n1", "n2", "n3", "n5"];
 
 /// What a phase asks of each sequence.
 #[derive(Clone, Copy, Debug)]
@@ -168,6 +166,7 @@ impl Sequence {
                 Box::pin(self.pack(nodes)).await?;
                 Box::pin(super::past::check(nodes, self.seed)).await?;
                 Box::pin(super::relationships::check(nodes, self.seed, &mut self.log)).await?;
+                Box::pin(super::consolidation::play(nodes, self.seed, &mut self.log)).await?;
             }
         }
         Ok(())
@@ -533,23 +532,12 @@ impl Sequence {
     }
 
     async fn forget(&mut self, nodes: &Nodes, at: Place, id: &str) -> Checked {
-        let mut has_detached = self.by_cypher(nodes, at, statements::delete(id)).await?;
-        if !has_detached && DETACHED_NOTES.contains(&id) {
-            let request = v1::ForgetRequest {
-                id: id.into(),
-                ..Default::default()
-            };
-            self.space(nodes, at).forget_and_detach(request).await?;
-            has_detached = true;
-        }
-        if has_detached {
-            let state = &self.states[&at];
-            let is_detached = |it: &&Edge| it.to == id && it.relation == RELATION;
-            for edge in state.edges.keys().filter(is_detached) {
-                (self.oracle).record(at, &edge.from, Change::Detach(id.to_owned()));
-            }
-        } else {
+        if !self.by_cypher(nodes, at, statements::delete(id)).await? {
             self.space(nodes, at).forget(id).await?;
+        }
+        let is_detached = |it: &&Edge| it.to == id && it.relation == RELATION;
+        for edge in self.states[&at].edges.keys().filter(is_detached) {
+            (self.oracle).record(at, &edge.from, Change::Detach(id.to_owned()));
         }
         let version = Change::Version(Markers::new());
         self.acknowledged(nodes, at, id, version).await

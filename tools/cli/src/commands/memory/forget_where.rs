@@ -80,7 +80,6 @@ pub(super) async fn run(
     let request = v1::ForgetWhereRequest {
         filter: filter.to_owned(),
         purge: args.purge,
-        detach: args.detach,
         ..Default::default()
     };
     let (mut forgotten, mut detached) = (0, 0);
@@ -108,10 +107,7 @@ pub(super) async fn run(
             break;
         }
     }
-    let purge = match Purge::of(args, &space).await? {
-        Purge::Started if forgotten == 0 => Purge::NotAsked,
-        purge => purge,
-    };
+    let purge = Purge::of(args, &space).await?;
     if let Some(restoring) = abandoned {
         restoring.finish(&args.space).await?;
     }

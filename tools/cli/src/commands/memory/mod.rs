@@ -113,12 +113,9 @@ pub struct ForgetArgs {
     #[arg(long, value_name = "VERSION")]
     pub expected_version: Option<u64>,
     /// Also erase it from the files of every replica, but not from backups; --wait or
-    /// `engram space describe` shows when the purge is complete. Implies --detach
+    /// `engram space describe` shows when the purge is complete
     #[arg(long)]
     pub purge: bool,
-    /// Also remove the associations that point to it; after a failure, run the command again
-    #[arg(long)]
-    pub detach: bool,
 }
 
 fn parse_edge(text: &str) -> Result<(String, String), String> {
@@ -314,29 +311,22 @@ pub async fn forget(args: &ForgetArgs, client_args: &ClientArgs) -> Result<Exit,
         ..Default::default()
     };
     let space = client_args.connect()?.space(&args.space);
-    let (existed, detached) = if args.detach {
-        let answer = space.forget_and_detach(request).await?;
-        (answer.existed, Some(answer.detached))
-    } else {
-        (space.forget_with(request).await?.existed, None)
-    };
+    let v1::ForgetAndDetachResponse {
+        existed, detached, ..
+    } = space.forget_and_detach(request).await?;
     let purge = Purge::of(args, &space).await?;
-    let mut value = json!({ "id": args.id, "existed": existed, "purging": purge.goes_on() });
-    if let Some(detached) = detached {
-        value["detached"] = detached.into();
-    }
+    let value = json!({ "id": args.id, "existed": existed, "detached": detached, "purging": purge.goes_on() });
     client_args.output.print(&value, || {
         let mut forgot = match existed {
             true => format!("forgot {}", escape(&args.id)),
             false => format!("{}: no such memory", escape(&args.id)),
         };
-        if let Some(detached) = detached {
+        if detached > 0 {
             forgot = format!("{forgot}\nincoming associations removed: {detached}");
         }
         forgot + &purge.text(&args.space)
     })?;
-    let has_removed = existed || detached.is_some_and(|count| count > 0);
-    Ok(purge.exit(Exit::answer(has_removed)))
+    Ok(purge.exit(Exit::answer(existed || detached > 0)))
 }
 
 /// Memories as rows.

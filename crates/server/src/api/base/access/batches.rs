@@ -6,7 +6,7 @@ use futures::stream;
 use prost::Message as _;
 use tonic::{Status, Streaming};
 
-use super::{AccessFailure, Principal, Reservation, rules};
+use super::{AccessFailure, Additions, Principal, Reservation, rules};
 use crate::api::Answers;
 use crate::api::base::{Base, scopes};
 
@@ -45,7 +45,7 @@ impl Base {
         principal: Principal,
         parts: Streaming<v1::BulkLoadPart>,
     ) -> Answers<v1::BulkLoadPart> {
-        let so_far = None::<(String, u64, u64, Option<Reservation>)>;
+        let so_far = None::<(String, u64, u64, Additions, Option<Reservation>)>;
         let start = (self.clone(), principal, parts, so_far);
         Box::pin(stream::try_unfold(
             start,
@@ -56,15 +56,18 @@ impl Base {
                 if so_far.is_some() {
                     services.pace(&principal).await;
                 }
-                let (space, memories, bytes, _) =
-                    so_far.unwrap_or_else(|| (part.space.clone(), 0, 0, None));
+                let (space, memories, bytes, mut added, _) = so_far
+                    .unwrap_or_else(|| (part.space.clone(), 0, 0, Additions::default(), None));
                 if split_space(&space).1.is_some() {
                     return Err(services.status(&scopes::takes_no_scope().into()));
                 }
                 let memories = memories + part.memories.len() as u64;
                 let records = part.memories.len() + part.edges.len();
                 let bytes = bytes + rules::stored_bytes(records, part.encoded_len());
-                let need = rules::bulk_load(&space, (memories, bytes), part.last);
+                rules::add_each(&mut added, &part.memories, |it| &it.id, 1);
+                rules::add_each(&mut added, &part.edges, |it| &it.from, 0);
+                let scopes = part.last.then(|| std::mem::take(&mut added));
+                let need = rules::bulk_load(&space, (memories, bytes), scopes);
                 let room = services.authorize(&principal, need).await?.admitted();
                 Ok(Some((
                     part,
@@ -72,7 +75,7 @@ impl Base {
                         services,
                         principal,
                         parts,
-                        Some((space, memories, bytes, room)),
+                        Some((space, memories, bytes, added, room)),
                     ),
                 )))
             },

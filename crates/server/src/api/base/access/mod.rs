@@ -44,6 +44,7 @@ use self::principal::Identity;
 pub(crate) use self::principal::Principal;
 use self::quotas::Meters;
 use self::rules::{Effect, Need, Reach};
+pub(crate) use self::scope_quotas::Additions;
 pub(in crate::api) use self::scope_quotas::ScopeUsage;
 use self::steward::Loans;
 pub(crate) use self::steward::{Reservation, TellSteward};

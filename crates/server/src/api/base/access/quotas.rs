@@ -11,21 +11,23 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::tenancy::{Quota, TenancyChange, root_space};
 use engram_cluster::routing::{CHUNK_RECORDS_MAX, Deadline};
 use engram_core::command::Op;
-use engram_core::device_sync::{Model, Push, SyncCommand};
+use engram_core::device_sync::{MemoryState, Model, Push, SyncCommand};
 use engram_core::limits::CONTENT_BYTES_MAX;
 use engram_core::scope::{Scope, split_space};
-use engram_core::types::Release;
+use engram_core::types::{MemoryId, Release};
 use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
-use engram_proto::v1;
+use engram_proto::{log, v1};
 use futures::future::OptionFuture;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
+use prost::Message as _;
 
 use super::AccessFailure;
 use super::keys::{can_begin_space_name, invalid};
 use super::meter::{Amount, Estimate, MEASURE_PAUSE, QUOTA_WAIT, Room, SharedMeter, Unit, Verdict};
 use super::rules::{Growth, Need, stored_bytes};
-use super::scope_quotas::{quota_in, quotas_over};
+use super::scope_quotas::{Additions, Share, has_quota_over, quota_in};
 use super::steward::{Claim, Held, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::reads::linearizable;
@@ -48,6 +50,9 @@ const PLANNED_GROWTH_FACTOR: u64 = 4;
 const BRANCH_FORGETS_FACTOR: u64 = 2;
 /// A text may become a chunk or a name for so many of its bytes.
 const TEXT_BYTES_PER_MEMORY: u64 = 128;
+
+/// The quotas of scopes that one write asks at a time.
+const CLAIMS_AT_ONCE: usize = 32;
 
 /// With so many meters, or twice as many as were last in use, a node forgets the others.
 const METERS_KEPT: usize = 1_024;
@@ -80,36 +85,56 @@ impl Meters {
     }
 }
 
+/// Notes the memories that a sync stores.
+fn add_states<'a>(added: &mut Additions, states: impl Iterator<Item = &'a MemoryState>) {
+    for state in states {
+        if let Some(id) = state.id() {
+            added.add(id.as_str(), 1, state.bytes() as u64);
+        }
+    }
+}
+
 /// A page of a push that only removes is allowed over quota.
-fn growth_of_push(record: &[u8]) -> Amount {
+fn growth_of_push(record: &[u8]) -> Additions {
+    let mut added = Additions::default();
     let Ok((_, push)) = decode_record::<(Model, Push)>(record) else {
-        return Amount::default();
+        return added;
     };
-    let written = push.memories.iter().filter(|it| it.state.image.is_some());
-    let memories = written.count() as u64;
-    match memories > 0 || push.edges.iter().any(|it| it.addition.is_some()) {
-        true => Amount {
-            memories,
-            bytes: record.len() as u64,
-        },
-        false => Amount::default(),
+    add_states(&mut added, push.memories.iter().map(|it| &it.state));
+    for op in &push.edges {
+        if let Some(addition) = &op.addition {
+            let source = addition.from.as_ref().map_or("", MemoryId::as_str);
+            added.add(source, 0, op.bytes() as u64);
+        }
+    }
+    match added.total.added == Amount::default() {
+        true => added,
+        false => with_bytes_of(record, added),
     }
 }
 
 /// A record that does not decode is refused later, with its cause.
-fn growth_of_device(record: &[u8]) -> Amount {
-    let command = decode_record::<SyncCommand>(record).ok();
-    let states = command.iter().flat_map(SyncCommand::states);
-    Amount {
-        memories: states.filter(|it| it.image.is_some()).count() as u64,
+fn growth_of_device(record: &[u8]) -> Additions {
+    let (command, mut added) = (
+        decode_record::<SyncCommand>(record).ok(),
+        Additions::default(),
+    );
+    add_states(&mut added, command.iter().flat_map(SyncCommand::states));
+    with_bytes_of(record, added)
+}
+
+fn with_bytes_of(record: &[u8], added: Additions) -> Additions {
+    let total = Amount {
         bytes: record.len() as u64,
-    }
+        ..added.total.added
+    };
+    added.with_total(total, 0)
 }
 
 impl Need<'_> {
     /// Whether it is a push that only removes. It decodes the whole record.
     pub(super) fn pushes_only_removals(&self) -> bool {
-        let removes = |record| growth_of_push(record) == Amount::default();
+        let removes = |record| growth_of_push(record).total.added == Amount::default();
         matches!(self.effect, super::rules::Effect::Write(Growth::Push(record)) if removes(record))
     }
 }
@@ -186,9 +211,9 @@ impl Base {
         quota_in(&self.router().map().tenancy, space)
     }
 
-    fn quotas_of(&self, space: &SpaceRecord) -> Vec<(String, Quota)> {
+    fn quotas_of(&self, space: &SpaceRecord, added: &Additions) -> Vec<(String, Quota, Share)> {
         let scope = space.scope().map(Scope::name);
-        quotas_over(&self.router().map().tenancy, space.root_name(), scope)
+        added.quotas(&self.router().map().tenancy, space.root_name(), scope)
     }
 
     /// Admits a write, and holds its room for as long as the reservation lives.
@@ -200,100 +225,105 @@ impl Base {
     ) -> Result<Option<Reservation>, Failure> {
         // The operation refuses the name of a scope that is not valid.
         let scope = need.scope.filter(|it| Scope::new(it).is_ok());
-        let quotas = quotas_over(&self.router().map().tenancy, root_space(revision), scope);
-        let likely = match growth {
-            _ if quotas.is_empty() => return Ok(None),
-            Growth::None => Amount::default(),
+        let (map, space) = (self.router().map(), root_space(revision));
+        if !has_quota_over(&map.tenancy, space, scope) {
+            return Ok(None);
+        }
+        let of_request =
+            |memories, bytes| (need.added.clone()).with_total(Amount { memories, bytes }, 0);
+        let added = match growth {
+            Growth::None => return Ok(None),
             Growth::Known { memories, bytes } | Growth::Preview { memories, bytes } => {
-                Amount { memories, bytes }
+                of_request(memories, bytes)
             }
             Growth::Push(record) => growth_of_push(record),
             Growth::Device(record) => growth_of_device(record),
             Growth::Chunk(chunk) => Box::pin(self.growth_of_chunk(revision, chunk)).await,
-            Growth::Inherited => Amount {
-                memories: 0,
-                bytes: quotas.iter().any(|it| it.1.bytes > 0).into(),
-            },
+            Growth::Inherited => of_request(0, 1),
         };
-        if likely == Amount::default() {
-            return Ok(None);
+        let (mut quotas, mut factor) = (added.quotas(&map.tenancy, space, scope), 1);
+        if matches!(growth, Growth::Inherited) {
+            quotas.retain(|(_, quota, _)| quota.bytes > 0);
+            factor = BRANCH_FORGETS_FACTOR;
         }
-        let estimate = self.estimate(revision, need, likely);
-        let (held, factor) = match growth {
-            Growth::Preview { .. } => (Estimate::default(), 1),
-            Growth::Inherited => (estimate, BRANCH_FORGETS_FACTOR),
-            _ => (estimate, 1),
-        };
-        let claims = quotas
-            .iter()
-            .map(|(name, quota)| Claim::new(name, *quota, estimate.likely, held));
-        Box::pin(self.reserve(claims.collect(), factor))
-            .await
-            .map(Some)
+        let claims = quotas.iter().map(|(name, quota, share)| {
+            let estimate = self.estimate(revision, need, share.added);
+            let held = match growth {
+                Growth::Preview { .. } => Estimate::default(),
+                _ => estimate,
+            };
+            Claim::new(name, *quota, estimate.likely, held)
+        });
+        let claims = Vec::from_iter(claims);
+        Box::pin(self.reserve(claims, factor)).await.map(Some)
     }
 
     /// Whether an operation has to work out what it adds, for [`Self::reserve_planned`].
     pub(in crate::api) fn has_quota(&self, space: &SpaceRecord) -> bool {
-        !self.quotas_of(space).is_empty()
+        let scope = space.scope().map(Scope::name);
+        has_quota_over(&self.router().map().tenancy, space.root_name(), scope)
     }
 
-    /// Holds room for an operation whose request does not tell what it adds. It also removes `freed` memories, but
-    /// maybe only afterwards. The call must hold no other room, or it would wait for itself.
+    /// Holds room for an operation whose request does not tell what it adds. The call must hold no other room, or it
+    /// would wait for itself.
     pub(in crate::api) async fn reserve_planned(
         &self,
         space: &SpaceRecord,
-        added: Amount,
-        freed: u64,
+        added: &Additions,
     ) -> Result<Option<Reservation>, Failure> {
-        let quotas = self.quotas_of(space);
-        if quotas.is_empty() || added == Amount::default() {
-            return Ok(None);
-        }
-        let checked = Amount {
-            memories: added.memories.saturating_sub(freed),
-            ..added
-        };
-        let held = Estimate {
-            likely: added,
-            possible: Amount {
-                bytes: added.bytes.saturating_mul(PLANNED_GROWTH_FACTOR),
+        let mut claims = Vec::new();
+        for (name, quota, Share { added, freed }) in self.quotas_of(space, added) {
+            let checked = Amount {
+                memories: added.memories.saturating_sub(freed),
                 ..added
-            },
-        };
-        let claims = quotas
-            .iter()
-            .map(|(name, quota)| Claim::new(name, *quota, checked, held));
-        Box::pin(self.reserve(claims.collect(), 1)).await.map(Some)
+            };
+            let held = Estimate {
+                likely: added,
+                possible: Amount {
+                    bytes: added.bytes.saturating_mul(PLANNED_GROWTH_FACTOR),
+                    ..added
+                },
+            };
+            claims.push(Claim::new(&name, quota, checked, held));
+        }
+        Box::pin(self.reserve(claims, 1)).await.map(Some)
     }
 
     /// Holds room for the memories that an admitted write derives.
     pub(in crate::api) async fn reserve_more(
         &self,
         space: &SpaceRecord,
-        memories: u64,
+        added: &Additions,
     ) -> Result<Reservation, Failure> {
-        let likely = Amount { memories, bytes: 0 };
-        let held = Estimate {
-            likely,
-            possible: likely,
-        };
-        let claims = self
-            .quotas_of(space)
-            .into_iter()
-            .map(|(name, quota)| Claim {
+        let mut claims = Vec::new();
+        for (name, quota, Share { added: likely, .. }) in self.quotas_of(space, added) {
+            let held = Estimate {
+                likely,
+                possible: likely,
+            };
+            claims.push(Claim {
                 is_more: true,
                 ..Claim::new(&name, quota, likely, held)
             });
-        Box::pin(self.reserve(claims.collect(), 1)).await
+        }
+        Box::pin(self.reserve(claims, 1)).await
     }
 
-    /// `factor` raises the limits of bytes.
-    async fn reserve(&self, claims: Vec<Claim>, factor: u64) -> Result<Reservation, Failure> {
-        let mut reservation = Reservation::default();
+    /// `factor` raises the limits of bytes. The last claim comes after the others, so that all writes take the room of
+    /// their space in the same order.
+    async fn reserve(&self, mut claims: Vec<Claim>, factor: u64) -> Result<Reservation, Failure> {
+        let (last, mut asked) = (claims.pop(), Vec::new());
         for claim in claims {
-            reservation.0.push(self.reserve_one(claim, factor).await?);
+            asked.push(self.reserve_one(claim, factor));
         }
-        Ok(reservation)
+        let mut held: Vec<Held> = stream::iter(asked)
+            .buffered(CLAIMS_AT_ONCE)
+            .try_collect()
+            .await?;
+        if let Some(claim) = last {
+            held.push(self.reserve_one(claim, factor).await?);
+        }
+        Ok(Reservation(held))
     }
 
     async fn reserve_one(&self, mut claim: Claim, factor: u64) -> Result<Held, Failure> {
@@ -341,7 +371,7 @@ impl Base {
 
     /// A restore leaves the memories alone that exist, and may send them again. A chunk that does not decode is
     /// refused later, with its cause.
-    async fn growth_of_chunk(&self, revision: &str, chunk: &[u8]) -> Amount {
+    async fn growth_of_chunk(&self, revision: &str, chunk: &[u8]) -> Additions {
         let ops = decode_chunk(chunk, CHUNK_RECORDS_MAX).unwrap_or_default();
         let restored = |op: &Op| match op {
             Op::RestoreMemory(it) | Op::RestoreText(it, _) => Some(it.memory.id.to_string()),
@@ -356,19 +386,22 @@ impl Base {
             );
             existing = (self.existing(&reading, ids, positions).await).unwrap_or_default();
         }
-        let (mut new, mut memories) = (ChunkBuilder::default(), 0);
+        let (mut new, mut added) = (ChunkBuilder::default(), Additions::default());
         for op in ops
             .iter()
             .filter(|op| restored(op).is_none_or(|id| !existing.contains(&id)))
         {
             new.push(op);
-            memories += u64::from(op.memory().is_some());
+            let id = op.memory_or_slot().map_or("", MemoryId::as_str);
+            let bytes = stored_bytes(1, log::op::Op::from(op).encoded_len());
+            added.add(id, op.memory().is_some().into(), bytes);
         }
         let bytes = match new.records() {
             0 => 0,
             records => stored_bytes(records, new.finish().len()),
         };
-        Amount { memories, bytes }
+        let memories = added.total.added.memories;
+        added.with_total(Amount { memories, bytes }, 0)
     }
 
     fn estimate(&self, revision: &str, need: &Need<'_>, mut likely: Amount) -> Estimate {

@@ -6,14 +6,14 @@
 use engram_cluster::control::history::BRANCH_SEPARATOR;
 use engram_core::command::Op;
 use engram_core::device_sync::{DeviceId, Model};
-use engram_core::scope::split_space as split_scope;
-use engram_core::transaction::EdgeEdit;
+use engram_core::scope::{split_id, split_space as split_scope};
+use engram_core::transaction::{EdgeEdit, is_schema_id};
 use engram_core::types::EdgeKey;
 use engram_proto::v1::*;
 use prost::Message;
 
 use super::embedders::Texts;
-use super::quoted;
+use super::{Additions, quoted};
 use crate::api::operations;
 use crate::security::Role;
 
@@ -24,6 +24,8 @@ pub(crate) struct Need<'a> {
     /// As the request names it, unchecked.
     pub scope: Option<&'a str>,
     pub(super) effect: Effect<'a>,
+    /// Says which scopes the ids of the request are in, and what each gains.
+    pub(super) added: Additions,
     pub(super) device: Option<DeviceId>,
     pub(super) texts: Texts<'a>,
     /// Memories of which it may copy the whole into history, however little it changes.
@@ -80,6 +82,7 @@ impl<'a> Need<'a> {
             reach,
             scope: None,
             effect,
+            added: Additions::default(),
             device: None,
             texts: Texts::default(),
             updates: 0,
@@ -112,6 +115,24 @@ impl<'a> Need<'a> {
     /// An administrative change that needs disk space.
     fn building(self, builds: bool) -> Self {
         Self { builds, ..self }
+    }
+
+    /// All that it adds belongs to this memory.
+    fn at(mut self, id: &str) -> Self {
+        if let Effect::Write(Growth::Known { memories, bytes }) = self.effect {
+            self.added.add(id, memories, bytes);
+        }
+        self
+    }
+
+    fn at_source(self, edge: Option<&EdgeRef>) -> Self {
+        self.at(edge.map_or("", |it| &it.from))
+    }
+
+    /// Each of the `items` belongs to the memory with its id, and adds so many `memories`.
+    fn at_each<T: Message>(mut self, items: &[T], id: fn(&T) -> &str, memories: u64) -> Self {
+        add_each(&mut self.added, items, id, memories);
+        self
     }
 
     /// See [`Growth::Preview`].
@@ -251,6 +272,17 @@ pub(crate) fn stored_bytes(records: usize, request_bytes: usize) -> u64 {
     (request_bytes + records * RECORD_OVERHEAD_BYTES) as u64
 }
 
+pub(super) fn add_each<T: Message>(
+    added: &mut Additions,
+    items: &[T],
+    id: fn(&T) -> &str,
+    memories: u64,
+) {
+    for item in items.iter().filter(|it| split_id(id(it)).0.is_some()) {
+        added.add(id(item), memories, stored_bytes(1, item.encoded_len()));
+    }
+}
+
 fn adds<'a>(space: &'a str, memories: usize, request: &impl Message) -> Need<'a> {
     adds_records(space, (memories, 0), request)
 }
@@ -350,10 +382,10 @@ pub(crate) fn commits<'a, 'o>(
 ) -> Need<'a> {
     let (mut memories, mut rewritten, mut forgotten) = (0, 0, 0);
     let (mut records, mut bytes) = (0, 0);
-    let mut texts = Texts::default();
+    let (mut texts, mut added) = (Texts::default(), Additions::default());
     for op in ops {
         match op {
-            Op::Remember(it) if engram_core::transaction::is_schema_id(it.id.as_str()) => {}
+            Op::Remember(it) if is_schema_id(it.id.as_str()) => {}
             Op::Remember(it) => {
                 memories += 1;
                 texts = texts.with(&it.content, it.embedding.is_none());
@@ -369,7 +401,12 @@ pub(crate) fn commits<'a, 'o>(
             }
             _ => {}
         }
-        (records, bytes) = (records + 1, bytes + bytes_of(op));
+        let size = bytes_of(op);
+        (records, bytes) = (records + 1, bytes + size);
+        if let Ok(id) = op.memory_or_slot() {
+            let is_new = op.memory().is_some() && !is_schema_id(id.as_str());
+            added.add(id.as_str(), is_new.into(), stored_bytes(1, size));
+        }
     }
     for (_, edit) in edges {
         if let EdgeEdit::Properties(_) = edit {
@@ -385,7 +422,12 @@ pub(crate) fn commits<'a, 'o>(
         )
         .rewriting(rewritten),
     };
-    Need { texts, ..need }.named("commit")
+    Need {
+        added,
+        texts,
+        ..need
+    }
+    .named("commit")
 }
 
 pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
@@ -395,6 +437,8 @@ pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
             (batch.memories.len(), batch.edges.len()),
             batch,
         )
+        .at_each(&batch.memories, |it| &it.id, 1)
+        .at_each(&batch.edges, |it| &it.from, 0)
         .remembering(&batch.memories),
         false => {
             let effect = Effect::Write(Growth::Chunk(&batch.chunk));
@@ -405,14 +449,19 @@ pub(super) fn import(batch: &ImportBatch) -> Need<'_> {
 }
 
 /// A load stores nothing before its last part, so each part is checked with the totals so far, and the last holds them.
-pub(super) fn bulk_load(space: &str, (memories, bytes): (u64, u64), is_last: bool) -> Need<'_> {
-    let growth = match is_last {
-        true => Growth::Known { memories, bytes },
-        false => Growth::Preview { memories, bytes },
+/// The scopes are checked only with the last part, which brings their totals.
+pub(super) fn bulk_load(
+    space: &str,
+    (memories, bytes): (u64, u64),
+    scopes: Option<Additions>,
+) -> Need<'_> {
+    let growth = match scopes {
+        Some(_) => Growth::Known { memories, bytes },
+        None => Growth::Preview { memories, bytes },
     };
-    Need::new(Reach::Space(space), Effect::Write(growth))
-        .storing_texts()
-        .named("bulk_load")
+    let need = Need::new(Reach::Space(space), Effect::Write(growth));
+    let added = scopes.unwrap_or_default();
+    Need { added, ..need }.storing_texts().named("bulk_load")
 }
 
 /// The rule of a call on a pipeline.

@@ -1,10 +1,12 @@
 //! The quotas of scopes. They are stored as those of spaces are, under `SPACE{SCOPE}`, and the default under `SPACE{*}`.
 
+use std::collections::BTreeMap;
+
 use engram_cluster::control::tenancy::{Quota, Tenancy};
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::filter::Filter;
 use engram_core::partition::{Lock, Partition};
-use engram_core::scope::{Scope, split_space};
+use engram_core::scope::{Scope, split_id, split_space};
 use serde::{Deserialize, Serialize};
 
 use super::meter::Amount;
@@ -30,21 +32,83 @@ pub(super) fn quota_in(tenancy: &Tenancy, name: &str) -> Quota {
     quota
 }
 
-/// The quotas that a write has to fit, with their names: that of its scope, then that of its space.
-pub(super) fn quotas_over(
-    tenancy: &Tenancy,
-    space: &str,
-    scope: Option<&str>,
-) -> Vec<(String, Quota)> {
+/// Whether a write to a space, or to one of its scopes, may meet a quota.
+pub(super) fn has_quota_over(tenancy: &Tenancy, space: &str, scope: Option<&str>) -> bool {
     if tenancy.quotas.is_empty() {
-        return Vec::new();
+        return false;
     }
-    let names = scope.map(|it| format!("{space}{{{it}}}")).into_iter();
-    let quotas = names.chain([space.to_owned()]).map(|name| {
-        let quota = quota_in(tenancy, &name);
-        (name, quota)
-    });
-    quotas.filter(|it| it.1 != Quota::default()).collect()
+    let is_set = |name: &str| quota_in(tenancy, name) != Quota::default();
+    let start = format!("{space}{{");
+    let of_scopes = tenancy.quotas.range(start.clone()..).map(|(name, _)| name);
+    let mut of_scopes = of_scopes.take_while(|name| name.starts_with(&start));
+    is_set(space)
+        || match scope {
+            Some(scope) => is_set(&format!("{start}{scope}}}")),
+            None => of_scopes.any(|name| is_set(name)),
+        }
+}
+
+/// What a write adds to one quota.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Share {
+    pub added: Amount,
+    /// Memories that it also removes, but maybe only afterwards.
+    pub freed: u64,
+}
+
+/// What a write adds to its space, and to each scope that its ids are in.
+#[derive(Clone, Default)]
+pub(crate) struct Additions {
+    pub(super) total: Share,
+    scopes: BTreeMap<String, Share>,
+}
+
+impl Additions {
+    fn change(&mut self, id: &str, change: impl Fn(&mut Share)) {
+        change(&mut self.total);
+        if let Some(scope) = split_id(id).0 {
+            change(self.scopes.entry(scope.to_owned()).or_default());
+        }
+    }
+
+    /// `id` is the stored id of the memory, or of the source of the association. An empty one stands for no scope.
+    pub fn add(&mut self, id: &str, memories: u64, bytes: u64) {
+        self.change(id, |it| {
+            it.added = it.added.plus(Amount { memories, bytes })
+        });
+    }
+
+    pub fn free(&mut self, id: &str) {
+        self.change(id, |it| it.freed += 1);
+    }
+
+    /// Replaces the sums for the whole space, if those were worked out apart.
+    pub fn with_total(self, added: Amount, freed: u64) -> Self {
+        let total = Share { added, freed };
+        Self { total, ..self }
+    }
+
+    /// The quotas that the write has to fit, with their names: those of its scopes, then that of its space. All that a
+    /// call in a scope adds goes to that scope.
+    pub(super) fn quotas(
+        &self,
+        tenancy: &Tenancy,
+        space: &str,
+        scope: Option<&str>,
+    ) -> Vec<(String, Quota, Share)> {
+        let scopes = self.scopes.iter().map(|(name, it)| (name.as_str(), *it));
+        let scopes = scopes.filter(|(name, _)| scope.is_none() && Scope::new(name).is_ok());
+        let scopes = scopes.chain(scope.map(|name| (name, self.total)));
+        let named = scopes.map(|(name, it)| (format!("{space}{{{name}}}"), it));
+        let named = named.chain([(space.to_owned(), self.total)]);
+        let quotas = named.map(|(name, share)| {
+            let quota = quota_in(tenancy, &name);
+            (name, quota, share)
+        });
+        let is_due =
+            |it: &(_, Quota, Share)| it.1 != Quota::default() && it.2.added != Amount::default();
+        quotas.filter(is_due).collect()
+    }
 }
 
 /// Unlike a partition, a scope keeps no sum of its bytes, so measuring those reads all its records.

@@ -116,7 +116,7 @@ ids! {
     ChatMessage { id }
     ConsolidateEvent { groups, forgotten, report }
     ConsolidatedGroup { id, episodes }
-    ConsolidationReport { unused_summaries }
+    ConsolidationReport { unused_summaries, across_scopes }
     DiffBatch { differences }
     Difference { base_memory, target_memory, base_edge, target_edge }
     Document { id }

@@ -33,7 +33,7 @@ impl HistoryRoom {
                         purge: true,
                         ..v1::ForgetRequest::default()
                     };
-                    Box::pin(self.forget_one(request, false, reading.deadline)).await?;
+                    Box::pin(self.forget_one(request, reading.deadline)).await?;
                 }
             }
             Box::pin(self.purge_unnamed_in_branches(&reading, purges)).await?;

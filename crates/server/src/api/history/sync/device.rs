@@ -172,6 +172,8 @@ impl HistoryRoom {
         Box::pin(self.screen_received(&reading, &mut memories)).await?;
         Box::pin(self.contest_incoming(&reading, &memories)).await?;
         let dropped = Box::pin(self.dropped_by(&reading, &memories)).await?;
+        let arriving = self.arriving_semantics(&reading, memories.iter().collect(), None);
+        let arriving = Box::pin(arriving).await?;
         let mut decided = Box::pin(self.contested(&reading, &memories)).await?;
         let mut intent = self.intend(space, &decided).await;
         // The intent has only what is safe if no conflict is decided. The call will know that one was.
@@ -210,6 +212,8 @@ impl HistoryRoom {
             cause: cause.to_string(),
         })?;
         self.repair_synced(&reading, lost_links).await?;
+        // They count as merged, so that the sync pushes them.
+        received.merged += Box::pin(self.follow_arrived(&reading, &arriving)).await?;
         if received.resolved > 0 {
             let settled = Box::pin(self.settle_incoming(&reading, Copies::Wait)).await;
             settled.map_err(not_reattached)?;

@@ -118,6 +118,9 @@ impl HistoryRoom {
         let documents = memories.iter().filter_map(|it| it.state.document());
         let mut documents = BTreeMap::from_iter(documents.map(|id| (id.hash(), id.to_string())));
         let mut repair = Box::pin(self.pushed_names(&reading, &memories, &edges)).await?;
+        let states = Vec::from_iter(memories.iter().map(|it| &it.state));
+        let arriving =
+            Box::pin(self.arriving_semantics(&reading, states, Some(push.device))).await?;
         let mut shares = Shares::new(&space, push);
         for memory in self
             .prepare_states(&space, memories, |it| &mut it.state)
@@ -150,6 +153,7 @@ impl HistoryRoom {
                 what: "the changes are stored, but some were made from purged memories",
                 cause: cause.to_string(),
             })?;
+        Box::pin(self.follow_arrived(&reading, &arriving)).await?;
         // A version that has won a conflict finds the links of the other one here.
         let accepted = (pushed.verdicts.iter())
             .filter(|(_, verdict)| matches!(verdict, Verdict::Accept | Verdict::Unchanged));

@@ -17,6 +17,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::token::Positions;
 use crate::api::graph::walk;
+use crate::api::memories::pipeline::Repair;
 
 const EPISODES_PER_STEP: usize = 256;
 /// Associations that one check of the forgetting policy reads. An episode that has more is kept.
@@ -104,7 +105,7 @@ impl Run {
             }
             existing.insert(id.hash());
         }
-        // A semantic memory that was forgotten leaves the associations of its episodes behind.
+        // A semantic memory that an earlier release has forgotten leaves the associations of its episodes behind.
         let is_derived = |edge: &WalkEdge| {
             let to = &edge.other;
             names.contains(to)
@@ -185,13 +186,25 @@ impl Run {
         let forget = |(member, version): &(Member, u64)| {
             input::forget(member.id.as_str(), Some(*version), false).map(Op::Forget)
         };
-        let ops = episodes.iter().map(forget).collect::<Result<_, _>>()?;
+        let ops: Vec<Op> = episodes.iter().map(forget).collect::<Result<_, _>>()?;
+        let ops = Vec::from_iter((0..).zip(ops));
         self.may_have_written = true;
-        let positions = &mut self.positions;
-        let outcomes = services.write_unlinking(&reading, ops, targets, positions);
-        let outcomes = episodes.iter().zip(outcomes.await?);
-        let removed = outcomes.filter(|(_, it)| *it == OpOutcome::Forgotten { existed: true });
-        let removed = Vec::from_iter(removed.map(|((member, _), _)| member.id.to_string()));
+        let (positions, repair) = (&mut self.positions, Repair::of_names(targets));
+        let intent = services.intend(&step.space, &repair).await;
+        // The semantic memories go on standing for these episodes.
+        let request = (services.requester(None)?, step.deadline);
+        let outcomes = services.write_shares(&step.space, ops, request, positions);
+        let mut outcomes = outcomes.await?;
+        services
+            .fulfil(&reading, (repair, intent), positions)
+            .await?;
+        outcomes.retain(|_, it| *it == OpOutcome::Forgotten { existed: true });
+        let removed = Vec::from_iter(outcomes.keys().map(|at| &episodes[*at as usize].0.id));
+        let hashes = Vec::from_iter(removed.iter().map(|id| id.hash()));
+        services
+            .detach_if_needed(&reading, &hashes, positions)
+            .await?;
+        let removed = Vec::from_iter(removed.iter().map(ToString::to_string));
         metrics::counter!("engram_episodes_forgotten_total").increment(removed.len() as u64);
         Ok(removed)
     }

@@ -7,7 +7,9 @@
 //! # Cancel safety
 //! A run can be dropped at any point. The next one reaches the same result.
 
+pub(in crate::api) mod combined;
 mod explain;
+pub(in crate::api) mod follow;
 mod forgetting;
 pub(in crate::api) mod lineage;
 mod purge;
@@ -209,6 +211,9 @@ impl Run {
             }
         }
         self.list_episodes(&mut survey).await?;
+        if !survey.changed.is_empty() && !self.dry_run {
+            Box::pin(self.follow_changed(&mut survey)).await?;
+        }
         let (rules, episodes) = (self.rules.clone(), survey.free);
         let semantics = survey.semantics;
         // The computation outlives a run that is dropped, so it holds the turn.

@@ -20,6 +20,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
+use crate::api::graph::detach::Detaching;
 use crate::api::memories::MemoriesRoom;
 use crate::api::memories::purge::{Spared, derivation_of};
 
@@ -68,6 +69,17 @@ impl MemoriesRoom {
         let is_known = reading.space.extensions.was_consolidated || spared.sender.is_some();
         if count.await?.count == 0 && !is_known {
             return Ok(false);
+        }
+        if reading.space.extensions.was_consolidated && reading.space.text.is_none() {
+            // A semantic memory that was forgotten earlier may be in the files of any partition.
+            let everywhere = Detaching {
+                space: reading.space,
+                requester: self.requester(None)?,
+                targets: BTreeSet::new(),
+                purge: true,
+                deadline: reading.deadline,
+            };
+            self.detach(&everywhere, &mut positions).await?;
         }
         for filter in semantic_filters(purged.iter().copied()) {
             loop {

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeMap;
 
-use engram_cluster::control::extensions::ExtensionChange;
 use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::consolidate::{Plan, Record, confidence};
 use engram_core::types::MemoryId;
@@ -15,7 +14,7 @@ use engram_proto::v1;
 use super::stored::{ById, Present, creation, owner_of, record_of, record_update};
 use super::survey::Stored;
 use super::{Run, Step, interrupted};
-use crate::api::base::access::Amount;
+use crate::api::base::access::Additions;
 use crate::api::base::access::rules::stored_bytes;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -48,12 +47,8 @@ impl Run {
             return Ok(plan.into_iter().collect());
         }
         let step = self.step()?;
-        if !plan.is_empty() && !step.space.extensions.was_consolidated {
-            let (space, change) = (self.config.space, ExtensionChange::NoteConsolidated);
-            (self
-                .services
-                .change_extensions(space, change, step.deadline))
-            .await?;
+        if !plan.is_empty() || !stored.is_empty() {
+            self.services.note_semantics(&step.reading(), true).await?;
         }
         let mut ops = Vec::new();
         for (id, it) in stored
@@ -71,13 +66,12 @@ impl Run {
                 None => Op::Remember(creation(id.clone(), record, None)),
             });
         }
-        let created = plan.keys().filter(|id| !stored.contains_key(*id)).count();
         let vector_bytes = self.config.dimension as usize * size_of::<f32>();
-        let added = Amount {
-            memories: created as u64,
-            bytes: stored_bytes(created, created * vector_bytes),
-        };
-        let _room = self.services.reserve_planned(&step.space, added, 0).await?;
+        let mut added = Additions::default();
+        for id in plan.keys().filter(|id| !stored.contains_key(*id)) {
+            added.add(id.as_str(), 1, stored_bytes(1, vector_bytes));
+        }
+        let _room = self.services.reserve_planned(&step.space, &added).await?;
         for part in ops.chunks(RECORDS_PER_STEP) {
             self.write(&self.step()?, part.to_vec()).await?;
         }
@@ -110,10 +104,15 @@ impl Run {
         let mut batch = Batch::default();
         for (id, record) in staged {
             let stored = semantics.get(id.as_str());
-            if !self.dry_run && stored.and_then(record_of).as_ref() != Some(record) {
-                return Err(conflict());
-            }
-            self.add_to_batch(&mut batch, (id, record, stored), &episodes)?;
+            let now = match stored.and_then(record_of) {
+                _ if self.dry_run => record.clone(),
+                // Episodes that were changed meanwhile have left it.
+                Some(now) if now.run == record.run && !now.staged.is_empty() => now,
+                Some(now) if now.run == 0 => continue,
+                None => continue,
+                Some(_) => return Err(conflict()),
+            };
+            self.add_to_batch(&mut batch, (id, &now, stored), &episodes)?;
         }
         // The associations come first, so a settled record vouches for them.
         self.write(&step, batch.edges).await?;

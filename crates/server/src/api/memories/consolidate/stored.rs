@@ -87,6 +87,20 @@ impl<'a> Present<'a> {
         place.map_or("", |place| &self.memories[place].content)
     }
 
+    /// The text of a semantic memory that has lost episodes; these members are those of the `record` that it has
+    /// left. `None` if too little remains: the episodes are then free to be grouped again.
+    pub fn text_for(&self, semantic: &'a v1::Memory, record: &Record) -> Option<&'a str> {
+        let (owner, text) = (owner_of(semantic, &record.within), &semantic.content);
+        // A summary may quote any episode, so only a text that a remaining episode had can stay.
+        let keeps_text = (record.settled.iter()).any(|it| it.had(owner.as_ref(), text));
+        match (record.settled.len(), self.members.len()) {
+            (1, 1) => None,
+            _ if keeps_text => Some(text),
+            (_, 0) => None,
+            _ => Some(self.central_text()),
+        }
+    }
+
     /// The associations of the wanted ones to their semantic memory. Writing them again changes no weight.
     pub fn edges(
         &self,

@@ -49,21 +49,13 @@ impl<'a> Successor<'a> {
             purged.contains(it.id.as_str()) || it.document().is_some_and(|it| purged.contains(it))
         };
         record.settled.retain(|member| !is_purged(member));
+        record.former.clear();
         let present = Present::among((&record.settled, &record.within), episodes, None);
-        let (owner, text) = (owner_of(predecessor, &record.within), &predecessor.content);
-        // A summary may quote any episode, so only a text that a remaining episode had can stay.
-        let keeps_text = (record.settled.iter()).any(|it| it.had(owner.as_ref(), text));
-        let is_alone = record.settled.len() == 1 && present.members.len() == 1;
-        if is_alone || present.members.is_empty() && !keeps_text {
-            return None;
-        }
-        let mut memory = creation(id, &record, owner);
+        let text = present.text_for(predecessor, &record)?;
+        let mut memory = creation(id, &record, owner_of(predecessor, &record.within));
         name_predecessors(&mut memory, predecessor);
-        memory.content = match keeps_text {
-            true => text.clone(),
-            false => present.central_text().to_owned(),
-        };
-        if keeps_text {
+        text.clone_into(&mut memory.content);
+        if text == predecessor.content {
             memory.values.extend(properties_of(predecessor.validity()));
         }
         // No remaining episode may have a vector, or their mean no direction.
@@ -152,7 +144,8 @@ impl MemoriesRoom {
         let is_settled = Box::pin(self.stage_successors(reading, &mut successors)).await?
             && Box::pin(self.settle_successors(reading, &successors, purged)).await?;
         if is_settled {
-            self.write_prepared(reading, strays).await?;
+            self.write_prepared(reading, strays, &mut Positions::default())
+                .await?;
         }
         Ok(is_settled)
     }
@@ -192,7 +185,9 @@ impl MemoriesRoom {
                 ops.push(Op::Remember(staged));
             }
         }
-        let outcomes = self.write_prepared(reading, ops).await?;
+        let outcomes = self
+            .write_prepared(reading, ops, &mut Positions::default())
+            .await?;
         let written = successors.iter_mut().filter(|it| it.version.is_none());
         for (successor, outcome) in written.zip(outcomes) {
             successor.version = stored_version(outcome)?;
@@ -232,12 +227,19 @@ impl MemoriesRoom {
             let before = Box::pin(self.associations_of(reading, &it.predecessor.id)).await?;
             edges.extend(it.edges(before, &renamed, purged)?);
         }
-        for outcome in self.write_prepared(reading, edges).await? {
+        for outcome in self
+            .write_prepared(reading, edges, &mut Positions::default())
+            .await?
+        {
             if !matches!(outcome, OpOutcome::Restored { .. }) {
                 applied(outcome)?;
             }
         }
-        let (outcomes, mut lost) = (self.write_prepared(reading, memories).await?, Vec::new());
+        let (outcomes, mut lost) = (
+            self.write_prepared(reading, memories, &mut Positions::default())
+                .await?,
+            Vec::new(),
+        );
         for (it, outcome) in successors.iter().zip(outcomes) {
             if stored_version(outcome)?.is_none() {
                 // If another call has purged it, the associations above point to nothing.
@@ -249,17 +251,17 @@ impl MemoriesRoom {
         Ok(is_settled)
     }
 
-    async fn write_prepared(
+    pub(super) async fn write_prepared(
         &self,
         reading: &Reading<'_>,
         ops: Vec<Op>,
+        positions: &mut Positions,
     ) -> Result<Vec<OpOutcome>, Failure> {
         if ops.is_empty() {
             return Ok(Vec::new());
         }
         let (space, deadline) = (reading.space, reading.deadline);
         let ops = Box::pin(self.prepare(space, ops, deadline)).await?.ops;
-        let positions = &mut Positions::default();
         Box::pin(self.write_all(space, ops, deadline, positions)).await
     }
 }

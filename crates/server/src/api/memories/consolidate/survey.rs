@@ -1,17 +1,19 @@
 //! Lists what a run works on. Pages follow the hashes of ids, so no index and no layout shows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use engram_core::consolidate::{
     Episode, Member, Record, SEMANTIC_LABEL, Semantic, committed_runs, is_committed,
 };
 use engram_core::derivation::{is_semantic_id, semantic_filter};
+use engram_core::filter::Filter;
 use engram_core::kernel::padded_len;
 use engram_core::limits::{CONSOLIDATION_BYTES_MAX, EPISODE_BYTES_MAX, LIST_LIMIT_MAX};
 use engram_core::text::NAME_LABEL;
 use engram_core::types::{MemoryHash, MemoryId};
 use engram_proto::v1;
 
+use super::follow::Touched;
 use super::stored::{member_of, owner_of, record_of};
 use super::{Run, interrupted};
 use crate::api::base::failure::Failure;
@@ -24,6 +26,9 @@ use crate::api::memories::list::{Page, PageQuery};
 const OVERHEAD_BYTES: usize = 256;
 /// After this time, what a run with another filter or `within` has staged counts as abandoned.
 const STAGED_KEPT_MILLIS: u64 = 60 * 60 * 1_000;
+
+/// Semantic memories across scopes that a report names.
+const ACROSS_SCOPES_MAX: usize = 1_000;
 
 /// What staging needs to know of a stored semantic memory.
 pub(super) struct Stored {
@@ -42,6 +47,10 @@ pub(super) struct Survey {
     pub free: Vec<Episode>,
     /// The episodes that are old enough to be forgotten, with their versions.
     pub old: Vec<(Member, u64)>,
+    /// The episodes that a semantic memory lists in an earlier state.
+    pub changed: BTreeSet<String>,
+    /// The hash and the digest of each episode of a semantic memory with this run's `within`.
+    listed: BTreeSet<(MemoryHash, u64)>,
     bytes: usize,
 }
 
@@ -102,7 +111,12 @@ impl Run {
     /// Begins the survey anew.
     pub(super) async fn list_semantics(&mut self, survey: &mut Survey) -> Result<(), Failure> {
         *survey = Survey::default();
-        let (filter, mut after) = (semantic_filter(), None);
+        self.homes.clear();
+        self.report.across_scopes.clear();
+        let (mut filter, mut after) = (semantic_filter(), None);
+        if let Some(scope) = &self.scope {
+            filter = format!("{} and {filter}", Filter::of_scope(scope));
+        }
         loop {
             let page = self.page(&filter, after).await?;
             for memory in &page.memories {
@@ -121,8 +135,15 @@ impl Run {
         };
         let id = input::memory_id("a semantic memory's id", &memory.id)?;
         let is_of_series = record.series == self.rules.series();
-        if memory.validity().to.is_some() {
+        let crosses_scopes = record.crosses_scopes(&memory.id);
+        if memory.validity().to.is_some() || crosses_scopes {
             self.ended.insert(id.clone());
+        }
+        if crosses_scopes && self.report.across_scopes.len() < ACROSS_SCOPES_MAX {
+            self.report.across_scopes.push(memory.id.clone());
+        }
+        if record.within == self.rules.within {
+            (survey.listed).extend(record.settled.iter().map(|it| (it.id.hash(), it.digest)));
         }
         let vector = if is_of_series && !self.ended.contains(&id) {
             &memory.embedding[..]
@@ -140,13 +161,17 @@ impl Run {
             is_ours: is_of_series || self.age_millis(memory) > STAGED_KEPT_MILLIS,
         };
         survey.stored.insert(id.clone(), stored);
-        survey.semantics.push(Semantic::new(id, record, vector));
+        // What an earlier release has staged across scopes is taken back, and not settled.
+        if !crosses_scopes {
+            survey.semantics.push(Semantic::new(id, record, vector));
+        }
         Ok(())
     }
 
-    /// A group that was made without this `within` may mix owners, so its episodes are grouped again.
+    /// A group that was made without this `within` may mix owners, so its episodes are grouped again. So are those of
+    /// a group across scopes.
     pub(super) fn note_homes(&mut self, id: &MemoryId, record: &Record) {
-        if record.within == self.rules.within {
+        if record.within == self.rules.within && !record.crosses_scopes(id.as_str()) {
             let home = |it: &Member| ((it.id.hash(), it.digest), id.clone());
             self.homes.extend(record.settled.iter().map(home));
         }
@@ -169,19 +194,43 @@ impl Run {
         }
     }
 
+    /// Catches up with the changes that their writes have not followed, and surveys again.
+    pub(super) async fn follow_changed(&mut self, survey: &mut Survey) -> Result<(), Failure> {
+        for part in Vec::from_iter(std::mem::take(&mut survey.changed)).chunks(LIST_LIMIT_MAX) {
+            let touched = Touched {
+                written: part.iter().cloned().collect(),
+                ..Touched::default()
+            };
+            let step = self.step()?;
+            self.may_have_written = true;
+            (self
+                .services
+                .follow(&step.reading(), touched, &mut self.positions))
+            .await?;
+        }
+        (self.report.episodes, self.report.skipped) = (0, 0);
+        self.list_semantics(survey).await?;
+        self.list_episodes(survey).await
+    }
+
     /// False if it cannot be consolidated.
     fn take_episode(&self, memory: &v1::Memory, survey: &mut Survey) -> Result<bool, Failure> {
         let (within, vector) = (&self.rules.within, &memory.embedding);
-        let owner = owner_of(memory, within);
+        let (owner, member) = (owner_of(memory, within), member_of(memory, within)?);
+        let (hash, expires) = (member.id.hash(), memory.expires_at_millis.is_some());
+        let mut listed = survey.listed.range((hash, 0)..=(hash, u64::MAX));
+        if listed.any(|(_, digest)| *digest != member.digest || expires) {
+            survey.changed.insert(memory.id.clone());
+        }
         // A semantic memory would keep the text of an episode beyond its expiry or its validity.
-        if memory.expires_at_millis.is_some()
+        if expires
             || memory.validity() != Default::default()
             || memory.content.len() > EPISODE_BYTES_MAX
             || owner.is_none() && !within.is_empty()
         {
             return Ok(false);
         }
-        let (member, scope) = (member_of(memory, within)?, self.rules.scope(owner.as_ref()));
+        let scope = self.rules.scope(owner.as_ref());
         let Some(episode) = Episode::new(member.clone(), scope, vector) else {
             return Ok(false);
         };

@@ -17,6 +17,7 @@ pub(in crate::api) struct Forgotten {
     pub id: String,
     /// What it had linked to.
     pub targets: Vec<MemoryHash>,
+    /// Unused, but part of the format of an intent.
     pub detach: bool,
     pub purge: bool,
     /// For an intent: [`MemoriesRoom::newest_chunk_millis`] before the write.
@@ -68,8 +69,7 @@ impl MemoriesRoom {
         let chunks = v1::ForgetWhereRequest {
             space: reading.space.scoped_name(),
             filter: chunks_of(forget.id.as_str()),
-            purge: false,
-            detach: forget.detach,
+            ..Default::default()
         };
         loop {
             let forgotten = self.forget_where(chunks.clone(), reading.deadline).await?;

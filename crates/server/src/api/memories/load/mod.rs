@@ -139,6 +139,12 @@ impl MemoriesRoom {
         if filled.iter().all(|(_, result)| result.is_ok()) {
             let announced = self.announce_stored_ids(begun.space.config.space, false);
             Box::pin(announced).await.map_err(refuse)?;
+            let deadline = self.router().deadline(LOOK_WAIT);
+            let reading = Reading::new(&begun.space, &Freshness::Linearizable, deadline);
+            // The rows are stored, and a later consolidation notes this too.
+            if let Err(error) = Box::pin(self.note_semantics(&reading, false)).await {
+                tracing::warn!(%error, "cannot tell whether the load has brought semantic memories");
+            }
         }
         if is_import && begun.space.config.dimension > 0 {
             Box::pin(self.await_links(&begun.space)).await;

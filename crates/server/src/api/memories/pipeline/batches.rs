@@ -5,16 +5,19 @@ use std::collections::BTreeMap;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome, Rejection};
+use engram_core::derivation::{is_name_id, is_semantic_id};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
+use engram_core::types::MemoryId;
 use futures::future::try_join_all;
 
 use crate::api::base::failure::Failure;
 use crate::api::base::input::Requester;
-use crate::api::base::reads::Reading;
+use crate::api::base::reads::{Reading, linearizable};
 use crate::api::base::token::Positions;
 use crate::api::base::writes::{home_of, write_of};
 use crate::api::memories::MemoriesRoom;
+use crate::api::memories::consolidate::follow::Touched;
 
 /// Estimated size at which a partition's part of a batch is cut into another log entry.
 pub const COMMAND_BYTES_TARGET: planted::Limit = planted::limit(2 << 20, 256);
@@ -55,8 +58,39 @@ impl MemoriesRoom {
         Ok(())
     }
 
-    /// Writes the operations of one request, each under its index in that request.
+    /// Writes the operations of one request, each under its index in that request. Semantic memories follow them.
     pub(in crate::api::memories) async fn write_numbered(
+        &self,
+        space: &SpaceRecord,
+        ops: Vec<(u32, Op)>,
+        (requester, deadline): (Requester, Deadline),
+        positions: &mut Positions,
+    ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
+        let reading = linearizable(space, deadline);
+        let touched = self.before_write(&reading, &ops).await?;
+        let outcomes = self.write_shares(space, ops, (requester, deadline), positions);
+        let outcomes = outcomes.await?;
+        self.follow(&reading, touched, positions).await?;
+        Ok(outcomes)
+    }
+
+    /// Removes the expired memories that the operations would meet. Returns what to [follow](Self::follow) afterwards.
+    pub(in crate::api) async fn before_write(
+        &self,
+        reading: &Reading<'_>,
+        ops: &[(u32, Op)],
+    ) -> Result<Touched, Failure> {
+        let ops = || ops.iter().map(|(_, op)| op);
+        if ops().any(|op| op.memory().is_some_and(|it| is_semantic_id(it.id.as_str()))) {
+            Box::pin(self.note_semantics(reading, true)).await?;
+        }
+        let ids = Vec::from_iter(ops().filter_map(replaced_by));
+        Box::pin(self.remove_expired_among(reading, ids)).await?;
+        Ok(Touched::by(reading.space, ops()))
+    }
+
+    /// As [`Self::write_numbered`], but nothing follows the operations.
+    pub(in crate::api::memories) async fn write_shares(
         &self,
         space: &SpaceRecord,
         ops: Vec<(u32, Op)>,
@@ -79,6 +113,17 @@ impl MemoriesRoom {
         }
         Ok(outcomes.into_iter().collect())
     }
+}
+
+/// The memory that an operation replaces or changes. Derived memories are left out, because removals write them.
+/// So is what a restore brings, which is the expired memory itself.
+fn replaced_by(op: &Op) -> Option<&MemoryId> {
+    let id = match op {
+        Op::Update(update) => &update.id,
+        Op::Remember(memory) | Op::RememberText(memory, _) => &memory.id,
+        _ => return None,
+    };
+    (!is_semantic_id(id.as_str()) && !is_name_id(id.as_str())).then_some(id)
 }
 
 /// The operations that each partition takes, in their order.

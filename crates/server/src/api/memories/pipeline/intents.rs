@@ -102,7 +102,8 @@ fn decode(bytes: &[u8]) -> Option<Record<Repair<'static>>> {
 impl MemoriesRoom {
     /// Stores the repair, unless it is empty. It never fails, because forgetting must work on a full disk.
     pub(in crate::api) async fn intend(&self, space: &SpaceRecord, repair: &Repair<'_>) -> Intent {
-        let is_due = space.text.is_some() && !repair.is_empty() && self.may_store(space, repair);
+        let is_due =
+            repair.applies_to(space) && !repair.is_empty() && self.may_store(space, repair);
         let Some(intents) = self.state.intents.get().filter(|_| is_due) else {
             return Intent::default();
         };
@@ -281,7 +282,7 @@ impl MemoriesRoom {
         // After a start, the map may not have the space or its keyword index yet.
         let is_current = Box::pin(self.router().confirm_map(deadline.left(seams))).await;
         let space = match self.space_with_id(record.space) {
-            Ok(space) if space.text.is_some() => space,
+            Ok(space) if record.repair.applies_to(&space) => space,
             _ if is_current => return Ok(()),
             _ => return Err(Failure::Internal("the cluster map may be old".into())),
         };

@@ -30,7 +30,7 @@ pub(super) use self::intents::Intents;
 pub(in crate::api) use self::repair::{Chunks, Repair};
 use super::MemoriesRoom;
 use super::documents::Revision;
-use crate::api::base::access::Reservation;
+use crate::api::base::access::{Additions, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::input::Requester;
 use crate::api::base::reads::Reading;
@@ -134,12 +134,11 @@ impl MemoriesRoom {
             return Ok(None);
         }
         let ids = BTreeSet::from_iter(revisions.iter().flat_map(|it| &it.derived).cloned());
-        let (count, mut positions) = (ids.len(), Positions::default());
-        let existing = self.existing(reading, ids, &mut positions).await?;
-        match count - existing.len() {
-            0 => Ok(None),
-            new => self.reserve_more(reading.space, new as u64).await.map(Some),
-        }
+        let positions = &mut Positions::default();
+        let existing = self.existing(reading, ids.clone(), positions).await?;
+        let mut added = Additions::default();
+        ids.difference(&existing).for_each(|id| added.add(id, 1, 0));
+        self.reserve_more(reading.space, &added).await.map(Some)
     }
 
     /// Runs the repair of staged operations. Returns the token of their write, with the repair's writes in it.
@@ -188,6 +187,8 @@ impl MemoriesRoom {
     ) -> Result<(OpOutcome, v1::SessionToken, bool), Failure> {
         let door = Door::Atomic { exempt: 0 };
         let mut staged = self.stage(space, vec![(0, op)], door, deadline).await?;
+        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
+        let touched = self.before_write(&reading, &staged.ops).await?;
         let (_, op) = staged.ops.swap_remove(0);
         let mut intent = self.intend(space, &staged.repair).await;
         let written = self.write_one(space, requester, op, deadline).await;
@@ -200,6 +201,11 @@ impl MemoriesRoom {
             token = finished.await?;
         } else {
             self.discard(&mut intent).await;
+        }
+        if matches!(outcome, OpOutcome::Remembered { .. }) && !touched.is_empty() {
+            let mut positions = Positions::from_token(Some(token))?;
+            self.follow(&reading, touched, &mut positions).await?;
+            token = positions.token();
         }
         Ok((outcome, token, staged.truncated > 0))
     }

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use engram_cluster::control::SpaceRecord;
 use engram_core::command::OutEdge;
 use engram_core::types::{MemoryHash, MemoryId, PartitionId};
 use engram_proto::peer::StatusQuery;
@@ -16,6 +17,7 @@ use crate::api::base::failure::Failure;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::Positions;
 use crate::api::memories::MemoriesRoom;
+use crate::api::memories::consolidate::follow::Touched;
 use crate::api::memories::documents::{Forgotten, Merged, Revision, Spread};
 
 /// What decides which chunks some documents should have.
@@ -29,6 +31,8 @@ pub(in crate::api) enum Chunks<'a> {
     Forgotten(Forgotten),
     /// The first chunk, for the labels and properties that an update has named.
     Spread(Spread),
+    /// Nothing: these memories were changed, and what points to them or was consolidated from them has to follow.
+    Touched(Touched),
     /// The side that has won the conflict over the first chunk. It needs no intent: the merge job resumes it.
     #[serde(skip)]
     Merged(Merged<'a>),
@@ -81,6 +85,11 @@ impl<'a> Repair<'a> {
         }
     }
 
+    /// Only a space with a keyword index has chunks and names.
+    pub(super) fn applies_to(&self, space: &SpaceRecord) -> bool {
+        space.text.is_some() || matches!(self.chunks[..], [Chunks::Touched(_)])
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.chunks.is_empty()
             && self.lost_links.is_empty()
@@ -101,7 +110,7 @@ impl MemoriesRoom {
         positions: &'a mut Positions,
     ) -> BoxFuture<'a, Result<Vec<String>, Failure>> {
         Box::pin(async move {
-            if reading.space.text.is_none() {
+            if !repair.applies_to(reading.space) {
                 return Ok(Vec::new());
             }
             #[cfg(all(test, feature = "rocksdb"))]
@@ -153,6 +162,9 @@ impl MemoriesRoom {
                 Chunks::Imported(documents) => {
                     Box::pin(self.settle_imported(reading, documents, positions)).await?;
                 }
+                Chunks::Touched(touched) => {
+                    Box::pin(self.repair_touched(reading, &touched, positions)).await?;
+                }
                 Chunks::Merged(merged) => {
                     Box::pin(self.settle_merged(reading, &merged, stale, positions)).await?;
                     let targets = Box::pin(self.targets_in_sides(&merged)).await?;
@@ -196,8 +208,11 @@ impl MemoriesRoom {
                         continue;
                     }
                 }
-                Chunks::Imported(_) | Chunks::Spread(_) | Chunks::Merged(_) | Chunks::Listed(_) => {
-                }
+                Chunks::Imported(_)
+                | Chunks::Spread(_)
+                | Chunks::Touched(_)
+                | Chunks::Merged(_)
+                | Chunks::Listed(_) => {}
             }
             repair.chunks.push(chunks);
         }

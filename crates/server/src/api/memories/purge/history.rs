@@ -59,7 +59,7 @@ impl MemoriesRoom {
                     purge: true,
                     ..v1::ForgetRequest::default()
                 };
-                let purged = Box::pin(self.forget_one(request, false, reading.deadline)).await;
+                let purged = Box::pin(self.forget_one(request, reading.deadline)).await;
                 purged.map_err(|cause| in_branch(&cause))?;
             }
         }

@@ -10,6 +10,7 @@ mod history;
 mod marks;
 mod parts;
 mod sources;
+mod versions;
 
 use std::collections::BTreeSet;
 
@@ -21,6 +22,7 @@ use engram_proto::v1;
 
 pub(in crate::api) use self::copies::{copy_of, key_of, removal_of, restoration_of};
 pub(in crate::api) use self::marks::{HistoryPurges, SyncVersions};
+pub(in crate::api) use self::versions::VersionsQuery;
 use super::MemoriesRoom;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;

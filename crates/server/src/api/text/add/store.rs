@@ -15,7 +15,7 @@ use engram_proto::v1;
 
 use super::Change;
 use crate::api::base::access::rules::stored_bytes;
-use crate::api::base::access::{Amount, Reservation};
+use crate::api::base::access::{Additions, Reservation};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -88,25 +88,24 @@ impl TextRoom {
             .space
             .embedder()
             .map_or(0, |_| reading.space.config.dimension);
-        let (mut names, mut created, mut gone) = (BTreeSet::new(), 0, 0);
-        let (mut records, mut bytes) = (0, 0);
+        let (mut names, mut added) = (BTreeSet::new(), Additions::default());
         for change in changes {
             for chunk in change.ready.iter().map(|it| &it.0).chain(&change.waiting) {
-                created += usize::from(!change.stored.contains(&chunk.id));
-                records += 1 + chunk.names.len();
-                bytes += chunk.content.len() + change.document.copied_bytes(1);
-                bytes += dimension as usize * size_of::<f32>();
+                let is_new = !change.stored.contains(&chunk.id);
+                let bytes = chunk.content.len() + change.document.copied_bytes(1);
+                let bytes = bytes + dimension as usize * size_of::<f32>();
+                let bytes = stored_bytes(1 + chunk.names.len(), bytes);
+                added.add(chunk.id.as_str(), is_new.into(), bytes);
                 names.extend(chunk.names.iter().cloned());
             }
-            gone += change.gone.len() as u64;
+            change.gone.iter().for_each(|id| added.free(id.as_str()));
         }
         let positions = &mut Positions::default();
-        let names = self.missing_names(reading, names, positions).await?.len();
-        let added = Amount {
-            memories: (created + names) as u64,
-            bytes: stored_bytes(records + names, bytes),
-        };
-        self.reserve_planned(reading.space, added, gone).await
+        let names = self.missing_names(reading, names, positions).await?;
+        for name in names.iter().filter_map(Op::memory) {
+            added.add(name.id.as_str(), 1, stored_bytes(1, 0));
+        }
+        self.reserve_planned(reading.space, &added).await
     }
 
     /// Writes the chunks that are ready. The changes that have more to write stay.
@@ -217,7 +216,8 @@ impl TextRoom {
         Box::pin(self.settle_departure(reading, departure, false)).await?;
         self.write_steps(reading, steps, response, positions)
             .await?;
-        Ok(())
+        let removed = Vec::from_iter(documents.iter().map(MemoryId::hash));
+        self.detach_if_needed(reading, &removed, positions).await
     }
 
     /// Steps 1 to 3, and then the names that are no longer used go. Returns the outcomes of step 2.

@@ -32,7 +32,7 @@ use self::locate::{Attempt, Located, Stored};
 use self::plan::Step;
 use super::TextRoom;
 use crate::api::base::access::rules::stored_bytes;
-use crate::api::base::access::{Amount, Reservation};
+use crate::api::base::access::{Additions, Reservation};
 use crate::api::base::failure::{Failure, HistoryFailure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
@@ -243,25 +243,22 @@ impl TextRoom {
         reading: &Reading<'_>,
         steps: &[Step],
     ) -> Result<Option<Reservation>, Failure> {
-        let (space, mut memories, mut bytes) = (reading.space, 0, 0);
+        let (space, mut added) = (reading.space, Additions::default());
+        if !self.has_quota(space) {
+            return Ok(None);
+        }
         let vector = space
             .embedder()
             .map_or(0, |_| space.config.dimension as usize * size_of::<f32>());
         for step in steps {
-            memories += usize::from(step.place.new.is_some());
-            bytes += step
-                .write
-                .as_ref()
-                .map_or(0, |it| it.estimated_bytes() + vector);
+            if let Some(op) = &step.write {
+                let is_new = step.place.new.is_some();
+                let bytes = stored_bytes(is_new.into(), op.estimated_bytes() + vector);
+                let id = op.memory_or_slot().map_or("", |id| id.as_str());
+                added.add(id, is_new.into(), bytes);
+            }
         }
-        if bytes == 0 || !self.has_quota(space) {
-            return Ok(None);
-        }
-        let added = Amount {
-            memories: memories as u64,
-            bytes: stored_bytes(memories, bytes),
-        };
-        self.reserve_planned(space, added, 0).await
+        self.reserve_planned(space, &added).await
     }
 
     /// False if another call has written one of the messages meanwhile.

@@ -91,9 +91,11 @@ impl Writer<'_> {
             let is_memory = |op: &Op| memory_of(op).is_some_and(|it| expired.contains(&it.id));
             let with_memories = chunks(state).filter(|chunk| chunk.memories > 0);
             let memories = self.select(with_memories, is_memory)?;
-            let is_edge = |op: &Op| edge_of(op).is_some_and(|it| expired.contains(&it.from));
+            let is_edge = |op: &Op| {
+                edge_of(op).is_some_and(|it| expired.contains(&it.from) || expired.contains(&it.to))
+            };
             let edges = self.select(chunks(state).filter(|chunk| chunk.edges > 0), is_edge)?;
-            // Writing over an expired memory removes its out-edges, so they follow it.
+            // Writing over an expired memory removes its associations, so they follow it.
             self.import(line, memories.into_iter().map(Ok)).await?;
             self.import(line, edges.into_iter().map(Ok)).await?;
         }
@@ -190,7 +192,14 @@ async fn remove(line: &SpaceClient, delta: &Delta) -> Result<(), Failure> {
         .await?;
     let forget = async |id: &MemoryId| match is_schema_id(id.as_str()) {
         true => Box::pin(drop_schema(line, split_id(id.as_str()).0)).await,
-        false => line.forget(id.as_str()).await.map(drop),
+        false => {
+            let request = v1::ForgetRequest {
+                id: id.to_string(),
+                replay: true,
+                ..Default::default()
+            };
+            line.forget_with(request).await.map(drop)
+        }
     };
     let memories = stream::iter(&delta.forgotten).map(Ok);
     Ok(memories
