@@ -288,6 +288,12 @@ async fn earlier_turns_go_before_the_stored_ones() {
             let stored = chat.stored().await;
             assert!(stored.is_sorted_by(|one, next| one.position < next.position));
         }
+        let mut all = turns(40);
+        for (at, turn) in all.iter_mut().enumerate().rev() {
+            turn["time"] = (1_700_000_000 + 5 * at).into();
+            chat.send(std::slice::from_ref(turn)).await;
+        }
+        assert_eq!(chat.texts().await, texts(&all));
     })
     .await;
 }

@@ -138,7 +138,9 @@ impl Placing<'_> {
                 .map(|at| messages[*at].millis().unwrap_or(self.now)),
         );
         let mut positions = Vec::from_iter(gap.free.clone().take(group.len()));
-        if positions.len() < group.len() {
+        if let Some(next) = next.filter(|_| all.session.is_alone && slot == 0) {
+            positions = vec![self.before_all(gap, next)?];
+        } else if positions.len() < group.len() {
             // Turns that share a position are ordered by their times.
             let before = row.before(slot).next();
             let mut last = before.map_or(i64::MIN, |it| it.millis);
@@ -175,6 +177,17 @@ impl Placing<'_> {
             places[at] = Some(Place { id, position, new });
         }
         Ok(())
+    }
+
+    /// The position of a single message that precedes its session. A chat may be added backwards, one turn at a time.
+    fn before_all(&self, gap: &Gap, first: &Turn) -> Result<u32, Shift> {
+        let turns = &self.alignment.row.turns;
+        let sharing = turns.iter().take_while(|it| it.position == first.position);
+        match gap.free.clone().next_back() {
+            Some(position) => Ok(position),
+            None if sharing.count() < SHARING_TURNS => Ok(first.position),
+            None => Err(self.shift(turns.len(), gap, first)),
+        }
     }
 
     /// If further requests follow, as much room is made as turns move, so that they do not move for each request.
