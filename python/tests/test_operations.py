@@ -132,7 +132,7 @@ async def test_associations_and_walks(vector_space):
     await space.associate("a", "b", "next", weight=0.25, replace=True)
     await space.dissociate("a", "c", "see")
     assert [(it.weight, it.evidence) for it in (await space.neighbors("a")).edges] == [(0.25, 1)]
-    await space.forget("b", detach=True)
+    await space.forget("b")
     await space.remember(id="b")
     assert (await space.neighbors("b", direction="both")).edges == []
 

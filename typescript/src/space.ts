@@ -173,15 +173,9 @@ export class Space {
     return this.call("Edits/Update", { ...changes, id });
   }
 
-  /**
-   * Removes a memory or a document with its outgoing associations, and returns whether it existed.
-   * `detach` and `purge` also remove the associations that point to it.
-   */
-  async forget(
-    id: string,
-    { detach, ...options }: Fields<"Memories/Forget", "id"> & { detach?: boolean | undefined } = {},
-  ): Promise<boolean> {
-    const method = detach || options.purge ? "Edits/ForgetAndDetach" : "Memories/Forget";
+  /** Removes a memory or a document with all its associations, and returns whether it existed. */
+  async forget(id: string, options: Fields<"Memories/Forget", "id"> = {}): Promise<boolean> {
+    const method = options.purge ? "Edits/ForgetAndDetach" : "Memories/Forget";
     return (await this.call(method, { ...options, id })).existed;
   }
 

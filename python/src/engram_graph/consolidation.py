@@ -28,6 +28,8 @@ class Consolidated:
     skipped: int
     summarized: int
     unused_summaries: list[str]
+    across_scopes: list[str]
+    """Semantic memories that a release before 0.5 made outside the scopes of their episodes."""
 
 
 @dataclass(slots=True)

@@ -117,7 +117,7 @@ export async function scopes_keep_users_apart(setting: Setting) {
     Promise.resolve().then(() => space.scope(JSON.parse("null"))),
     "INVALID_REQUEST",
   );
-  same([await ann.forget("drink", { detach: true }), await bob.count()], [true, 1]);
+  same([await ann.forget("drink"), await bob.count()], [true, 1]);
 }
 
 export async function values_pass_through_a_node_unchanged(setting: Setting) {

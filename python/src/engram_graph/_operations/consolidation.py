@@ -68,6 +68,7 @@ class Consolidation(SpaceBase):
             skipped=report.skipped,
             summarized=report.summarized,
             unused_summaries=report.unused_summaries[:],
+            across_scopes=report.across_scopes[:],
         )
 
     async def schedule_consolidation(

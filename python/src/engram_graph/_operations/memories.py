@@ -111,38 +111,35 @@ class Memories(SpaceBase):
         self,
         id: str,
         *,
-        detach: bool = False,
         purge: bool = False,
         expected_version: int | None = None,
     ) -> bool:
-        """Removes a memory or a document, with its outgoing edges. Returns whether it existed.
+        """Removes a memory or a document, with all its edges. Returns whether it existed.
 
-        `detach` also removes the edges that point to it. `purge` detaches it and erases it from
-        the files of every replica, in the background; see `wait_for_purges`.
+        `purge` also erases it from the files of every replica, in the background; see
+        `wait_for_purges`.
         """
         request = pb.ForgetRequest(
             id=text_of("the id", id), purge=purge, expected_version=expected_version
         )
-        if detach or purge:
+        if purge:
             return (await self._write(_DETACH, request)).existed
         return (await self._write(_FORGET, request)).existed
 
-    async def forget_scope(self, *, detach: bool = False, purge: bool = False) -> int:
+    async def forget_scope(self, *, purge: bool = False) -> int:
         """Removes all memories of this scope, as `forget_where` does."""
         if not (scope := split_scope(self.name)[1]):
             message = "this is a whole space, not one of its scopes"
             raise InvalidError("INVALID_ARGUMENT", message, hint="space.scope(NAME).forget_scope()")
         whole = f"scope = {json.dumps(scope[1:-1], ensure_ascii=False)}"
-        return await self.forget_where(whole, detach=detach, purge=purge)
+        return await self.forget_where(whole, purge=purge)
 
-    async def forget_where(
-        self, filter: Filter, *, detach: bool = False, purge: bool = False
-    ) -> int:
+    async def forget_where(self, filter: Filter, *, purge: bool = False) -> int:
         """Removes the memories that pass a filter. It is not atomic, and is safe to repeat.
 
         The count leaves out what an attempt removed whose answer was lost.
         """
-        request = edits.ForgetWhereRequest(filter=expression(filter), detach=detach, purge=purge)
+        request = edits.ForgetWhereRequest(filter=expression(filter), purge=purge)
         if not request.filter:
             message = "an empty filter would forget every memory"
             raise InvalidError("INVALID_FILTER", message, hint="drop_space, if that is intended")

@@ -67,7 +67,7 @@ class ConsolidatedGroup(_message.Message):
     def __init__(self, id: _Optional[str] = ..., created: _Optional[bool] = ..., episodes: _Optional[_Iterable[str]] = ..., support: _Optional[int] = ..., excerpt: _Optional[str] = ...) -> None: ...
 
 class ConsolidationReport(_message.Message):
-    __slots__ = ("episodes", "skipped", "created", "extended", "consolidated", "forgotten", "summarized", "unused_summaries", "token")
+    __slots__ = ("episodes", "skipped", "created", "extended", "consolidated", "forgotten", "summarized", "unused_summaries", "token", "across_scopes")
     EPISODES_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
@@ -77,6 +77,7 @@ class ConsolidationReport(_message.Message):
     SUMMARIZED_FIELD_NUMBER: _ClassVar[int]
     UNUSED_SUMMARIES_FIELD_NUMBER: _ClassVar[int]
     TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ACROSS_SCOPES_FIELD_NUMBER: _ClassVar[int]
     episodes: int
     skipped: int
     created: int
@@ -86,7 +87,8 @@ class ConsolidationReport(_message.Message):
     summarized: int
     unused_summaries: _containers.RepeatedScalarFieldContainer[str]
     token: _engram_pb2.SessionToken
-    def __init__(self, episodes: _Optional[int] = ..., skipped: _Optional[int] = ..., created: _Optional[int] = ..., extended: _Optional[int] = ..., consolidated: _Optional[int] = ..., forgotten: _Optional[int] = ..., summarized: _Optional[int] = ..., unused_summaries: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ...) -> None: ...
+    across_scopes: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, episodes: _Optional[int] = ..., skipped: _Optional[int] = ..., created: _Optional[int] = ..., extended: _Optional[int] = ..., consolidated: _Optional[int] = ..., forgotten: _Optional[int] = ..., summarized: _Optional[int] = ..., unused_summaries: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[_engram_pb2.SessionToken, _Mapping]] = ..., across_scopes: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class SetScheduleRequest(_message.Message):
     __slots__ = ("space", "every_millis", "rules", "paused")

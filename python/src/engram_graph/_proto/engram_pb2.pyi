@@ -329,18 +329,20 @@ class GetResponse(_message.Message):
     def __init__(self, memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., missing: _Optional[_Iterable[str]] = ..., token: _Optional[_Union[SessionToken, _Mapping]] = ...) -> None: ...
 
 class ForgetRequest(_message.Message):
-    __slots__ = ("space", "request", "id", "expected_version", "purge")
+    __slots__ = ("space", "request", "id", "expected_version", "purge", "replay")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     EXPECTED_VERSION_FIELD_NUMBER: _ClassVar[int]
     PURGE_FIELD_NUMBER: _ClassVar[int]
+    REPLAY_FIELD_NUMBER: _ClassVar[int]
     space: str
     request: RequestId
     id: str
     expected_version: int
     purge: bool
-    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., id: _Optional[str] = ..., expected_version: _Optional[int] = ..., purge: _Optional[bool] = ...) -> None: ...
+    replay: bool
+    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., id: _Optional[str] = ..., expected_version: _Optional[int] = ..., purge: _Optional[bool] = ..., replay: _Optional[bool] = ...) -> None: ...
 
 class ForgetResponse(_message.Message):
     __slots__ = ("existed", "token")
@@ -868,18 +870,20 @@ class PathStep(_message.Message):
     def __init__(self, id: _Optional[str] = ..., relation: _Optional[str] = ..., share: _Optional[int] = ...) -> None: ...
 
 class ImportBatch(_message.Message):
-    __slots__ = ("space", "request", "memories", "edges", "chunk")
+    __slots__ = ("space", "request", "memories", "edges", "chunk", "checks_constraints")
     SPACE_FIELD_NUMBER: _ClassVar[int]
     REQUEST_FIELD_NUMBER: _ClassVar[int]
     MEMORIES_FIELD_NUMBER: _ClassVar[int]
     EDGES_FIELD_NUMBER: _ClassVar[int]
     CHUNK_FIELD_NUMBER: _ClassVar[int]
+    CHECKS_CONSTRAINTS_FIELD_NUMBER: _ClassVar[int]
     space: str
     request: RequestId
     memories: _containers.RepeatedCompositeFieldContainer[Memory]
     edges: _containers.RepeatedCompositeFieldContainer[ImportEdge]
     chunk: bytes
-    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[ImportEdge, _Mapping]]] = ..., chunk: _Optional[bytes] = ...) -> None: ...
+    checks_constraints: bool
+    def __init__(self, space: _Optional[str] = ..., request: _Optional[_Union[RequestId, _Mapping]] = ..., memories: _Optional[_Iterable[_Union[Memory, _Mapping]]] = ..., edges: _Optional[_Iterable[_Union[ImportEdge, _Mapping]]] = ..., chunk: _Optional[bytes] = ..., checks_constraints: _Optional[bool] = ...) -> None: ...
 
 class ImportEdge(_message.Message):
     __slots__ = ("to", "relation", "weight", "confidence")

@@ -176,7 +176,7 @@ commands! {
         /// Print the messages of a conversation, in the order spoken
         #[command(arg = scope::arg())]
         Messages(contents::MessagesArgs) => contents::messages(args, client);
-        /// Remove a memory, or all that match a filter, with their outgoing associations
+        /// Remove a memory, or all that match a filter, with their associations
         #[command(arg = scope::arg())]
         Forget(memory::ForgetArgs) => memory::forget(args, client);
         /// Find the memories nearest to a vector or to another memory
