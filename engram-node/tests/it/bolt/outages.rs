@@ -145,7 +145,7 @@ async fn a_node_without_a_majority_says_so_within_seconds_on_every_door() {
     };
     promptly("becoming unready", unready).await;
     every_door_refuses_promptly(&node).await;
-    engram(&node, 0, "get neo4j a --consistency stale").unwrap();
+    engram(&node, 0, "get neo4j a --stale").unwrap();
     engram(
         &node,
         0,
@@ -172,7 +172,7 @@ async fn an_association_needs_a_majority_unless_its_writer_or_its_space_asks_for
         at_first(&format!("associate {space} a b --relation r")).unwrap();
         at_first(&format!("get {space} a b")).unwrap();
     }
-    let reinforce = "spread neo4j --seed a --reinforce 0.5 --consistency stale --output json";
+    let reinforce = "spread neo4j --seed a --reinforce 0.5 --stale --output json";
     let reinforced = || {
         let answer: serde_json::Value =
             serde_json::from_str(&at_first(reinforce).unwrap()).unwrap();
