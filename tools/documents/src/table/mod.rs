@@ -74,6 +74,8 @@ struct Row {
     is_marked: bool,
     /// The empty rows before it.
     gap: usize,
+    /// The columns that its cells cover, also the empty ones.
+    width: usize,
     before: Vec<Block>,
 }
 
@@ -109,6 +111,7 @@ pub(crate) struct Table {
     header_rows: BTreeSet<Vec<Rc<str>>>,
     /// Whether the rows since an empty one may belong to another table, and so get no names.
     is_in_doubt: bool,
+    header_width: usize,
     bytes: usize,
 }
 
@@ -129,6 +132,7 @@ impl Table {
             columns: column..end,
             is_bold: shape.is_bold,
         };
+        self.current.width = end;
         if shape.rows > 1 {
             let last = self.number.saturating_add(shape.rows);
             self.merged.insert(column, (cell.clone(), last));
@@ -264,7 +268,18 @@ impl Table {
             if row.cells.len() > 2 {
                 likelihood = Header::Possible;
             }
-            if at < header.end || self.labels.is_empty() || follows_gap || self.is_in_doubt {
+            // In CSV, a separator without quotes has moved the values after it.
+            let is_shifted = self.header == Header::Expected
+                && row
+                    .cells
+                    .iter()
+                    .any(|it| it.columns.start >= self.header_width);
+            if at < header.end
+                || self.labels.is_empty()
+                || follows_gap
+                || self.is_in_doubt
+                || is_shifted
+            {
                 unlabelled(row, &starts, &mut blocks);
             } else {
                 // The chunker keeps a paragraph whole if it fits.
@@ -287,6 +302,7 @@ impl Table {
             (column, label(&names.join(" ")))
         });
         (self.labels, self.is_in_doubt) = (labels.collect(), false);
+        self.header_width = header.iter().map(|it| it.width).max().unwrap_or(0);
         self.header_rows = header.iter().map(texts).collect();
     }
 

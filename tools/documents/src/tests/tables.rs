@@ -145,6 +145,11 @@ fn a_slip_in_a_csv_file_moves_no_value_to_another_column() {
     );
     let quote = "title\tyear\n\"Weird Al\t1983\nAlien\t1979\nBrazil\t1985\n";
     assert_eq!(rows(quote, Format::Csv)[2], "title: Alien | year: 1979");
+    let comma = rows("Name,City,Age\nLee, Ann,Oslo,31\nBob,Rome,40,", Format::Csv);
+    assert_eq!(
+        comma[1..],
+        ["Lee | Ann | Oslo | 31", "Name: Bob | City: Rome | Age: 40"]
+    );
     let undeclared = "sep=1;width;height\na;2;3\nb;4;5";
     assert_eq!(rows(undeclared, Format::Csv)[0], "sep=1 | width | height");
 }
