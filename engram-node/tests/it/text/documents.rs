@@ -73,7 +73,7 @@ fn what_users_set_reaches_all_chunks_and_outlasts_an_edit() {
                 "{stored:?}"
             );
         }
-        run(&["update", "s", "pay.md", "--remove-label", "private"]);
+        run(&["update", "s", "pay.md", "--unset-label", "private"]);
         assert_eq!(count(r#"label = "private""#), Some(0));
         run(&["forget", "s", "pay.md"]);
     }
@@ -96,6 +96,21 @@ fn a_directory_that_has_become_empty_removes_nothing_until_confirmed() {
         counts(&project.add(&["disk", "other", "--yes"])),
         [1, 1, 1, 0]
     );
+}
+
+#[test]
+fn a_record_replaces_that_of_another_file_only_when_confirmed() {
+    let project = Project::new();
+    project.write("people.jsonl", r#"{"id": 1, "text": "Ann"}"#);
+    project.write("cities.jsonl", r#"{"id": 1, "text": "Oslo"}"#);
+    project.add(&["people.jsonl"]);
+    let refusal = project.error(&["add", "s", "cities.jsonl"], 4);
+    assert!(refusal.contains("from another source"), "{refusal}");
+    assert_eq!(project.list("")[0]["content"], "Ann");
+    project.add(&["cities.jsonl", "--yes"]);
+    fs::rename(project.at("cities.jsonl"), project.at("towns.jsonl")).unwrap();
+    project.add(&["towns.jsonl"]);
+    assert_eq!(project.list("")[0]["content"], "Oslo");
 }
 
 #[test]
