@@ -279,25 +279,8 @@ fn an_expired_version_gives_way_and_an_expired_turn_stays_away() {
     let chunks = project
         .list(r#"property.engram.document = "lisbon.md""#)
         .len();
-    let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    runtime.block_on(async {
-        // The sweep runs only while the database is open.
-        let local = engram_node::local::open(project.at("memory"))
-            .await
-            .expect("it opens");
-        tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-        for _ in 0..100 {
-            if project
-                .list("property.engram_valid_to = 1704067200000")
-                .len()
-                == chunks
-            {
-                break;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(200)).await;
-        }
-        local.close().await;
-    });
+    // The next command sweeps when it opens the database.
+    std::thread::sleep(Duration::from_secs(1));
     assert_eq!(
         project
             .list("property.engram_valid_to = 1704067200000")

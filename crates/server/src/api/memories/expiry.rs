@@ -194,6 +194,8 @@ impl MemoriesRoom {
         if stalled.contains(&space.config.space) {
             return Ok(0);
         }
+        // Until a read sets the time, the partition does not hide what has expired.
+        partition.set_time(now_millis);
         let has_text = space.text.is_some();
         if has_text {
             let due = (now_millis, EXPIRED_PER_SWEEP_MAX);

@@ -16,7 +16,7 @@ use engram_proto::v1;
 use super::view::Cursor;
 use crate::api::base::failure::InputError;
 use crate::api::base::input::{self, Requester};
-use crate::api::memories::turns::turn::{Gist, Kind, derived_id};
+use crate::api::memories::turns::turn::{Gist, derived_id};
 
 /// The key under which the command line names a message's file. It is stored in the property `engram`.
 const SOURCE_KEY: &str = "engram_source";

@@ -87,15 +87,25 @@ impl Alignment<'_> {
             stretch.slots.start == 0 && self.session.after.is_none(),
             stretch.slots.end == row.turns.len(),
         );
-        let new = stretch.messages.filter(|at| self.is_new(*at));
-        let new = new.map(|at| &messages[at]);
-        let mut new = Vec::from_iter(new.filter(|it| it.gist.kind == Kind::Spoken));
+        // Forgotten turns have left their positions vacant.
+        let mut gap = row.gaps[if is_first {
+            stretch.slots.end
+        } else {
+            stretch.slots.start
+        }]
+        .clone();
+        let mut new = Vec::from_iter(stretch.messages.filter(|at| self.is_new(*at)));
         let mut lacking = Vec::from_iter(row.spoken(stretch.slots));
-        let is_summary = !is_last && lacking.len() >= 2 * new.len();
         if is_first {
             new.reverse();
             lacking.reverse();
         }
+        let new = new
+            .into_iter()
+            .skip_while(|_| gap.take(!is_first).is_some());
+        let new = new.map(|at| &messages[at]);
+        let new = Vec::from_iter(new.filter(|it| it.gist.kind == Kind::Spoken));
+        let is_summary = !is_last && lacking.len() >= 2 * new.len();
         for (message, turn) in new.into_iter().zip(lacking) {
             let is_in_its_place = message.time_of_day() == Some(turn.millis)
                 || !is_summary && message.fits_time_of(turn);

@@ -149,7 +149,7 @@ impl Placing<'_> {
                 last = *time;
             }
             let fits = group.len() <= SHARING_TURNS
-                && before.is_some_and(|it| it.millis < times[0])
+                && before.is_some_and(|it| it.id.is_none() || it.millis < times[0])
                 && times.is_sorted_by(|one, next| one < next);
             let shared = before.map(|it| it.position);
             let is_movable = |it: &&Turn| !fits && Some(it.position) > shared;
