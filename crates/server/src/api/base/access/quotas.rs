@@ -21,7 +21,6 @@ use engram_proto::{log, v1};
 use futures::future::OptionFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use parking_lot::Mutex;
-use prost::Message as _;
 
 use super::AccessFailure;
 use super::keys::{can_begin_space_name, invalid};
@@ -323,7 +322,7 @@ impl Base {
         if let Some(claim) = last {
             held.push(self.reserve_one(claim, factor).await?);
         }
-        Ok(Reservation(held))
+        Ok(Reservation { _held: held })
     }
 
     async fn reserve_one(&self, mut claim: Claim, factor: u64) -> Result<Held, Failure> {

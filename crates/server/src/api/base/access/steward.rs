@@ -77,7 +77,9 @@ enum Step {
 
 /// The room that an admitted write holds until it ends, however it ends.
 #[derive(Default)]
-pub(crate) struct Reservation(pub(super) Vec<Held>);
+pub(crate) struct Reservation {
+    pub(super) _held: Vec<Held>,
+}
 
 /// The room in one quota.
 pub(super) struct Held {
