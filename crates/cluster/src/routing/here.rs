@@ -147,11 +147,12 @@ impl Here {
     }
 
     /// The cluster's release by this node's map, or 0.4 if a replica has shown that first. Under older rules, a write would
-    /// ignore the unique constraints that span partitions.
+    /// ignore the unique constraints that span partitions. No node of 0.4 runs beside this one, so a cluster of 0.4 gets
+    /// the safer rules of 0.5 at once.
     fn known_release(&self) -> Release {
         let (release, replicas) = (self.inner.map.borrow().release, self.locals().replicas());
-        match replicas.is_some_and(|it| it.upgrade().is_known()) {
-            true => release.max(Release::FOURTH),
+        match release >= Release::FOURTH || replicas.is_some_and(|it| it.upgrade().is_known()) {
+            true => release.max(Release::FIFTH),
             false => release,
         }
     }

@@ -80,6 +80,7 @@ async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
     }
     let steps = read(&release.join(format!("sessions/{name}.jsonl")));
     assert!(!steps.is_empty());
+    let mut differences = Vec::new();
     for step in steps.lines() {
         let step: Step = serde_json::from_str(step).expect("a step");
         let mut step = changes::expected(Recorded {
@@ -95,9 +96,14 @@ async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
         }
         if let Some(difference) = difference(&step.answer, &answer, &|_| false) {
             let line = step.words.join(" ");
-            panic!("{}: `engram {line}`: {difference}", release.display());
+            differences.push(format!("`engram {line}`: {difference}"));
         }
     }
+    assert!(
+        differences.is_empty(),
+        "{}: {differences:#?}",
+        release.display()
+    );
 }
 
 /// A diff promises only the order of its kinds of operation. Within a kind it follows the log, and a restore
@@ -192,4 +198,21 @@ async fn statements_write_several_partitions_only_after_the_upgrade() {
         query(0, text);
     }
     assert_eq!(count(), serde_json::json!([[8]]));
+}
+
+#[test]
+fn a_directory_of_0_4_has_the_rules_of_0_5_at_once_and_lists_what_breaks_them() {
+    let scratch = tempfile::tempdir().expect("a directory");
+    copy(&frozen::release("0.4.0").join("node"), scratch.path());
+    let engram = |words: &[&str]| {
+        let mut command = std::process::Command::new(CURRENT_BINARY);
+        let local = command.args(words).arg("--local").arg(scratch.path());
+        let output = local.arg("--output=json").output().expect("it runs");
+        (output.status.code(), output.stdout)
+    };
+    let twin = "remember scoped --scope bob --id k3 --label Key --property cut=1";
+    assert_eq!(engram(&Vec::from_iter(twin.split(' '))).0, Some(4));
+    let list = "CALL engram.duplicates() YIELD scope, first, second RETURN scope, first, second";
+    let listed: Value = serde_json::from_slice(&engram(&["query", "scoped", list]).1).unwrap();
+    assert_eq!(listed["rows"], serde_json::json!([["bob", "k1", "k2"]]));
 }
