@@ -428,7 +428,7 @@ AFTER_SNAPSHOTS = """
     update past m3 --label later
     update past m4 --content ours
     update past@idea m4 --content theirs
-    forget past@idea m5 --detach
+    forget past@idea m5
     associate past@idea m6 m7 --relation cites --property page=3
     update synced m1 --content 'of the cluster'
     update synced m2 --content ours --local device

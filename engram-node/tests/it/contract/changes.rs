@@ -20,16 +20,44 @@ pub struct Recorded {
     pub answer: Value,
 }
 
-const CHANGES: &[Change] = &[Change {
-    changelog: "a quota of bytes also counts history",
-    apply: |it| {
-        if it.release == "0.2.0" && it.words[0] == "quota" {
-            let used = it.answer["bytes"].as_object_mut();
-            let used = used.and_then(|bytes| bytes.remove("used"));
-            it.answer["bytes"]["parts"]["memories"] = used.expect("the used bytes");
-        }
+const CHANGES: &[Change] = &[
+    Change {
+        changelog: "a quota of bytes also counts history",
+        apply: |it| {
+            if it.release == "0.2.0" && it.words[0] == "quota" {
+                let used = it.answer["bytes"].as_object_mut();
+                let used = used.and_then(|bytes| bytes.remove("used"));
+                it.answer["bytes"]["parts"]["memories"] = used.expect("the used bytes");
+            }
+        },
     },
-}];
+    Change {
+        changelog: "`--refuse-local-fallback` is gone",
+        apply: |it| {
+            if let Some(fallback) = it.answer.pointer_mut("/space/local_fallback") {
+                *fallback = "refused".into();
+            }
+        },
+    },
+    Change {
+        changelog: "A constraint of a space holds within each scope",
+        apply: |it| {
+            let line = it.words.join(" ");
+            if it.release != "0.4.0" {
+                return;
+            }
+            // Its scope `bob` has two keys with one `cut`.
+            if line == "restore archives/backup" || line.starts_with("import scoped") {
+                it.exit = 1;
+            }
+            if line.starts_with("query scoped") && line.contains("SHOW CONSTRAINTS") {
+                let rows = it.answer["rows"].as_array_mut().expect("rows");
+                rows.push(serde_json::json!(["one_key"]));
+                rows.sort_by_key(Value::to_string);
+            }
+        },
+    },
+];
 
 /// The command to run today, and what it must answer.
 pub fn expected(mut recorded: Recorded) -> Recorded {

@@ -21,6 +21,8 @@ use engram_node::server::{self, Server};
 use crate::contract::{copy, frozen};
 
 const SPACE: &str = "kept";
+/// A node fills their directories of unique values, which count in the digest of the memories. The sessions read them.
+const SPACES_WITH_A_DIRECTORY: [&str; 2] = ["ledger", "ledger@audit"];
 pub const LIMIT: Duration = Duration::from_secs(120);
 
 pub fn config(directory: &Path, peer_listen: &str, join: Vec<String>) -> Config {
@@ -102,6 +104,21 @@ pub async fn digests(client: &Client) -> Option<String> {
     verified(client).await?.iter().map(line).collect()
 }
 
+/// The lines of `digests` that do not depend on what a node derives after its start.
+pub async fn comparable(client: &Client, digests: &str) -> Vec<String> {
+    let mut lines = Vec::from_iter(digests.lines().map(str::to_owned));
+    for name in SPACES_WITH_A_DIRECTORY {
+        let verified = client.verify(name, false).await;
+        for partition in verified.iter().flat_map(|it| &it.partitions) {
+            let start = format!("partition {} ", partition.partition);
+            for line in lines.iter_mut().filter(|it| it.starts_with(&start)) {
+                line.replace_range(start.len()..line.find("edges").expect("a digest"), "");
+            }
+        }
+    }
+    lines
+}
+
 /// What the space says, to people.
 async fn ask(client: &Client) {
     let space = client.space(SPACE);
@@ -141,8 +158,8 @@ async fn what_earlier_releases_wrote_is_read() {
             digests(&client).await
         });
         assert_eq!(
-            found.await.expect("in time"),
-            wanted,
+            comparable(&client, &found.await.expect("in time")).await,
+            comparable(&client, &wanted).await,
             "{}",
             release.display()
         );

@@ -3,7 +3,6 @@
 //! `golden/VERSION/killed` has three such nodes (`scripts/freeze_killed_replicas.py`). The third applies now what the
 //! others applied in that release, so their digests differ if the rules for an old entry have changed.
 
-use std::collections::BTreeSet;
 use std::net::UdpSocket;
 use std::path::Path;
 
@@ -14,7 +13,9 @@ use engram_node::seams::os;
 use futures::future::join_all;
 use serde_json::json;
 
-use crate::contract::data_directory::{LIMIT, client, config, digests, start_with, verified};
+use crate::contract::data_directory::{
+    LIMIT, client, comparable, config, digests, start_with, verified,
+};
 use crate::contract::{copy, frozen, read};
 use crate::cypher::support::Ask as _;
 
@@ -66,10 +67,9 @@ async fn killed_replicas_reach_equal_digests_and_end_their_prepared_transaction(
             });
             digests(&client).await.filter(|_| is_whole)
         });
-        let found = equal.await.expect("in time");
-        let found = BTreeSet::from_iter(found.lines());
-        for wanted in read(&release.join("killed/digests")).lines() {
-            assert!(found.contains(wanted), "no {wanted} in {found:#?}");
+        let found = comparable(&client, &equal.await.expect("in time")).await;
+        for wanted in comparable(&client, &read(&release.join("killed/digests"))).await {
+            assert!(found.contains(&wanted), "no {wanted} in {found:#?}");
         }
         // A node rebuilds a replica that differs, which would hide the difference.
         for server in &servers {
