@@ -175,11 +175,18 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
     shell.write("m", b"\n{\"id\":\"a\"}\n\nx\n{\"id\":\"b\"}\n\n");
     shell.write("v", float64("(3, 1)", &[1.0, 2.0, 3.0]));
     shell.write("e", EDGES);
-    for (space, options) in [("rows", ""), ("placed", "--colocate out --edges e")] {
+    for (space, options, line) in [
+        ("rows", "", "m, line 4: "),
+        (
+            "placed",
+            "--colocate out --edges e",
+            "out/memories.jsonl, line 2: ",
+        ),
+    ] {
         let import = format!(
             "engram import {space} --create --metric l2 --memories m --embeddings v {options}"
         );
-        shell.says(1, &import, "m, line 4: ");
+        shell.says(1, &import, line);
         let memories = shell.timeless(space).await;
         let b = memories.iter().find(|memory| memory.id.ends_with('b'));
         assert_eq!(b.unwrap().embedding, [3.0]);

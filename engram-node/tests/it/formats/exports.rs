@@ -92,7 +92,7 @@ async fn every_format_copies_the_space_and_only_spreadsheets_get_apostrophes() {
     shell.says(
         2,
         "engram import bell --create --from bell",
-        "did not finish",
+        "bell/space.json does not exist",
     );
 
     shell.json(0, "engram space create empty");
