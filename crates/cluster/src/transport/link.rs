@@ -322,11 +322,12 @@ impl Task {
         let reading = read_answers(answers, Arc::clone(&self.waiting), clock, ended);
         self.seams.spawn("raft-link-answers", reading);
 
-        let mut silence = self.silence.clone();
+        // Opening a detour may take longer than a heartbeat waits.
+        let (mut silence, opened_at) = (self.silence.clone(), self.seams.clock.monotonic());
         tokio::select! {
             biased;
             reason = end => Err(reason.unwrap_or_else(|_| "the stream's reader has ended".to_owned())),
-            since = silent_after(&mut silence, opening_at) => {
+            since = silent_after(&mut silence, opened_at) => {
                 self.peers.dial_again(self.node, since);
                 Err("the peer stopped answering".to_owned())
             }

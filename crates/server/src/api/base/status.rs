@@ -590,7 +590,7 @@ fn judge_read(error: &ReadError) -> Verdict {
             ..passing(
                 Code::Unavailable,
                 "PARTITION_UNAVAILABLE",
-                "engram cluster partitions; a stale read (--consistency stale, or --stale for a query) needs only one replica",
+                "engram cluster partitions; a stale read (--stale) needs only one replica",
             )
         },
         ReadError::Behind { .. } => passing(Code::Unavailable, "REPLICAS_BEHIND", SEE_PARTITIONS),
