@@ -9,7 +9,7 @@ use engram_node::config::StartArgs;
 use engram_node::harness::wait::until;
 use engram_node::seams::os;
 use engram_node::server::{self, Server};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Builder, Runtime};
 
 const NODES: usize = 4;
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -34,7 +34,12 @@ pub struct Space<'c> {
 
 impl Cluster {
     pub fn start() -> Self {
-        let runtime = Runtime::new().expect("a runtime");
+        // Only one call runs at a time, and a second thread would cost handovers.
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(1)
+            .enable_all()
+            .build()
+            .expect("a runtime");
         let directory = tempfile::tempdir().expect("a directory");
         let nodes = runtime.block_on(Box::pin(start_nodes(directory.path())));
         Self {

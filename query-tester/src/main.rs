@@ -35,7 +35,7 @@ use self::seed::{Counts, QUERIES_PER_SEED};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const SEEDS_PER_PROGRESS: u64 = 50;
+const SEEDS_PER_PROGRESS: u64 = 10;
 
 /// Compares Cypher's answers on several layouts with those of a naive evaluator.
 #[derive(Parser)]
@@ -46,6 +46,9 @@ struct Arguments {
     /// The first seed.
     #[arg(long, default_value_t = 0)]
     first: u64,
+    /// The share of the reads that also go to the space on several nodes, where they take most of the time.
+    #[arg(long, value_name = "PERCENT", default_value_t = 100)]
+    spread: usize,
     /// Stop after so many seeds have failed.
     #[arg(long, default_value_t = 1)]
     failures: usize,
@@ -71,7 +74,10 @@ fn main() -> ExitCode {
         return ExitCode::from(2);
     }
     let seeds = arguments.first..arguments.first + arguments.queries.div_ceil(QUERIES_PER_SEED);
-    match (run(seeds, arguments.failures) > 0, arguments.plant) {
+    match (
+        run(seeds, arguments.spread, arguments.failures) > 0,
+        arguments.plant,
+    ) {
         (false, None) => return ExitCode::SUCCESS,
         (true, Some(bug)) => {
             println!("found {bug}");
@@ -84,12 +90,12 @@ fn main() -> ExitCode {
 }
 
 /// Prints each failure, and returns their number.
-fn run(seeds: Range<u64>, failures_max: usize) -> usize {
+fn run(seeds: Range<u64>, spread_percent: usize, failures_max: usize) -> usize {
     count_panics();
     let (cluster, began) = (Cluster::start(), Instant::now());
     let (mut counts, mut failures) = (Counts::default(), 0);
     for seed in seeds.clone() {
-        if let Err(report) = seed::run(&cluster, seed, &mut counts) {
+        if let Err(report) = seed::run(&cluster, seed, spread_percent, &mut counts) {
             println!("seed {seed} failed: {report}");
             failures += 1;
         }
@@ -99,10 +105,10 @@ fn run(seeds: Range<u64>, failures_max: usize) -> usize {
                 queries,
                 writes,
                 with_rows,
-                answers,
+                on_both,
             } = counts;
             println!(
-                "{queries} queries ({writes} write, {with_rows} have rows), {answers} answers, {failures} wrong, {:.0} s",
+                "{queries} queries ({writes} write, {with_rows} have rows, {on_both} in both spaces), {failures} wrong, {:.0} s",
                 began.elapsed().as_secs_f64()
             );
         }

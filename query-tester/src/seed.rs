@@ -9,7 +9,7 @@ use crate::session::{Layout, Session, Setup, Step};
 use crate::shrink::{self, Case};
 
 pub const QUERIES_PER_SEED: u64 = 100;
-const WRITE_PERCENT: usize = 6;
+const WRITE_PERCENT: usize = 4;
 /// Of the queries that return no row, only so many are sent.
 const EMPTY_PERCENT: usize = 15;
 
@@ -19,12 +19,17 @@ pub struct Counts {
     pub writes: u64,
     /// Queries whose answer has rows.
     pub with_rows: u64,
-    /// A query has one for each way in which it is sent.
-    pub answers: u64,
+    /// Queries that went to both spaces.
+    pub on_both: u64,
 }
 
-/// Fails with the description of a shrunken case.
-pub fn run(cluster: &Cluster, seed: u64, counts: &mut Counts) -> Result<(), String> {
+/// Sends `spread_percent` of the reads to the second space too. Fails with the description of a shrunken case.
+pub fn run(
+    cluster: &Cluster,
+    seed: u64,
+    spread_percent: usize,
+    counts: &mut Counts,
+) -> Result<(), String> {
     let mut generator = Generator::new(seed);
     let (setup, graph) = (draw_setup(&mut generator), generator.graph());
     let mut case = Case {
@@ -57,14 +62,15 @@ pub fn run(cluster: &Cluster, seed: u64, counts: &mut Counts) -> Result<(), Stri
                 break (query, outcome);
             }
         };
-        let step = Step {
-            query,
-            sends: draw_sends(&mut generator),
-        };
+        let mut sends = draw_sends(&mut generator);
+        if !generator.percent(spread_percent) && !writes {
+            sends.truncate(1);
+        }
+        let step = Step { query, sends };
         counts.queries += 1;
         counts.writes += u64::from(writes);
         counts.with_rows += u64::from(!outcome.0.is_empty());
-        counts.answers += step.sends.len() as u64;
+        counts.on_both += u64::from(step.sends.len() > 1);
         let before = writes.then(|| session.graph.clone());
         let checked = session.check(&step, outcome);
         case.steps

@@ -16,8 +16,8 @@ use crate::syntax::{Clause, Expr, Query, Variable};
 use crate::value::{Determined, Undetermined, Value};
 
 /// The partial matches and rows that one query may make.
-const WORK_MAX: usize = 3_000;
-const ROWS_MAX: usize = 300;
+const WORK_MAX: usize = 600;
+const ROWS_MAX: usize = 80;
 
 #[derive(Clone, Default, PartialEq)]
 struct Row(Vec<(Variable, Value)>);

@@ -5,7 +5,7 @@ use crate::graph::{Graph, Node, Properties, Relationship};
 use crate::value::Value;
 
 /// On both sides of the shrunken thresholds.
-const SIZES: [usize; 6] = [3, 6, 10, 16, 24, 36];
+const SIZES: [usize; 6] = [3, 5, 8, 13, 18, 28];
 const TEXTS: [&str; 7] = ["", "a", "ab", "b", "ba", "é", "1"];
 
 impl Generator {
