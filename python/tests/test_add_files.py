@@ -34,6 +34,16 @@ async def test_a_directory_is_added_and_kept_current(database, empty_space, tmp_
     assert (await space.add_files(tmp_path, confirm=True)).removed == 1
 
 
+async def test_a_file_is_read_in_the_named_encoding(database, empty_space, tmp_path):
+    space = await database.space(empty_space(keywords=True))
+    file = tmp_path / "city.txt"
+    file.write_bytes("ferry to Łódź".encode("cp1250"))
+    with pytest.raises(eg.InvalidError, match="line 1 is not valid UTF-8"):
+        await space.add_files(file)
+    await space.add_files(file, encoding="windows-1250")
+    assert (await space.search("ferry"))[0].memory.content == "ferry to Łódź"
+
+
 def test_a_file_goes_to_a_scope_of_an_open_directory(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "-").write_text("The ferry leaves at seven.")

@@ -172,11 +172,15 @@ async fn ordinary_files_give_the_result_of_the_clean_one() {
     }
 
     // A blank line has no row; a rejected line has one, also after --colocate has rewritten it.
-    shell.write("m", b"\n{\"id\":\"a\"}\n\nx\n{\"id\":\"b\"}\n\n");
+    let long = "x".repeat(5 << 20);
+    shell.write(
+        "m",
+        format!("\n{{\"id\":\"a\"}}\n\n{long}\n{{\"id\":\"b\"}}\n\n"),
+    );
     shell.write("v", float64("(3, 1)", &[1.0, 2.0, 3.0]));
     shell.write("e", EDGES);
     for (space, options, line) in [
-        ("rows", "", "m, line 4: "),
+        ("rows", "", "m, line 4: the line is longer than"),
         (
             "placed",
             "--colocate out --edges e",
