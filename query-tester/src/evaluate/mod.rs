@@ -18,6 +18,9 @@ use crate::value::{Determined, Undetermined, Value};
 /// The partial matches and rows that one query may make.
 const WORK_MAX: usize = 600;
 const ROWS_MAX: usize = 80;
+/// Each scan may take a round between the nodes, and so may each run of a subquery.
+const SCAN_WORK: usize = 40;
+const SUBQUERY_WORK: usize = 6;
 
 #[derive(Clone, Default, PartialEq)]
 struct Row(Vec<(Variable, Value)>);
@@ -94,6 +97,7 @@ impl Evaluator<'_> {
     fn query(&mut self, query: &Query, outer: &Row) -> Determined<Vec<Row>> {
         let mut rows = Vec::new();
         for part in &query.parts {
+            self.spend(SUBQUERY_WORK)?;
             rows.extend(self.clauses(part, outer)?);
         }
         match query.parts.len() > 1 && !query.keeps_duplicates {

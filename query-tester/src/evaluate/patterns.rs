@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Evaluator, Row};
+use super::{Evaluator, Row, SCAN_WORK};
 use crate::syntax::{Direction, Element, Link, Match, Pattern, Shortest, Variable};
 use crate::value::{Determined, Undetermined, Value};
 
@@ -38,6 +38,16 @@ fn variables(pattern: &Pattern) -> impl Iterator<Item = Variable> {
     steps
         .chain([pattern.path, pattern.start.variable])
         .flatten()
+}
+
+/// About how many scans the product needs for a pattern that starts at so many nodes.
+fn scans(pattern: &Pattern, row: &Row, starts: usize) -> usize {
+    let is_new = |it: &Element| it.variable.and_then(|it| row.find(it)).is_none();
+    let are_ends_new = pattern.steps.iter().all(|it| is_new(&it.1));
+    match pattern.shortest {
+        Some(_) => usize::from(is_new(&pattern.start)) + usize::from(are_ends_new) * starts,
+        None => usize::from(is_new(&pattern.start) && are_ends_new),
+    }
 }
 
 impl Evaluator<'_> {
@@ -79,7 +89,7 @@ impl Evaluator<'_> {
                 walks.extend(walk.bind(pattern.start.variable, Value::Node(node)));
             }
         }
-        self.spend(walks.len())?;
+        self.spend(walks.len() + SCAN_WORK * scans(pattern, &before.row, walks.len()))?;
         for (link, node) in &pattern.steps {
             for walk in std::mem::take(&mut walks) {
                 for longer in self.follow(link, pattern.shortest, &walk)? {

@@ -131,7 +131,7 @@ impl Generator {
 
     fn shortest(&mut self, scope: &mut Scope, is_optional: bool) -> Match {
         let before = scope.clone();
-        let [start, end] = [90, 20].map(|chance| {
+        let [start, end] = [90, 50].map(|chance| {
             let mut node = self.node(scope, &before, chance);
             node.variable = node
                 .variable
