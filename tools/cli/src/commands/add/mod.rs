@@ -31,7 +31,7 @@ use serde_json::Value;
 use self::check::{Checked, digest, is_blank};
 use self::find::{Finder, Found};
 use self::input::{Format, Input, Problem, place};
-use self::notes::Linker;
+use self::notes::{Linker, linking_to};
 use self::send::Sender;
 use self::stored::{DIRECTORY, Stored};
 use self::summary::Summary;
@@ -199,7 +199,7 @@ async fn store(
         read: BTreeSet::new(),
     };
     let ended = adding.all(found, &checked, &stored).await;
-    let removed = ended.map_err(|failure| summary.interrupted(failure))?;
+    let unlinked = ended.map_err(|failure| summary.interrupted(failure))?;
     if let Some((supersedes, id)) = args.supersedes.clone().zip(summary.id.clone()) {
         let request = v1::SupersedeRequest {
             id,
@@ -209,7 +209,7 @@ async fn store(
         let linked = space.supersede(request).await;
         linked.map_err(|error| summary.interrupted(error.into()))?;
     }
-    let linked = Box::pin(linker.update(&space, touched.as_ref(), &removed, summary)).await;
+    let linked = Box::pin(linker.update(&space, touched.as_ref(), &unlinked, summary)).await;
     linked.map_err(|error| summary.interrupted(Failure::of_steps(error)))
 }
 
@@ -379,7 +379,7 @@ struct Adding<'a> {
 }
 
 impl Adding<'_> {
-    /// Returns the ids of the documents that it has removed.
+    /// Returns the notes that linked to the documents which it has removed.
     async fn all(
         mut self,
         mut found: Found,
@@ -394,8 +394,10 @@ impl Adding<'_> {
             true => Vec::new(),
             false => stored.gone(&found, &self.added, &self.read),
         };
+        let unlinked = linking_to(self.sender.space, &gone).await;
+        let unlinked = unlinked.map_err(Failure::of_steps)?;
         self.sender.finish(&gone).await?;
-        Ok(gone)
+        Ok(unlinked)
     }
 
     async fn add(&mut self, input: &mut Input) -> Result<(), Failure> {

@@ -12,7 +12,7 @@ const BATCH_DOCUMENTS_MAX: usize = 256;
 const BATCH_BYTES_MAX: u64 = 512 << 10;
 
 pub(super) struct Sender<'a> {
-    space: &'a SpaceClient,
+    pub space: &'a SpaceClient,
     without_links: bool,
     bar: ProgressBar,
     pub summary: &'a mut Summary,

@@ -94,12 +94,12 @@ impl Linker {
         self.bases.extend(bases);
     }
 
-    /// `touched` is that of [`Found`], and `removed` has the documents that this run has removed.
+    /// `touched` is that of [`Found`], and `unlinked` is what [`linking_to`] has found for this run's removals.
     pub async fn update(
         &mut self,
         space: &SpaceClient,
         touched: Option<&BTreeSet<String>>,
-        removed: &[String],
+        unlinked: &[String],
         summary: &mut Summary,
     ) -> Result<(), Error> {
         let is_current = std::mem::take(&mut self.is_current);
@@ -110,9 +110,11 @@ impl Linker {
                 (self.notes.keys().cloned().collect(), Some(associated))
             }
         };
-        let has_none = (associated.as_ref()).map_or(self.notes.is_empty(), BTreeSet::is_empty);
-        let dangling = linking_to(space, if has_none { &[] } else { removed }).await?;
-        affected.extend(dangling.iter().cloned());
+        summary.links.links_removed += unlinked.len() as u64;
+        for id in unlinked {
+            (self.notes.entry(id.clone())).and_modify(|note| note.targets = None);
+            affected.insert(id.clone());
+        }
         self.add_outside_targets(space, &affected).await?;
 
         let mut changes = Vec::new();
@@ -126,16 +128,15 @@ impl Linker {
                 true => note.targets.as_ref() == Some(&wanted),
                 false => wanted.is_empty(),
             };
-            let is_dangling = dangling.contains(&id);
-            if is_dangling || !is_settled {
-                note.targets = None;
-                changes.push((id, wanted, (has_any, is_dangling)));
-            } else {
+            if is_settled {
                 note.targets = Some(wanted);
+            } else {
+                note.targets = None;
+                changes.push((id, wanted, has_any));
             }
         }
-        let calls = stream::iter(changes).map(|(id, wanted, state)| async move {
-            let (added, removed) = Box::pin(replace(space, &id, &wanted, state)).await?;
+        let calls = stream::iter(changes).map(|(id, wanted, has_any)| async move {
+            let (added, removed) = Box::pin(replace(space, &id, &wanted, has_any)).await?;
             Ok::<_, Error>((id, wanted, added, removed))
         });
         let mut calls = calls.buffer_unordered(CONCURRENT_CALLS);
@@ -330,17 +331,25 @@ async fn first_chunks(space: &SpaceClient, filter: String) -> Result<Vec<StoredF
     Ok(files)
 }
 
-/// The notes that link to removed documents. A filter still sees such associations, and `neighbors` does not.
-async fn linking_to(space: &SpaceClient, removed: &[String]) -> Result<BTreeSet<String>, Error> {
-    let mut ids = BTreeSet::new();
-    for id in removed {
-        let filter = format!("edge({RELATION:?}) = {}", quoted(id));
-        ids.extend(
-            first_chunks(space, filter)
-                .await?
-                .into_iter()
-                .map(|file| file.id),
-        );
+/// The notes that stay and link to documents that are about to be removed, once for each link. The removal takes
+/// those associations with it.
+pub(in crate::commands::add) async fn linking_to(
+    space: &SpaceClient,
+    gone: &[String],
+) -> Result<Vec<String>, Error> {
+    let (mut ids, any) = (Vec::new(), format!("edge({RELATION:?})"));
+    let request = v1::CountRequest {
+        filter: any.clone(),
+        ..Default::default()
+    };
+    if gone.is_empty() || space.count(request).await?.count == 0 {
+        return Ok(ids);
+    }
+    let leaving = BTreeSet::from_iter(gone);
+    for id in gone {
+        let files = first_chunks(space, format!("{any} = {}", quoted(id))).await?;
+        let linking = files.into_iter().map(|file| file.id);
+        ids.extend(linking.filter(|it| !leaving.contains(it)));
     }
     Ok(ids)
 }
@@ -395,7 +404,7 @@ async fn replace(
     space: &SpaceClient,
     id: &str,
     wanted: &BTreeSet<String>,
-    (has_any, is_dangling): (bool, bool),
+    has_any: bool,
 ) -> Result<(u64, u64), Error> {
     let mut stored = Vec::new();
     if has_any {
@@ -413,7 +422,7 @@ async fn replace(
     };
     let added = wanted.len() - stored.iter().filter(|it| wanted.contains(&it.to)).count();
     let is_stale = |edge: &v1::Edge| is_own(edge) && !wanted.contains(&edge.to);
-    if added == 0 && !is_dangling && !stored.iter().any(is_stale) {
+    if added == 0 && !stored.iter().any(is_stale) {
         return Ok((0, 0));
     }
     let edge = |to: &String| v1::SourcedEdge {

@@ -13,7 +13,7 @@ use serde_json::Value;
 use unicode_normalization::UnicodeNormalization as _;
 
 use self::fields::{ALIASES, Field, TAGS};
-pub(super) use self::links::{LinkCounts, Linker};
+pub(super) use self::links::{LinkCounts, Linker, linking_to};
 use self::scan::Marks;
 use super::markdown::{FRONT_MATTER, Markdown};
 
