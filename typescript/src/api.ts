@@ -52,7 +52,7 @@ export interface Calls {
   "Contents/ListSessions": { request: ListSessionsRequest; response: ListSessionsResponse };
   /** Returns the messages of a session from its beginning, in the order spoken. */
   "Contents/ReadSession": { request: ReadSessionRequest; response: ReadSessionResponse };
-  /** Appends the new messages to their sessions, and updates those that have changed. It is safe to repeat. */
+  /** Adds the new messages to their sessions, and updates those that have changed. An ambiguous request is refused. */
   "Conversations/AddMessages": { request: AddMessagesRequest; response: AddMessagesResponse };
   /** Lists the last messages of a session, in the order spoken. */
   "Conversations/ListMessages": { request: ListMessagesRequest; response: ListMessagesResponse };
@@ -68,7 +68,7 @@ export interface Calls {
   "Disks/Compact": { request: CompactRequest; response: CompactResponse };
   /** Tells whose disks are full, as far as the answering node knows. */
   "Disks/DescribeDisks": { request: DescribeDisksRequest; response: DescribeDisksResponse };
-  /** Removes a memory, then the associations that point to it, on every partition. It is not atomic: after the error INCOMPLETE, call it again. */
+  /** As Memories.Forget, and also counts the incoming associations that it removes. */
   "Edits/ForgetAndDetach": { request: ForgetRequest; response: ForgetAndDetachResponse };
   /** Removes the memories that pass a filter. It is not atomic: call it until it is complete. */
   "Edits/ForgetWhere": { request: ForgetWhereRequest; response: ForgetWhereResponse };
@@ -124,7 +124,7 @@ export interface Calls {
   "Memories/Dissociate": { request: DissociateRequest; response: EdgeChangeResponse };
   /** Finds the shortest or the strongest path between two memories. */
   "Memories/FindPath": { request: FindPathRequest; response: FindPathResponse };
-  /** Removes a memory and its outgoing associations. */
+  /** Removes a memory, then the associations that point to it, on every partition. It is not atomic: after the error INCOMPLETE, call it again. */
   "Memories/Forget": { request: ForgetRequest; response: ForgetResponse };
   /** Returns memories by id. */
   "Memories/Get": { request: GetRequest; response: GetResponse };
@@ -144,8 +144,12 @@ export interface Calls {
   "Protection/GetProtection": { request: GetProtectionRequest; response: SpaceProtection };
   /** While a space or branch is protected, every call that would drop it is refused. Safe to repeat. */
   "Protection/SetProtection": { request: SetProtectionRequest; response: SpaceProtection };
+  /** Begins the restore of a scope, or takes over an unfinished restore with the same source. Safe to repeat. */
+  "Recovery/BeginRestore": { request: RestoreRequest; response: Space };
   /** Returns all keys with the hashes of their secrets, and all quotas. Needs an admin of all spaces. */
   "Recovery/ExportTenancy": { request: ExportTenancyRequest; response: ExportTenancyResponse };
+  /** Makes what a restore has filled usable. Safe to repeat. */
+  "Recovery/FinishRestore": { request: RestoreRequest; response: Space };
   /** Returns the latest state that a branch and its parent have both seen. */
   "Recovery/GetMergeBase": { request: GetMergeBaseRequest; response: MergeBase };
   /** Tells later merges of a branch how far its restore has come. Safe to repeat during that restore. */
@@ -226,7 +230,7 @@ export interface Streams {
   "History/Watch": { request: WatchRequest; response: WatchResponse };
   /** Streams one partition at one log sequence, in chunks that Import restores. A second `begun` event means that the backup restarted: discard everything before it. */
   "Memories/BackUp": { request: BackUpRequest; response: BackUpEvent };
-  /** Streams the memories and associations of a space. An empty last batch means that they are not all of one moment. */
+  /** Streams the memories and associations of a space, as they were at one moment. If the nodes lose that moment, the stream ends with SNAPSHOT_LOST. */
   "Memories/Export": { request: ExportRequest; response: ExportBatch };
   /** Spreads activation from seeds along associations. Streams the result, which lists the hops. A long spread first streams an event for each hop as it finishes. */
   "Memories/Spread": { request: SpreadRequest; response: SpreadEvent };
@@ -320,13 +324,17 @@ export interface Activated {
 }
 
 export interface AddMessagesRequest {
+  /** Lets the call end early if the embedder is slow. The response then has fewer `messages` than the request; send the others with its `continuation`. */
+  allow_partial?: boolean | undefined;
   /** The messages are new turns, and none replaces another text: one whose id is taken gets a new id. Otherwise they are a transcript, whole or trimmed, of which only the turns that the session lacks are added. */
   append?: boolean | undefined;
   /** To go on with a transcript: by session, the `continuation` of the last response that had it. */
   continuation?: { [key: string]: string } | undefined;
-  /** At most 1,024 objects, in the order spoken. Each has `text` or `content`, and may have `id`, `session`, `time`, `speaker` or `name`, `role`, `labels`, `valid_from` and `valid_to`. Other keys become properties. The messages of the OpenAI and Anthropic APIs are accepted as they are. */
+  /** At most 4,096 objects, in the order spoken. Each has `text` or `content`, and may have `id`, `session`, `time`, `speaker` or `name`, `role`, `labels`, `valid_from` and `valid_to`. Other keys become properties. The messages of the OpenAI and Anthropic APIs are accepted as they are. */
   messages?: readonly JsonInput[] | undefined;
-  /** With `append`, makes a repetition add nothing. */
+  /** Another request goes on with this transcript. */
+  more?: boolean | undefined;
+  /** Makes a repetition add nothing. */
   request?: RequestIdInput | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
   scope?: string | undefined;
@@ -754,6 +762,8 @@ export interface ConsolidatedGroup {
 }
 
 export interface ConsolidationReport {
+  /** Ids of semantic memories that a release before 0.5 made outside the scopes of their episodes; at most 1,000. */
+  across_scopes: string[];
   /** Episodes that this run added to semantic memories. */
   consolidated: number;
   /** New semantic memories. */
@@ -774,7 +784,7 @@ export interface ConsolidationReport {
   unused_summaries: string[];
 }
 
-/** What is consolidated, and how. */
+/** What is consolidated, and how. A group never crosses scopes, and its semantic memory is in its scope. */
 export interface ConsolidationRules {
   /** Filter expression that selects the episodes. Empty: all memories. */
   filter: string;
@@ -790,7 +800,7 @@ export interface ConsolidationRules {
   within: string;
 }
 
-/** What is consolidated, and how. */
+/** What is consolidated, and how. A group never crosses scopes, and its semantic memory is in its scope. */
 export interface ConsolidationRulesInput {
   /** Filter expression that selects the episodes. Empty: all memories. */
   filter?: string | undefined;
@@ -813,6 +823,8 @@ export interface ConsolidationSchedule {
   failure: string;
   /** When the last run ended, in milliseconds since the Unix epoch. 0: none has ended. */
   last_run_millis: number;
+  /** It does not run until it is set again. A restore pauses a schedule that forgets episodes. */
+  paused: boolean;
   /** The rules of each run, with the defaults filled in. */
   rules?: ConsolidationRules;
 }
@@ -928,7 +940,7 @@ export interface CreateSpaceRequest {
   if_not_exists?: boolean | undefined;
   /** Keep a keyword index, which Text.Add and Text.Search need. */
   keywords?: boolean | undefined;
-  /** Whether association changes fall back to local durability. Default: allowed. */
+  /** Whether association changes fall back to local durability. Default: refused. */
   local_fallback?: LocalFallbackInput | undefined;
   /** HNSW links per memory, 4 to 64. Default 16. */
   m?: number | undefined;
@@ -944,6 +956,8 @@ export interface CreateSpaceRequest {
   refractory_millis?: number | bigint | undefined;
   /** Number of replicas of each partition. Default 3, or 1 in a cluster of fewer than 3 nodes. */
   replicas?: number | undefined;
+  /** Set by a restore: a new space begins with this unfinished restore. */
+  restore?: RestoreInput | undefined;
 }
 
 export interface CreateTagRequest {
@@ -1190,16 +1204,16 @@ export interface DropTagResponse {
 
 /**
  * When a change of an association is acknowledged.
- * - DURABILITY_UNSPECIFIED: Same as majority.
- * - DURABILITY_MAJORITY: After a majority of replicas has synced it to the log.
+ * - DURABILITY_UNSPECIFIED: Majority. A space that allows local fallback takes local when no majority answers.
+ * - DURABILITY_MAJORITY: After a majority of replicas has synced it to the log. Without a majority it fails.
  * - DURABILITY_LOCAL: After one replica has synced it. It reaches the others later.
  */
 export type Durability = "DURABILITY_UNSPECIFIED" | "DURABILITY_MAJORITY" | "DURABILITY_LOCAL";
 
 /**
  * When a change of an association is acknowledged.
- * - DURABILITY_UNSPECIFIED: Same as majority.
- * - DURABILITY_MAJORITY: After a majority of replicas has synced it to the log.
+ * - DURABILITY_UNSPECIFIED: Majority. A space that allows local fallback takes local when no majority answers.
+ * - DURABILITY_MAJORITY: After a majority of replicas has synced it to the log. Without a majority it fails.
  * - DURABILITY_LOCAL: After one replica has synced it. It reaches the others later.
  */
 export type DurabilityInput = "DURABILITY_UNSPECIFIED" | "DURABILITY_MAJORITY" | "DURABILITY_LOCAL" | "unspecified" | "majority" | "local";
@@ -1395,8 +1409,10 @@ export interface ForgetRequest {
   expected_version?: number | bigint | undefined;
   /** Id of the memory. */
   id?: string | undefined;
-  /** Also erase what was forgotten, now or earlier, from the index, log and snapshots of every replica. DescribeSpace reports progress. Backups are not affected. Once the cluster has finished its upgrade to 0.2, a purge also detaches the memory, as Edits.ForgetAndDetach does. */
+  /** Also erase what was forgotten, now or earlier, from the index, log and snapshots of every replica. DescribeSpace reports progress. Backups are not affected. */
   purge?: boolean | undefined;
+  /** For a restore, which repeats the changes of another space record by record: remove only this record and its outgoing associations. It cannot be combined with `purge`. */
+  replay?: boolean | undefined;
   /** Identifies this write, so that a retry applies once. */
   request?: RequestIdInput | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
@@ -1413,7 +1429,7 @@ export interface ForgetResponse {
 }
 
 export interface ForgetWhereRequest {
-  /** Also remove the associations that point to the memories. A purge implies it. */
+  /** Ignored: the associations that point to the memories are always removed. */
   detach?: boolean | undefined;
   /** Which memories to remove; it must not be empty. A memory is removed only in the version that passed the filter. */
   filter?: string | undefined;
@@ -1581,6 +1597,8 @@ export interface ImportAck {
 }
 
 export interface ImportBatchInput {
+  /** Rejects the records of the chunk that break a constraint of the space. Without it, they are restored as they were stored. */
+  checks_constraints?: boolean | undefined;
   /** A backup chunk, instead of memories and edges. Existing records are left unchanged. */
   chunk?: string | undefined;
   /** Evidence to add to associations. */
@@ -1958,16 +1976,16 @@ export interface ListVersionsResponse {
 }
 
 /**
- * What happens to an association change that asks for a majority when none answers.
- * - LOCAL_FALLBACK_UNSPECIFIED: Same as allowed.
+ * What happens to an association change that names no durability when no majority answers.
+ * - LOCAL_FALLBACK_UNSPECIFIED: Same as refused.
  * - LOCAL_FALLBACK_ALLOWED: One replica accepts it, and the response reports local durability.
  * - LOCAL_FALLBACK_REFUSED: It fails. Changes that ask for local durability are still accepted.
  */
 export type LocalFallback = "LOCAL_FALLBACK_UNSPECIFIED" | "LOCAL_FALLBACK_ALLOWED" | "LOCAL_FALLBACK_REFUSED";
 
 /**
- * What happens to an association change that asks for a majority when none answers.
- * - LOCAL_FALLBACK_UNSPECIFIED: Same as allowed.
+ * What happens to an association change that names no durability when no majority answers.
+ * - LOCAL_FALLBACK_UNSPECIFIED: Same as refused.
  * - LOCAL_FALLBACK_ALLOWED: One replica accepts it, and the response reports local durability.
  * - LOCAL_FALLBACK_REFUSED: It fails. Changes that ask for local durability are still accepted.
  */
@@ -2054,27 +2072,33 @@ export interface MergeBase {
  * - MERGE_CHOICE_UNSPECIFIED: 
  * - MERGE_CHOICE_OURS: The target.
  * - MERGE_CHOICE_THEIRS: The source.
- * - MERGE_CHOICE_NEWER: The side that changed the memory last.
+ * - MERGE_CHOICE_NEWER: The side that changed the memory or association last.
  * - MERGE_CHOICE_LONGER: The side whose value has more bytes. A memory is longer than a forgotten one.
  */
 export type MergeChoiceInput = "MERGE_CHOICE_UNSPECIFIED" | "MERGE_CHOICE_OURS" | "MERGE_CHOICE_THEIRS" | "MERGE_CHOICE_NEWER" | "MERGE_CHOICE_LONGER" | "unspecified" | "ours" | "theirs" | "newer" | "longer";
 
-/** A side that does not have the memory is absent. */
+/** A memory or an association. A side that does not have it is absent. */
 export interface MergeConflict {
   /** The last version that both sides have seen. */
   base?: Memory;
+  /** The last state of the association that both sides have seen. */
+  base_edge?: Edge;
   /** The fields in conflict, as rules name them. */
   fields: string[];
-  /** Id of the memory. */
+  /** Id of the memory, or `FROM -RELATION-> TO` for an association. */
   id: string;
   /** The version in the target. */
   ours?: Memory;
+  /** The association in the target. */
+  ours_edge?: Edge;
   /** Who last changed it in the target. */
   ours_writer: string;
   /** Whether rules or a resolution decide all of them. */
   resolved: boolean;
   /** The version in the source. */
   theirs?: Memory;
+  /** The association in the source. */
+  theirs_edge?: Edge;
   /** Who last changed it in the source. */
   theirs_writer: string;
 }
@@ -2082,7 +2106,7 @@ export interface MergeConflict {
 export interface MergeRequest {
   /** Only report what would happen. */
   dry_run?: boolean | undefined;
-  /** Do not merge if more memories than this are in conflict, resolved or not. */
+  /** Do not merge if more memories and associations than this are in conflict, resolved or not. */
   max_conflicts?: number | bigint | undefined;
   /** Names the writer of the changes. */
   request?: RequestIdInput | undefined;
@@ -2099,12 +2123,12 @@ export interface MergeRequest {
 export interface MergeResolutionInput {
   /** The side that wins all its conflicts. */
   choice?: MergeChoiceInput | undefined;
-  /** Id of a memory. */
+  /** The `id` of a conflict. */
   id?: string | undefined;
 }
 
 export interface MergeResponse {
-  /** Memories in conflict, resolved or not. */
+  /** Memories and associations in conflict, resolved or not. */
   conflict_count: number;
   /** Up to 1,000 conflicts and 2 MiB, the open ones first. */
   conflicts: MergeConflict[];
@@ -2844,6 +2868,8 @@ export interface RecallResponse {
 export interface ReembedRequest {
   /** Ends the running change and removes its vectors. Refused once partitions switch. */
   cancel?: boolean | undefined;
+  /** Confirms that the history starts again. A space that keeps it for more than 24 hours requires this. */
+  drop_history?: boolean | undefined;
   /** Lets memories that have a vector and no content lose the vector. Otherwise they stop the change. */
   drop_vectors_without_content?: boolean | undefined;
   /** The embedder to change to. Naming the present one, or the one of the running change, is harmless. */
@@ -2886,7 +2912,7 @@ export interface ReembedResponse {
  */
 export type ReembedState = "REEMBED_STATE_UNSPECIFIED" | "REEMBED_STATE_IDLE" | "REEMBED_STATE_EMBEDDING" | "REEMBED_STATE_SWITCHING" | "REEMBED_STATE_CANCELLING";
 
-/** Adds evidence of weight 1, with local durability, to the associations on the strongest path to each returned memory. Needs exact mode and the write role. */
+/** Adds evidence of weight 1 to the associations on the strongest path to each returned memory. Needs exact mode and the write role. It takes a majority, unless the space allows local fallback. */
 export interface ReinforcementInput {
   /** Confidence for the association that carried the most, above 0 and up to 1. The others get a proportional share. Absent: 0.05. */
   confidence?: number | undefined;
@@ -3036,6 +3062,34 @@ export interface RequestIdInput {
   retried?: boolean | undefined;
 }
 
+/** An unfinished restore. Until Recovery.FinishRestore, calls on what it fills fail with RESTORE_UNFINISHED, unless their header `engram-restore` has its `run`. */
+export interface Restore {
+  /** Identifies the command that began it. */
+  command: string;
+  /** What it reads, for people: "backup monday". */
+  origin: string;
+  /** Random for each process that restores. Responses have 0. */
+  run: number;
+  /** The scope that it fills. Empty: the space with its branches. */
+  scope: string;
+  /** Identifies the records that it writes. Only a restore with the same source can continue it. */
+  source: string;
+}
+
+/** An unfinished restore. Until Recovery.FinishRestore, calls on what it fills fail with RESTORE_UNFINISHED, unless their header `engram-restore` has its `run`. */
+export interface RestoreInput {
+  /** Identifies the command that began it. */
+  command?: string | undefined;
+  /** What it reads, for people: "backup monday". */
+  origin?: string | undefined;
+  /** Random for each process that restores. Responses have 0. */
+  run?: number | bigint | undefined;
+  /** The scope that it fills. Empty: the space with its branches. */
+  scope?: string | undefined;
+  /** Identifies the records that it writes. Only a restore with the same source can continue it. */
+  source?: string | undefined;
+}
+
 export interface RestoreKeyRequest {
   /** The key. */
   key?: StoredKeyInput | undefined;
@@ -3049,6 +3103,15 @@ export interface RestoreKeyRequest {
  * - RESTORE_MARK_FINISHED: Both have their newest states. A merge takes what was written until now as one net change.
  */
 export type RestoreMarkInput = "RESTORE_MARK_UNSPECIFIED" | "RESTORE_MARK_PARENT_AT_BASE" | "RESTORE_MARK_BRANCH_AT_BASE" | "RESTORE_MARK_FINISHED" | "unspecified" | "parent_at_base" | "branch_at_base" | "finished";
+
+export interface RestoreRequest {
+  /** The restore. */
+  restore?: RestoreInput | undefined;
+  /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
+  scope?: string | undefined;
+  /** Name of the space. */
+  space?: string | undefined;
+}
 
 export interface RetireDeviceRequest {
   /** Id of the device. */
@@ -3245,6 +3308,8 @@ export type SearchModeInput = "SEARCH_MODE_UNSPECIFIED" | "SEARCH_MODE_VECTOR" |
 
 /** A time is RFC 3339, a date, a month, a year, or a phrase such as "now", "last week" or "3 days ago". */
 export interface SearchOptionsInput {
+  /** The model that made the request's `vector`. Required once the space has changed its model. */
+  embedding_model?: string | undefined;
   /** A score is halved for each so many milliseconds of a memory's age. 0: age does not count. */
   half_life_millis?: number | bigint | undefined;
   /** Leaves out hits with a lower relevance; from 0 to 1. */
@@ -3419,6 +3484,8 @@ export interface SetScalingRequest {
 export interface SetScheduleRequest {
   /** Time from the end of one run to the start of the next; at least 1,000. 0: remove the schedule. */
   every_millis?: number | bigint | undefined;
+  /** Store the schedule without running it. Setting it again without this resumes it. */
+  paused?: boolean | undefined;
   /** Absent: the defaults. */
   rules?: ConsolidationRulesInput | undefined;
   /** One scope of the space: short for `SPACE{SCOPE}` in `space`. */
@@ -3482,6 +3549,8 @@ export interface Space {
   refractory_millis: number;
   /** Number of replicas of each partition. */
   replicas: number;
+  /** The unfinished restores of the space or of its scopes. */
+  restores: Restore[];
 }
 
 export interface SpaceProtection {
