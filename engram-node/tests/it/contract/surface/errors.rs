@@ -12,7 +12,7 @@ const SERVER: [&str; 3] = ["crates/cluster/", "crates/server/", "engram-node/"];
 const COMMANDS: [&str; 2] = ["crates/server/src/commands/", "engram-node/src/cli/"];
 /// Elsewhere an upper-case word without an underscore is a table heading or a placeholder.
 const FILES_OF_CODES: [&str; 3] = ["/status.rs", "/error.rs", "/failure.rs"];
-const VARIABLE_PREFIXES: [&str; 13] = [
+const VARIABLE_PREFIXES: [&str; 15] = [
     "ENGRAM_",
     "AWS_",
     "CARGO_",
@@ -27,6 +27,9 @@ const VARIABLE_PREFIXES: [&str; 13] = [
     // Kinds of constraints, as `SHOW CONSTRAINTS` names them.
     "NODE_KEY",
     "RELATIONSHIP_KEY",
+    "NODE_PROPERTY_EXISTENCE",
+    // Neo4j's reason for a placeholder.
+    "UNKNOWN_TYPE",
 ];
 
 /// How the server reports a code. Empty for codes of the client and the command line.

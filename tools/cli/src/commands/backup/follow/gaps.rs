@@ -14,7 +14,7 @@ const ROUND_MILLIS: u64 = ROUND_PERIOD.as_millis() as u64;
 /// How often an idle follower of release 0.4 wrote a moment.
 pub(super) const OLD_IDLE_SEGMENT_MILLIS: u64 = 60_000;
 /// How old the copy of a space without history may be: its period, and as long for the copy.
-const COPY_AGE_MILLIS_MAX: u64 = 2 * PULL_PERIOD_WITHOUT_HISTORY.as_millis() as u64;
+const OLDEST_COPY_MILLIS: u64 = 2 * PULL_PERIOD_WITHOUT_HISTORY.as_millis() as u64;
 
 /// Whether the follower ran from one moment to a later one. For release 0.4, only their times tell.
 fn is_unbroken(earlier: &Header, later: &Header) -> bool {
@@ -102,7 +102,7 @@ impl Needed<'_> {
             let allowed = if line.cursor.is_some() {
                 PAUSE_MILLIS_MAX
             } else {
-                COPY_AGE_MILLIS_MAX
+                OLDEST_COPY_MILLIS
             };
             Some((name.as_str(), line.millis, allowed))
         });
