@@ -28,7 +28,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::Streaming;
 
 use super::LocalNode;
-use super::peers::{MESSAGE_BYTES_MAX, Peers};
+use super::peers::{MESSAGE_BYTES_MAX, Peers, Way};
 use crate::seams::{Clock, Seams};
 
 /// Messages that wait to be sent to one node.
@@ -44,6 +44,8 @@ pub(super) const FRAME_MESSAGES_MAX: usize = 1_024;
 const FRAMES_WAITING_MAX: usize = 4;
 /// How long a stream may take to open.
 const OPEN_WAIT: Duration = Duration::from_millis(1_000);
+/// The same on a detour, whose two hops shake hands one after the other.
+const DETOUR_OPEN_WAIT: Duration = Duration::from_secs(3);
 /// Pauses after failed or broken connections.
 const BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(50)).up_to(PAUSE_MAX);
 const PAUSE_MAX: Duration = Duration::from_millis(200);
@@ -306,7 +308,11 @@ impl Task {
             .await
             .map_err(|error| error.to_string())?;
         let opening = client.messages(ReceiverStream::new(outgoing));
-        let answers = self.seams.timeout(OPEN_WAIT, opening).await;
+        let wait = match self.peers.way(self.node) {
+            Way::Direct => OPEN_WAIT,
+            Way::Through(_) => DETOUR_OPEN_WAIT,
+        };
+        let answers = self.seams.timeout(wait, opening).await;
         let answers = answers.map_err(|late| {
             self.peers.dial_again(self.node, opening_at);
             format!("the stream did not open within {:?}", late.0)
