@@ -316,6 +316,10 @@ interface Conflict {
   base?: Memory | null;
   ours?: Memory;
   theirs?: Memory;
+  /** In a conflict over an association, instead of the three above. */
+  base_edge?: Edge;
+  ours_edge?: Edge;
+  theirs_edge?: Edge;
 }
 
 type Choice = "ours" | "theirs";

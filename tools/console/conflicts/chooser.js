@@ -71,8 +71,10 @@ export function tally(decisions) {
  * @param {(choice: Choice) => HTMLElement} radio
  */
 function card(conflict, names, radio) {
-  const { base, ours, theirs } = conflict;
-  const values = [base ?? undefined, ours, theirs].map(fields);
+  const { ours, theirs } = conflict;
+  const base = conflict.base_edge ?? conflict.base;
+  const records = [ours ?? conflict.ours_edge, theirs ?? conflict.theirs_edge];
+  const values = [base ?? undefined, ...records].map(fields);
   const contested = conflict.fields.map((it) => it.replace(/^properties\./, "property.").replace("expires_at", "expires"));
   const rows = [...new Set(values.flatMap((it) => [...it.keys()]))]
     .filter((name) => name === "content" || new Set(values.slice(base === null ? 1 : 0).map((it) => it.get(name))).size > 1);
@@ -88,7 +90,8 @@ function card(conflict, names, radio) {
   const sides = CHOICES.map((choice, n) => {
     const memory = conflict[choice];
     const title = h("label", { class: "row" }, radio(choice), h("strong", {}, n === 0 ? "Ours" : "Theirs"), h("span", { class: "muted stored" }, names[choice]));
-    const body = memory ? [facts(n + 1, base ? 0 : 2 - n), h("p", { class: "figure" }, time(memory.updated_millis))] : h("p", {}, badge("Forgotten", "bad"));
+    const written = memory && h("p", { class: "figure" }, time(memory.updated_millis));
+    const body = records[n] ? [facts(n + 1, base ? 0 : 2 - n), written] : h("p", {}, badge(ours || theirs ? "Forgotten" : "Removed", "bad"));
     return h("div", { class: `side ${choice}` }, title, body);
   });
   const before = base ? facts(0, 0) : absent(base === null ? "No common version is kept." : "It did not exist.");

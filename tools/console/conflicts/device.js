@@ -1,7 +1,8 @@
 // The sync conflicts of a device. The records are those of crates/types/src/device_sync, whose order of fields and
-// variants is a released format; the calls are those of engram-client/src/sync/conflicts.rs.
+// variants is their format; the calls are those of engram-client/src/sync/conflicts.rs.
 
 import { call, hasCode } from "../api.js";
+import { relationName } from "../format.js";
 import { documentOf, isOfLongDocument } from "../memory.js";
 import { UNTIL_ANSWERED } from "../writing.js";
 import { RecordReader, record, varint } from "./postcard.js";
@@ -29,6 +30,9 @@ export async function deviceConflicts(space, limit, signal) {
     const reader = new RecordReader(reply.record);
     conflicts.push(...reader.list(() => {
       const [fields, ours, theirs] = [reader.list(reader.text), memoryState(reader), memoryState(reader)];
+      const association = reader.option(() => edgeConflict(reader));
+      // An association has no versions, so the times of its sides tell whether it has changed.
+      if (association) return { ...association, fields, hash: ours.hash, counters: { ours: [BigInt(ours.millis)], theirs: [BigInt(theirs.millis)] } };
       const id = (ours.memory ?? theirs.memory)?.id ?? "";
       return { id, fields, ours: ours.memory, theirs: theirs.memory, hash: ours.hash, counters: { ours: ours.recent, theirs: theirs.recent } };
     }));
@@ -87,7 +91,46 @@ function memoryState(reader) {
   reader.unsigned(); // version.purged_millis
   const memory = reader.option(() => image(reader, millis));
   reader.boolean(); // is_outside
-  return { hash, recent, memory };
+  return { hash, recent, millis, memory };
+}
+
+/** @param {RecordReader} reader */
+function edgeConflict(reader) {
+  reader.bytes(32); // the hashes of the ends
+  const [relation, from] = [reader.text(), reader.option(reader.text) ?? ""];
+  reader.list(reader.text); // fields
+  reader.boolean(); // is_resolved
+  /** @returns {Edge} */
+  const edge = () => {
+    const [to, weighted, confidence] = [reader.text(), reader.number(), reader.number()];
+    reader.unsigned(); // count
+    reader.unsigned(); // newest
+    const [weight, evidence] = [weighted / confidence || 0, confidence / 2 ** 32].map((it) => Number(it.toFixed(9)));
+    return { from, to, relation, weight, evidence, properties: Object.fromEntries(values(reader)) };
+  };
+  const [, ours_edge, theirs_edge] = [reader.option(edge), reader.option(edge), reader.option(edge)];
+  for (let side = 0; side < 2; side++) reader.option(() => reader.bytes(16)); // writers
+  const position = /\x1fengram#([0-9a-f]{6})[0-9a-f]{10}$/.exec(relation)?.[1];
+  const ordinal = position ? ` #${parseInt(position, 16) + 1}` : "";
+  return { id: `${from} -${relationName(relation)}${ordinal}-> ${(ours_edge ?? theirs_edge)?.to}`, ours_edge, theirs_edge };
+}
+
+/**
+ * @param {RecordReader} reader
+ * @returns {[string, unknown][]}
+ */
+function values(reader) {
+  const integer = () => {
+    const wide = reader.signed();
+    return Number.isSafeInteger(Number(wide)) ? Number(wide) : wide;
+  };
+  /** @returns {unknown} */
+  const value = () => {
+    /** @type {(() => unknown)[]} */
+    const readers = [() => null, reader.boolean, integer, reader.float, reader.text, () => reader.list(value), () => Object.fromEntries(values(reader))];
+    return reader.variant(readers);
+  };
+  return reader.list(() => [reader.text(), value()]);
 }
 
 /**
@@ -100,12 +143,6 @@ function image(reader, updated_millis) {
   const entries = (read) => reader.list(() => [reader.text(), read()]);
   /** @type {(readers: (() => unknown)[]) => unknown} */
   const either = (readers) => reader.variant(readers);
-  const integer = () => {
-    const wide = reader.signed();
-    return Number.isSafeInteger(Number(wide)) ? Number(wide) : wide;
-  };
-  /** @returns {unknown} */
-  const value = () => either([() => null, reader.boolean, integer, reader.float, reader.text, () => reader.list(value), () => Object.fromEntries(entries(value))]);
 
   const [id, content] = [reader.text(), reader.text()];
   reader.text(); // embedding_model
@@ -115,7 +152,7 @@ function image(reader, updated_millis) {
   const confidence = Number((reader.number() / 2 ** 32).toFixed(9));
   const [version, created] = [reader.unsigned(), reader.unsigned()];
   reader.unsigned(); // updated
-  const properties = Object.fromEntries([...simple, ...entries(value)]);
+  const properties = Object.fromEntries([...simple, ...values(reader)]);
   const expires_at_millis = reader.option(reader.number);
   reader.option(() => reader.bytes(4 * reader.number())); // embedding
   reader.boolean(); // is_embedded

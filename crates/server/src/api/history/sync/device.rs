@@ -51,7 +51,16 @@ impl HistoryRoom {
                 Model::of(&space.config),
             )),
             DeviceRead::Pending(ticks) => respond(&self.pending(&reading, ticks).await?),
-            DeviceRead::Conflicts(after) => respond(&self.sync_conflicts(&reading, after).await?),
+            DeviceRead::Conflicts(after) => {
+                let (mut page, next) = self.sync_conflicts(&reading, after).await?;
+                // The console cannot hash, so it resolves a conflict by this field.
+                for conflict in &mut page {
+                    if let Some(edge) = &conflict.edge {
+                        conflict.ours.hash = MemoryHash::of(&edge.name());
+                    }
+                }
+                respond(&(page, next))
+            }
             DeviceRead::Records(after) => respond(&self.sync_records(&reading, after).await?),
             _ => return Err(invalid("this release does not know the request")),
         })
