@@ -80,6 +80,8 @@ async fn all_nodes_are_lost_and_a_bucket_has_all_but_the_last_seconds() {
     follower.catch_up(&old, &[0, 1, 2]).await;
     db.run("space alter bank --partitions 4");
     let split_millis = follower.catch_up(&old, &[0, 1, 2]).await;
+    // A slow failover is a gap, which must begin after that time.
+    follower.catch_up(&old, &[0, 1, 2]).await;
     old.kill(0);
     follower.catch_up(&old, &[1, 2]).await;
     let count = bank.acknowledged().len();
