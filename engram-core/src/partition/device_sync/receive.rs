@@ -155,7 +155,8 @@ impl Syncing<'_, '_> {
         received: &mut Received,
     ) -> Result<(), StorageError> {
         let hash = theirs.hash;
-        if let Some(conflict) = self.conflict(hash, &record)?
+        let open = self.conflict(hash, &record)?;
+        if let Some(conflict) = &open
             && !theirs
                 .version
                 .vector
@@ -201,8 +202,10 @@ impl Syncing<'_, '_> {
         let mut policy = Cow::Borrowed(policy);
         let image = ours.or(theirs.image.as_ref());
         // Without the common version, a definition that one side has dropped looks like one that the other has created.
-        let is_unclear =
-            self.step.release >= Release::FIFTH && matches!(ancestor, Ancestor::Unknown);
+        // Only a person may then choose a side. A standing rule keeps the definitions of both, so no constraint is lost.
+        let is_unclear = self.step.release >= Release::FIFTH
+            && matches!(ancestor, Ancestor::Unknown)
+            && (open.is_some() || policy.rules.is_empty());
         if self.step.release >= Release::FOURTH
             && !is_unclear
             && image.is_some_and(|it| is_schema(&it.memory))
