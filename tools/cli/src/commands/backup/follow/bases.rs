@@ -29,7 +29,7 @@ const FOLLOWED_LINES_MAX: usize = 1_024;
 /// A space is pulled again after this time, or after the retention if that is shorter. A purge waits for that.
 const PULL_PERIOD: Duration = Duration::from_secs(24 * 3_600);
 /// The same for a space without history, whose changes cannot be read.
-pub(super) const PULL_PERIOD_WITHOUT_HISTORY: Duration = Duration::from_secs(300);
+const PULL_PERIOD_WITHOUT_HISTORY: Duration = Duration::from_secs(300);
 /// It is also pulled again when its changes have half its size, or so many bytes if that is more.
 const CHANGES_BYTES_MIN: u64 = 64 << 20;
 /// The changes of all spaces since their pulls, which a restore holds in memory.

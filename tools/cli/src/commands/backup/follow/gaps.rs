@@ -6,15 +6,14 @@ use engram_seams::Seams;
 use engram_types::time;
 
 use super::ROUND_PERIOD;
-use super::bases::PULL_PERIOD_WITHOUT_HISTORY;
 use super::rounds::{IDLE_SEGMENT_MILLIS, PAUSE_MILLIS_MAX};
 use crate::terminal::failure::{Exit, Failure};
 
 const ROUND_MILLIS: u64 = ROUND_PERIOD.as_millis() as u64;
 /// How often an idle follower of release 0.4 wrote a moment.
 pub(super) const OLD_IDLE_SEGMENT_MILLIS: u64 = 60_000;
-/// How old the copy of a space without history may be: its period, and as long for the copy.
-const OLDEST_COPY_MILLIS: u64 = 2 * PULL_PERIOD_WITHOUT_HISTORY.as_millis() as u64;
+/// How old the copy of a space without history may be: 5 minutes between two copies, and as long for a copy.
+const OLDEST_COPY_MILLIS: u64 = 600_000;
 
 /// Whether the follower ran from one moment to a later one. For release 0.4, only their times tell.
 fn is_unbroken(earlier: &Header, later: &Header) -> bool {
