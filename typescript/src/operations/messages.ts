@@ -38,7 +38,13 @@ export async function addMessages(
   };
   try {
     let waiting: Record<string, unknown>[] = [];
-    const batches = batchesOf(messages, BATCH_MESSAGES_MAX, messageOf, undefined, BATCH_MESSAGE_CHARACTERS_MAX);
+    const batches = batchesOf(
+      messages,
+      BATCH_MESSAGES_MAX,
+      messageOf,
+      undefined,
+      BATCH_MESSAGE_CHARACTERS_MAX,
+    );
     for await (const batch of batches) {
       await send(waiting, true);
       waiting = batch;
