@@ -9,7 +9,7 @@ use crate::reduce::reduced;
 use crate::session::{Failure, Session, Setup, Step};
 
 /// Each load of a graph creates two spaces.
-const LOADS_MAX: usize = 150;
+const LOADS_MAX: usize = 100;
 
 /// The last step fails. Without steps, loading the graph does.
 #[derive(Clone)]
@@ -28,6 +28,7 @@ struct Shrinker<'c> {
 
 /// `reached` is the graph on which the last step has failed.
 pub fn report(cluster: &Cluster, case: Case, reached: Graph, failure: Failure) -> String {
+    println!("shrinking a failure: {}", failure.kind);
     let mut shrinker = Shrinker {
         cluster,
         case,

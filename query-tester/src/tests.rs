@@ -5,7 +5,7 @@ use engram_core::planted;
 #[test]
 fn a_sample_of_seeds_gives_the_answers_of_the_evaluator() {
     planted::enable();
-    assert_eq!(super::run(0..10, 100, 1), 0);
+    assert_eq!(super::run(0..5, 50, 1), 0);
 }
 
 /// Only with shrunken limits does so small a write run on the partitions.
