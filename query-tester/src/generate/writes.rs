@@ -95,7 +95,7 @@ impl Generator {
             0..4 => return Write::Set(node, operands.key, value),
             4 | 5 => return Write::Set(operands.relationship, operands.key, value),
             6 | 7 => return Write::Label(node, self.pick(&LABELS), self.percent(50)),
-            _ => (choice % 2 == 0, choice >= 10),
+            _ => (choice.is_multiple_of(2), choice >= 10),
         };
         // `MERGE` refuses nulls, and would store the first of 1 and 1.0.
         let properties = Vec::from_iter((!is_merge).then_some((operands.key, value)));
