@@ -9,6 +9,8 @@ use crate::session::{Layout, Session, Setup, Step};
 use crate::shrink::{self, Case};
 
 pub const QUERIES_PER_SEED: u64 = 100;
+/// So many of the last queries mostly count the matches of a tree.
+const COUNTED_TREES: u64 = 6;
 const WRITE_PERCENT: usize = 4;
 /// Of the queries that return no row, only so many are sent.
 const EMPTY_PERCENT: usize = 15;
@@ -42,13 +44,15 @@ pub fn run(
         Err(failure) => return Err(shrink::report(cluster, case.clone(), case.graph, failure)),
     };
     case.graph.numbers.clone_from(&session.graph.numbers);
-    for _ in 0..QUERIES_PER_SEED {
+    for number in 0..QUERIES_PER_SEED {
         let writes = generator.percent(WRITE_PERCENT);
         let (query, outcome) = loop {
-            let query = if writes {
-                generator.write()
-            } else {
-                generator.read()
+            let query = match writes {
+                true => generator.write(),
+                false if number + COUNTED_TREES >= QUERIES_PER_SEED && generator.percent(90) => {
+                    generator.counted_tree()
+                }
+                false => generator.read(),
             };
             if let Ok(outcome) = evaluate(&query, &session.graph)
                 && outcome

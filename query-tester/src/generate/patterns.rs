@@ -1,7 +1,9 @@
 //! `MATCH` and its patterns.
 
 use super::{Generator, KEYS, Kind, LABELS, Scope, TYPES, Type};
-use crate::syntax::{Direction, Element, Expr, Link, Match, Name, Pattern, Shortest};
+use crate::syntax::{
+    Clause, Direction, Element, Expr, Link, Match, Name, Pattern, Projection, Query, Shortest,
+};
 use crate::value::Value;
 
 impl Generator {
@@ -38,6 +40,51 @@ impl Generator {
             patterns,
             filter,
         }
+    }
+
+    /// Counts the matches of a tree of plain links. The product multiplies those, and other queries rarely have several.
+    pub fn counted_tree(&mut self) -> Query {
+        self.variables = 0;
+        let (mut scope, mut clauses) = (Scope::default(), Vec::new());
+        let root = self.declare(&mut scope, Type::One(Kind::Node));
+        for at in 0..2 + self.below(3) {
+            let from = self.recent(&scope.of_kind(Kind::Node)).unwrap_or(root);
+            let to = self.declare(&mut scope, Type::One(Kind::Node));
+            let end = Element {
+                names: self.names(&LABELS, [25, 0]),
+                ..Element::named(to)
+            };
+            let link = Link {
+                element: Element {
+                    names: self.names(&TYPES, [70, 10]),
+                    ..Element::default()
+                },
+                direction: self.direction(),
+                length: None,
+            };
+            let pattern = Pattern {
+                start: Element::named(from),
+                steps: vec![(link, end)],
+                ..Pattern::default()
+            };
+            let is_optional = at > 0 && self.percent(50);
+            clauses.push(Clause::Match(Match {
+                is_optional,
+                patterns: vec![pattern],
+                filter: None,
+            }));
+        }
+        let mut projection = Projection::passing(self.percent(50).then_some(root));
+        let count = Expr::Aggregate {
+            function: "count",
+            is_distinct: false,
+            argument: None,
+        };
+        projection
+            .items
+            .push((self.declare(&mut scope, Type::One(Kind::Int)), count));
+        clauses.push(Clause::Return(projection));
+        Query::of(clauses)
     }
 
     /// Its properties read only the variables of `before`.
