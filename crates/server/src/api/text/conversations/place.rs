@@ -78,7 +78,7 @@ impl Placing<'_> {
             let is_later =
                 next.is_some_and(|it| !it.is_time_assumed && message.millis() > Some(it.millis));
             // Where the list has the place, the time does not matter: a reply follows its thread.
-            let may_be = !session.is_alone && !(is_later && is_open);
+            let may_be = !(session.is_alone || is_later && is_open);
             let position = may_be.then(|| gaps[slot].take(is_from_front)).flatten();
             places[at] = position.map(|position| Place {
                 position,
