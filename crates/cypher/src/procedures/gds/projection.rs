@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
 use crate::error::{Result, invalid};
 use crate::procedures::Context;
 use crate::schema::{Definition, DefinitionKind, EntityKind};
@@ -151,6 +153,13 @@ impl ProjectedGraph {
             return Ok(Value::Null);
         }
         let name = text(name, "relationshipWeightProperty")?;
+        let mut projected = self.types.iter().flat_map(|it| &it.properties).peekable();
+        if projected.peek().is_some() && !projected.any(|it| it.name == name) {
+            return Err(invalid(format!(
+                "the projected graph has no relationship property {}; check the name, or project it",
+                excerpt(&name)
+            )));
+        }
         let of_type = |entry: &Entry| {
             let projected = entry.properties.iter().find(|it| it.name == name);
             let key = projected.map_or(&name, |it| &it.stored);
@@ -264,6 +273,15 @@ fn entries(given: &Value, keys: &[&str]) -> Result<Vec<Entry>> {
                 ));
             }
             entries.push(entry);
+        }
+    }
+    let mut stored = FxHashMap::default();
+    for entry in &entries {
+        if *stored.entry(&entry.name).or_insert(&entry.stored) != &entry.stored {
+            return Err(invalid(format!(
+                "a projection gives the name {} twice; rename one",
+                excerpt(&entry.name)
+            )));
         }
     }
     Ok(entries)

@@ -336,7 +336,7 @@ impl<'v> Loader<'v> {
         if !part.has_weights && !part.view.is_changed_edge(edge) {
             return Some(1.0);
         }
-        let fits = |it: &&WeightColumn| it.kind.is_none_or(|it| it == part.view.relation(edge));
+        let fits = |it: &&WeightColumn| it.kind.is_none_or(|it| it == part.view.kind(edge));
         let Some(column) = part.weights.iter().find(fits) else {
             return Some(1.0);
         };
