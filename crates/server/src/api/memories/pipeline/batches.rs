@@ -67,7 +67,7 @@ impl MemoriesRoom {
         positions: &mut Positions,
     ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
         let reading = linearizable(space, deadline);
-        let touched = self.before_write(&reading, &ops).await?;
+        let touched = self.before_write(&reading, &ops, |_| true).await?;
         let outcomes = self.write_shares(space, ops, (requester, deadline), positions);
         let outcomes = outcomes.await?;
         self.follow(&reading, touched, positions).await?;
@@ -79,12 +79,17 @@ impl MemoriesRoom {
         &self,
         reading: &Reading<'_>,
         ops: &[(u32, Op)],
+        may_meet_expired: fn(&Op) -> bool,
     ) -> Result<Touched, Failure> {
         let ops = || ops.iter().map(|(_, op)| op);
         if ops().any(|op| op.memory().is_some_and(|it| is_semantic_id(it.id.as_str()))) {
             Box::pin(self.note_semantics(reading, true)).await?;
         }
-        let ids = Vec::from_iter(ops().filter_map(replaced_by));
+        let ids = Vec::from_iter(
+            ops()
+                .filter(|it| may_meet_expired(it))
+                .filter_map(replaced_by),
+        );
         Box::pin(self.remove_expired_among(reading, ids)).await?;
         Ok(Touched::by(reading.space, ops()))
     }
