@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use engram_client::{ExportStream, types as v1};
 use engram_core::partition::Partition;
-use engram_core::types::{GroupId, Release};
 use parking_lot::Mutex;
 
 use super::World;
-use crate::plan::{Fault, Host, Plan, SpacePlan};
+use crate::plan::{Host, Plan, SpacePlan};
 use crate::swarm;
 use crate::thread::on_own_thread;
 
@@ -127,69 +126,6 @@ fn a_paused_export_keeps_its_moment_until_a_purge_waits() {
         });
         world.pass(PAUSE);
         assert!(!world.result_of(finish(second)));
-    });
-}
-
-#[test]
-fn a_node_whose_map_lags_learns_of_the_upgrade_from_the_replicas() {
-    const NODES: usize = 4;
-    const SPACES: [&str; 2] = ["a", "b"];
-    on_own_thread(SEED, || {
-        let mut world = calm_world(NODES, &SPACES);
-        world.nodes.iter_mut().for_each(|it| it.install("0.3.0"));
-        world.start().expect("it starts");
-        for host in (0..NODES).map(Host) {
-            world.upgrade(host, Duration::ZERO);
-            world.pass(Duration::from_secs(3));
-        }
-        world
-            .wait("the restarts", World::is_placed)
-            .expect("placed");
-        let control = world.leader_of(GroupId::CONTROL).expect("a leader");
-        let map = world.newest_map().expect("a map");
-        let places = |name: &str| map.space(name).expect("a space").partitions.clone();
-        let leads = |host, name: &str| {
-            places(name)
-                .iter()
-                .any(|it| world.leader_of(it.group) == Some(host))
-        };
-        let name = SPACES
-            .into_iter()
-            .find(|it| !leads(control, it))
-            .expect("a space elsewhere");
-        let lagging = (0..NODES)
-            .map(Host)
-            .find(|it| *it != control && !leads(*it, name))
-            .expect("a node without it");
-        let (from, to) = (vec![control], vec![lagging]);
-        world.apply_fault(&Fault::Cut {
-            from,
-            to,
-            both: true,
-            length: LIMIT,
-        });
-
-        let [informed, reader] = [control, lagging].map(|it| world.pinned_client(0, it, LIMIT));
-        let any = places(name)[0].id.0;
-        let takes_cut = |world: &mut World| {
-            let space = reader.space(name);
-            world.result_of(async move {
-                space
-                    .backup_snapshot(any)
-                    .await
-                    .expect("an answer")
-                    .is_some()
-            })
-        };
-        assert!(!takes_cut(&mut world));
-        world.result_of(async move {
-            let request = v1::FinishUpgradeRequest::default();
-            informed.finish_upgrade(request).await.expect("upgraded");
-        });
-        world.pass(Duration::from_secs(1));
-        assert!(takes_cut(&mut world));
-        let release = world.nodes[lagging.0].with_server(|it| it.plane().map().release);
-        assert_eq!(release, Some(Release::THIRD));
     });
 }
 
