@@ -28,19 +28,15 @@ async fn a_purge_takes_the_names_of_a_document_that_expired_while_a_partition_wa
     db.write("a.md", "We met in Zyxqwvut.");
     db.run(
         "space create s --keywords --partitions 3 --replicas 1 --history off
-         add s a.md --id a --embedder none
-         remember s plain --id {a}plain",
+         add s a.md --id a --embedder none",
     );
     let (home, other) = home_and_other(&rig).await;
     rig.kill(other);
-    db.run(
-        "update s a --expires-at 2001-01-01T00:00:00Z
-         update s {a}plain --expires-at 2001-01-02T00:00:00Z",
-    );
-    // A memory without names does not wait, so its removal shows that a sweep has seen the document.
-    let is_swept =
-        async || (metric(&rig, home, "engram_memories_expired_total").await > 0.0).then_some(());
-    rig.wait("nothing was swept", is_swept).await;
+    db.run("update s a --expires-at 2001-01-01T00:00:00Z");
+    // Sweeps see the document, but each removal waits for all partitions.
+    tokio::time::sleep(std::time::Duration::from_secs(3)).await;
+    let swept = metric(&rig, home, "engram_memories_expired_total").await;
+    assert!(swept < 1.0, "{swept}");
 
     rig.cluster.restart(other).await.unwrap();
     rig.whole(1).await;

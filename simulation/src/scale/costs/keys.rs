@@ -401,8 +401,11 @@ fn a_write_that_the_directory_cannot_follow_closes_it() {
         people.await_directory(6);
         finds_all(people);
 
-        // The constraint of the space does not hold within a scope.
+        // A scope may have a value that the space has.
         people.remember("{tenant}p500", 500).unwrap();
+        assert_eq!(people.holders(500), json!(["p500", "{tenant}p500"]));
+        // A filling that began just before the write is closed a moment later.
+        wait(&mut people.world, PAUSE);
         assert_eq!(people.complete_partitions(), 0);
         assert_eq!(people.holders(500), json!(["p500", "{tenant}p500"]));
         people.run("MATCH (p {_id: '{tenant}p500'}) DELETE p", 0);
