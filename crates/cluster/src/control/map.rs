@@ -46,6 +46,8 @@ const FORMAT_WITH_SCALING: u8 = 10;
 const FORMAT_WITH_PROTECTION: u8 = 11;
 /// The unfinished restores and paused schedules, then the map in another format. Written only if there are some.
 const FORMAT_WITH_RESTORES: u8 = 12;
+/// A space, its unfinished restores, and whether its schedule is paused.
+type RestoresOfSpace = (SpaceId, Vec<Restore>, bool);
 /// The format before, without the last fields, and what these are then.
 const FORMAT_BEFORE: u8 = 3;
 const NEW_FIELDS: [u8; 2] = [0, 1];
@@ -374,8 +376,8 @@ impl ClusterMap {
         let Some(bytes) = bytes.strip_prefix(&[FORMAT_WITH_RESTORES]) else {
             return Self::decode_without_restores(bytes);
         };
-        let (restores, rest): (Vec<(SpaceId, Vec<Restore>, bool)>, &[u8]) =
-            postcard::from_bytes(bytes).map_err(|error| MapError::Damaged(error.to_string()))?;
+        let (restores, rest) = postcard::from_bytes::<(Vec<RestoresOfSpace>, &[u8])>(bytes)
+            .map_err(|error| MapError::Damaged(error.to_string()))?;
         let mut map = Self::decode_without_restores(rest)?;
         for (id, restores, is_paused) in restores {
             if let Some(space) = map.spaces.get_mut(&id).or(map.dropping.get_mut(&id)) {

@@ -142,8 +142,12 @@ async fn repeat_for_all_releases(session: Session, upgrade: Upgrade) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_kind_of_space_is_usable_before_and_after_the_upgrade() {
+async fn every_kind_of_space_is_usable_before_the_upgrade() {
     repeat_for_all_releases(Session::Node, Upgrade::Pending).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_kind_of_space_is_usable_after_the_upgrade() {
     repeat_for_all_releases(Session::Node, Upgrade::Finished).await;
 }
 

@@ -52,11 +52,7 @@ fn in_sync(hub: &Db, space: &str, device_forgets: bool, (rule, choice): (&str, &
     if device_forgets == [rule, choice].contains(&"--ours") {
         // Only the observation that the forget had not seen is left.
         hub.run(&format!("remember {space} again --id m"));
-        assert_eq!(
-            evidence(hub, space),
-            json!({"m>n": 1.0, "n>m": 1.0}),
-            "{space}"
-        );
+        assert_eq!(evidence(hub, space), json!({"m>n": 1.0}), "{space}");
     } else {
         assert_eq!(hub.memory(space, "m")["content"], "edited", "{space}");
         assert_eq!(evidence(hub, space), whole, "{space}");

@@ -108,13 +108,13 @@ impl Solitary for Node {
     const LEADER: Option<NodeId> = Some(HERE);
 
     async fn append(&self, group: GroupId, entry: Bytes) -> Result<Bytes, ProposeError> {
-        let (id, command) = decode_group_command(Release::FOURTH, &entry).unwrap();
+        let (id, command) = decode_group_command(Release::FIFTH, &entry).unwrap();
         if *self.down.lock() == Some(id) {
             self.now.send_modify(|now| *now += WAIT_MAX);
             return Err(ProposeError::NoReplica { group });
         }
         let replica = Locals::partition(self, id).unwrap();
-        replica.set_release(Release::FOURTH);
+        replica.set_release(Release::FIFTH);
         let applied = replica.apply(&command, &entry, Batch::new()).unwrap();
         self.advances.notify_waiters();
         Ok(encode_applied(&applied))
@@ -165,7 +165,7 @@ impl Rig {
             ..node.system.clone()
         };
         let mut map = map();
-        map.release = Release::FOURTH;
+        map.release = Release::FIFTH;
         map.groups.get_mut(&GROUP).unwrap().replicas = vec![HERE];
         map.spaces.get_mut(&SpaceId(1)).unwrap().partitions = vec![HOME, OTHER];
         let (_, map) = watch::channel(Arc::new(map));
