@@ -88,7 +88,7 @@ impl MemoriesRoom {
     }
 
     /// Asks only the partitions of which no replica here shows that nothing has expired.
-    async fn expired_among(
+    pub(super) async fn expired_among(
         &self,
         reading: &Reading<'_>,
         ids: &[&MemoryId],

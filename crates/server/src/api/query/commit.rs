@@ -4,7 +4,6 @@ use engram_cluster::control::PartitionRecord;
 use engram_cluster::routing::{Router, WriteError};
 use engram_core::command::{Applied, InternalCommand, Op, OpOutcome, PartitionCommand, Rejection};
 use engram_core::limits::COMMAND_BYTES_MAX;
-use engram_core::scope::split_id;
 use engram_core::transaction::{Commit, Premises, ReadKeys, Verdict};
 use engram_core::types::{PropertyValue, Sequence};
 use engram_proto::log;
@@ -100,9 +99,7 @@ impl QueryRoom {
         let door = Door::Atomic { exempt };
         let staged = self.stage(&space, ops, door, deadline).await?;
         let reading = Reading::new(&space, &Freshness::Linearizable, deadline);
-        let touched = self
-            .before_write(&reading, &staged.ops, may_reuse_an_id)
-            .await?;
+        let touched = self.before_commit(&reading, &staged.ops).await?;
         draft.ops = staged.ops.into_iter().map(|(_, op)| op).collect();
         let mut repair = staged.repair;
         for id in &draft.orphans.documents {
@@ -130,13 +127,6 @@ impl QueryRoom {
             QueryFailure::PartlyCommitted { what, cause }.into()
         })
     }
-}
-
-/// Only then can a transaction meet an expired memory: it has seen the nodes that it changes, and a UUID is new. That
-/// saves most writes a round to their partition.
-fn may_reuse_an_id(op: &Op) -> bool {
-    let plain_id = op.memory().map(|it| split_id(it.id.as_str()).1);
-    plain_id.is_some_and(|it| uuid::Uuid::try_parse(it).is_err())
 }
 
 async fn propose(link: &Link, mut draft: Draft) -> Result<Positions, Failure> {

@@ -1,6 +1,7 @@
 //! Writes many operations, in as many log entries of as many partitions as they need.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::Deadline;
@@ -8,6 +9,7 @@ use engram_core::command::{Op, OpOutcome, Rejection};
 use engram_core::derivation::{is_name_id, is_semantic_id};
 use engram_core::limits::OPS_PER_COMMAND_MAX;
 use engram_core::planted;
+use engram_core::scope::split_id;
 use engram_core::types::MemoryId;
 use futures::future::try_join_all;
 
@@ -21,6 +23,8 @@ use crate::api::memories::consolidate::follow::Touched;
 
 /// Estimated size at which a partition's part of a batch is cut into another log entry.
 pub const COMMAND_BYTES_TARGET: planted::Limit = planted::limit(2 << 20, 256);
+/// How long a commit waits to learn whether its new ids are those of expired memories.
+const EXPIRY_WAIT: Duration = Duration::from_millis(500);
 
 impl MemoriesRoom {
     /// Writes operations of the server's own. Those of one partition apply in their order, and the
@@ -67,7 +71,7 @@ impl MemoriesRoom {
         positions: &mut Positions,
     ) -> Result<BTreeMap<u32, OpOutcome>, Failure> {
         let reading = linearizable(space, deadline);
-        let touched = self.before_write(&reading, &ops, |_| true).await?;
+        let touched = self.before_write(&reading, &ops).await?;
         let outcomes = self.write_shares(space, ops, (requester, deadline), positions);
         let outcomes = outcomes.await?;
         self.follow(&reading, touched, positions).await?;
@@ -79,18 +83,41 @@ impl MemoriesRoom {
         &self,
         reading: &Reading<'_>,
         ops: &[(u32, Op)],
-        may_meet_expired: fn(&Op) -> bool,
+    ) -> Result<Touched, Failure> {
+        let ids = Vec::from_iter(ops.iter().filter_map(|(_, op)| replaced_by(op)));
+        Box::pin(self.remove_expired_among(reading, ids)).await?;
+        self.touched_by(reading, ops).await
+    }
+
+    /// The same for a transaction. It has seen the nodes that it changes and a UUID is new, so only a node that it
+    /// creates under another id can meet an expired memory. That saves most commits a round.
+    pub(in crate::api) async fn before_commit(
+        &self,
+        reading: &Reading<'_>,
+        ops: &[(u32, Op)],
+    ) -> Result<Touched, Failure> {
+        let created = ops.iter().filter(|(_, op)| op.memory().is_some());
+        let mut ids = Vec::from_iter(created.filter_map(|(_, op)| replaced_by(op)));
+        ids.retain(|it| uuid::Uuid::try_parse(split_id(it.as_str()).1).is_err());
+        let deadline = reading.deadline.min(self.router().deadline(EXPIRY_WAIT));
+        let soon = linearizable(reading.space, deadline);
+        // A partition that is down or has split is left to the commit, which reports it rightly.
+        let expired = Box::pin(self.expired_among(&soon, &ids)).await;
+        if expired.is_ok_and(|it| !it.is_empty()) {
+            Box::pin(self.remove_expired_among(reading, ids)).await?;
+        }
+        self.touched_by(reading, ops).await
+    }
+
+    async fn touched_by(
+        &self,
+        reading: &Reading<'_>,
+        ops: &[(u32, Op)],
     ) -> Result<Touched, Failure> {
         let ops = || ops.iter().map(|(_, op)| op);
         if ops().any(|op| op.memory().is_some_and(|it| is_semantic_id(it.id.as_str()))) {
             Box::pin(self.note_semantics(reading, true)).await?;
         }
-        let ids = Vec::from_iter(
-            ops()
-                .filter(|it| may_meet_expired(it))
-                .filter_map(replaced_by),
-        );
-        Box::pin(self.remove_expired_among(reading, ids)).await?;
         Ok(Touched::by(reading.space, ops()))
     }
 

@@ -188,7 +188,7 @@ impl MemoriesRoom {
         let door = Door::Atomic { exempt: 0 };
         let mut staged = self.stage(space, vec![(0, op)], door, deadline).await?;
         let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let touched = self.before_write(&reading, &staged.ops, |_| true).await?;
+        let touched = self.before_write(&reading, &staged.ops).await?;
         let (_, op) = staged.ops.swap_remove(0);
         let mut intent = self.intend(space, &staged.repair).await;
         let written = self.write_one(space, requester, op, deadline).await;
