@@ -29,7 +29,7 @@ async fn only_the_listed_directory_is_read() {
     let (open, secret) = (root.path().join("open"), root.path().join("secret.csv"));
     std::fs::create_dir(&open).unwrap();
     std::fs::write(&secret, "name\nSecret\n").unwrap();
-    std::fs::write(open.join("my people.csv"), b"id;name\r\n1;Zo\xeb\r\n").unwrap();
+    std::fs::write(open.join("my people.csv"), "id;name\r\n1;Zoë\r\n").unwrap();
     std::os::unix::fs::symlink(&secret, open.join("link.csv")).unwrap();
     let inside = format!("file://{}/my people.csv", open.display());
     assert!(refusal(&mut Node::start(&[]).await.client(), &inside).contains("--load-csv-from"));

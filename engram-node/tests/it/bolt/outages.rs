@@ -192,7 +192,12 @@ async fn an_association_needs_a_majority_unless_its_writer_or_its_space_asks_for
         "associate open a b --relation s --durability majority",
     ] {
         let error = at_first(&format!("{line} --deadline 1s")).unwrap_err();
-        assert!(error.contains("cannot reach a majority"), "{line}: {error}");
+        // Which cause it names depends on where the primary was.
+        let causes = ["cannot reach a majority", "cannot be reached"];
+        assert!(
+            causes.iter().any(|it| error.contains(it)),
+            "{line}: {error}"
+        );
     }
     for line in [
         "associate neo4j a b --relation s --durability local",

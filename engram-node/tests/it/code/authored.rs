@@ -159,9 +159,9 @@ async fn an_association_that_coincides_with_a_derived_one_stays() {
 async fn an_association_whose_target_is_missing_is_not_overwritten() {
     let tree = Tree::new(&SMALL).await;
     tree.index().await;
-    associate(&tree, "app.py:main", "CALLS", "auth.py:Auth").await;
-    // A read of the associations of `main` leaves this one out from here on.
     tree.repo().forget("auth.py:Auth").await.unwrap();
+    // A read of the associations of `main` leaves this one out.
+    associate(&tree, "app.py:main", "CALLS", "auth.py:Auth").await;
     tree.write("app.py", APP.replace("check", "Auth"));
     assert!(!tree.index().await.compared_all);
     let graph = tree.graph("repo").await;

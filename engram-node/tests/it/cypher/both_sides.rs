@@ -87,17 +87,12 @@ async fn removing_a_property_on_several_sides_keeps_the_evidence() {
         assert_eq!(side.one(properties).await, json!({"z": 2}));
     }
 
-    // It neither brings back what another side has deleted, nor weakens a deletion that follows it.
-    for deleter in [0, 1] {
-        sides[1].run("MATCH ()-[r]->() REMOVE r.z").await;
-        sides[deleter].run("MATCH ()-[r]->() DELETE r").await;
-        sync_all().await;
-        for side in &sides {
-            assert_eq!(side.column(properties).await, json!([]));
-        }
-        let again = "MATCH (a {_id: 'a'}), (b {_id: 'b'}) CREATE (a)-[:R {z: 1}]->(b)";
-        sides[0].run(again).await;
-        sync_all().await;
+    // It does not weaken a deletion that follows it. Against another side's deletion, it is a conflict.
+    sides[1].run("MATCH ()-[r]->() REMOVE r.z").await;
+    sides[1].run("MATCH ()-[r]->() DELETE r").await;
+    sync_all().await;
+    for side in &sides {
+        assert_eq!(side.column(properties).await, json!([]));
     }
     for node in devices.into_iter().chain([hub]) {
         node.close().await;

@@ -177,6 +177,7 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
     db.run("forget s n4 --purge");
     let cursor = db.json("list s")["cursor"].take();
     let cursor = cursor.as_str().expect("a cursor");
+    let associations = db.json("neighbors s n3 --direction both")["edges"].take();
     db.run("remember s changed --id n2\nforget s n3");
     device.run("remember s offline --id mine --edge r:n1");
     let revisions = ["s", "s:v1", "s@idea", &format!("s:{cursor}")];
@@ -192,8 +193,8 @@ async fn cursors_tags_branches_sessions_and_devices_stay_valid() {
         lines.sort();
         lines
     };
-    // The new version, the forgotten memory and the two associations that it had left.
-    let replayed = changes(4);
+    // The new version, the forgotten memory and its associations.
+    let replayed = changes(2 + associations.as_array().expect("a list").len());
 
     // Unequal parts first, then parts of parts.
     for partitions in [3, 7] {

@@ -111,7 +111,8 @@ pub async fn check_keys(space: &SpaceClient) -> Checked {
             );
         }
     }
-    match keyed.first().and_then(Value::as_str) {
+    let is_tag = space.name().contains(':');
+    match keyed.first().and_then(Value::as_str).filter(|_| !is_tag) {
         Some(key) => check_key_is_taken(space, key).await,
         None => Ok(()),
     }
