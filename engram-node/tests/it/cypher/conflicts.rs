@@ -113,7 +113,7 @@ pub async fn relationships_are_found_by_value(space: &SpaceClient) {
     let graph = "CREATE (hub) WITH hub UNWIND range(1, 1100) AS n
         CREATE (hub)-[:FACT {uuid: n, kind: 'old'}]->({_id: 't' + n})";
     space.run(graph).await;
-    space.forget("t7").await.unwrap();
+    super::support::forget_without_detaching(space, "t7").await;
     let all = "MATCH ()-[r:FACT {kind: 'old'}]->() WITH count(r) AS n CREATE () RETURN n";
     assert_eq!(space.one(all).await, 1099);
     let completed: Case<'_> = (&[BY_VALUE], &["CREATE ({_id: 't7'})"], &[]);
@@ -210,7 +210,7 @@ async fn a_new_constraint_conflicts_only_with_a_new_duplicate() {
     let race = async |name: String, partitions, (pattern, write, conflicts): (&str, &str, bool)| {
         let space = create(&node, &name, partitions, 1).await;
         space.run(graph).await;
-        space.forget("end").await.unwrap();
+        super::support::forget_without_detaching(&space, "end").await;
         let transaction = space.begin().await.unwrap();
         transaction
             .run(&format!(

@@ -142,7 +142,7 @@ async fn nothing_is_found_that_other_calls_have_removed() {
 
     // More relationships lose their end than a search takes spare candidates.
     for k in 1..20 {
-        space.forget(&format!("e{k}")).await.unwrap();
+        super::support::forget_without_detaching(&space, &format!("e{k}")).await;
     }
     dissociate(&space, edge("d20", "LINK", "e20")).await;
     let expire = "MATCH (n {_id: 'd1'}) SET n._expires_at = 1";

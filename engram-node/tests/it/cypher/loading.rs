@@ -196,8 +196,9 @@ fn a_merge_and_an_import_with_times_are_checked_for_required_properties() {
         shell.says(
             1,
             "engram import s --memories old.jsonl --keep-times",
-            r#""q" has name = null"#,
+            "the memory lacks it",
         );
+        assert_eq!(rows(shell, "MATCH (p:P) RETURN count(p)"), json!([[0]]));
     });
 }
 

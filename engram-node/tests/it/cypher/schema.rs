@@ -275,8 +275,8 @@ async fn a_restore_gives_each_tag_its_own() {
         ("copy:first", json!(["odd `name", "one"])),
         ("copy:first{ann}", json!(["odd `name", "one"])),
         ("copy", json!(["one", "words"])),
-        // A scope also lists its space's indexes.
-        ("copy{ann}", json!(["words"])),
+        // A scope also lists its space's definitions.
+        ("copy{ann}", json!(["one", "words"])),
     ] {
         assert_eq!(node.space(name).column(NAMES).await, expected, "{name}");
     }

@@ -232,3 +232,13 @@ pub async fn evidence(space: &SpaceClient, id: &str, relations: &[&str]) -> Vec<
     found.sort_by(|a, b| a.0.cmp(&b.0));
     found
 }
+
+/// Forgets a memory as a restore does, which leaves the associations that point to it without their end.
+pub async fn forget_without_detaching(space: &SpaceClient, id: &str) {
+    let request = v1::ForgetRequest {
+        id: id.into(),
+        replay: true,
+        ..Default::default()
+    };
+    space.forget_with(request).await.unwrap();
+}
