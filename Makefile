@@ -86,7 +86,7 @@ test-cluster: bootstrap ## of those, only the tests of the whole product, most w
 
 .PHONY: test-all test-planted test-install
 ALL := test-clients test-planted test-long test-model test-models test-neon test-s3 test-http test-helm test-monitoring \
-  test-answers test-answers-planted test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
+  test-answers-planted test-promises test-promises-planted test-large-sync jepsen jepsen-planted test-install test-wheels test-aarch64 \
   test-wine test-wasm check-targets check-workflows
 # These run the binary that was installed, which saves a second release build.
 ON_INSTALLED := test-split compose-test
@@ -95,6 +95,7 @@ test-all: bootstrap ## the suites that CI does not run, except `fuzz`, `simulate
 	@scripts/run-checks.sh $(foreach name,$(ALL),"$(MAKE) --no-print-directory $(name)") \
 	  $(foreach name,test-tck test-clients,"$(MAKE) --no-print-directory $(name) TEST_LAYOUT=cluster") \
 	  "$(MAKE) --no-print-directory test-tck TEST_LAYOUT=outside" \
+	  "$(MAKE) --no-print-directory test-answers QUERIES=10000" \
 	  $(foreach name,$(ON_INSTALLED),"$(MAKE) --no-print-directory $(name) $(INSTALLED)")
 
 test-planted: bootstrap ## the small simulations must find their planted bugs, and a release build must refuse them

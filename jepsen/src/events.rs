@@ -390,7 +390,12 @@ pub mod script {
             self
         }
 
-        pub fn history(self) -> History {
+        /// In the order of the times.
+        pub fn history(mut self) -> History {
+            self.0.sort_by_key(|it| it.time);
+            for (index, event) in self.0.iter_mut().enumerate() {
+                event.index = index;
+            }
             History::new(self.0).unwrap()
         }
 
