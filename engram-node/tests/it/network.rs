@@ -649,10 +649,9 @@ async fn a_request_that_outlasts_the_nodes_timeout_is_told_its_outcome() {
     let status = stock.remember(write()).await.unwrap_err();
     assert_ne!(status.code(), Code::Cancelled, "{status:?}");
     let detail = standard_detail(&status);
-    assert!(
-        ["NO_PRIMARY", "OUTCOME_UNKNOWN"].contains(&&*detail.code),
-        "{detail:?}"
-    );
+    // The first is the failure of the search for an expired memory, which comes before the write.
+    let codes = ["PARTITION_UNAVAILABLE", "NO_PRIMARY", "OUTCOME_UNKNOWN"];
+    assert!(codes.contains(&&*detail.code), "{detail:?}");
 }
 
 #[tokio::test]

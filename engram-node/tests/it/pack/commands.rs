@@ -56,7 +56,7 @@ fn timeless(mut value: Value) -> Value {
         Value::Object(fields) => {
             fields.retain(|key, _| {
                 !key.ends_with("_millis")
-                    && !["version", "cursor", "indexed"].contains(&key.as_str())
+                    && !["version", "cursor", "indexed", "given"].contains(&key.as_str())
             });
             if fields.contains_key("turn") {
                 // The request and the file that a message came with.
