@@ -193,7 +193,7 @@ async fn an_association_needs_a_majority_unless_its_writer_or_its_space_asks_for
     ] {
         let error = at_first(&format!("{line} --deadline 1s")).unwrap_err();
         // Which cause it names depends on where the primary was.
-        let causes = ["cannot reach a majority", "cannot be reached"];
+        let causes = ["cannot reach a majority", "(NO_PRIMARY)"];
         assert!(
             causes.iter().any(|it| error.contains(it)),
             "{line}: {error}"
