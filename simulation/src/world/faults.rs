@@ -592,7 +592,7 @@ impl World {
         });
     }
 
-    pub(super) fn newest_map(&self) -> Option<Arc<ClusterMap>> {
+    pub(crate) fn newest_map(&self) -> Option<Arc<ClusterMap>> {
         let maps = self.nodes.iter();
         let maps = maps.filter_map(|node| node.with_server(|server| server.plane().map()));
         maps.max_by_key(|map| map.index)

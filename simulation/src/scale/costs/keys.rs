@@ -120,9 +120,13 @@ impl People {
         (requests, entries)
     }
 
+    /// Those of a branch, which has a directory of its own, do not count.
     fn complete_partitions(&self) -> usize {
+        let map = self.world.newest_map().unwrap();
+        let places = &map.space(SPACE).unwrap().partitions;
         let replicas = self.world.open_replicas().into_iter();
-        let serving = replicas.filter(|it| it.serves_reads());
+        let serving = replicas
+            .filter(|it| it.serves_reads() && places.iter().any(|place| place.id == it.id()));
         serving
             .filter(|it| it.directory().stage == DirectoryStage::Complete)
             .count()
@@ -403,9 +407,6 @@ fn a_write_that_the_directory_cannot_follow_closes_it() {
 
         // A scope may have a value that the space has.
         people.remember("{tenant}p500", 500).unwrap();
-        assert_eq!(people.holders(500), json!(["p500", "{tenant}p500"]));
-        // A filling that began just before the write is closed a moment later.
-        wait(&mut people.world, PAUSE);
         assert_eq!(people.complete_partitions(), 0);
         assert_eq!(people.holders(500), json!(["p500", "{tenant}p500"]));
         people.run("MATCH (p {_id: '{tenant}p500'}) DELETE p", 0);
