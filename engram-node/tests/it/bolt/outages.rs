@@ -192,8 +192,9 @@ async fn an_association_needs_a_majority_unless_its_writer_or_its_space_asks_for
         "associate open a b --relation s --durability majority",
     ] {
         let error = at_first(&format!("{line} --deadline 1s")).unwrap_err();
-        // Which cause it names depends on where the primary was.
-        let causes = ["cannot reach a majority", "(NO_PRIMARY)"];
+        // Which cause it names depends on where the primary was, and on whether the deadline
+        // cuts off the client's last try.
+        let causes = ["cannot reach a majority", "(NO_PRIMARY)", "It is unknown"];
         assert!(
             causes.iter().any(|it| error.contains(it)),
             "{line}: {error}"
