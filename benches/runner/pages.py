@@ -15,6 +15,8 @@ BLOCK = re.compile(
 )
 # A short cell that starts with a number.
 FIGURE = re.compile(r"[*+−-]*\d\S*( \S+){0,3}")
+# A run prints the project's targets for its developers. The manual shows only the figures.
+TARGET_COLUMNS = {"Aim", "Must", "Result", "Target"}
 
 
 def caption(name: str, result: Result) -> str:
@@ -36,11 +38,10 @@ def position(kind: str, name: str, names: list[str]) -> int:
 
 def select(result: Result, title: str, *columns: str) -> Table:
     table = result.tables[position("table", title, [it["title"] for it in result.tables])]
-    if not columns:
-        return table
-    kept = [position("column", it, table["columns"]) for it in columns]
+    shown = [it for it in columns or table["columns"] if it not in TARGET_COLUMNS]
+    kept = [position("column", it, table["columns"]) for it in shown]
     rows = [[row[at] for at in kept] for row in table["rows"]]
-    return Table(title=title, columns=list(columns), rows=rows)
+    return Table(title=title, columns=shown, rows=rows)
 
 
 def render(text: str, results: dict[str, Result]) -> str:
@@ -53,7 +54,8 @@ def render(text: str, results: dict[str, Result]) -> str:
         if choice == ["caption"]:
             shown = []
         else:
-            shown = [select(results[name], *choice)] if choice else results[name].tables
+            choices = [choice] if choice else [[it["title"]] for it in results[name].tables]
+            shown = [select(results[name], *it) for it in choices]
         lines = [f"<!-- figures: {match['selection']} -->"]
         for table in shown:
             lines += [f"**{table['title']}**"] if len(shown) > 1 else []

@@ -209,6 +209,12 @@ class Pages(InCheckout):
         pages.publish([])
         self.assertEqual(self.page.read_text(), text)
 
+    def test_targets_are_left_out(self) -> None:
+        self.measure("echo '| Way | Target | ms |\n| - | - | - |\n| ours | 1: MISSED | 1.5 |'")
+        self.page.write_text("<!-- figures: fake -->\n<!-- end -->\n")
+        pages.publish(["fake"])
+        self.assertIn(TABLE, self.page.read_text())
+
     def test_an_empty_block_waits_for_its_result(self) -> None:
         self.page.write_text("<!-- figures: later | Reads -->\n<!-- end -->\n")
         pages.check()
