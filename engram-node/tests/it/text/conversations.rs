@@ -195,33 +195,36 @@ fn a_file_with_the_name_and_the_ids_of_another_is_refused() {
 
 #[test]
 fn a_file_without_ids_shares_a_session_only_with_its_copies() {
-    let project = Project::new();
-    let write = |path: &str, texts: &[&str]| {
-        let lines = texts.iter().map(|it| format!("{}\n", json!({"text": it})));
-        project.write(path, String::from_iter(lines));
-    };
-    let (ann, bob) = ("u/ann/chat.jsonl", "u/bob/chat.jsonl");
-    write(ann, &["Hi", "Hello", "I am Ann", "Thanks", "Bye"]);
-    project.add(&["--messages", ann]);
-    for texts in [
-        &["Hi", "Hello", "I am Bob", "Thanks", "Bye"][..],
-        &["Bye", "Wait"],
-        &["I am Bob"],
-    ] {
-        write(bob, texts);
-        let refusal = project.error(&["add", "s", "--messages", bob], 4);
-        assert!(refusal.contains("came from another file"), "{refusal}");
-    }
-    let refusal = project.error(&["add", "s", "--messages", ann, "--messages", bob], 2);
-    assert!(refusal.contains("another file has its name"), "{refusal}");
-    assert_eq!(project.list("").len(), 5);
+    for scope in [&[][..], &["--scope", "team"]] {
+        let project = Project::with_partitions();
+        let add = |path: &'static str| [&["add", "s", "--messages", path], scope].concat();
+        let write = |path: &str, texts: &[&str]| {
+            let lines = texts.iter().map(|it| format!("{}\n", json!({"text": it})));
+            project.write(path, String::from_iter(lines));
+        };
+        let (ann, bob) = ("u/ann/chat.jsonl", "u/bob/chat.jsonl");
+        write(ann, &["Hi", "Hello", "I am Ann", "Thanks", "Bye"]);
+        project.json(&add(ann));
+        for texts in [
+            &["Hi", "Hello", "I am Bob", "Thanks", "Bye"][..],
+            &["Bye", "Wait"],
+            &["I am Bob"],
+        ] {
+            write(bob, texts);
+            let refusal = project.error(&add(bob), 4);
+            assert!(refusal.contains("came from another file"), "{refusal}");
+        }
+        let refusal = project.error(&[add(ann), vec!["--messages", bob]].concat(), 2);
+        assert!(refusal.contains("another file has its name"), "{refusal}");
+        assert_eq!(project.list("").len(), 5);
 
-    write(
-        "moved/chat.jsonl",
-        &["Hi", "Hello", "I am Ann", "Thanks", "Bye", "Oh"],
-    );
-    assert_eq!(project.add(&["--messages", "moved/chat.jsonl"])["added"], 1);
-    assert_eq!(project.add(&["--messages", "u"])["sessions"], 2);
+        write(
+            "moved/chat.jsonl",
+            &["Hi", "Hello", "I am Ann", "Thanks", "Bye", "Oh"],
+        );
+        assert_eq!(project.json(&add("moved/chat.jsonl"))["added"], 1);
+        assert_eq!(project.json(&add("u"))["sessions"], 2);
+    }
 }
 
 #[test]

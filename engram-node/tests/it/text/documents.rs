@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::text::{Project, counts, ids, list, sections};
 
@@ -33,8 +33,7 @@ fn a_write_to_one_chunk_of_several_is_refused() {
 
 #[test]
 fn what_users_set_reaches_all_chunks_and_outlasts_an_edit() {
-    let project = Project::new();
-    project.json(&["space", "create", "s", "--keywords", "--partitions", "3"]);
+    let project = Project::with_partitions();
     for scope in [&[][..], &["--scope", "ann"]] {
         let run = |words: &[&str]| project.json(&[words, scope].concat());
         let count = |filter: &str| run(&["count", "s", "--filter", filter])["count"].as_u64();
@@ -80,22 +79,70 @@ fn what_users_set_reaches_all_chunks_and_outlasts_an_edit() {
 }
 
 #[test]
-fn a_directory_that_has_become_empty_removes_nothing_until_confirmed() {
-    let project = Project::new();
-    project.write("disk/a.txt", "the ferry leaves at seven");
-    project.write("other/b.txt", "the lock opens at eight");
-    project.add(&["disk", "other"]);
-    fs::remove_file(project.at("disk/a.txt")).unwrap();
-    project.write("other/c.txt", "the quay is closed");
-    for flags in [&[][..], &["--watch"]] {
-        let refusal = project.error(&[&["add", "s", "disk", "other"], flags].concat(), 4);
-        assert!(refusal.contains("disk has become empty"), "{refusal}");
+fn what_users_set_follows_a_renamed_file() {
+    for scope in [&[][..], &["--scope", "ann"]] {
+        let project = Project::with_partitions();
+        let run = |words: &[&str]| project.json(&[words, scope].concat());
+        // It begins like the other file, and must not get what was set on that.
+        let (pay, menu) = (sections("pay", 4), sections("pay", 4) + "\n\nsoup");
+        project.write("hr/pay.md", &pay);
+        project.write("hr/menu.md", &menu);
+        run(&["add", "s", "hr", "--valid-from", "2020-01-01"]);
+        let set = "update s hr/pay.md --label private --property owner=ann --expires-in 30d";
+        run(&Vec::from_iter(set.split(' ')));
+        let rename = |from: &str, to: &str| fs::rename(project.at(from), project.at(to)).unwrap();
+        let check = |root: &str, private: &str| {
+            run(&["add", "s", root]);
+            let chunks = list(&run(&["list", "s", "--all"])["memories"]);
+            let of_root = |it: &&Value| it["id"].as_str().unwrap().starts_with(root);
+            assert!(chunks.iter().any(|it| it["id"] == private), "{private}");
+            for chunk in chunks.iter().filter(of_root) {
+                let has = [
+                    chunk["labels"] == json!(["private"]),
+                    chunk["properties"]["owner"] == "ann",
+                    chunk["expires_at_millis"].is_u64(),
+                ];
+                let is_private = chunk["id"].as_str().unwrap().starts_with(private);
+                assert_eq!(has, [is_private; 3], "{chunk}");
+                assert!(chunk["properties"]["engram_valid_from"].is_u64(), "{chunk}");
+            }
+        };
+        rename("hr/pay.md", "hr/wages.md");
+        rename("hr/menu.md", "hr/lunch.md");
+        check("hr", "hr/wages.md");
+        assert_eq!(counts(&run(&["add", "s", "hr"])), [0, 2, 0, 0]);
+
+        fs::remove_file(project.at("hr/wages.md")).unwrap();
+        project.write("hr/salaries.md", pay + "\n\nbonus");
+        check("hr", "hr/salaries.md");
+        rename("hr", "staff");
+        check("staff", "staff/salaries.md");
+        rename("staff/salaries.md", "staff/lunch.md");
+        check("staff", "staff/lunch.md");
+        rename("staff/lunch.md", "2026.md");
+        check("2026.md", "2026.md");
     }
-    assert_eq!(project.documents(), ["disk/a.txt", "other/b.txt"]);
-    assert_eq!(
-        counts(&project.add(&["disk", "other", "--yes"])),
-        [1, 1, 1, 0]
-    );
+}
+
+#[test]
+fn a_directory_that_has_become_empty_removes_nothing_until_confirmed() {
+    for scope in [&[][..], &["--scope", "ann"]] {
+        let project = Project::with_partitions();
+        let add = |words: &[&'static str]| [&["add", "s", "disk", "other"], words, scope].concat();
+        project.write("disk/a.txt", "the ferry leaves at seven");
+        project.write("other/b.txt", "the lock opens at eight");
+        project.json(&add(&[]));
+        fs::remove_file(project.at("disk/a.txt")).unwrap();
+        project.write("other/c.txt", "the quay is closed");
+        for flags in [&[][..], &["--watch"]] {
+            let refusal = project.error(&add(flags), 4);
+            assert!(refusal.contains("disk has become empty"), "{refusal}");
+        }
+        let mut stored = ids(&project.json(&[&["list", "s"], scope].concat())["memories"]);
+        stored.sort();
+        assert_eq!(stored, ["disk/a.txt", "other/b.txt"]);
+        assert_eq!(counts(&project.json(&add(&["--yes"]))), [1, 1, 1, 0]);
+    }
 }
 
 #[test]

@@ -54,6 +54,13 @@ impl Project {
         }
     }
 
+    /// With a space `s` of several partitions.
+    fn with_partitions() -> Self {
+        let project = Self::new();
+        project.json(&["space", "create", "s", "--keywords", "--partitions", "3"]);
+        project
+    }
+
     fn at(&self, name: &str) -> PathBuf {
         self.root.join(name)
     }

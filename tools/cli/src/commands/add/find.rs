@@ -29,6 +29,12 @@ pub(super) struct Root {
     pub is_whole: bool,
 }
 
+impl Root {
+    pub fn has(&self, origin: &str) -> bool {
+        Path::new(origin).starts_with(&self.origin)
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Found {
     pub roots: Vec<Root>,
@@ -52,8 +58,7 @@ impl Found {
 
     pub fn has_any_beneath(&self, root: &Root) -> bool {
         let mut origins = self.positions.keys().chain(&self.set_aside);
-        self.occupied.contains(&root.origin)
-            || origins.any(|it| Path::new(it).starts_with(&root.origin))
+        self.occupied.contains(&root.origin) || origins.any(|it| root.has(it))
     }
 
     /// Takes files out of `inputs`, which must have no pipe.
@@ -168,6 +173,7 @@ impl<'a> Finder<'a> {
             directory: None,
             stored_directory: None,
             id: String::new(),
+            former_ids: Vec::new(),
             format: self.format.or(Format::of_extension(path)),
             charset: self.charset,
             pipe: None,

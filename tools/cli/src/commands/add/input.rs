@@ -70,6 +70,8 @@ pub(super) struct Input {
     pub stored_directory: Option<String>,
     /// The id of a text or Markdown document. Empty: derived from its content.
     pub id: String,
+    /// The documents that it had before it was renamed.
+    pub former_ids: Vec<String>,
     /// `None` until the content has decided it.
     pub format: Option<Format>,
     pub charset: Charset,

@@ -10,6 +10,7 @@ mod markdown;
 mod messages;
 mod notes;
 mod record;
+mod renames;
 mod send;
 mod stored;
 mod summary;
@@ -46,6 +47,8 @@ use crate::terminal::text::shell_word;
 
 /// The property that tells the server which labels and properties come from options.
 const OPTIONS: &str = "engram_options";
+/// The property that tells the server which documents a renamed file had.
+const FORMER_IDS: &str = "engram_former_ids";
 const BAR_TICK: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug, Args)]
@@ -340,7 +343,7 @@ async fn compare(
     (checked, is_confirmed): (&Checked, bool),
     summary: &mut Summary,
 ) -> Result<Stored, Failure> {
-    let stored = Stored::list(space, found).await?;
+    let (stored, mut orphans) = Stored::list(space, found).await?;
     stored.recognise(found);
     let moved = stored.avoid_taken_ids(space, &mut found.inputs).await?;
     if moved > 0 {
@@ -350,6 +353,10 @@ async fn compare(
         );
         summary.warnings.push(warning);
     }
+    if !summary.created && found.touched.is_none() {
+        Box::pin(orphans.search(space, found, &stored)).await?;
+    }
+    orphans.assign(found, &stored);
     let replaced = stored
         .replaced_by_records(space, &found.inputs, checked)
         .await?;
@@ -403,7 +410,7 @@ impl Adding<'_> {
     async fn add(&mut self, input: &mut Input) -> Result<(), Failure> {
         let (path, is_named) = (input.path.clone(), input.directory.is_none());
         let (id, origin) = (input.id.clone(), input.origin.clone());
-        let directory = input.stored_directory.clone();
+        let (directory, former_ids) = (input.stored_directory.clone(), input.former_ids.clone());
         let mut documents = match input.documents(true) {
             Ok(documents) => documents,
             Err(problem) if is_named => return Err(unreadable(&path, &problem)),
@@ -438,6 +445,10 @@ impl Adding<'_> {
                 .as_deref()
                 .map(|it| (DIRECTORY.to_owned(), Value::from(it).into()));
             document.properties.extend(directory);
+            if !former_ids.is_empty() {
+                let ids = Value::from(former_ids.clone());
+                (document.properties).insert(FORMER_IDS.to_owned(), ids.into());
+            }
             self.offer(document, &path, line).await?;
         }
         self.read.insert(origin);

@@ -15,6 +15,7 @@ use engram_types::text::document::{DOCUMENT, PROPERTY, SCOPED, SINGLE_HIT};
 use super::check::Checked;
 use super::find::{Found, Root};
 use super::input::Input;
+use super::renames::Orphans;
 use crate::terminal::failure::{Exit, Failure};
 use crate::terminal::progress::counted;
 
@@ -23,10 +24,10 @@ pub(super) const DIRECTORY: &str = "engram_directory";
 pub(super) const ORIGIN: &str = "origin";
 const IDS_PER_LOOKUP: usize = 256;
 
-struct StoredDocument {
-    origin: String,
-    directory: Option<String>,
-    is_record: bool,
+pub(super) struct StoredDocument {
+    pub origin: String,
+    pub directory: Option<String>,
+    pub is_record: bool,
     /// The first chunk without its title. Read only to decide whether a file has moved.
     beginning: String,
 }
@@ -37,19 +38,22 @@ pub(super) struct Stored(BTreeMap<String, StoredDocument>);
 
 impl Stored {
     /// Lists every chunk, because an interrupted removal may have left only the later ones.
-    pub async fn list(space: &SpaceClient, found: &Found) -> Result<Self, Error> {
+    pub async fn list(space: &SpaceClient, found: &Found) -> Result<(Self, Orphans), Error> {
         let filters = match &found.touched {
             Some(origins) => Vec::from_iter(origins.iter().map(|it| filter_of_path(it, false))),
             None => found.roots.iter().map(filter_of).collect(),
         };
-        let mut documents = BTreeMap::new();
+        let (mut documents, mut orphans) = (BTreeMap::new(), Orphans::default());
         for filter in filters {
             let mut pages = space.list_pages(filter, LIST_LIMIT_MAX as u32);
             while let Some(page) = pages.next().await? {
-                documents.extend(page.iter().filter_map(document_of));
+                for chunk in &page {
+                    documents.extend(document_of(chunk));
+                    orphans.note(chunk, found);
+                }
             }
         }
-        Ok(Self(documents))
+        Ok((Self(documents), orphans))
     }
 
     /// Gives each known file the id and the directory that it is stored with.
@@ -112,7 +116,7 @@ impl Stored {
         Ok(taken.into_iter().filter(is_foreign).count() as u64)
     }
 
-    fn has(&self, id: &str, origin: &str) -> bool {
+    pub fn has(&self, id: &str, origin: &str) -> bool {
         self.0.get(id).is_some_and(|stored| stored.origin == origin)
     }
 
@@ -120,9 +124,7 @@ impl Stored {
     pub fn check_emptied(&self, found: &Found) -> Result<(), Failure> {
         let roots = found.roots.iter();
         for root in roots.filter(|it| it.is_directory && !found.has_any_beneath(it)) {
-            let is_lost = |it: &&StoredDocument| {
-                Path::new(&it.origin).starts_with(&root.origin) && is_gone(&it.origin)
-            };
+            let is_lost = |it: &&StoredDocument| root.has(&it.origin) && is_gone(&it.origin);
             let count = self.0.values().filter(is_lost).count() as u64;
             if count > 0 {
                 let (path, count) = (&root.origin, counted(count, "document", "documents"));
@@ -174,7 +176,7 @@ impl StoredDocument {
 }
 
 /// Whether it is certain that there is no such file.
-fn is_gone(origin: &str) -> bool {
+pub(super) fn is_gone(origin: &str) -> bool {
     match Path::new(origin).symlink_metadata() {
         Ok(found) => found.is_dir(),
         Err(error) => {
@@ -206,7 +208,7 @@ async fn origins(
     Ok(found)
 }
 
-fn without_title(chunk: &v1::Memory) -> &str {
+pub(super) fn without_title(chunk: &v1::Memory) -> &str {
     let properties = chunk.json_properties();
     let title = properties
         .get(PROPERTY)
@@ -215,7 +217,7 @@ fn without_title(chunk: &v1::Memory) -> &str {
     text.unwrap_or(&chunk.content)
 }
 
-fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
+pub(super) fn document_of(chunk: &v1::Memory) -> Option<(String, StoredDocument)> {
     let properties = chunk.json_properties();
     let (marks, directory) = (properties.get(PROPERTY)?, properties.get(DIRECTORY));
     // Only a call without a scope sees this mark. The same file in a scope is not its document.

@@ -37,6 +37,11 @@ pub(in crate::api) const COPIED_PROPERTIES_BYTES_MAX: usize = 16 << 20;
 /// turn those names into hubs, which a search does not follow.
 pub(super) const TITLED_CHUNKS_MAX: usize = 8;
 
+/// The property by which `engram add` names the documents that a renamed file had. It is not stored.
+const FORMER_IDS: &str = "engram_former_ids";
+/// Documents from which a renamed file takes over what users have set.
+const FORMER_IDS_MAX: usize = 64;
+
 /// The `source` of the associations that `add` writes, and replaces.
 const LINK_SOURCE: &str = "engram.add";
 /// The field of a chunk's property that changes whenever the chunk would be written differently.
@@ -94,6 +99,8 @@ impl Links {
 /// A checked document.
 pub(in crate::api) struct Document {
     pub id: MemoryId,
+    /// As they are stored.
+    pub former_ids: Vec<String>,
     pub title: String,
     pub text: String,
     pub format: Format,
@@ -275,6 +282,7 @@ impl Document {
         if labels.contains(NAME_LABEL) {
             return Err(InputError::Reserved(format!("the label {NAME_LABEL:?}")));
         }
+        let former_ids = take_former_ids(&mut properties, scope)?;
         let names = take_given(&labels, &mut properties);
         input::check_values(&properties)?;
         let id = match given.id.is_empty() {
@@ -302,6 +310,7 @@ impl Document {
         };
         Ok(Self {
             id: input::memory_id("the document's id", &id)?,
+            former_ids,
             digest: digest(&(parts, settings, &entities, &triples)),
             // After the digest, which covers the pages too.
             pages: Pages::take(&mut properties),
@@ -556,6 +565,17 @@ impl PlannedChunk {
     pub fn links(&self) -> Op {
         replace_links(&self.id, &self.edges)
     }
+}
+
+fn take_former_ids(
+    properties: &mut Values,
+    scope: Option<&Scope>,
+) -> Result<Vec<String>, InputError> {
+    let ids = properties.remove(FORMER_IDS);
+    let ids = ids.as_ref().and_then(Value::as_list).unwrap_or_default();
+    input::at_most(FORMER_IDS, "ids", ids.len(), FORMER_IDS_MAX)?;
+    let stored = |id: &str| scope.map_or(id.to_owned(), |it| it.stored_id(plain(scope, id)));
+    Ok(ids.iter().filter_map(Value::as_text).map(stored).collect())
 }
 
 fn check_sizes(given: &v1::Document) -> Result<(), InputError> {

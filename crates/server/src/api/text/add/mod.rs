@@ -9,7 +9,7 @@ mod store;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use engram_core::command::{Expected, Op};
+use engram_core::command::{Expected, Op, Rejection};
 use engram_core::scope::Scope;
 use engram_core::time::Validity;
 use engram_core::types::{MemoryId, Value, Values};
@@ -18,7 +18,7 @@ use engram_proto::v1;
 
 use self::rounds::{Plan, is_refusal};
 use super::TextRoom;
-use crate::api::base::failure::{Failure, HistoryFailure, InputError};
+use crate::api::base::failure::{Failure, HistoryFailure, InputError, QueryFailure};
 use crate::api::base::input;
 use crate::api::base::reads::Reading;
 use crate::api::base::token::{Freshness, Positions};
@@ -112,7 +112,18 @@ impl TextRoom {
                 room => room?,
             };
             let storing = self.store(reading, &mut plan.changes, &mut response, &mut positions);
-            Box::pin(storing).await.map_err(incomplete)?;
+            Box::pin(storing).await.map_err(|failure| match failure {
+                Failure::Rejected(Rejection::Constraint { .. }) if response.chunks_written == 0 => {
+                    failure
+                }
+                Failure::Rejected(broken @ Rejection::Constraint { .. }) => {
+                    let what =
+                        "a document breaks a constraint, and others are stored, perhaps in part";
+                    let cause = broken.to_string();
+                    QueryFailure::PartlyCommitted { what, cause }.into()
+                }
+                other => incomplete(other),
+            })?;
             drop(room);
             if !goes_on || plan.changes.is_empty() || plan.is_late(self.router().seams()) {
                 break;
@@ -154,7 +165,12 @@ impl TextRoom {
                 chunks: chunks.unwrap_or(0) as u32,
             });
             if chunks.is_none() {
-                document.keep_validity(first.map(v1::Memory::validity).unwrap_or_default());
+                let mut validity = first.map(v1::Memory::validity);
+                if let (None, Some(former)) = (first, document.former_ids.get(..1)) {
+                    let former = self.stored(reading, former, false, positions).await?;
+                    validity = former.values().next().map(v1::Memory::validity);
+                }
+                document.keep_validity(validity.unwrap_or_default());
                 changed.push_back((place, document));
             }
         }
@@ -204,7 +220,8 @@ impl TextRoom {
         writes.retain(|chunk| {
             let is_stored = stored.remove(&chunk.id)
                 == Some((Some(Value::Text(chunk.digest.clone())), validity));
-            chunk.id == document.id || !is_stored
+            // A file that was renamed over another brings its labels to the chunks that both have.
+            chunk.id == document.id || !is_stored || !document.former_ids.is_empty()
         });
         Ok(Change {
             place,

@@ -177,7 +177,11 @@ impl TextRoom {
                 own.filter(|id| change.stored.contains(*id))
                     .map(MemoryId::to_string),
             );
+            ids.extend_from_slice(&change.document.former_ids);
         }
+        // Equal files share their former ids.
+        ids.sort_unstable();
+        ids.dedup();
         let mut stored = HashMap::new();
         for ids in ids.chunks(KEPT_PER_READ) {
             stored.extend(self.stored(reading, ids, false, positions).await?);
@@ -189,8 +193,10 @@ impl TextRoom {
                     .get(chunk.id.as_str())
                     .filter(|_| chunk.id != change.document.id);
                 if let Op::RememberText(memory, _) = op {
+                    let former = change.document.former_ids.iter();
                     own.into_iter()
                         .chain(first)
+                        .chain(former.filter_map(|id| stored.get(id)))
                         .try_for_each(|it| keep(memory, it))?;
                 }
             }
@@ -232,11 +238,23 @@ impl TextRoom {
         let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
         let repair = Repair::of_names(self.targets_of(reading, &replaced).await?);
         let intent = self.intend(space, &repair).await;
+        let names = Vec::from_iter(
+            steps
+                .names
+                .iter()
+                .filter_map(Op::memory)
+                .map(|it| it.id.hash()),
+        );
         self.create_names(reading, steps.names, positions).await?;
         let first = self
             .write_all(space, steps.first, deadline, positions)
             .await?;
-        count(&first, response)?;
+        if let Err(refusal) = count(&first, response) {
+            // The names of a refused document would stay without a link.
+            self.repair(reading, Repair::of_names(names), positions)
+                .await?;
+            return Err(refusal);
+        }
         count(
             &self
                 .write_all(space, steps.others, deadline, positions)
@@ -249,16 +267,17 @@ impl TextRoom {
 }
 
 fn count(outcomes: &[OpOutcome], response: &mut v1::AddResponse) -> Result<(), Failure> {
+    let mut counted = Ok(());
     for outcome in outcomes {
         match outcome {
             OpOutcome::Remembered { .. } => response.chunks_written += 1,
             OpOutcome::Forgotten { existed } => response.chunks_removed += u64::from(*existed),
             OpOutcome::EdgesReplaced { .. } => {}
-            OpOutcome::Rejected(rejection) => return Err(rejection.clone().into()),
+            OpOutcome::Rejected(rejection) => counted = Err(rejection.clone().into()),
             other => return Err(unfit(other)),
         }
     }
-    Ok(())
+    counted
 }
 
 fn mark_complete(change: &Change, expected: Expected) -> Op {
