@@ -3,13 +3,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use engram_types::model::Relation;
+use engram_types::limits::PROPERTIES_BYTES_MAX;
+use engram_types::model::{Relation, values_bytes};
 use engram_types::rows::PackedRow;
 use serde::Serialize;
 use serde_json::{Map, Value};
 
 use super::graph_values::{from_json, from_text};
 use super::header::{Role, Type};
+use super::jsonl::checked_values;
 use super::mapping::{Field, Mapping};
 use super::packer::Packer;
 use super::records::{Conversion, Kind, ReadRecords, Record, json_properties};
@@ -147,6 +149,7 @@ fn records(mapping: &Mapping, row: Row) -> RowRecords {
     }
     draft.join_parts();
     draft.relabel(mapping);
+    draft.make_room(mapping);
     let number = row.line;
     let record = move |text: String, problem| Record {
         number,
@@ -210,6 +213,18 @@ impl Draft {
                 Some(labels) => self.labels.extend_from_slice(labels),
                 None => self.labels.push(label),
             }
+        }
+    }
+
+    /// Drops the property that repeats the content, if the properties are too large with it.
+    fn make_room(&mut self, mapping: &Mapping) {
+        let content = mapping.fields.iter().find(|it| it.role == Role::Content);
+        let Some(name) = content.and_then(|it| it.property.as_ref()) else {
+            return;
+        };
+        let values = checked_values(self.properties.clone());
+        if !values.is_ok_and(|it| values_bytes(&it) <= PROPERTIES_BYTES_MAX) {
+            self.properties.remove(name);
         }
     }
 

@@ -22,8 +22,6 @@ use super::warnings::{flag, kept_as_text, order_flags, unused_choice};
 
 /// The relation of associations for which neither the file nor the command line names one.
 const DEFAULT_RELATION: &str = "related";
-/// A content that is a property too. It leaves half of the room for the other columns.
-const KEPT_TEXT_BYTES_MAX: usize = PROPERTIES_BYTES_MAX / 2;
 /// What pandas calls a row index that has no name.
 const INDEX_HEADINGS: [&str; 3] = ["", "Unnamed: 0", "__index_level_0__"];
 
@@ -496,6 +494,12 @@ impl Planner<'_> {
             part,
         };
         self.warnings.extend(unused_choice(&field, at, self.kind));
+        if role == Role::Content && is_kept && contents.longest > PROPERTIES_BYTES_MAX / 2 {
+            self.warnings.push(format!(
+                "column {} has long texts; where one would take a row's properties past {PROPERTIES_BYTES_MAX} bytes, it is stored only as the content",
+                shown(&field.column.heading)
+            ));
+        }
         // An export has the values that were stored.
         if !self.request.is_export {
             self.warnings.extend(kept_as_text(&field, at, &contents));
@@ -506,7 +510,7 @@ impl Planner<'_> {
 
     /// Whether a column that fills a field is a property too. It is, unless its heading is just the field's name:
     /// whoever writes `text` or `weight:float` looks for the values under that name.
-    fn is_kept(&mut self, role: Role, at: usize) -> bool {
+    fn is_kept(&self, role: Role, at: usize) -> bool {
         let column = &self.columns[at];
         let is_declared = column.declared.is_some() || matches!(self.layout, Layout::GraphMl(_));
         let is_field = column.chosen_role().is_some()
@@ -514,13 +518,6 @@ impl Planner<'_> {
         match role {
             _ if self.is_export || column.name.is_empty() => false,
             Role::Id => true,
-            Role::Content if !is_field && self.survey.columns[at].longest > KEPT_TEXT_BYTES_MAX => {
-                self.warnings.push(format!(
-                    "column {} has texts of more than {KEPT_TEXT_BYTES_MAX} bytes, so it is stored only as the content",
-                    shown(&column.heading)
-                ));
-                false
-            }
             Role::Content | Role::Weight | Role::Confidence => !is_field,
             _ => false,
         }
