@@ -55,13 +55,27 @@ async fn payments_stay_apart_and_are_stored_once() {
     .await;
     let february = "a,b,PAID,40,,\na,b,PAID,20,,7\na,b,PAID,30,,\n";
     assert_eq!(
-        import(february, "").await,
+        import(february, "--equal-rows skip").await,
         json!([1, 2, [10, 20, 20, 30, 40]])
     );
     assert_eq!(
         import("a,b,PAID,11,,\n", "--replace").await,
         json!([1, 0, [11, 20, 20, 30, 40]])
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_unfinished_import_continues_without_a_question() {
+    let shell = Shell::new().await;
+    shell.write("payments", "from,to,amount\na,a,10\nb,b,20\n");
+    shell.json(0, "engram space create s --partitions 4");
+    let import = "XDG_STATE_HOME=$PWD/state engram import s PAID=payments --require-ends";
+    for (source, exit, counts) in [("a", 1, [1, 0]), ("b", 0, [1, 1])] {
+        shell.json(0, &format!("engram remember s payer --id {source}"));
+        let summary = shell.json(exit, import);
+        assert_eq!([&summary["edges"], &summary["edges_present"]], counts);
+    }
+    assert_eq!(shell.run("ls state/engram/imports").1, "");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -98,6 +112,19 @@ async fn plain_tables_keep_their_rows_columns_and_types() {
     assert_eq!(
         rows(&shell, "s", &statement.replace("{id:", "{_id: 'a', id:")).await,
         expected
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_is_a_property_in_every_row_that_has_room_for_it() {
+    let shell = Shell::new().await;
+    let [long, longer] = [200_000, 300_000].map(|it| "x".repeat(it));
+    shell.write("m", format!("id,text\na,rent\nb,{long}\nc,{longer}\n"));
+    shell.json(0, "engram import s --create --partitions 4 m");
+    let statement = "MATCH (n) RETURN size(n.text), size(n._content) ORDER BY n.id";
+    assert_eq!(
+        rows(&shell, "s", statement).await,
+        json!([[4, 4], [200_000, 200_000], [null, 300_000]])
     );
 }
 

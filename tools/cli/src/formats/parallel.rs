@@ -3,7 +3,8 @@
 //!
 //! What must hold: records whose properties differ never share a relationship. A record is left out only if the space
 //! has a relationship that equals it, and that no other record stands for. So an import can be repeated, and a later
-//! file never overwrites an earlier one.
+//! file never overwrites an earlier one. Whether an equal record with properties is that relationship, or another such as
+//! next month's rent, only the caller can say.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::fs::File;
@@ -31,6 +32,10 @@ const IMPORT_TAG: u64 = 0;
 const PRESENT: u32 = u32::MAX;
 /// In place of a position: the record goes where the one before it does.
 const CONTINUED: u32 = u32::MAX - 1;
+/// As [`PRESENT`], for a record that may instead be another relationship with the same properties.
+const EQUAL: u32 = u32::MAX - 2;
+/// Set in a position whose relation has the tag of [`Numbering::add_equal_records`].
+const TAGGED: u32 = 1 << 31;
 /// Evidence is compared in single precision.
 const EVIDENCE_TOLERANCE: f64 = 1e-6;
 
@@ -42,6 +47,22 @@ pub(crate) struct Numbering {
     /// The number and the position of each record whose position is not 0.
     positions: Sorter,
     open: Option<Open>,
+    /// The number of records up to the end of each source.
+    ends: Vec<u64>,
+    /// Of all records.
+    digest: blake3::Hasher,
+    /// That of the records that are added although the space has equal relationships.
+    tag: Option<u64>,
+}
+
+/// What the space has of the records of a source.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Overlap {
+    pub records: u64,
+    /// Those that are left out.
+    pub present: u64,
+    /// Those of `present` that have properties and no weight, such as payments.
+    pub equal: u64,
 }
 
 /// A relationship of the space, or a record, among those with the same ends and type.
@@ -97,6 +118,11 @@ impl Member {
         }
     }
 
+    /// Whether two equal ones are two facts.
+    fn is_countable(self) -> bool {
+        !self.adds_up && self.properties != 0
+    }
+
     /// The sums of weight times evidence, and of evidence.
     fn sums(members: &[Self]) -> (f64, f64) {
         let parts = members
@@ -125,6 +151,17 @@ struct Open {
 }
 
 impl Numbering {
+    /// Identifies the records that were read.
+    pub fn digest(&self) -> blake3::Hash {
+        self.digest.finalize()
+    }
+
+    /// Makes the records with properties new relationships, unless an import of the same records has stored them so.
+    /// It comes between [`Self::read`] and [`Self::add_stored`].
+    pub fn add_equal_records(&mut self) {
+        self.tag = Some(key_of(&[self.digest().as_bytes()])[0]);
+    }
+
     /// A relationship that the space has.
     pub fn add_stored(&mut self, edge: &v1::Edge) -> Result<(), LoadError> {
         let properties = checked_values(edge.json_properties()).unwrap_or_default();
@@ -138,8 +175,12 @@ impl Numbering {
             confidence: Some(evidence),
             properties: PackedProperties(&properties),
         };
-        let is_addressable = relation_at(row.relation, position).is_ok_and(|it| it == row.relation);
-        let member = Member::new(position.into(), &row, is_addressable);
+        let has_tag =
+            |tag| relation_at(row.relation, position, tag).is_ok_and(|it| it == row.relation);
+        let mut member = Member::new(position.into(), &row, has_tag(IMPORT_TAG));
+        if position > 0 && self.tag.is_some_and(has_tag) {
+            member.properties = !member.properties;
+        }
         self.members.push(member.entry(key(&row))).map_err(no_room)
     }
 
@@ -158,6 +199,8 @@ impl Numbering {
             Member::new(PARALLEL_RELATIONSHIPS_MAX + number, row, adds_up),
             key(row),
         );
+        let entry = member.entry(key).map(u64::to_le_bytes);
+        self.digest.update(entry.as_flattened());
         let Some(updated) = updated else {
             return self.members.push(member.entry(key));
         };
@@ -215,29 +258,46 @@ impl Numbering {
         self.add_row(number, &row, updated, may_add_up)
     }
 
-    /// Reads the sources, which are no pipes, and replaces them by those of the numbered records. Returns how many
-    /// records of each the space has already.
-    pub fn apply(mut self, mut sources: Vec<&mut Source>) -> Result<Vec<u64>, LoadError> {
-        let (mut ends, mut number) = (Vec::new(), 0);
-        for source in &mut sources {
+    /// The sources are no pipes.
+    pub fn read(sources: &mut [&mut Source]) -> Result<Self, LoadError> {
+        let (mut all, mut number) = (Self::default(), 0);
+        for source in sources {
             let (name, may_add_up) = (source.name.clone(), !source.lists_relationships);
             let failed = io_error(&name);
+            all.digest.update(
+                name.rsplit(['/', '\\'])
+                    .next()
+                    .unwrap_or_default()
+                    .as_bytes(),
+            );
             let mut records = source.preview().map_err(&failed)?;
             while let Some(record) = records.next_record_with(true).map_err(&failed)? {
-                self.add_record(number, &record, may_add_up)
+                all.add_record(number, &record, may_add_up)
                     .map_err(no_room)?;
                 number += 1;
             }
-            self.close().map_err(no_room)?;
-            ends.push(number);
+            all.close().map_err(no_room)?;
+            all.ends.push(number);
         }
+        Ok(all)
+    }
+
+    /// Replaces the sources that were read by those of the numbered records.
+    pub fn apply(mut self, sources: Vec<&mut Source>) -> Result<Vec<Overlap>, LoadError> {
+        let (ends, tag) = (
+            std::mem::take(&mut self.ends),
+            self.tag.unwrap_or(IMPORT_TAG),
+        );
         let mut positions = self.place_all()?;
         let mut next = positions.next_entry().map_err(no_room)?;
-        let (mut counts, mut start) = (Vec::new(), 0);
+        let (mut overlaps, mut start) = (Vec::new(), 0);
         for (source, end) in sources.into_iter().zip(ends) {
-            let mut write = || -> io::Result<(File, u64)> {
-                let (mut out, mut present, mut position) =
-                    (BufWriter::new(tempfile::tempfile()?), 0, 0);
+            let mut overlap = Overlap {
+                records: end - start,
+                ..Overlap::default()
+            };
+            let mut write = || -> io::Result<File> {
+                let (mut out, mut position) = (BufWriter::new(tempfile::tempfile()?), 0);
                 for number in start..end {
                     let found = next.filter(|it| it[0] == number).map(|it| it[1] as u32);
                     if found.is_some() {
@@ -246,17 +306,21 @@ impl Numbering {
                     if found != Some(CONTINUED) {
                         position = found.unwrap_or(0);
                     }
-                    present += u64::from(position == PRESENT);
+                    if position == EQUAL {
+                        overlap.equal += 1;
+                        position = PRESENT;
+                    }
+                    overlap.present += u64::from(position == PRESENT);
                     out.write_all(&position.to_le_bytes())?;
                 }
-                Ok((out.into_inner()?, present))
+                Ok(out.into_inner()?)
             };
-            let (file, present) = write().map_err(no_room)?;
-            renumber(source, file, end - start - present);
-            counts.push(present);
+            let file = write().map_err(no_room)?;
+            renumber(source, (file, tag), overlap.records - overlap.present);
+            overlaps.push(overlap);
             start = end;
         }
-        Ok(counts)
+        Ok(overlaps)
     }
 
     fn place_all(mut self) -> Result<Sorted, LoadError> {
@@ -266,7 +330,7 @@ impl Numbering {
             let next = sorted.next_entry().map_err(no_room)?;
             let next_key = next.map(|it| [it[0], it[1]]);
             if std::mem::replace(&mut key, next_key) != next_key {
-                place(&mut members, &mut self.positions).map_err(no_room)?;
+                place(&mut members, self.tag.is_some(), &mut self.positions).map_err(no_room)?;
                 members.clear();
             }
             match next {
@@ -284,9 +348,9 @@ impl Numbering {
 }
 
 /// Finds the positions of the records among members with the same ends and type.
-fn place(members: &mut [Member], positions: &mut Sorter) -> io::Result<()> {
+fn place(members: &mut [Member], has_tag: bool, positions: &mut Sorter) -> io::Result<()> {
     let stored_count = members.partition_point(|it| it.order < PARALLEL_RELATIONSHIPS_MAX);
-    if members.len() == stored_count || members.len() == 1 {
+    if members.len() == stored_count || members.len() == 1 && !has_tag {
         return Ok(());
     }
     let (stored, records) = members.split_at_mut(stored_count);
@@ -306,17 +370,25 @@ fn place(members: &mut [Member], positions: &mut Sorter) -> io::Result<()> {
     let mut relationships = Vec::from_iter(records.chunk_by(add_up));
     relationships.sort_unstable_by_key(|it| it[0].order);
     for records in relationships {
-        let alike = unclaimed.entry(records[0].properties).or_default();
+        let (properties, is_countable) = (records[0].properties, records[0].is_countable());
+        // The stored relationships that have the tag are kept under the inverted digest.
+        let is_tagged = has_tag && is_countable;
+        let alike = unclaimed
+            .entry(if is_tagged { !properties } else { properties })
+            .or_default();
+        let present = if is_countable { EQUAL } else { PRESENT };
         let (adds_up, sums) = (records[0].adds_up, Member::sums(records));
         let position = match alike.iter().position(|it| !adds_up || it.has_sums(sums)) {
-            Some(equal) => alike.remove(equal).map(|_| PRESENT.into()),
+            Some(equal) => alike.remove(equal).map(|_| present.into()),
             None => (alike.iter().position(|it| it.adds_up))
                 .and_then(|at| alike.remove(at))
                 .map(|it| it.order),
         };
         let position = position.unwrap_or_else(|| {
-            free += 1;
-            (free - 1).min(PARALLEL_RELATIONSHIPS_MAX)
+            // The position 0 has no tag.
+            let position = free.max(is_tagged.into());
+            free = position + 1;
+            position.min(PARALLEL_RELATIONSHIPS_MAX) | u64::from(if is_tagged { TAGGED } else { 0 })
         });
         for record in records.iter().filter(|_| position != 0) {
             positions.push([record.order - PARALLEL_RELATIONSHIPS_MAX, position, 0, 0, 0])?;
@@ -325,7 +397,7 @@ fn place(members: &mut [Member], positions: &mut Sorter) -> io::Result<()> {
     Ok(())
 }
 
-fn renumber(source: &mut Source, positions: File, rows: u64) {
+fn renumber(source: &mut Source, (positions, tag): (File, u64), rows: u64) {
     let (name, creates_ends) = (source.name.clone(), source.creates_ends);
     let original = Mutex::new(std::mem::replace(source, Source::embedded(&name, b"")));
     let conversion = Conversion {
@@ -336,6 +408,7 @@ fn renumber(source: &mut Source, positions: File, rows: u64) {
             Ok(Box::new(Numbered {
                 records: original.lock().reopened()?,
                 positions: BufReader::new(positions),
+                tag,
                 relation: String::new(),
             }))
         }),
@@ -348,6 +421,8 @@ struct Numbered {
     records: Records<'static>,
     /// Four bytes for each record.
     positions: BufReader<File>,
+    /// That of the [`TAGGED`] positions.
+    tag: u64,
     /// Of the current record.
     relation: String,
 }
@@ -374,8 +449,14 @@ impl ReadRecords for Numbered {
             (None, None) => return Ok(None),
             _ => return Err(io::Error::other("the file changed while it was being read")),
         };
+        let tag = if position & TAGGED == 0 {
+            IMPORT_TAG
+        } else {
+            self.tag
+        };
+        let position = position & !TAGGED;
         match record.packed.take() {
-            Some(PackedRow::Edge(edge)) => match relation_at(edge.relation, position) {
+            Some(PackedRow::Edge(edge)) => match relation_at(edge.relation, position, tag) {
                 Ok(relation) => {
                     self.relation = relation;
                     let relation = &self.relation;
@@ -390,7 +471,7 @@ impl ReadRecords for Numbered {
             None if record.problem.is_none()
                 && (position > 0 || record.text.contains("\\u001")) =>
             {
-                match with_position(&record.text, position) {
+                match with_position(&record.text, position, tag) {
                     Some(Ok(text)) => record.text = text.into(),
                     Some(Err(problem)) => record.problem = Some(problem),
                     None => {}
@@ -402,12 +483,12 @@ impl ReadRecords for Numbered {
     }
 }
 
-fn relation_at(relation: &str, position: u32) -> Result<String, String> {
+fn relation_at(relation: &str, position: u32, tag: u64) -> Result<String, String> {
     let name = Relation::type_of(relation);
     if position == 0 {
         return Ok(name.to_owned());
     }
-    let parallel = Relation::parallel(name, position, IMPORT_TAG);
+    let parallel = Relation::parallel(name, position, tag);
     parallel.map(|it| it.as_str().to_owned()).ok_or_else(|| {
         format!(
             "a type joins two nodes at most {PARALLEL_RELATIONSHIPS_MAX} times, and only once if it has more than {} \
@@ -418,10 +499,14 @@ fn relation_at(relation: &str, position: u32) -> Result<String, String> {
 }
 
 /// `None` for a malformed record, which is rejected later.
-fn with_position(text: &str, position: u32) -> Option<Result<String, String>> {
+fn with_position(text: &str, position: u32, tag: u64) -> Option<Result<String, String>> {
     let mut fields: BTreeMap<String, Box<RawValue>> = read(text).ok()?;
     let field = fields.get_mut("relation")?;
-    match relation_at(&serde_json::from_str::<String>(field.get()).ok()?, position) {
+    match relation_at(
+        &serde_json::from_str::<String>(field.get()).ok()?,
+        position,
+        tag,
+    ) {
         Ok(relation) => *field = to_raw_value(&relation).ok()?,
         Err(problem) => return Some(Err(problem)),
     }

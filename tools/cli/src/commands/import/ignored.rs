@@ -17,6 +17,7 @@ pub(super) fn for_records(args: &ImportArgs, inputs: &mut Inputs) -> Result<Vec<
         let options = [
             ("--require-ends", args.require_ends),
             ("--create-ends", args.create_ends),
+            ("--equal-rows", args.equal_rows.is_some()),
         ];
         warnings.extend(warning(given(&options), "without associations"));
     }
@@ -62,6 +63,7 @@ fn server(args: &ImportArgs) -> Vec<&'static str> {
 pub(super) fn for_diff(args: &ImportArgs) -> Option<String> {
     let mut unused = given(&[
         ("--replace", args.replace),
+        ("--equal-rows", args.equal_rows.is_some()),
         ("--on-error", args.on_error != OnError::default()),
         ("--report", args.report.is_some()),
         ("--in-flight", args.in_flight != IN_FLIGHT_DEFAULT),

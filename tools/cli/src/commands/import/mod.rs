@@ -18,6 +18,7 @@ use engram_seams::Seams;
 use engram_types::model::SlotRange;
 
 use self::inputs::{Inputs, Named};
+use self::relationships::{EqualRows, Target};
 use self::summary::{Counts, Warnings, report, warn_of_unsearched};
 use super::space::ShapeArgs;
 use crate::bulk::colocate::{Colocated, colocate_sources};
@@ -71,6 +72,10 @@ pub struct ImportArgs {
     /// relation, and a memory replaces one with other labels, or an earlier row of its file
     #[arg(long, conflicts_with_all = ["bulk", "keep_times", "from"])]
     pub replace: bool,
+    /// What rows are whose ends, relation and properties equal those of stored relationships
+    /// [default: skip, but refuse a file that also has other rows]
+    #[arg(long, value_enum, value_name = "ACTION", conflicts_with_all = ["bulk", "from", "replace"])]
+    pub equal_rows: Option<EqualRows>,
     /// Reject an association unless both of its memories exist or are in this import
     #[arg(long)]
     pub require_ends: bool,
@@ -179,7 +184,15 @@ pub async fn run(
         if let Some(space) = stored.as_ref().filter(|_| colocated.is_none()) {
             Box::pin(ids::check_space(&mut inputs, space)).await?;
         }
-        present = Some(relationships::keep_apart(&mut inputs.all, stored.as_ref()).await?);
+        let (id, equal_rows) = (space.id, args.equal_rows);
+        let target = stored.as_ref().map(|space| Target {
+            space,
+            id,
+            equal_rows,
+        });
+        present
+            .insert(relationships::keep_apart(&mut inputs.all, target).await?)
+            .begin();
     }
     let embeddings = Embeddings {
         dimension: space.dimension,
@@ -224,6 +237,9 @@ pub async fn run(
             .empty_files
             .retain(|file| !present.files.contains(file));
         counts.add_present(present.count);
+        if rejects.count() + findings.present == 0 {
+            present.finish();
+        }
     }
     // Records with timestamps, and those of a bulk load, are indexed in the background.
     if space.keywords && (args.bulk || rules.keep_times || findings.ends_created > 0) {

@@ -165,7 +165,7 @@ impl Transfer<'_> {
             Stage::Nodes => input.memories = Some(source),
             Stage::Relationships => {
                 source.lists_relationships = true;
-                Numbering::default().apply(vec![&mut source])?;
+                Numbering::read(&mut [&mut source])?.apply(vec![&mut source])?;
                 input.edges = Some(source);
             }
         }
