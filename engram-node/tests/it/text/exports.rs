@@ -581,3 +581,124 @@ fn a_renamed_contact_keeps_the_stored_messages_and_the_session() {
     assert_eq!(project.import(&[&export("Cleo", 3)]), [3, 0, 0]);
     assert_eq!(project.spoken("whatsapp/Cleo").len(), 3);
 }
+
+#[test]
+fn a_forgotten_message_stays_forgotten_when_its_speaker_is_renamed() {
+    let project = Project::with_partitions();
+    let said = ["Ann: Hi", "Bob: My pin is 12", "Ann: ok", "Bob: It is 34"];
+    let chat = String::from_iter(said.map(|it| format!("13/05/2023, 09:15 - {it}\n")));
+    project.write("a.txt", &chat);
+    project.import(&["a.txt"]);
+    let filter = "property.engram.speaker = 'Bob'";
+    project.json(&["forget", "s", "--filter", filter, "--yes"]);
+    project.write(
+        "a.txt",
+        chat.replace("Bob", "Rob") + "13/05/2023, 09:16 - Rob: Bye",
+    );
+    for counts in [[1, 0, 2], [0, 0, 3]] {
+        assert_eq!(project.import(&["a.txt"]), counts);
+        assert_eq!(
+            project.spoken("whatsapp/a"),
+            ["Ann: Hi", "Ann: ok", "Rob: Bye"]
+        );
+    }
+}
+
+#[test]
+fn times_tell_a_joined_export_from_pasted_lines() {
+    let project = Project::new();
+    let lines = [
+        "13/05/2023, 09:15 - Ann: Look",
+        "[01.04.23, 10:00:00] Cleo: pasted",
+        "13/05/2023, 09:20 - Ann: Plan",
+        "20.06.2023 14:00 - Dentist: bring the card",
+        "13/05/2023, 09:30 - Ann: Bye",
+        "[5/14/23, 6:40:00 PM] Bob: New phone",
+        "and more",
+        "[5/15/23, 7:00:00 AM] Ann: Good",
+    ];
+    project.write("a.txt", lines.join("\n"));
+    project.import(&["a.txt"]);
+    assert_eq!(
+        project.session("whatsapp/a"),
+        [
+            "7755 - Ann: Look\n[01.04.23, 10:00:00] Cleo: pasted",
+            "7760 - Ann: Plan\n20.06.2023 14:00 - Dentist: bring the card",
+            "7770 - Ann: Bye",
+            "9760 - Bob: New phone\nand more",
+            "10500 - Ann: Good"
+        ]
+    );
+    // An older export or a quotation; and June or July.
+    for last in [lines[1], "[6/7/23, 6:40:00 PM] Bob: Hi"] {
+        project.write("b.txt", [lines[0], last].join("\n"));
+        let refusal = project.refusal(&["b.txt"]);
+        assert!(
+            refusal.contains("line 2") && refusal.contains("pasted"),
+            "{refusal}"
+        );
+    }
+    assert_eq!(project.list("").len(), 5);
+}
+
+#[test]
+fn an_edited_message_of_whatsapp_replaces_its_earlier_version_in_any_order() {
+    let chat = |dose: &str| {
+        let said = ["Doc: Hello", dose, "Doc: Daily"];
+        String::from_iter(said.map(|it| format!("13/05/2023, 09:15 - {it}\n")))
+    };
+    let (old, corrected) = (chat("Doc: 50 mg"), chat("Doc: 5 mg"));
+    let edited = chat("Doc: 5 mg <This message was edited>");
+    for exports in [
+        &[&old, &edited, &edited, &old][..],
+        &[&edited, &old],
+        &[&old, &corrected],
+    ] {
+        let project = Project::with_partitions();
+        for export in exports {
+            project.write("a.txt", export);
+            project.import(&["a.txt"]);
+        }
+        assert_eq!(
+            project.spoken("whatsapp/a"),
+            ["Doc: Hello", "Doc: 5 mg", "Doc: Daily"]
+        );
+    }
+    // Exports that meet within a minute replace nothing.
+    let project = Project::new();
+    for numbers in [7..20, 0..8, 22..30, 15..22] {
+        project.add_chat(numbers);
+    }
+    assert_eq!(project.list("").len(), 30);
+}
+
+#[test]
+fn an_edited_turn_of_chatgpt_or_claude_replaces_its_earlier_version_and_the_answers() {
+    let turns = [
+        ("Hello", "root"),
+        ("50 mg", "Hello"),
+        ("Much", "50 mg"),
+        ("5 mg", "Hello"),
+    ];
+    let export = |count: usize| {
+        let (mut mapping, mut messages) = (json!({}), Vec::new());
+        for (minute, (text, parent)) in (1..).zip(&turns[..count]) {
+            let content = json!({"content_type": "text", "parts": [text]});
+            let message = json!({"author": {"role": "user"}, "create_time": MAY_8 + 60 * minute, "content": content});
+            mapping[*text] = json!({"parent": parent, "message": message});
+            let time = format!("2023-05-08T00:0{minute}:00Z");
+            messages.push(json!({"uuid": text, "parent_message_uuid": parent, "sender": "human", "created_at": time, "text": text}));
+        }
+        let current = turns[count - 1].0;
+        json!([{"id": "c", "current_node": current, "mapping": mapping}, {"uuid": "c", "chat_messages": messages}])
+    };
+    let project = Project::with_partitions();
+    for (count, removed) in [(3, 0), (4, 4), (4, 0), (3, 0)] {
+        project.write("conversations.json", export(count).to_string());
+        let summary = project.add(&["--messages", "conversations.json"]);
+        assert_eq!(summary["removed"], removed);
+    }
+    for session in ["chatgpt/c", "claude/c"] {
+        assert_eq!(project.spoken(session), [": Hello", ": 5 mg"]);
+    }
+}

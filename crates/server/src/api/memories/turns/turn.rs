@@ -96,6 +96,8 @@ pub(in crate::api) struct Gist {
     pub core: u64,
     /// The digest of the role and the speaker.
     pub voice: u64,
+    /// The digest without the speaker, if it has one. A contact may be renamed.
+    pub nameless: Option<u64>,
     /// A sample of the words of a system prompt.
     words: BTreeSet<u64>,
 }
@@ -126,6 +128,7 @@ impl Gist {
             digest,
             core,
             voice: digest_of(""),
+            nameless: marks.name().map(|_| short_hash([role, text])),
             words,
         }
     }
@@ -269,11 +272,19 @@ impl Turn {
             false => self.millis.to_string(),
         };
         let position = self.position;
-        Value::Text(format!("{position} {kind} {digest:x} {core:x} {time}"))
+        let nameless = self
+            .gist
+            .nameless
+            .map(|it| format!(" {it:x}"))
+            .unwrap_or_default();
+        Value::Text(format!(
+            "{position} {kind} {digest:x} {core:x} {time}{nameless}"
+        ))
     }
 
     fn from_trace(trace: &str) -> Option<Self> {
-        let [position, kind, digest, core, time] = Vec::from_iter(trace.split(' '))[..] else {
+        let parts = Vec::from_iter(trace.split(' '));
+        let [position, kind, digest, core, time, ref rest @ ..] = parts[..] else {
             return None;
         };
         let gist = Gist {
@@ -284,6 +295,7 @@ impl Turn {
             },
             digest: u64::from_str_radix(digest, 16).ok()?,
             core: u64::from_str_radix(core, 16).ok()?,
+            nameless: rest.first().and_then(|it| u64::from_str_radix(it, 16).ok()),
             ..Gist::default()
         };
         let millis = time.parse::<i64>().ok();

@@ -2,7 +2,7 @@
 //!
 //! Ids and times of day decide first. Between those, the other messages are compared by text, as in a diff.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 
 use engram_core::scope::split_id;
@@ -129,6 +129,13 @@ impl<'a> Alignment<'a> {
             self.slots[at] = slot.filter(|it| !std::mem::replace(&mut is_taken[*it], true));
         }
         let mut said = HashMap::<_, VecDeque<usize>>::new();
+        let sent = session
+            .messages
+            .iter()
+            .map(|it| (it.time_of_day(), it.gist.digest));
+        let sent: HashSet<_> = sent.collect();
+        // Forgotten turns that the list lacks under their speaker's name, which may have changed.
+        let mut renamed = HashMap::new();
         for (slot, turn) in turns.iter().enumerate().filter(|it| !is_taken[it.0]) {
             let is_own = (turn.run.as_ref()).is_some_and(|it| it.request == self.batch.request);
             let time = Some(turn.millis).filter(|it| !turn.is_time_assumed && it % DAY_MILLIS != 0);
@@ -136,11 +143,18 @@ impl<'a> Alignment<'a> {
                 let equal = said.entry((time, turn.gist.digest)).or_default();
                 equal.push_back(slot);
             }
+            if turn.id.is_none() && !sent.contains(&(time, turn.gist.digest)) {
+                renamed.extend(time.zip(turn.gist.nameless).map(|it| (it, slot)));
+            }
         }
         for (at, message) in session.messages.iter().enumerate().skip(self.head) {
             let equal = said.get_mut(&(message.time_of_day(), message.gist.digest));
             if let Some(equal) = equal.filter(|_| self.is_new(at) && !session.is_restored()) {
                 self.slots[at] = equal.pop_front().filter(|it| message.repeats(&turns[*it]));
+            }
+            if self.is_new(at) && !session.is_restored() {
+                let key = message.time_of_day().zip(message.gist.nameless);
+                self.slots[at] = key.and_then(|it| renamed.remove(&it));
             }
             let is_onward = |slot: &usize| self.anchors.last().is_none_or(|it| it.1 < *slot);
             let slot = self.slots[at].filter(is_onward);

@@ -10,6 +10,7 @@ use serde_json::value::RawValue;
 use super::super::input::Problem;
 use super::json::{Fields, has, without_place};
 use super::outbox::{Outbox, Turn};
+use super::versions::{LEFT_OUT, Tree};
 
 /// The app draws a citation or a link in place of these characters and what is between them.
 const MARK_START: char = '\u{e200}';
@@ -54,12 +55,19 @@ pub(super) fn is_conversation(fields: &Fields<'_>) -> bool {
 
 pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
     let chat: Conversation<'_> = serde_json::from_str(text).map_err(|it| unlike(&it))?;
-    let branch = chat.branch()?;
+    let mut tree = Tree(BTreeMap::new());
+    for (key, node) in &chat.mapping {
+        let millis = millis_of(node.message()?["create_time"].as_f64());
+        tree.0
+            .insert(key.as_str(), (node.parent.as_deref(), millis));
+    }
+    let branch = tree.branch(chat.current_node.as_deref())?;
     let id = chat.conversation_id.as_deref().or(chat.id.as_deref());
     let begun = chat.create_time.unwrap_or_default().to_string();
     let session = outbox.session("chatgpt", id.unwrap_or(&begun));
     let mut millis = millis_of(chat.create_time);
-    for key in &branch {
+    let replaced = tree.replaced_by(&branch);
+    for key in branch.iter().chain(&replaced) {
         let message = chat.mapping[*key].message()?;
         millis = millis_of(message["create_time"].as_f64()).or(millis);
         let string = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -72,42 +80,16 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
             properties: [("title".to_owned(), chat.title.clone().unwrap_or_default())].into(),
             ..Turn::default()
         };
-        outbox.push_turn(&session, &turn)?;
+        match replaced.contains(key) {
+            true => outbox.withdraw(&session, &turn),
+            false => outbox.push_turn(&session, &turn)?,
+        }
     }
     let has_message = |node: &&Node<'_>| node.message.is_some();
     let read = branch.iter().map(|key| &chat.mapping[*key]);
     let left = chat.mapping.values().filter(has_message).count() - read.filter(has_message).count();
-    outbox.note(
-        "earlier versions of edited or regenerated turns were left out",
-        left,
-    );
+    outbox.note(LEFT_OUT, left);
     Ok(())
-}
-
-impl Conversation<'_> {
-    /// The keys of the nodes from the root to the current one, or else to the latest.
-    fn branch(&self) -> Result<Vec<&str>, Problem> {
-        let mut next = (self.current_node.as_deref()).filter(|it| self.mapping.contains_key(*it));
-        if next.is_none() {
-            let mut latest: Option<(Option<i64>, &str)> = None;
-            for (key, node) in &self.mapping {
-                let millis = millis_of(node.message()?["create_time"].as_f64());
-                latest = latest.max(Some((millis, key.as_str())));
-            }
-            next = latest.map(|(_, key)| key);
-        }
-        let mut branch = Vec::new();
-        while let Some((key, node)) = next.and_then(|it| self.mapping.get_key_value(it)) {
-            if branch.len() == self.mapping.len() {
-                let reason = "the parents of its messages form a circle; export it again";
-                return Err(Problem::new(None, reason));
-            }
-            branch.push(key.as_str());
-            next = node.parent.as_deref();
-        }
-        branch.reverse();
-        Ok(branch)
-    }
 }
 
 /// Some exports have a few times in milliseconds.

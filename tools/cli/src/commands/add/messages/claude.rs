@@ -1,4 +1,4 @@
-//! Claude's `conversations.json`. It does not say which version of an edited turn is current, so all are read.
+//! Claude's `conversations.json`. It has all versions of an edited turn, of which the latest is read.
 
 use engram_client::types as v1;
 use engram_types::conversation::USER;
@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use super::super::input::Problem;
 use super::json::{Fields, has, without_place};
 use super::outbox::{Outbox, Turn};
+use super::versions::{LEFT_OUT, Tree};
 
 #[derive(Deserialize)]
 struct Conversation {
@@ -44,6 +45,16 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
     messages
         .sort_by_key(|(millis, _, it)| (*millis, it["index"].as_u64(), it["sender"] != "human"));
     let session = outbox.session("claude", &chat.uuid);
+    // Early exports name no parents, so nothing in them counts as replaced.
+    let nodes = messages.iter().filter_map(|(millis, _, it)| {
+        Some((
+            it["uuid"].as_str()?,
+            (it["parent_message_uuid"].as_str(), *millis),
+        ))
+    });
+    let tree = Tree(nodes.collect());
+    let replaced = tree.replaced_by(&tree.branch(None)?);
+    outbox.note(LEFT_OUT, replaced.len());
     for (millis, place, message) in messages {
         let id = message["uuid"]
             .as_str()
@@ -57,7 +68,10 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
                 properties: [("title".to_owned(), chat.name.clone().unwrap_or_default())].into(),
                 ..Turn::default()
             };
-            outbox.push_turn(&session, &turn)?;
+            match replaced.contains(id.as_str()) {
+                true => outbox.withdraw(&session, &turn),
+                false => outbox.push_turn(&session, &turn)?,
+            }
         }
     }
     Ok(())

@@ -15,7 +15,9 @@ mod renamed;
 mod send;
 mod slack;
 mod stamp;
+mod styles;
 mod transcript;
+mod versions;
 mod whatsapp;
 
 use std::collections::BTreeMap;
@@ -98,6 +100,7 @@ pub(super) async fn run(
         "changed": sent.changed,
         "unchanged": sent.unchanged,
         "skipped": sent.skipped,
+        "removed": sent.removed,
         "sessions": sent.sessions.len(),
         "embedded": sent.embedded,
         "cache_hits": sent.cache_hits,
@@ -108,9 +111,11 @@ pub(super) async fn run(
         let counts = [sent.added, sent.changed, sent.unchanged, sent.skipped];
         let [added, changed, unchanged, skipped] = counts.map(thousands);
         let created = summary.created.then(|| format!("created space {}\n", args.space));
+        let removed = (sent.removed > 0).then(|| format!("{} removed as edited, ", thousands(sent.removed)));
         format!(
-            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} empty or forgotten, in {seconds:.1} s",
-            created.unwrap_or_default()
+            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} empty or forgotten, {}in {seconds:.1} s",
+            created.unwrap_or_default(),
+            removed.unwrap_or_default()
         )
     })?;
     Ok(Exit::Ok)

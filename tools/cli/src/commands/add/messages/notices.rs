@@ -106,6 +106,15 @@ pub(super) fn written(text: &str, has_speaker: bool, form: Form) -> &str {
     }
 }
 
+/// Whether the message ends with the app's note of an edit. iOS ends a caption alike, but marks that line.
+pub(super) fn is_edited(text: &str, form: Form) -> bool {
+    let text = text.trim_end();
+    let note = text
+        .rsplit_once(NOTICE_MARKS)
+        .filter(|_| form.is_ios && !form.is_marked);
+    note.is_some_and(|it| is_bracketed(it.1)) || EDITED.iter().any(|it| text.ends_with(it))
+}
+
 /// A shared location is a notice with a link.
 fn has_link(text: &str) -> bool {
     text.contains("://")

@@ -23,6 +23,8 @@ const PART_BYTES: usize = CONTENT_BYTES_MAX / 2;
 pub(super) const ID_DIGITS: usize = 32;
 /// In WhatsApp, the digits of an id that depend on neither the speaker nor the session, since both can be renamed.
 pub(super) const STEM_DIGITS: usize = 20;
+/// The property of a message that WhatsApp marks as edited.
+pub(super) const EDITED: &str = "edited";
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) enum Kind {
@@ -44,6 +46,7 @@ pub(super) struct Turn {
     pub speaker: String,
     pub role: String,
     pub text: String,
+    pub is_edited: bool,
     pub properties: BTreeMap<String, String>,
 }
 
@@ -64,6 +67,8 @@ pub(super) struct Spool {
     pub empty: u64,
     /// By session.
     pub parts: BTreeMap<String, Vec<Part>>,
+    /// The ids of messages that a later version has replaced. An earlier export may have stored them.
+    pub replaced: BTreeSet<String>,
 }
 
 /// A line of the [`Spool`].
@@ -72,6 +77,8 @@ pub(super) struct Waiting {
     pub id: String,
     pub speaker: String,
     pub text: String,
+    pub time: Option<String>,
+    pub properties: BTreeMap<String, Value>,
 }
 
 impl Spool {
@@ -114,6 +121,7 @@ pub(super) struct Outbox<'a> {
     empty: u64,
     parts: BTreeMap<String, Vec<Part>>,
     part_number: usize,
+    replaced: BTreeSet<String>,
     /// What happened to some messages, and to how many.
     notes: BTreeMap<&'static str, u64>,
     pub warnings: Vec<String>,
@@ -131,6 +139,20 @@ pub(super) fn no_room(error: impl std::fmt::Display) -> io::Error {
 
 fn clipped(name: &str) -> &str {
     &name[..name.floor_char_boundary(INDEXED_TEXT_BYTES_MAX)]
+}
+
+/// The texts of a turn's messages.
+fn pieces(text: &str) -> impl Iterator<Item = &str> {
+    let mut rest = text.trim();
+    std::iter::from_fn(move || {
+        let mut end = rest.floor_char_boundary(PART_BYTES);
+        if end < rest.len() {
+            end = rest[..end].rfind(char::is_whitespace).unwrap_or(end);
+        }
+        let piece = &rest[..end];
+        rest = rest[end..].trim_start();
+        Some(piece).filter(|it| !it.is_empty())
+    })
 }
 
 impl Turn {
@@ -158,6 +180,7 @@ impl<'a> Outbox<'a> {
             empty: 0,
             parts: BTreeMap::new(),
             part_number: 0,
+            replaced: BTreeSet::new(),
             notes: BTreeMap::new(),
             warnings: Vec::new(),
         }
@@ -180,31 +203,34 @@ impl<'a> Outbox<'a> {
 
     pub fn push_turn(&mut self, session: &str, turn: &Turn) -> io::Result<()> {
         let (text, session) = (unix_lines(&turn.text), clipped(session));
-        let (mut rest, mut part) = (text.trim(), 0);
         let is_counted = !turn.speaker.is_empty() || turn.kind == Kind::WhatsApp;
-        self.empty += u64::from(rest.is_empty() && is_counted);
-        while !rest.is_empty() {
-            let mut end = rest.floor_char_boundary(PART_BYTES);
-            if end < rest.len() {
-                end = rest[..end].rfind(char::is_whitespace).unwrap_or(end);
-            }
+        self.empty += u64::from(text.trim().is_empty() && is_counted);
+        for (part, text) in pieces(&text).enumerate() {
             let properties = turn.properties.iter().filter(|(_, it)| !it.is_empty());
             let property =
                 |(key, it): (&String, &String)| (key.clone(), Value::from(clipped(it)).into());
+            let edited = turn
+                .is_edited
+                .then(|| (EDITED.to_owned(), Value::from(true).into()));
             let message = v1::ChatMessage {
                 id: turn.id(session, part),
                 session: session.to_owned(),
                 time_millis: turn.millis,
                 speaker: clipped(&turn.speaker).to_owned(),
                 role: clipped(&turn.role).to_owned(),
-                text: rest[..end].to_owned(),
-                properties: properties.map(property).collect(),
+                text: text.to_owned(),
+                properties: properties.map(property).chain(edited).collect(),
                 ..Default::default()
             };
             self.write(message, turn.kind)?;
-            (rest, part) = (rest[end..].trim_start(), part + 1);
         }
         Ok(())
+    }
+
+    /// Notes a turn that a later version has replaced.
+    pub fn withdraw(&mut self, session: &str, turn: &Turn) {
+        let parts = 0..pieces(&unix_lines(&turn.text)).count();
+        (self.replaced).extend(parts.map(|part| turn.id(clipped(session), part)));
     }
 
     pub fn push(&mut self, message: v1::ChatMessage) -> io::Result<()> {
@@ -245,6 +271,7 @@ impl<'a> Outbox<'a> {
             messages: self.messages,
             empty: self.empty,
             parts: self.parts,
+            replaced: self.replaced,
         };
         Ok((spool, self.warnings))
     }

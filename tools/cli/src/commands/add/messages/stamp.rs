@@ -59,9 +59,12 @@ pub(super) enum DateOrder {
     Ymd,
 }
 
+/// As they are declared.
+pub(super) const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
+
 pub(super) struct Stamp<'a> {
     pub written: &'a str,
-    /// Its punctuation. It is the same throughout a chat, and tells a pasted line from a message.
+    /// Its punctuation. It is the same throughout an export.
     pub style: String,
     date: [u32; 3],
     /// `None` if it has an unknown word, or is no time of day.
@@ -127,6 +130,11 @@ impl<'a> Stamp<'a> {
             date: date.try_into().ok()?,
             time: time_of(clock, &word),
         })
+    }
+
+    /// Whether an export may have written it. None has the time first.
+    pub fn may_be_exported(&self) -> bool {
+        !self.style.starts_with(':') && ORDERS.iter().any(|it| self.read(*it).is_some())
     }
 
     pub fn begins_with_year(&self) -> bool {

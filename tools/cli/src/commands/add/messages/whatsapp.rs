@@ -10,12 +10,12 @@ use jiff::tz::TimeZone;
 use memchr::memchr2;
 
 use super::super::AddArgs;
-use super::super::input::{Problem, place};
+use super::super::input::Problem;
 use super::files::File;
-use super::notices::{Form, NOTICE_MARKS, written};
+use super::notices::{Form, NOTICE_MARKS, is_edited, written};
 use super::outbox::{Kind, Outbox, Turn};
-use super::stamp::{DateOrder, Stamp, is_invisible};
-use crate::terminal::progress::counted;
+use super::stamp::{DateOrder, ORDERS, Stamp, is_invisible};
+use super::styles::Passages;
 
 /// Bytes of a line or a message of WhatsApp, which itself allows 65,536 characters.
 const WHATSAPP_MESSAGE_BYTES_MAX: usize = 8 << 20;
@@ -24,7 +24,6 @@ const NAME_CHARACTERS: usize = 100;
 /// Earlier messages, at least, among which a text is recognised as said twice in one minute.
 const REMEMBERED_MESSAGES: usize = 65_536;
 const FILE_PREFIXES: [&str; 2] = ["WhatsApp Chat with ", "WhatsApp Chat - "];
-const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
 /// Begins the names of its sessions.
 pub(super) const PRODUCT: &str = "whatsapp";
 
@@ -39,7 +38,9 @@ pub(super) fn is_chat(file: File<'_>) -> Result<bool, Problem> {
 }
 
 pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
-    let order = file.preview(|text| order_of(text, args.chat.date_order))?;
+    let (given, mut passages) = (args.chat.date_order, Passages::default());
+    let order = file.preview(|text| order_of(text, given, &mut passages))?;
+    let joined = passages.joined(order, given.is_some())?;
     let session = match &args.session {
         Some(session) => session.clone(),
         None => outbox.session(PRODUCT, &name_of(file)?),
@@ -48,6 +49,7 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
     let (mut text, mut repeats) = (file.text()?, Repeats::default());
     let mut store = |(time, form, said): (DateTime, Form, String)| {
         let (speaker, text) = speaker_and_text(&said);
+        let is_edited = is_edited(text, form);
         let text = written(text, !speaker.is_empty(), form).replace(is_invisible, "");
         let text = text.trim().to_owned();
         let instant = zone.to_timestamp(time);
@@ -64,30 +66,28 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
             role: if speaker.is_empty() { "system" } else { "" }.to_owned(),
             speaker,
             text,
+            is_edited,
             ..Turn::default()
         };
         Ok::<_, Problem>(outbox.push_turn(&session, &turn)?)
     };
     let (mut lines, mut open) = (Lines::new(&mut text), None::<(DateTime, Form, String)>);
     while let Some(line) = lines.next()? {
-        if let Some(time) = line.stamp.and_then(|it| it.read(order)) {
-            let ended = open.replace((time, line.form, line.rest.to_owned()));
+        let passage = joined.get(joined.partition_point(|it| *it.0.end() < line.number));
+        let passage = passage.filter(|it| it.0.contains(&line.number));
+        let order = line
+            .is_own_style
+            .then_some(order)
+            .or(passage.map(|it| it.1));
+        if let Some(time) = line.stamp.zip(order).and_then(|(it, order)| it.read(order)) {
+            let ended = open.replace((time, line.form, line.said.to_owned()));
             ended.map_or(Ok(()), &mut store)?;
         } else if let Some((_, _, said)) = &mut open {
-            check_length(said.len() + line.rest.len(), line.number)?;
-            said.extend(["\n", line.rest]);
+            check_length(said.len() + line.text.len(), line.number)?;
+            said.extend(["\n", line.text]);
         }
     }
     open.map_or(Ok(()), store)?;
-    if let Some((first, count)) = lines.doubtful {
-        let (place, count) = (
-            place(&file.path(), Some(first)),
-            counted(count, "line", "lines"),
-        );
-        outbox.warnings.push(format!(
-            "{place}: a date and time in another style count as text of the message before, in {count}"
-        ));
-    }
     if args.chat.timezone.is_none() {
         let warning = "WhatsApp names no time zone, so its times are read as UTC; pass the phone's with --timezone";
         if !outbox.warnings.iter().any(|it| it == warning) {
@@ -196,11 +196,21 @@ impl Fit {
     }
 }
 
-fn order_of(text: &mut dyn BufRead, mut given: Option<DateOrder>) -> Result<DateOrder, Problem> {
+fn order_of(
+    text: &mut dyn BufRead,
+    mut given: Option<DateOrder>,
+    passages: &mut Passages,
+) -> Result<DateOrder, Problem> {
     let (mut lines, mut fits) = (Lines::new(text), ORDERS.map(|_| Fit::default()));
     let mut example = None;
     while let Some(line) = lines.next()? {
         let Some(stamp) = line.stamp else { continue };
+        if !line.is_own_style {
+            let has_speaker = !speaker_and_text(line.said).0.is_empty();
+            passages.add_other(line.number, &stamp, has_speaker);
+            continue;
+        }
+        passages.add_own(&stamp);
         given = given.filter(|_| !stamp.begins_with_year());
         let times = ORDERS.map(|order| stamp.read(order));
         for (fit, time) in fits.iter_mut().zip(times) {
@@ -278,10 +288,14 @@ fn check_length(bytes: usize, line: u64) -> Result<(), Problem> {
 
 struct Line<'a> {
     number: u64,
-    /// Present if the line begins a message.
+    /// Present if the line may begin a message.
     stamp: Option<Stamp<'a>>,
+    /// The stamp is written like the first, so it does begin one.
+    is_own_style: bool,
     form: Form,
-    rest: &'a str,
+    text: &'a str,
+    /// What follows the stamp.
+    said: &'a str,
 }
 
 struct Lines<'a> {
@@ -291,8 +305,6 @@ struct Lines<'a> {
     /// That of the first message.
     style: Option<String>,
     first_mark: Option<char>,
-    /// The first line that has a stamp but begins no message, and how many there are.
-    doubtful: Option<(u64, u64)>,
 }
 
 impl<'a> Lines<'a> {
@@ -303,7 +315,6 @@ impl<'a> Lines<'a> {
             number: 0,
             style: None,
             first_mark: None,
-            doubtful: None,
         }
     }
 
@@ -324,6 +335,14 @@ impl<'a> Lines<'a> {
             is_ios: rest.trim_start_matches(is_invisible).starts_with('['),
             is_marked: rest.starts_with(NOTICE_MARKS),
         };
+        let mut line = Line {
+            number,
+            stamp: None,
+            is_own_style: false,
+            form,
+            text: rest,
+            said: "",
+        };
         if let Some((stamp, said)) = Stamp::split(rest) {
             if self.style.is_none() && stamp.time.is_none() {
                 let reason = format!(
@@ -333,22 +352,11 @@ impl<'a> Lines<'a> {
                 return Err(Problem::new(Some(number), reason));
             }
             let style = self.style.get_or_insert_with(|| stamp.style.clone());
-            if *style == stamp.style && stamp.time.is_some() {
-                return Ok(Some(Line {
-                    number,
-                    stamp: Some(stamp),
-                    form,
-                    rest: said,
-                }));
-            }
-            self.doubtful.get_or_insert((number, 0)).1 += 1;
+            let is_alike = *style == stamp.style;
+            (line.is_own_style, line.said) = (is_alike && stamp.time.is_some(), said);
+            line.stamp = Some(stamp).filter(|it| is_alike || it.may_be_exported());
         }
-        Ok(Some(Line {
-            number,
-            stamp: None,
-            form,
-            rest,
-        }))
+        Ok(Some(line))
     }
 
     /// Reads up to LF, CR or CRLF. False at the end of the text.
