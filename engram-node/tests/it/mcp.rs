@@ -267,6 +267,35 @@ fn the_handshake_does_not_wait_for_an_import_and_calls_do() {
 }
 
 #[test]
+fn a_changed_file_adds_only_what_no_import_has_had() {
+    let db = Db::local();
+    let entity = |name: &str, facts: &[&str]| json!({"name": name, "entityType": "person", "observations": facts});
+    let knows = |to: &str| json!({"from": "Ann", "to": to, "relationType": "knows"});
+    let import = |entities: &[Value], relations: &[Value]| {
+        let graph = json!({"entities": entities, "relations": relations});
+        db.write("memory.jsonl", graph.to_string());
+        run(&db, "--import memory.jsonl", b"");
+    };
+    let bob = entity("Bob", &["is ill"]);
+    import(
+        &[entity("Ann", &["sails", "smokes"]), bob.clone()],
+        &[knows("Bob")],
+    );
+    result_of(&db, "delete_entities", &json!({"entityNames": ["Bob"]}));
+    let deletions = json!({"deletions": [{"entityName": "Ann", "observations": ["smokes"]}]});
+    result_of(&db, "delete_observations", &deletions);
+    let (ann, cleo) = (
+        entity("Ann", &["sails", "smokes", "rows"]),
+        entity("Cleo", &[]),
+    );
+    import(&[ann, bob, cleo.clone()], &[knows("Bob"), knows("Cleo")]);
+    assert_eq!(
+        result_of(&db, "read_graph", &json!({})),
+        json!({"entities": [entity("Ann", &["sails", "rows"]), cleo], "relations": [knows("Cleo")]})
+    );
+}
+
+#[test]
 fn a_chat_with_a_changing_prompt_is_stored_once_and_a_forgotten_turn_stays_away() {
     let db = Db::local();
     let remember = |clock: &str, texts: &[&str]| {
