@@ -171,6 +171,12 @@ async def test_adk_deltas_rewinds_facts_and_deletions(space):
     await memory.add_session_to_memory(Session(id="s", **ann, events=events))
     assert (await found("tea " * 10_000)).keys() == {"tea one", "tea four"}
 
+    alone = Session(id="alone", **ann, events=[said("my pin")])
+    await memory.add_session_to_memory(alone)
+    await memory.delete_memory(**ann, memory_id=(await found("pin"))["my pin"].id)
+    await memory.add_session_to_memory(alone)
+    assert "my pin" not in await found("pin")
+
     fact = MemoryEntry(content=UserContent("owns a kayak"), id="f", custom_metadata={"n": 1})
     await memory.add_memory(**ann, memories=[fact])
     assert (await found("kayak"))["owns a kayak"].model_dump() == fact.model_dump()

@@ -24,6 +24,8 @@ from engram_graph.types import Hit
 SCOPE_BYTES_MAX = 128
 
 _ENTRY, _INVOCATION = "adk_entry", "adk_invocation"
+# Begins the id of an empty memory that stands for a deleted turn. It outlasts the turn's session.
+_DELETED = "adk_deleted:"
 
 
 class EngramMemoryService(BaseMemoryService):
@@ -89,7 +91,13 @@ class EngramMemoryService(BaseMemoryService):
         self, *, app_name: str, user_id: str, memory_id: str | None = None
     ) -> None:
         if memory_id:
-            await asyncio.to_thread(self.scope(app_name, user_id).forget, memory_id)
+            await asyncio.to_thread(_delete, self.scope(app_name, user_id), memory_id)
+
+
+def _delete(scope: Space, id: str) -> None:
+    if any(_INVOCATION in memory.properties for memory in scope.get_many([id])):
+        scope.remember(id=_DELETED + id)
+    scope.forget(id)
 
 
 def _digest(*parts: str) -> str:
@@ -137,6 +145,8 @@ def _add_events(
                 turns.setdefault(id, turn)
     for memory in scope.get_many(rewound):
         scope.forget(memory.id)
+    for mark in scope.get_many([_DELETED + id for id in turns]):
+        del turns[mark.id.removeprefix(_DELETED)]
     scope.add_messages(turns.values(), session=session)
 
 
