@@ -76,7 +76,9 @@ pub fn creation(graph: &Graph) -> String {
     };
     let nodes = graph.nodes.iter().map(|it| {
         let labels = Vec::from_iter(it.labels.iter().map(|it| format!(":{it}"))).concat();
-        let entries = [vec![format!("_id: '{}'", it.id)], entries(&it.properties)].concat();
+        let mut properties = it.properties.clone();
+        properties.insert("_id", Value::Text(it.id.clone()));
+        let entries = entries(&properties);
         format!("({}{labels} {{{}}})", it.id, entries.join(", "))
     });
     let relationships = graph.relationships.iter().map(|it| {

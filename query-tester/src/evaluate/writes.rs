@@ -140,9 +140,9 @@ impl Evaluator<'_> {
             Some(_) => return Err(Undetermined),
             None => {}
         }
-        let mut properties = self.properties(element, row)?;
+        let properties = self.properties(element, row)?;
         let nodes = &mut self.graph.to_mut().nodes;
-        let id = match properties.remove("_id") {
+        let id = match properties.get("_id").cloned() {
             Some(Value::Text(id)) if nodes.iter().all(|it| it.id != id) => id,
             _ => return Err(Undetermined),
         };

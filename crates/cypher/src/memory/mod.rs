@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 use self::data::{Data, Properties, missing};
-use crate::error::{Error, ErrorKind, Result};
+use crate::error::Result;
 use crate::options::Options;
 use crate::outcome::Outcome;
 use crate::schema::Schema;
@@ -229,11 +229,7 @@ impl Store for MemoryStore {
     fn new_node(&self, element_id: Option<&str>) -> Result<Identity> {
         let is_taken = |name: &str| self.data.borrow().node_handles.contains_key(name);
         match element_id {
-            Some(name) if is_taken(name) => Err(Error::new(
-                ErrorKind::ConstraintVerificationFailed,
-                "ElementIdTaken",
-                format!("a node with the {ID_FIELD} {name:?} already exists; use MERGE"),
-            )),
+            Some(name) if is_taken(name) => Err(crate::store::id_taken(name)),
             Some(name) => Ok(self.identity(|_| name.into())),
             None => loop {
                 let identity = self.identity(|id| format!("node:{id}").into());

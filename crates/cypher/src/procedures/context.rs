@@ -5,7 +5,7 @@ use crate::budget::Reservation;
 use crate::error::{Error, ErrorKind, Result};
 use crate::execute::Caller;
 use crate::schema::EntityKind;
-use crate::store::{Ends, NameKind, Projection, Store, Token, Topology};
+use crate::store::{Ends, GIVEN_ID_MARK, ID_FIELD, NameKind, Projection, Store, Token, Topology};
 use crate::transaction::{Commit, Entity, Graph};
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -113,7 +113,16 @@ impl<'c, 'a> Context<'c, 'a> {
 
     /// [`Store::names_in_use`], within the statement's limits.
     pub fn names_in_use(&self, kind: NameKind) -> Result<Vec<Token>> {
-        self.graph.names_in_use(kind, &mut |_| self.work(1))
+        let mut names = self.graph.names_in_use(kind, &mut |_| self.work(1))?;
+        let [mark, id] = [
+            self.graph.token(GIVEN_ID_MARK)?,
+            self.graph.token(ID_FIELD)?,
+        ];
+        if kind == NameKind::PropertyKey && names.contains(&mark) {
+            names.retain(|it| ![mark, id].contains(it));
+            names.push(id);
+        }
+        Ok(names)
     }
 
     pub fn create_node(

@@ -20,7 +20,7 @@ pub use selection::{Predicate, Selection, Test};
 pub(crate) use topology::too_many_nodes;
 pub use topology::{Projection, Topology, Weight, Weights, gather_topology, scan_names};
 
-use crate::error::Result;
+use crate::error::{Error, ErrorKind, Result};
 use crate::schema::Schema;
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -28,10 +28,14 @@ use crate::value::{NodeId, RelationshipId, Value};
 /// is an ordinary property, which hides the field.
 pub const ID_FIELD: &str = "_id";
 
+/// The stored property of a node whose element id was given as `_id`. Its properties list that `_id` in place of this.
+/// Storing `_id` itself would make every lookup by id search all partitions.
+pub(crate) const GIVEN_ID_MARK: &str = "_id_is_given";
+
 pub const CONTENT_FIELD: &str = "_content";
 
 /// Keys that name fields of the engine on a node. They are read and written one by one like properties, but `keys()`,
-/// `properties()` and `SET n = map` leave them alone.
+/// `properties()` and `SET n = map` leave them alone, except for an `_id` that Cypher was given.
 pub const NODE_FIELDS: [&str; 5] = [
     ID_FIELD,
     CONTENT_FIELD,
@@ -42,6 +46,19 @@ pub const NODE_FIELDS: [&str; 5] = [
 
 /// The same for relationships.
 pub const RELATIONSHIP_FIELDS: [&str; 1] = ["_weight"];
+
+/// What [`Store::new_node`] fails with if a node has the element id.
+#[must_use]
+pub fn id_taken(id: &str) -> Error {
+    let message = format!(
+        "a node with the {ID_FIELD} {id:?} exists already; use MERGE with nothing but the {ID_FIELD}, and SET the rest"
+    );
+    Error::new(
+        ErrorKind::ConstraintVerificationFailed,
+        "UniquenessViolated",
+        message,
+    )
+}
 
 /// An interned name. Labels, relationship types and property keys share one table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

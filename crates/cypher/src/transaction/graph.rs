@@ -14,7 +14,9 @@ use crate::limits::Limits;
 use crate::outcome::Counters;
 use crate::procedures::Written;
 use crate::schema::{EntityKind, Schema, SchemaChange};
-use crate::store::{Direction, Identity, Neighbor, Nodes, Selection, Store, Test, Token};
+use crate::store::{
+    Direction, GIVEN_ID_MARK, ID_FIELD, Identity, Neighbor, Nodes, Selection, Store, Test, Token,
+};
 use crate::value::{NodeId, RelationshipId, Value};
 
 /// The writes of a transaction.
@@ -259,7 +261,25 @@ impl<'a> Graph<'a> {
                 }
             }
         }
+        if let Entity::Node(node) = entity
+            && let Some(at) = self.position_of_id_mark(&entries)?
+        {
+            let id_field = self.store.token(ID_FIELD)?;
+            entries.swap_remove(at);
+            if entries.iter().all(|it| it.0 != id_field) {
+                entries.push((id_field, self.element_id(node)?.into()));
+            }
+        }
         Ok(entries)
+    }
+
+    fn position_of_id_mark(&self, entries: &[(Token, Value)]) -> Result<Option<usize>> {
+        for (at, (key, value)) in entries.iter().enumerate() {
+            if matches!(value, Value::Bool(true)) && *self.name(*key)? == *GIVEN_ID_MARK {
+                return Ok(Some(at));
+            }
+        }
+        Ok(None)
     }
 
     /// Whether this is an `_id` that differs from the node's element id, and so is an ordinary property.

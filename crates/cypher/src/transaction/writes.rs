@@ -10,7 +10,8 @@ use crate::error::{Error, ErrorKind, Result};
 use crate::limits::DEFINITIONS_MAX;
 use crate::schema::{Definition, SchemaChange};
 use crate::store::{
-    Direction, Ends, ID_FIELD, Identity, NODE_FIELDS, Neighbor, RELATIONSHIP_FIELDS, Store, Token,
+    Direction, Ends, GIVEN_ID_MARK, ID_FIELD, Identity, NODE_FIELDS, Neighbor, RELATIONSHIP_FIELDS,
+    Store, Token, id_taken,
 };
 use crate::value::{NodeId, RelationshipId, Value};
 
@@ -121,7 +122,14 @@ impl Graph<'_> {
         self.intern_fields()?;
         let id_field = self.buffer.node_fields[0];
         let given = properties.iter().rev().find(|it| it.0 == id_field);
-        let identity = self.new_identity(self.free_id(given.map(|it| &it.1))?)?;
+        let given = given.and_then(|it| it.1.as_str());
+        let identity = match (given, self.new_identity(given)) {
+            (Some(id), Err(taken)) if taken.kind() == ErrorKind::ConstraintVerificationFailed => {
+                let label = self.label_that_holder_lacks(id, labels)?.ok_or(taken)?;
+                self.new_identity(Some(&format!("{label}:{id}")))?
+            }
+            (_, identity) => identity?,
+        };
         let node = NodeId(self.buffer.nodes.next_handle());
         let entity = Entity::Node(node);
         let record = Record {
@@ -142,15 +150,47 @@ impl Graph<'_> {
             self.set_label(node, label, true)?;
         }
         for (key, value) in properties {
-            if !value.is_null() && (key != id_field || value.as_str().is_none()) {
+            if key == id_field && value.as_str() == Some(&self.element_id(node)?) {
+                self.put(
+                    entity,
+                    at,
+                    self.store.token(GIVEN_ID_MARK)?,
+                    Some(true.into()),
+                )?;
+            } else if !value.is_null() {
                 self.set_property(entity, key, value)?;
             }
         }
         Ok(node)
     }
 
+    /// Nodes with different labels may share an `_id`, as the collections of MongoDB do. A node without labels may be
+    /// the one that is meant, so it shares its id with none.
+    fn label_that_holder_lacks(&self, id: &str, labels: &[Token]) -> Result<Option<Arc<str>>> {
+        let holder = match self.created_node(id) {
+            None => self.store.node_by_element_id(id)?,
+            created => created,
+        };
+        let held = holder.map_or(Ok(Vec::new()), |it| self.labels(it))?;
+        let lacking = labels
+            .iter()
+            .filter(|it| !held.is_empty() && !held.contains(it));
+        Ok(self
+            .names(&Vec::from_iter(lacking.copied()))?
+            .into_iter()
+            .min())
+    }
+
+    fn created_node(&self, element_id: &str) -> Option<NodeId> {
+        let node = self.buffer.created_nodes.get(element_id).copied();
+        node.filter(|it| !self.is_deleted(Entity::Node(*it)))
+    }
+
     /// The id of a stored node is free again once the transaction has deleted that node.
     fn new_identity(&self, element_id: Option<&str>) -> Result<Identity> {
+        if let Some(id) = element_id.filter(|it| self.created_node(it).is_some()) {
+            return Err(id_taken(id));
+        }
         if let Some(element_id) = element_id.filter(|_| self.buffer.deletes_stored_nodes)
             && let Some(old) = self.store.node_by_element_id(element_id)?
             && self.is_deleted(Entity::Node(old))
@@ -158,20 +198,6 @@ impl Graph<'_> {
             return self.identity(Entity::Node(old));
         }
         self.store.new_node(element_id)
-    }
-
-    fn free_id<'v>(&self, given: Option<&'v Value>) -> Result<Option<&'v str>> {
-        match given {
-            Some(Value::String(id)) => match self.buffer.created_nodes.get(id) {
-                Some(&node) if !self.is_deleted(Entity::Node(node)) => Err(Error::new(
-                    ErrorKind::ConstraintVerificationFailed,
-                    "ElementIdTaken",
-                    format!("a node with the {ID_FIELD} {id:?} already exists; use MERGE"),
-                )),
-                _ => Ok(Some(id)),
-            },
-            _ => Ok(None),
-        }
     }
 
     pub fn create_relationship(
@@ -249,6 +275,10 @@ impl Graph<'_> {
             return Ok(());
         }
         if value.is_null() && old == element_id {
+            let mark = self.store.token(GIVEN_ID_MARK)?;
+            if !self.get(entity, mark)?.is_null() {
+                return self.set_property(entity, mark, Value::Null);
+            }
             let message =
                 format!("{ID_FIELD} is the element id of this node, and cannot be removed");
             return Err(Error::new(ErrorKind::Semantic, "ImmutableField", message));

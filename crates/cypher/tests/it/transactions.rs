@@ -157,11 +157,11 @@ fn an_element_id_is_given_once() {
     let store = graph("CREATE ({_id: 'a'})");
     assert_eq!(
         failure(&store, "CREATE ({_id: 'a'})").code(),
-        "ElementIdTaken"
+        "UniquenessViolated"
     );
     assert_eq!(
         failure(&store, "CREATE ({_id: 'b'}), ({_id: 'b'})").code(),
-        "ElementIdTaken"
+        "UniquenessViolated"
     );
     assert_eq!(
         failure(&store, "MATCH (n) REMOVE n._id").code(),

@@ -2,7 +2,7 @@
 //! Most spaces never have one. Until one is announced, the lookup depends only on the partition of the id.
 //!
 //! What must hold: no partition writes such a memory before all have logged the announcement, which is never withdrawn.
-//! That excludes a write whose leader did not yet know of the upgrade. A Prepare needs no check: Cypher cannot store `_id`.
+//! What a bulk load or an earlier release has stored is announced afterwards, by the server.
 
 use super::claims::value_of;
 use crate::keys;

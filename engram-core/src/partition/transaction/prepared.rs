@@ -106,7 +106,7 @@ impl Partition {
             return unchanged(OpOutcome::ModelChanging);
         }
         let outcome = self.try_lock(step, applier, prepare, entries)?;
-        if outcome.directory_epoch().is_some() {
+        if outcome.directory_epoch().is_some() || outcome == OpOutcome::UNANNOUNCED {
             return unchanged(outcome);
         }
         let change =
@@ -135,6 +135,9 @@ impl Partition {
         }
         if outcome != OpOutcome::DONE {
             return Ok(outcome);
+        }
+        if step.release >= Release::FIFTH && trial.lacks_announcement()? {
+            return Ok(OpOutcome::UNANNOUNCED);
         }
         match self.directory().entries_of(&trial) {
             Ok(digests) => *entries = digests,

@@ -8,7 +8,7 @@ use engram_core::partition::{GraphAnswer, GraphNode, GraphQuestion};
 use engram_core::scope::{id_in, split_id};
 use engram_core::transaction::{Observation, SCHEMA_ID};
 use engram_core::types::{HashSlot, MemoryHash, MemoryId, MemoryIdError, Metric};
-use engram_cypher::store::{Identity, Token};
+use engram_cypher::store::{Identity, Token, id_taken};
 use engram_cypher::{Error, ErrorKind, NodeId, Result, Value};
 
 use super::caches::{
@@ -302,9 +302,7 @@ impl EngineStore {
         if given.is_none() {
             self.caches.borrow_mut().drawn.insert(hash);
         } else if self.nodes_by_stored_id(&[id.as_str()])?[0].is_some() {
-            let message = format!("a node with the _id {element_id:?} exists already; use MERGE");
-            let kind = ErrorKind::ConstraintVerificationFailed;
-            return Err(Error::new(kind, "UniquenessViolated", message));
+            return Err(id_taken(&element_id));
         }
         let id = self.numbering().of(hash);
         Ok(Identity { element_id, id })
