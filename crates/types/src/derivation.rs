@@ -16,6 +16,8 @@ pub const EPISODES: &str = "episodes";
 /// Its field with its other sources: the episodes that have left it, and the documents of the episodes that are
 /// chunks. A chunk's id changes when its document does.
 pub const DOCUMENTS: &str = "documents";
+/// Its field with the labels of its episodes, each an object with a `name`.
+pub const EPISODE_LABELS: &str = "labels";
 /// The fields of the property `engram` that are stored with the tag of their scope: ids of memories, and a message's place.
 pub const ID_FIELDS: [&str; 4] = [DOCUMENT, EPISODES, DOCUMENTS, crate::conversation::TURN];
 /// The label of semantic memories.

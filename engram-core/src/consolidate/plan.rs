@@ -134,6 +134,7 @@ fn plan_scope(
             settled: existing.map_or_else(Vec::new, |it| it.record.settled.clone()),
             staged: places.map(|place| members[place].clone()).collect(),
             former: existing.map_or_else(BTreeSet::new, |it| it.record.former.clone()),
+            labels: existing.map_or_else(BTreeMap::new, |it| it.record.labels.clone()),
             run,
             rest,
         };

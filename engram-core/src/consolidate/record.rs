@@ -3,13 +3,13 @@
 //! The list outlives the episodes and their associations, so a purge finds what was derived from an
 //! episode that was forgotten long before.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use serde::Serialize;
 
 use super::{SEMANTIC_PREFIX, canonical, digest};
-use crate::derivation::{DOCUMENTS, EPISODES, semantic_filters};
+use crate::derivation::{DOCUMENTS, EPISODE_LABELS, EPISODES, semantic_filters};
 use crate::scope::{Scope, id_in, split_id};
 use crate::types::{HashSlot, MemoryId, Value, Values};
 
@@ -67,6 +67,8 @@ pub struct Record {
     /// The episodes that have left it, and their documents. Its earlier versions may have their text, so a purge of
     /// one has to find it.
     pub former: BTreeSet<String>,
+    /// The labels of those episodes that have any. A filter that excludes one also excludes the semantic memory.
+    pub labels: BTreeMap<MemoryId, BTreeSet<String>>,
     /// The digest of the input of the run that wrote it last; 0 if that run was abandoned.
     pub run: u128,
     /// The digest of the episodes that this run left ungrouped.
@@ -131,6 +133,33 @@ impl Record {
     #[must_use]
     pub fn crosses_scopes(&self, id: &str) -> bool {
         (self.members()).any(|it| split_id(it.id.as_str()).0 != split_id(id).0)
+    }
+
+    /// Notes the labels that an episode has now.
+    pub fn label(&mut self, episode: &MemoryId, labels: &[String]) {
+        match labels {
+            [] => self.labels.remove(episode),
+            _ => (self.labels).insert(episode.clone(), labels.iter().cloned().collect()),
+        };
+    }
+
+    /// Each label stands once, with the places of its episodes.
+    fn labels_to_values(&self) -> Vec<Value> {
+        let mut places = BTreeMap::<&String, Vec<String>>::new();
+        for (place, member) in self.members().enumerate() {
+            for label in self.labels.get(&member.id).into_iter().flatten() {
+                places.entry(label).or_default().push(place.to_string());
+            }
+        }
+        let entry = |(label, places): (&String, Vec<String>)| {
+            let fields = [("name", label.clone()), ("of", places.join(" "))];
+            Value::Object(
+                fields
+                    .map(|(key, it)| (key.to_owned(), Value::Text(it)))
+                    .into(),
+            )
+        };
+        places.into_iter().map(entry).collect()
     }
 
     /// The record after some episodes have left it.
@@ -202,6 +231,10 @@ impl Record {
             let documents = Value::List(documents.into_iter().map(text).collect());
             fields.insert(DOCUMENTS.to_owned(), documents);
         }
+        let labels = self.labels_to_values();
+        if !labels.is_empty() {
+            fields.insert(EPISODE_LABELS.to_owned(), Value::List(labels));
+        }
         Value::Object(fields)
     }
 
@@ -233,8 +266,23 @@ impl Record {
         for document in members.iter().filter_map(Member::document) {
             former.remove(document);
         }
+        let mut labels = BTreeMap::<_, BTreeSet<_>>::new();
+        for entry in (fields.get(EPISODE_LABELS).and_then(Value::as_list))
+            .into_iter()
+            .flatten()
+        {
+            let text = |key| entry.as_object()?.get(key)?.as_text();
+            for place in text("of")?.split(' ') {
+                let episode = members.get(place.parse::<usize>().ok()?)?.id.clone();
+                labels
+                    .entry(episode)
+                    .or_default()
+                    .insert(text("name")?.to_owned());
+            }
+        }
         Some(Self {
             former,
+            labels,
             series: hex(text("series")?)?,
             scope: hex(text("scope")?)?,
             within: text("within")?.to_owned(),

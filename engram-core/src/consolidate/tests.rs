@@ -172,6 +172,14 @@ fn a_record_survives_its_property() {
     let member = |id: &str| Member::new(MemoryId::new(id).unwrap(), None, "text", &[]);
     let record = Record {
         former: ["gone".to_owned()].into(),
+        labels: [
+            (member("a").id, ["x".to_owned()].into()),
+            (
+                member("chat#1").id,
+                ["x".to_owned(), "y z".to_owned()].into(),
+            ),
+        ]
+        .into(),
         settled: vec![member("a"), member("notes.md#0123456789ab")],
         staged: vec![member("chat#1")],
         within: "user".into(),

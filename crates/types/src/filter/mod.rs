@@ -22,6 +22,9 @@ use crate::model::{MemoryId, Relation, Unit, Value};
 use crate::scope::Scope;
 use crate::value::ValueRef;
 
+/// Where a semantic memory has the labels of its episodes.
+const EPISODE_LABELS_PATH: &str = "engram.labels.name";
+
 /// A parsed filter.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Filter {
@@ -75,6 +78,8 @@ pub enum Expression {
 pub enum Test {
     /// The memory has one of these labels; never empty.
     Label(Vec<String>),
+    /// A test of labels under `not`. It also holds for a semantic memory whose episodes have one, since it quotes them.
+    ExcludedLabel(Vec<String>),
     /// The property is there.
     Exists(String),
     /// The property is a list with this item.
@@ -99,6 +104,21 @@ pub enum Test {
     Edge(EdgeTest),
     Scope(Scope),
     Time(TimeTest),
+}
+
+impl Test {
+    /// What [`Self::ExcludedLabel`] stands for.
+    #[must_use]
+    pub fn own_or_quoted(labels: &[String]) -> Expression {
+        let quoted = Self::In {
+            key: EPISODE_LABELS_PATH.to_owned(),
+            values: labels.iter().cloned().map(Literal::Text).collect(),
+        };
+        Expression::Or(vec![
+            Expression::Test(Self::Label(labels.to_vec())),
+            Expression::Test(quoted),
+        ])
+    }
 }
 
 /// The memory has an out-edge of this relation: any, or the one to `to`.

@@ -45,6 +45,7 @@ impl Filter {
             next: 0,
             depth: 0,
             depth_max,
+            is_negated: false,
         };
         let expression = parser.any()?;
         match parser.peek() {
@@ -60,6 +61,8 @@ struct Parser {
     next: usize,
     depth: usize,
     depth_max: usize,
+    /// Under an odd number of `not`.
+    is_negated: bool,
 }
 
 type Parsed<T> = Result<T, FilterError>;
@@ -135,7 +138,10 @@ impl Parser {
         }
         self.depth += 1;
         let expression = if self.eat_word("not") {
-            Expression::Not(Box::new(self.one()?))
+            self.is_negated ^= true;
+            let inner = self.one()?;
+            self.is_negated ^= true;
+            Expression::Not(Box::new(inner))
         } else if *self.peek() == Token::Open {
             self.take();
             let inner = self.any()?;
@@ -150,7 +156,10 @@ impl Parser {
 
     fn test(&mut self) -> Parsed<Test> {
         if self.eat_word("label") {
-            self.label()
+            Ok(match self.label()? {
+                Test::Label(labels) if self.is_negated => Test::ExcludedLabel(labels),
+                test => test,
+            })
         } else if self.eat_word("confidence") {
             self.confidence()
         } else if self.eat_word("edge") {

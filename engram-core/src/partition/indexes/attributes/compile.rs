@@ -125,13 +125,14 @@ impl Attributes {
 
 /// What compiling costs whatever passes, if one set of rows costs `set_steps`.
 fn fixed_steps(expression: &Expression, set_steps: usize) -> usize {
-    let inner = |part| fixed_steps(part, set_steps);
+    let inner = |part: &Expression| fixed_steps(part, set_steps);
     set_steps
         + match expression {
             Expression::And(parts) | Expression::Or(parts) => parts.iter().map(inner).sum(),
             Expression::Not(part) => inner(part),
             Expression::Test(Test::In { values, .. }) => values.len() * SEEK_STEPS,
             Expression::Test(Test::Label(labels)) => labels.len() * SEEK_STEPS,
+            Expression::Test(Test::ExcludedLabel(labels)) => inner(&Test::own_or_quoted(labels)),
             Expression::Test(_) => SEEK_STEPS,
         }
 }

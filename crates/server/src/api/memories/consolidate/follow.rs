@@ -23,7 +23,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::settle::applied;
-use super::stored::{ById, Present, member_of, record_of, record_update};
+use super::stored::{ById, Present, member_of, record_of, record_update, relabelled};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable};
@@ -272,14 +272,18 @@ impl MemoriesRoom {
         let (mut unlinks, mut ops, mut hashes) = (Vec::new(), Vec::new(), Vec::new());
         for (semantic, before, touched) in &records {
             let has_left = |it: &Member| touched.has_left(it, &before.within, &episodes);
-            if !before.members().any(has_left) {
+            let record = match before.members().any(has_left) {
+                true => before.without(has_left),
+                false => before.clone(),
+            };
+            let record = relabelled(record, &episodes);
+            if record == *before {
                 continue;
             }
             let existing = |it: &&Member| has_left(it) && episodes.contains_key(it.id.as_str());
             for member in before.members().filter(existing) {
                 unlinks.push(unlink(member.id.clone(), &semantic.id)?);
             }
-            let record = before.without(has_left);
             ops.push(revision(
                 reading.space,
                 semantic,

@@ -11,7 +11,7 @@ use engram_core::consolidate::{Plan, Record, confidence};
 use engram_core::types::MemoryId;
 use engram_proto::v1;
 
-use super::stored::{ById, Present, creation, owner_of, record_of, record_update};
+use super::stored::{ById, Present, creation, owner_of, record_of, record_update, relabelled};
 use super::survey::Stored;
 use super::{Run, Step, interrupted};
 use crate::api::base::access::Additions;
@@ -149,7 +149,7 @@ impl Run {
             batch.memories.push(abandonment(id, version, record)?);
             return Ok(());
         }
-        let settled = record.settle(present.members.clone());
+        let settled = relabelled(record.settle(present.members.clone()), episodes);
         let mut update = record_update(id.clone(), version, &settled);
         let embedding = input::embedding(&self.config, present.centroid.vector.clone(), "")?;
         update.embedding = Some(Some(embedding));

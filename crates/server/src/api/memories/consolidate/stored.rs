@@ -48,6 +48,16 @@ pub(super) fn member_of(memory: &v1::Memory, within: &str) -> Result<Member, Inp
     Ok(Member::new(id, owner.as_ref(), content, vector))
 }
 
+/// The record with the labels that its episodes have now. One that consolidation has forgotten keeps its last ones.
+pub(super) fn relabelled(mut record: Record, episodes: &ById) -> Record {
+    for member in Vec::from_iter(record.members().cloned()) {
+        if let Some(episode) = episodes.get(member.id.as_str()) {
+            record.label(&member.id, &episode.labels);
+        }
+    }
+    record
+}
+
 /// Members that are still stored as they were, and what follows from them.
 pub(super) struct Present<'a> {
     pub members: Vec<Member>,

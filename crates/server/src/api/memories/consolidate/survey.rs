@@ -49,8 +49,8 @@ pub(super) struct Survey {
     pub old: Vec<(Member, u64)>,
     /// The episodes that a semantic memory lists in an earlier state.
     pub changed: BTreeSet<String>,
-    /// The hash and the digest of each episode of a semantic memory with this run's `within`.
-    listed: BTreeSet<(MemoryHash, u64)>,
+    /// The digest and the labels with which the semantic memories of this run's `within` list each episode.
+    listed: BTreeMap<MemoryHash, Vec<(u64, BTreeSet<String>)>>,
     bytes: usize,
 }
 
@@ -143,7 +143,10 @@ impl Run {
             self.report.across_scopes.push(memory.id.clone());
         }
         if record.within == self.rules.within {
-            (survey.listed).extend(record.settled.iter().map(|it| (it.id.hash(), it.digest)));
+            for Member { id, digest, .. } in &record.settled {
+                let labels = record.labels.get(id).cloned().unwrap_or_default();
+                (survey.listed.entry(id.hash()).or_default()).push((*digest, labels));
+            }
         }
         let vector = if is_of_series && !self.ended.contains(&id) {
             &memory.embedding[..]
@@ -218,8 +221,9 @@ impl Run {
         let (within, vector) = (&self.rules.within, &memory.embedding);
         let (owner, member) = (owner_of(memory, within), member_of(memory, within)?);
         let (hash, expires) = (member.id.hash(), memory.expires_at_millis.is_some());
-        let mut listed = survey.listed.range((hash, 0)..=(hash, u64::MAX));
-        if listed.any(|(_, digest)| *digest != member.digest || expires) {
+        let now = (member.digest, memory.labels.iter().cloned().collect());
+        let mut listed = survey.listed.get(&hash).into_iter().flatten();
+        if listed.any(|it| *it != now || expires) {
             survey.changed.insert(memory.id.clone());
         }
         // A semantic memory would keep the text of an episode beyond its expiry or its validity.
