@@ -95,6 +95,7 @@ readers! {
     peer::ReachQuery,
     peer::RecallQuery,
     peer::TextQuery;
+    "associations": graph::neighbors::AssociationsQuery => peer::NeighborsAnswer, Protobuf;
     "changes": following::ChangesQuery => following::ChangesPage, Record;
     "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;

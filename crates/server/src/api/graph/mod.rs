@@ -3,7 +3,7 @@
 mod conflicts;
 pub(super) mod detach;
 mod edges;
-mod neighbors;
+pub(super) mod neighbors;
 pub(super) mod put_edge;
 pub(super) mod reach;
 mod replace_edges;

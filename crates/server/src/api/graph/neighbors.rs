@@ -7,6 +7,7 @@ use engram_core::planted;
 use engram_core::walk::WalkDirection;
 use engram_proto::peer::{NeighborsAnswer, NeighborsQuery};
 use engram_proto::v1;
+use futures::future::try_join_all;
 use prost::Message as _;
 
 use super::{GraphRoom, walk};
@@ -18,6 +19,8 @@ use crate::api::base::token::{Freshness, Positions};
 
 /// Edges of one answer about neighbours that names no limit.
 const NEIGHBORS_DEFAULT: u32 = 100;
+/// A page of all associations ends with the one that brings it to this size.
+const ASSOCIATIONS_PAGE_BYTES: planted::Limit = planted::limit(4 << 20, 128);
 
 impl GraphRoom {
     pub(crate) async fn neighbors(
@@ -94,27 +97,32 @@ impl GraphRoom {
         }
     }
 
-    /// The strongest associations in both directions that fit an answer, without decay.
+    /// All associations in both directions, strongest first and without decay.
     pub(in crate::api) async fn associations_of(
         &self,
         reading: &Reading<'_>,
         id: &str,
     ) -> Result<Vec<v1::Edge>, Failure> {
-        let mut query = NeighborsQuery {
-            id: id.to_owned(),
-            limit: NEIGHBORS_MAX as u32,
-            ..Default::default()
-        };
-        loop {
-            let mut positions = Positions::default();
-            let fetched = self
-                .fetch_neighbors(reading, &query, WalkDirection::Both, &mut positions)
-                .await;
-            match fetched {
-                Err(Failure::ReplyTooLarge { .. }) if query.limit > 1 => query.limit /= 2,
-                fetched => return Ok(fetched?.0),
+        let slot = input::memory_id("the memory's id", id)?.hash_slot();
+        let all_from = |(place, incoming)| async move {
+            let mut edges = Vec::new();
+            loop {
+                let (id, skip) = (id.to_owned(), edges.len() as u64);
+                let query = AssociationsQuery { id, incoming, skip };
+                let page = self.read_one(reading, place, query).await?.answer;
+                edges.extend(page.edges);
+                if !page.truncated {
+                    return Ok::<_, Failure>(edges);
+                }
             }
+        };
+        let mut asked = vec![all_from((reading.space.partition_of(slot), false))];
+        for place in &reading.space.partitions {
+            asked.push(all_from((*place, true)));
         }
+        let mut edges = try_join_all(asked).await?.concat();
+        v1::Edge::rank(&mut edges);
+        Ok(edges)
     }
 
     /// Strongest first; and, when there are more, what none of those weighs more than.
@@ -162,10 +170,7 @@ impl PartitionRead for NeighborsQuery {
         let view = partition.view();
         let found = view.neighbors(&partition::NeighborsQuery {
             id: &input::memory_id("the memory's id", &self.id)?,
-            direction: match self.incoming {
-                true => partition::Direction::In,
-                false => partition::Direction::Out,
-            },
+            direction: direction_of(self.incoming),
             relations: &relations(&self.relations)?,
             now_millis: self.now_millis,
             limit: self.limit as usize,
@@ -181,5 +186,47 @@ impl PartitionRead for NeighborsQuery {
             edges,
             truncated: found.left_out > 0,
         })
+    }
+}
+
+fn direction_of(incoming: bool) -> partition::Direction {
+    match incoming {
+        true => partition::Direction::In,
+        false => partition::Direction::Out,
+    }
+}
+
+/// Asks for as many of a memory's associations as fit an answer, behind the `skip` strongest.
+#[derive(Clone, prost::Message)]
+pub(in crate::api) struct AssociationsQuery {
+    #[prost(string, tag = "1")]
+    id: String,
+    #[prost(bool, tag = "2")]
+    incoming: bool,
+    #[prost(uint64, tag = "3")]
+    skip: u64,
+}
+
+impl PartitionRead for AssociationsQuery {
+    fn answer(&self, partition: &Partition) -> Result<NeighborsAnswer, Refusal> {
+        let view = partition.view();
+        let found = view.neighbors(&partition::NeighborsQuery {
+            id: &input::memory_id("the memory's id", &self.id)?,
+            direction: direction_of(self.incoming),
+            relations: &relations(&[])?,
+            now_millis: 0,
+            limit: usize::MAX,
+        })?;
+        let (mut page, mut bytes) = (NeighborsAnswer::default(), 0);
+        for edge in found.edges.iter().skip(self.skip as usize) {
+            if bytes >= ASSOCIATIONS_PAGE_BYTES.get() {
+                page.truncated = true;
+                break;
+            }
+            let edge = api_edge(&view, edge)?;
+            bytes += edge.encoded_len();
+            page.edges.push(edge);
+        }
+        Ok(page)
     }
 }
