@@ -19,6 +19,7 @@ mod algorithms;
 pub mod bootstrap;
 pub mod commits;
 mod detaches;
+mod detours;
 mod documents;
 pub mod edit;
 mod following;

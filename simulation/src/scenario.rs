@@ -13,8 +13,8 @@ use crate::plan::{Fault, FaultEvent, Host, Plan, SpacePlan};
 use crate::thread::on_own_thread;
 use crate::world::{ClientClock, World};
 use crate::{
-    algorithms, commits, detaches, documents, following, fragments, imports, keys, quotas, scopes,
-    swarm, transactions,
+    algorithms, commits, detaches, detours, documents, following, fragments, imports, keys, quotas,
+    scopes, swarm, transactions,
 };
 
 const FAULTS: u32 = 3;
@@ -52,6 +52,11 @@ pub const ALL: &[Scenario] = &[
         name: "detaches",
         bugs: &["incoming-"],
         run: detaches::run,
+    },
+    Scenario {
+        name: "detours",
+        bugs: &["detour-"],
+        run: detours::run,
     },
     Scenario {
         name: "documents",

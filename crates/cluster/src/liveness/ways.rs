@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use engram_core::planted;
 use engram_core::types::NodeId;
 use futures::future::select_ok;
 use tokio::sync::Notify;
@@ -62,6 +63,9 @@ impl Heartbeats {
         if way == peers.way(node) || (is_alive && way != Way::Direct) {
             return;
         }
+        if way == Way::Direct && planted!("detour-outlasts-cut") {
+            return;
+        }
         match way {
             Way::Direct => tracing::info!(peer = node.0, "the link works again"),
             Way::Through(third) => tracing::warn!(
@@ -71,7 +75,7 @@ impl Heartbeats {
             ),
         }
         peers.set_way(node, way);
-        match is_alive {
+        match is_alive || planted!("detour-keeps-connections") {
             true => consensus.link(node).reopen(),
             false => peers.abandon_connections(node),
         }

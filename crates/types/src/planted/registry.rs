@@ -188,6 +188,16 @@ pub const REGISTRY: &[Bug] = &[
         "transactions: only some parts of a transaction apply",
     ),
     bug(
+        "detour-keeps-connections",
+        "a node that takes a detour goes on sending its calls over the connections of the cut link",
+        "detours: a call fails long after one link was cut",
+    ),
+    bug(
+        "detour-outlasts-cut",
+        "a node keeps its detour when the link works again",
+        "detours: a call fails long after another link was cut",
+    ),
+    bug(
         "directory-entry-skipped",
         "a writer does not enter its unique values in the directory",
         "commits: no serial order explains the answers",
