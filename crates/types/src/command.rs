@@ -734,4 +734,7 @@ pub enum Rejection {
     HashCollision,
     #[error("a bulk load requires a partition that has never been written to")]
     NotFresh,
+    /// Unlike a mismatch of versions, it is no race that a repetition could win.
+    #[error("expected {expected}, but the memory {found}")]
+    Constraint { expected: String, found: String },
 }

@@ -15,7 +15,7 @@ use crate::command::{
 use crate::keys;
 use crate::planted;
 use crate::storage::StorageError;
-use crate::types::{Hlc, MarkId};
+use crate::types::{Hlc, MarkId, Release};
 
 /// What evaluating a command yields besides its step.
 #[derive(Default)]
@@ -155,7 +155,7 @@ impl Partition {
                 Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
             }
             InternalCommand::EraseVersions(versions) => {
-                step.erase_versions(versions)?;
+                step.erase_versions(stamp, versions)?;
                 Effect::of(OpOutcome::DONE, TableChange::default(), Writes::Nothing)
             }
             InternalCommand::Directory(command) => {
@@ -222,6 +222,12 @@ fn apply_write(
                 let outcome =
                     match unique.check(step, op, (write.stamp.millis(), checks_restores))? {
                         Uniquely::Fine => apply_op(step, write, *index, op)?,
+                        // The outcome is stored, so an entry of 0.4 must get the one of 0.4.
+                        Uniquely::Rejected(Rejection::Constraint { expected, found })
+                            if step.release < Release::FIFTH =>
+                        {
+                            OpOutcome::Rejected(Rejection::VersionMismatch { expected, found })
+                        }
                         Uniquely::Rejected(rejection) => OpOutcome::Rejected(rejection),
                         Uniquely::Locked(holder) => {
                             return Ok(Effect::turned_back(OpOutcome::locked(holder)));

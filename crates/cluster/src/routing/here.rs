@@ -899,7 +899,9 @@ fn local_changes(write: &Write, stamp: Hlc) -> Result<Vec<LocalChange>, Refusal>
 fn local_refusal(error: LocalError) -> Refusal {
     match error {
         LocalError::Storage(error) => Refusal::Storage(error.to_string()),
-        LocalError::NotInPartition { .. } => Refusal::Invalid(error.to_string()),
+        LocalError::NotInPartition { .. } | LocalError::LacksProperty { .. } => {
+            Refusal::Invalid(error.to_string())
+        }
         LocalError::Dropped { .. } => Refusal::NoReplica,
         LocalError::TooLate => Refusal::Stopped(TOO_LATE.into()),
         LocalError::Full { .. } => Refusal::Overloaded(error.to_string()),

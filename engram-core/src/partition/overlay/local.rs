@@ -12,6 +12,7 @@ use crate::partition::{Partition, Published};
 use crate::planted;
 use crate::split::SplitStage;
 use crate::storage::{Batch, Durability, Family, StorageError};
+use crate::transaction::requirements::Requirement;
 use crate::types::{
     ActorId, EdgeContext, EdgeKey, Hlc, MemoryHash, MemoryId, OverlayContext, OverlayDot,
     PartitionId, Relation, RequestId, Sequence,
@@ -58,6 +59,10 @@ pub enum LocalError {
         id: MemoryId,
         partition: PartitionId,
     },
+    #[error(
+        "the constraint {name} demands the property {key}; write the association with it, and without `local` durability"
+    )]
+    LacksProperty { name: String, key: String },
     #[error("partition {partition} was dropped")]
     Dropped { partition: PartitionId },
     #[error("the request was cancelled before the write was applied")]
@@ -122,6 +127,15 @@ impl Partition {
         let _writer = self.overlay_writer.lock();
         if !wanted() {
             return Err(LocalError::TooLate);
+        }
+        for it in changes
+            .iter()
+            .filter(|it| !matches!(it.change, EdgeChange::Remove { .. }))
+        {
+            let key = EdgeKey::of(&it.from, &it.to, &it.relation);
+            if let Some(Requirement { name, key, .. }) = self.unmet_by_local_edge(&it.from, &key)? {
+                return Err(LocalError::LacksProperty { name, key });
+            }
         }
         let parallel = self.parallel_removals(changes)?;
         let mut accepted: Vec<OverlayDelta> = Vec::with_capacity(changes.len());

@@ -9,11 +9,13 @@ use super::unique::{Uniquely, taken, unsatisfied};
 use super::{Claim, GraphView};
 use crate::command::Op;
 use crate::edges::SOURCE;
+use crate::partition::Partition;
+use crate::partition::records::read;
 use crate::partition::writes::step::Step;
 use crate::scope::split_id;
 use crate::storage::StorageError;
 use crate::transaction::requirements::Requirement;
-use crate::transaction::{ClaimVerdict, UniqueKey};
+use crate::transaction::{ClaimVerdict, UniqueKey, schema_hash};
 use crate::types::{EdgeKey, MemoryId, Relation, Value, Values};
 
 /// The edges that a search for holders lists at a time.
@@ -157,6 +159,33 @@ impl EdgeRules {
             }
         }
         claims.granted.extend(granted);
+        Ok(None)
+    }
+}
+
+impl Partition {
+    /// The constraint that a new contribution beside the log would break, since that cannot give its edge a property.
+    pub(in crate::partition) fn unmet_by_local_edge(
+        &self,
+        from: &MemoryId,
+        key: &EdgeKey,
+    ) -> Result<Option<Requirement>, StorageError> {
+        let kind = key.relation.type_name();
+        for schema in BTreeSet::from([None, split_id(from.as_str()).0].map(schema_hash)) {
+            if self.published.read().attributes.row_of(schema).is_none() {
+                continue;
+            }
+            let view = self.view();
+            let schema = read::memory(&*view.reader, self.id, schema)?;
+            let required = schema
+                .iter()
+                .flat_map(|it| Requirement::of_edges(&it.memory.values));
+            for requirement in required.filter(|it| it.label == kind) {
+                if !requirement.is_met_by_edge(kind, &view.properties_of(key)?) {
+                    return Ok(Some(requirement));
+                }
+            }
+        }
         Ok(None)
     }
 }

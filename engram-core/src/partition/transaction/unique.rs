@@ -88,7 +88,7 @@ fn label_noun(is_on_edges: bool) -> &'static str {
 pub(super) fn taken(constraint: &UniqueKey, holder: &str) -> Uniquely {
     let (keys, label) = (constraint.keys.join(", "), &constraint.label);
     let noun = label_noun(constraint.is_on_edges);
-    Uniquely::Rejected(Rejection::VersionMismatch {
+    Uniquely::Rejected(Rejection::Constraint {
         expected: format!("a unique value of {keys} for the {noun} {label}"),
         found: format!("{:?} already has that value", split_id(holder).1),
     })
@@ -103,7 +103,7 @@ pub(super) fn unsatisfied(requirement: &Requirement) -> Uniquely {
         Some(declared) => (format!("of type {declared}"), "has one of another type"),
         None => ("to exist".to_owned(), "lacks it"),
     };
-    Uniquely::Rejected(Rejection::VersionMismatch {
+    Uniquely::Rejected(Rejection::Constraint {
         expected: format!(
             "the property {key} {wanted} for the {noun} {label}, as the constraint {name} demands"
         ),

@@ -122,6 +122,7 @@ oneof! { Rejection as Why {} and {
     NotInPartition in Nothing,
     HashCollision in Nothing,
     NotFresh in Nothing,
+    Constraint { expected, found } in VersionMismatch,
 } }
 
 fields! {

@@ -338,6 +338,8 @@ fn arb_outcome() -> impl Strategy<Value = OpOutcome> {
             .prop_map(|(expected, actual)| Rejection::WrongDimension { expected, actual }),
         Just(Rejection::HashCollision),
         Just(Rejection::NotFresh),
+        (".{0,6}", ".{0,6}")
+            .prop_map(|(expected, found)| Rejection::Constraint { expected, found }),
     ];
     prop_oneof![
         (any::<u64>(), any::<bool>()).prop_map(|(version, created)| OpOutcome::Remembered {

@@ -792,6 +792,11 @@ fn judge_rejection(rejection: &Rejection) -> Verdict {
             "VERSION_MISMATCH",
             "engram get SPACE ID",
         ),
+        Rejection::Constraint { .. } => refused(
+            Code::FailedPrecondition,
+            "VERSION_MISMATCH",
+            "correct the value; SHOW CONSTRAINTS lists what must hold",
+        ),
         Rejection::RequestTooOld => Verdict {
             outcome: Outcome::Unknown,
             ..refused(

@@ -290,16 +290,5 @@ async fn look_for_purged(nodes: &Nodes, space: &SpaceClient, model: &Model) -> C
 /// Without the sequences, and with other seeds than theirs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn semantic_memories_follow_their_episodes() {
-    let nodes = Nodes::start(env!("CARGO_BIN_EXE_engram").as_ref()).await;
-    let seeds = Vec::from_iter((0..super::setting("ENGRAM_PROMISES_SEQUENCES", 2)).map(|it| !it));
-    for seeds in seeds.chunks(super::BATCH as usize) {
-        let plays = seeds.iter().map(async |seed| {
-            let mut log = Vec::new();
-            let played = Box::pin(play(&nodes, *seed, &mut log)).await;
-            (played.err()).map(|it| format!("seed {seed}: {it}\n  {}", log.join("\n  ")))
-        });
-        let failures = futures::future::join_all(plays).await;
-        let failures = Vec::from_iter(failures.into_iter().flatten());
-        assert!(failures.is_empty(), "{}", failures.join("\n"));
-    }
+    super::play_alone(play).await;
 }

@@ -11,6 +11,7 @@ macro_rules! fail {
 }
 
 mod consolidation;
+mod constraints;
 mod nodes;
 mod oracle;
 mod past;
@@ -99,6 +100,22 @@ async fn run_batch(binary: &Path, seeds: &[u64]) -> Vec<Sequence> {
     batch.phase(&[Task::Steps, Task::Converge]).await;
     batch.sequences.retain(|it| it.failure.is_some());
     batch.sequences
+}
+
+/// Plays a part that has spaces of its own.
+async fn play_alone(play: impl AsyncFn(&Nodes, u64, &mut Vec<String>) -> Checked) {
+    let nodes = Nodes::start(env!("CARGO_BIN_EXE_engram").as_ref()).await;
+    let seeds = Vec::from_iter((0..setting("ENGRAM_PROMISES_SEQUENCES", 2)).map(|it| !it));
+    for seeds in seeds.chunks(BATCH as usize) {
+        let plays = seeds.iter().map(async |seed| {
+            let mut log = Vec::new();
+            let played = Box::pin(play(&nodes, *seed, &mut log)).await;
+            (played.err()).map(|it| format!("seed {seed}: {it}\n  {}", log.join("\n  ")))
+        });
+        let failures = futures::future::join_all(plays).await;
+        let failures = Vec::from_iter(failures.into_iter().flatten());
+        assert!(failures.is_empty(), "{}", failures.join("\n"));
+    }
 }
 
 async fn check(seeds: &[u64]) {

@@ -166,6 +166,7 @@ impl Sequence {
                 Box::pin(self.pack(nodes)).await?;
                 Box::pin(super::past::check(nodes, self.seed)).await?;
                 Box::pin(super::relationships::check(nodes, self.seed, &mut self.log)).await?;
+                Box::pin(super::constraints::play(nodes, self.seed, &mut self.log)).await?;
                 Box::pin(super::consolidation::play(nodes, self.seed, &mut self.log)).await?;
             }
         }

@@ -238,13 +238,7 @@ impl TextRoom {
         let replaced = Vec::from_iter(steps.replaced.iter().map(MemoryId::hash));
         let repair = Repair::of_names(self.targets_of(reading, &replaced).await?);
         let intent = self.intend(space, &repair).await;
-        let names = Vec::from_iter(
-            steps
-                .names
-                .iter()
-                .filter_map(Op::memory)
-                .map(|it| it.id.hash()),
-        );
+        let names = Vec::from_iter(steps.names.iter().map(MemoryId::hash));
         self.create_names(reading, steps.names, positions).await?;
         let first = self
             .write_all(space, steps.first, deadline, positions)
