@@ -77,6 +77,11 @@ impl Image {
         image
     }
 
+    #[must_use]
+    pub fn updated_millis(&self) -> u64 {
+        self.memory.updated.millis()
+    }
+
     /// The image as it is, without a body if that was left out.
     #[must_use]
     pub fn into_memory(self) -> MemoryImage {

@@ -20,6 +20,8 @@ pub struct DeviceId(pub [u8; 16]);
 impl DeviceId {
     /// Stands for the writes that are made directly on the hub.
     pub const HUB: Self = Self([0; 16]);
+    /// No device: its counter is [`Version::erased_before`], which so travels and joins as changes do.
+    const ERASURE: Self = Self([0xff; 16]);
 
     #[must_use]
     pub fn new(bytes: [u8; 16]) -> Self {
@@ -121,6 +123,19 @@ impl Version {
             .drain(..self.recent.len().saturating_sub(RECENT_MAX));
         (self.device, self.millis) = (device, millis.max(self.millis));
         self
+    }
+
+    /// A purge has erased versions that were written before this time, and has left the memory. Otherwise 0.
+    #[must_use]
+    pub fn erased_before(&self) -> u64 {
+        self.vector.get(DeviceId::ERASURE)
+    }
+
+    /// Raises [`Self::erased_before`] to this time.
+    pub fn erase_before(&mut self, millis: u64) {
+        if millis > self.erased_before() {
+            self.vector.0.insert(DeviceId::ERASURE, millis);
+        }
     }
 
     /// Makes it include a concurrent version.

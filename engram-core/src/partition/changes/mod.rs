@@ -62,6 +62,8 @@ pub struct ChangeSet {
     pub expired: BTreeSet<MemoryHash>,
     /// Memories whose history and whose out-edges' history is to be erased.
     pub purged_memories: BTreeMap<MemoryHash, HashSlot>,
+    /// The memories of which history must not keep the version that the command replaces.
+    pub unrecorded: BTreeMap<MemoryHash, HashSlot>,
     /// Subjects whose history is erased: what they were before the command is not kept.
     pub purged: BTreeSet<Subject>,
     pub merge_conflicts: Vec<Entry>,

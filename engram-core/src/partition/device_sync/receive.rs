@@ -170,6 +170,7 @@ impl Syncing<'_, '_> {
         if is_purged {
             self.erase(hash, record.slot);
         }
+        self.follow_erasure(hash, &record.version, &theirs.version)?;
         let Some(mut unsynced) = record.unsynced.take() else {
             return self.adopt(record, (ours, theirs), received);
         };
@@ -242,6 +243,7 @@ impl Syncing<'_, '_> {
                 if is_purged {
                     (unsynced.image, unsynced.is_unknown) = (None, true);
                 }
+                unsynced.drop_base_before(theirs.version.erased_before());
                 unsynced.is_in_conflict = true;
                 record.unsynced = Some(unsynced);
                 self.open_conflict(record, theirs, fields)
@@ -282,7 +284,8 @@ impl Syncing<'_, '_> {
         (ours, theirs): (Option<&MemoryImage>, Theirs),
         received: &mut Received,
     ) -> Result<(), StorageError> {
-        let has_purge_to_push = record.version.purged_millis > theirs.version.purged_millis;
+        let has_purge_to_push = record.version.purged_millis > theirs.version.purged_millis
+            || record.version.erased_before() > theirs.version.erased_before();
         if MemoryImage::are_same(image.as_ref(), theirs.image.as_ref()) && !has_purge_to_push {
             return self.adopt(record, (ours, theirs), received);
         }
@@ -501,11 +504,13 @@ pub fn replayed(mut view: SharedEdge, ops: Vec<EdgeOp>) -> SharedEdge {
 fn based_on(version: &Version, theirs: Theirs, has_new_body: bool) -> Unsynced {
     let is_unknown = version.purged_millis > theirs.version.purged_millis;
     let image = theirs.image.filter(|_| !is_unknown);
-    Unsynced {
+    let mut unsynced = Unsynced {
         base: theirs.version.vector,
         image: image.map(Image::of).map(Box::new),
         is_unknown,
         has_new_body,
         ..Unsynced::default()
-    }
+    };
+    unsynced.drop_base_before(version.erased_before());
+    unsynced
 }

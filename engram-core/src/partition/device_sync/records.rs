@@ -244,3 +244,11 @@ pub fn memory_image(
 ) -> Result<Option<MemoryImage>, StorageError> {
     read::image_of(reader, id, read::memory(reader, id, hash)?)
 }
+
+impl Unsynced {
+    /// Drops the common version if a purge of earlier versions has erased it.
+    pub fn drop_base_before(&mut self, millis: u64) {
+        let erased = self.image.take_if(|it| it.updated_millis() < millis);
+        self.is_unknown |= erased.is_some();
+    }
+}

@@ -6,7 +6,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::records::{Settings, decode, stored, tick_of};
-use crate::device_sync::{SharedEdge, Tick};
+use crate::device_sync::{SharedEdge, Tick, Version};
 use crate::history::MemoryImage;
 use crate::keys::{self, KeyRange};
 use crate::partition::records::{digest, read};
@@ -235,6 +235,22 @@ impl<'s, 'a> Syncing<'s, 'a> {
             step.add_sums(key, after.to, added, &after.properties)?;
         }
         Ok(true)
+    }
+
+    /// Erases the earlier versions that the other side has purged.
+    pub fn follow_erasure(
+        &mut self,
+        hash: MemoryHash,
+        ours: &Version,
+        theirs: &Version,
+    ) -> Result<(), StorageError> {
+        let is_new = !ours.recent.is_empty() && theirs.erased_before() > ours.erased_before();
+        match is_new && !self.step.changes.purges(hash) {
+            true => self
+                .step
+                .erase_versions_before(hash, theirs.erased_before()),
+            false => Ok(()),
+        }
     }
 
     /// Erases a memory's history and its vectors, as a purge does.

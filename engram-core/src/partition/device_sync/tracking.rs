@@ -15,7 +15,7 @@ use crate::partition::writes::step::Step;
 use crate::storage::StorageError;
 use crate::text::document::PROPERTY;
 use crate::transaction::is_schema_copy;
-use crate::types::{ClientId, EdgeKey, HashSlot, Memory, MemoryHash, MemoryId, Release};
+use crate::types::{ClientId, EdgeKey, HashSlot, Hlc, Memory, MemoryHash, MemoryId, Release};
 
 impl ChangedEdge {
     /// Takes the properties that the edge has lost out of `before`, and says whether there were any.
@@ -54,7 +54,7 @@ impl Step<'_> {
             if !purged.contains_key(hash) && sync.leaves_to_the_hub(*hash)? {
                 expired.insert(*hash);
             } else {
-                sync.track_memory(*hash, purged.get(hash).copied())?;
+                sync.track_memory(*hash, purged.get(hash).copied(), 0)?;
             }
         }
         sync.detached = detached_by(command, false);
@@ -79,6 +79,28 @@ impl Step<'_> {
             sync.follow_purged_target(target)?;
         }
         sync.purge_edge_conflicts(&erased)?;
+        sync.finish();
+        Ok(())
+    }
+
+    /// Tells the other sides of a purge of earlier versions. Each memory has the time of its newest erased version.
+    pub(in crate::partition) fn track_erasures(
+        &mut self,
+        stamp: Hlc,
+        erased: &[(MemoryHash, u64)],
+    ) -> Result<(), StorageError> {
+        if !self.history.has_sync_role {
+            return Ok(());
+        }
+        let mut sync = Syncing::open(self, stamp)?;
+        for &(hash, newest) in erased {
+            // The present version stays on every side.
+            if let Some(now) = sync.step.memory(hash)?.map(|it| it.memory.updated.millis())
+                && sync.settings.role != Role::None
+            {
+                sync.track_memory(hash, None, now.min(newest + 1))?;
+            }
+        }
         sync.finish();
         Ok(())
     }
@@ -144,6 +166,7 @@ impl Syncing<'_, '_> {
         &mut self,
         hash: MemoryHash,
         purged: Option<HashSlot>,
+        erased_before: u64,
     ) -> Result<(), StorageError> {
         let after = self.image(hash)?;
         let before = self.step.changes.memory_before(hash).cloned();
@@ -151,7 +174,7 @@ impl Syncing<'_, '_> {
         let is_purge = self.step.changes.purges(hash);
         let version = |image: &Option<MemoryImage>| image.as_ref().map(|it| it.memory.version);
         // The keyword backfill keeps the version.
-        if version(&before) == version(&after) && !is_purge {
+        if version(&before) == version(&after) && !is_purge && erased_before == 0 {
             return Ok(());
         }
         let slot = after
@@ -184,6 +207,8 @@ impl Syncing<'_, '_> {
                 .max(known)
                 .max(created.min(TICK_MAX / 2));
         }
+        let base = record.version.vector.clone();
+        record.version.erase_before(erased_before);
         if is_hub {
             let (tick, millis) = (self.tick(), self.stamp.millis());
             record.version = record.version.next(DeviceId::HUB, tick, millis);
@@ -192,7 +217,7 @@ impl Syncing<'_, '_> {
         // A purge of its source could not find the text here.
         let drops_base = after.is_none() && before.as_ref().is_some_and(|it| self.is_derived(it));
         let unsynced = record.unsynced.get_or_insert_with(|| Unsynced {
-            base: record.version.vector.clone(),
+            base,
             image: before.map(Image::of).map(Box::new),
             ..Unsynced::default()
         });
@@ -200,6 +225,7 @@ impl Syncing<'_, '_> {
         if is_purge || drops_base {
             (unsynced.image, unsynced.is_unknown) = (None, true);
         }
+        unsynced.drop_base_before(erased_before);
         if is_purge {
             self.close_conflict(hash, &mut record)?;
         }

@@ -14,7 +14,7 @@ use crate::partition::writes::step::Step;
 use crate::planted;
 use crate::storage::{Family, StorageError};
 use crate::transaction::is_schema;
-use crate::types::{MemoryHash, MemoryId, Sequence};
+use crate::types::{Hlc, Memory, MemoryHash, MemoryId, Sequence};
 
 /// Versions that one command erases.
 const ERASED_VERSIONS_MAX: planted::Limit = planted::limit(1_024, 3);
@@ -68,37 +68,70 @@ impl Step<'_> {
     /// The versions of one memory are adjacent.
     pub(in crate::partition) fn erase_versions(
         &mut self,
+        stamp: Hlc,
         versions: &[(MemoryHash, Sequence)],
     ) -> Result<(), StorageError> {
-        let (reader, partition) = (self.reader, self.partition);
+        let mut newest = Vec::new();
         for versions in versions.chunk_by(|one, next| one.0 == next.0) {
-            let range = Table::Memories.undos_at(partition, versions[0].0);
-            // The vector of the last version that stays. A later version may hold the only copy of it.
-            let mut needed: Option<VectorId> = None;
-            for record in read::range(reader, Family::Edges, &range) {
-                let (key, value) = record?;
-                let (undo, sequence) = (decode::<MemoryUndo>(&value)?, parse_undo(&key)?.1);
-                let Some(before) = &undo.before else {
-                    continue;
-                };
-                let before = MemoryRecord::decode(before)?;
-                if versions.iter().all(|it| it.1 != sequence) {
-                    needed = before.vector;
-                    continue;
-                }
-                if let Some(vector) = undo.vector.filter(|it| Some(*it) != needed) {
-                    self.take_history(&keys::history::vector(partition, vector.0))?;
-                }
-                let erased = MemoryUndo {
-                    before: None,
-                    vector: undo.vector.filter(|it| Some(*it) == needed),
-                    purged_slot: Some(before.memory.id.hash_slot()),
-                };
-                self.delete_history(&key, &value);
-                self.put_history(key.into_vec(), erased.encode());
+            let (hash, is_named) = (versions[0].0, |at, _: &_| {
+                versions.iter().any(|it| it.1 == at)
+            });
+            newest.extend(self.erase_where(hash, &is_named)?.map(|it| (hash, it)));
+        }
+        self.track_erasures(stamp, &newest)
+    }
+
+    /// Follows a purge on another side of a sync, which knows the versions only by their times. The version that this
+    /// command replaces is among them.
+    pub(in crate::partition) fn erase_versions_before(
+        &mut self,
+        hash: MemoryHash,
+        millis: u64,
+    ) -> Result<(), StorageError> {
+        let is_older = |_, it: &Memory| it.updated.millis() < millis;
+        if let Some(now) = self.memory(hash)?.map(|it| &it.memory)
+            && now.updated.millis() < millis
+        {
+            let slot = now.id.hash_slot();
+            self.changes.unrecorded.insert(hash, slot);
+        }
+        self.erase_where(hash, &is_older).map(drop)
+    }
+
+    /// Returns when the newest erased version was written.
+    fn erase_where(
+        &mut self,
+        hash: MemoryHash,
+        is_erased: &dyn Fn(Sequence, &Memory) -> bool,
+    ) -> Result<Option<u64>, StorageError> {
+        let (reader, partition, mut newest) = (self.reader, self.partition, None);
+        let range = Table::Memories.undos_at(partition, hash);
+        // The vector of the last version that stays. A later version may hold the only copy of it.
+        let mut needed: Option<VectorId> = None;
+        for record in read::range(reader, Family::Edges, &range) {
+            let (key, value) = record?;
+            let (undo, sequence) = (decode::<MemoryUndo>(&value)?, parse_undo(&key)?.1);
+            let Some(before) = &undo.before else {
+                continue;
+            };
+            let before = MemoryRecord::decode(before)?;
+            if !is_erased(sequence, &before.memory) {
+                needed = before.vector;
+                continue;
             }
+            newest = newest.max(Some(before.memory.updated.millis()));
+            if let Some(vector) = undo.vector.filter(|it| Some(*it) != needed) {
+                self.take_history(&keys::history::vector(partition, vector.0))?;
+            }
+            let erased = MemoryUndo {
+                before: None,
+                vector: undo.vector.filter(|it| Some(*it) == needed),
+                purged_slot: Some(before.memory.id.hash_slot()),
+            };
+            self.delete_history(&key, &value);
+            self.put_history(key.into_vec(), erased.encode());
         }
         self.purge();
-        Ok(())
+        Ok(newest)
     }
 }

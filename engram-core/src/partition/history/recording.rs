@@ -127,7 +127,9 @@ impl Step<'_> {
         let mut undo = MemoryUndo {
             before: None,
             vector: None,
-            purged_slot: self.changes.purged_memories.get(&hash).copied(),
+            purged_slot: (self.changes.purged_memories.get(&hash))
+                .or(self.changes.unrecorded.get(&hash))
+                .copied(),
         };
         if undo.purged_slot.is_none() {
             let bytes = self.stored_memories.remove(&hash);
