@@ -19,7 +19,7 @@ pub type Step<S> = for<'a> fn(&'a mut S, &'a Job) -> BoxFuture<'a, ()>;
 /// The keys of the runs that [`Job::run_for`] has in progress.
 pub type Running<K> = Arc<Mutex<BTreeSet<K>>>;
 
-/// A handle to a job. All handles with one name share a status. The monitoring guide lists the names.
+/// A handle to a job. All handles with one name share a status. docs/internals/node.md lists the names.
 #[derive(Clone)]
 pub struct Job {
     name: &'static str,

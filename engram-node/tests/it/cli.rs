@@ -471,7 +471,6 @@ fn options_are_found_where_people_put_them() {
         "engram backup verify D 20260101T000000Z --remove-damaged",
         "engram backup remove D 20260101T000000Z",
         "engram restore D --id x --space a --as b --partitions 4 --replicas 1",
-        "engram restore D --resume --id x",
         #[cfg(feature = "object-store")]
         "engram backup create s3://bucket/x",
     ] {
@@ -499,7 +498,6 @@ fn options_are_found_where_people_put_them() {
         "engram backup create s3:///x",
         "engram restore file:///etc",
         "engram restore D --as b",
-        "engram restore D --resume",
     ] {
         assert!(parse(line).is_err(), "{line}");
     }

@@ -197,6 +197,10 @@ impl Step {
             Some(command) => {
                 self.output(&play.device, &command.replace("HUB", &play.db.target.1))?
             }
+            // The client would otherwise go to the partition's primary.
+            None if play.layout == "outside" && !command.starts_with("evidence ") => {
+                self.output(&play.db, &format!("{} --no-routing", command.trim_start()))?
+            }
             None => self.output(&play.db, command.trim_start())?,
         };
         for (word, path) in &self.named {

@@ -69,7 +69,7 @@ pub fn expected(mut recorded: Recorded) -> Recorded {
 
 #[test]
 fn each_intended_change_is_in_the_changelog() {
-    let pages = ["CHANGELOG.md", "docs/reference/earlier-releases.md"];
+    let pages = ["CHANGELOG.md", "docs/guides/operations/upgrading.md"];
     let changelog = pages.map(|page| read(&workspace().join(page))).concat();
     for Change {
         changelog: words, ..

@@ -58,6 +58,9 @@ pub struct ClientArgs {
     /// Send the token without TLS to hosts other than loopback, for nodes started with --insecure
     #[arg(long, env = "ENGRAM_ALLOW_PLAINTEXT_TOKEN", value_parser = clap::builder::BoolishValueParser::new(), global = true)]
     pub allow_plaintext_token: bool,
+    /// Call only the given endpoints, as behind a proxy, and not the other nodes that they name
+    #[arg(long, env = "ENGRAM_NO_ROUTING", value_parser = clap::builder::BoolishValueParser::new(), global = true)]
+    pub no_routing: bool,
     /// CA certificate (PEM) used to verify the nodes; enables TLS
     #[arg(long, env = "ENGRAM_CA", value_name = "FILE", global = true)]
     pub ca: Option<PathBuf>,
@@ -153,7 +156,9 @@ impl ClientArgs {
         let local = self.connector.as_ref().and_then(|it| it.builder.as_deref());
         let builder = match (local, &self.local) {
             (Some(builder), _) => builder.clone(),
-            (None, None) => Client::builder().endpoints(self.endpoint.iter().cloned()),
+            (None, None) => Client::builder()
+                .endpoints(self.endpoint.iter().cloned())
+                .routing(!self.no_routing),
             (None, Some(_)) => return Err(local::unsupported()),
         };
         let mut builder = builder.deadline(self.deadline);

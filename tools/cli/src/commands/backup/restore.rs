@@ -54,9 +54,6 @@ pub struct RestoreArgs {
     /// Number of replicas of each partition [default: as in the backup; if that has one, as for a new space]
     #[arg(long)]
     pub replicas: Option<u32>,
-    /// Has no effect: the same command continues an interrupted restore
-    #[arg(long, requires = "id", hide = true)]
-    pub resume: bool,
     /// Check the backup and show what would be restored, without changing anything
     #[arg(long)]
     pub dry_run: bool,

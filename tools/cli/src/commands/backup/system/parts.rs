@@ -24,7 +24,7 @@ pub fn part_args() -> [Arg; 2] {
     };
     [
         arg(ONLY)
-            .conflicts_with_all([WITHOUT, "resume"])
+            .conflicts_with(WITHOUT)
             .help("Restore only this, for spaces that exist, and no records; may be repeated"),
         arg(WITHOUT).help("Leave this out; may be repeated"),
     ]
