@@ -28,7 +28,7 @@ use crate::machine::{self, Deadline};
 use crate::pipeline::{alone, is_short};
 use crate::pool::Target;
 use crate::retry::{self, EmbedderPauses, Next, Safety};
-use crate::routing::{Found, layout_of};
+use crate::routing::Found;
 use crate::scopes::in_scope;
 
 /// Longest wait for the cluster map; without it the request goes unrouted.
@@ -468,20 +468,8 @@ impl Client {
             // A key may be confined to the scope.
             let name = in_scope(space, split_space(name).1);
             let request = inner.envelope(v1::GetLayoutRequest { space: name }, limit / 2);
-            match ScalingClient::new(target.channel.clone())
-                .get_layout(request)
-                .await
-            {
-                Err(status) if status.code() == tonic::Code::Unimplemented => {}
-                answer => return answer.map(Response::into_inner),
-            }
-            let mut client = cluster(target.channel.clone());
-            let nodes = client.list_nodes(inner.envelope(v1::ListNodesRequest {}, limit / 2));
-            let nodes = nodes.await?.into_inner().nodes;
-            let space = space.to_owned();
-            let request = inner.envelope(v1::ListPartitionsRequest { space }, limit / 2);
-            let partitions = client.list_partitions(request).await?.into_inner();
-            Ok(layout_of(&nodes, &partitions.partitions))
+            let mut scaling = ScalingClient::new(target.channel.clone());
+            scaling.get_layout(request).await.map(Response::into_inner)
         };
         match machine::within(limit, asked).await {
             Some(Ok(layout)) => {

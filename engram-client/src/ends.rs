@@ -16,8 +16,6 @@ use crate::memories::SpaceClient;
 
 /// Ids in one `Lookup.Missing` request.
 const IDS_PER_LOOKUP: usize = 4_096;
-/// Ids in one `Get` that replaces it: the answer stays within the message limit at any content size.
-const IDS_PER_GET: usize = 8;
 /// Longest check after a write that a majority acknowledged.
 const CHECK_AFTER_MAJORITY: Duration = Duration::from_secs(2);
 /// Longest check after a write that one replica accepted: a majority may be out of reach.
@@ -131,12 +129,7 @@ impl SpaceClient {
         let distinct: Vec<String> = distinct.into_iter().cloned().collect();
         let mut missing = Vec::new();
         for ids in distinct.chunks(IDS_PER_LOOKUP) {
-            missing.extend(match Box::pin(self.look_up(ids, consistency)).await {
-                Err(error) if may_lack_lookup(&error) => {
-                    Box::pin(self.missing_by_get(ids, consistency)).await?
-                }
-                answer => answer?,
-            });
+            missing.extend(Box::pin(self.look_up(ids, consistency)).await?);
         }
         Ok(missing)
     }
@@ -156,23 +149,6 @@ impl SpaceClient {
         let answer = send!(self.client, request, call, lookup.missing).await?;
         self.client.absorb(answer.token.as_ref());
         Ok(answer.missing)
-    }
-
-    async fn missing_by_get(
-        &self,
-        ids: &[String],
-        consistency: v1::Consistency,
-    ) -> Result<Vec<String>, Error> {
-        let mut missing = Vec::new();
-        for ids in ids.chunks(IDS_PER_GET) {
-            let request = v1::GetRequest {
-                ids: ids.to_vec(),
-                consistency: consistency.into(),
-                ..Default::default()
-            };
-            missing.extend(self.get_with(request).await?.missing);
-        }
-        Ok(missing)
     }
 
     /// `write` has not been polled yet. `limit` gives the time for a check that follows it.
@@ -216,14 +192,6 @@ fn check_limit(answer: &v1::EdgeChangeResponse) -> Duration {
         v1::Durability::Local => CHECK_AFTER_LOCAL,
         v1::Durability::Majority | v1::Durability::Unspecified => CHECK_AFTER_MAJORITY,
     }
-}
-
-/// A node of release 0.1 has no `Lookup` service, and requires the admin role for unknown methods.
-fn may_lack_lookup(error: &Error) -> bool {
-    matches!(
-        error.kind,
-        ErrorKind::Unsupported | ErrorKind::PermissionDenied
-    )
 }
 
 fn missing_end(missing: &[String]) -> Error {

@@ -94,6 +94,7 @@ pub use sync::{
     ConflictSide, DeviceSync, HubRecordsAfter, Registration, SyncConflict, SyncProgress,
     SyncReport, SyncStatus,
 };
+pub use text::DEFAULT_EMBEDDER;
 #[doc(hidden)]
 pub use text::is_embedder;
 

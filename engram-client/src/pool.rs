@@ -28,7 +28,6 @@ const WINDOW_BYTES: u32 = 4 << 20;
 /// close it: the server is trusted not to flood its client.
 const GIVEN_UP_CALLS_MAX: usize = 1_024;
 
-/// Nodes send errors in the encoding of release 0.1 to a client without a user agent of its own.
 const USER_AGENT: &str = concat!("engram-client/", env!("CARGO_PKG_VERSION"));
 
 pub(crate) struct Pool {

@@ -50,9 +50,7 @@ impl Goals {
                 self.0.entry(partition.id).or_insert(last);
             }
             let is_done = |goal| replicas().all(|it| it.purge_done >= goal);
-            // A node of 0.2 reports the copies of a split only in this way.
-            let has_copy = is_done(last) && space.purging.contains(&partition.id);
-            are_reached &= !has_copy && self.0.get(&partition.id).copied().is_some_and(is_done);
+            are_reached &= self.0.get(&partition.id).copied().is_some_and(is_done);
         }
         are_reached
     }
@@ -91,10 +89,7 @@ impl SpaceClient {
     ) -> Result<(), Error> {
         if awaited.is_none() {
             // It also makes each primary catch up with what was acknowledged.
-            let branches = match self.describe_history().await {
-                Err(error) if error.kind == ErrorKind::Unsupported => Vec::new(),
-                history => history?.branches,
-            };
+            let branches = self.describe_history().await?.branches;
             let names = branches.into_iter().map(|branch| branch.name);
             let names = names.map(|name| in_scope(&name, split_space(&self.name).1));
             let names = names.chain([self.name.clone()]);

@@ -6,18 +6,11 @@ use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::call::{Call, Route, send, send_read};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 use crate::memories::SpaceClient;
 
 fn retrieval(channel: Channel) -> RetrievalClient<Channel> {
     RetrievalClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
-/// Whether a node of release 0.2 has refused a request that its service `Text` can answer. It asks for an admin's
-/// token for any method that it does not know.
-fn falls_back<T>(answer: &Result<T, Error>, options: Option<&v1::SearchOptions>) -> bool {
-    matches!(answer, Err(error) if error.kind == ErrorKind::Unsupported || error.code == "ROLE_TOO_LOW")
-        && options.is_none_or(|it| *it == v1::SearchOptions::default())
 }
 
 impl SpaceClient {
@@ -30,12 +23,7 @@ impl SpaceClient {
         mut request: v1::RetrievalRequest,
     ) -> Result<v1::RetrievalResponse, Error> {
         let call = Call::read("search", Route::Space(&self.name)).large();
-        let mut sent = request.clone();
-        let answer = async { send_read!(self, sent, call, retrieval.search) }.await;
-        match falls_back(&answer, request.options.take().as_ref()) {
-            true => Ok(Box::pin(self.search(request.into())).await?.into()),
-            false => answer,
-        }
+        send_read!(self, request, call, retrieval.search)
     }
 
     /// As [`Self::context`], with options.
@@ -44,15 +32,10 @@ impl SpaceClient {
     /// See [`Self::search`].
     pub async fn retrieve_context(
         &self,
-        request: v1::RetrievalContextRequest,
+        mut request: v1::RetrievalContextRequest,
     ) -> Result<v1::RetrievalContextResponse, Error> {
         let call = Call::read("context", Route::Space(&self.name)).large();
-        let mut sent = request.clone();
-        let answer = async { send_read!(self, sent, call, retrieval.context) }.await;
-        match falls_back(&answer, request.options.as_ref()) && request.tokenizer.is_empty() {
-            true => Ok(Box::pin(self.context(request.into())).await?.into()),
-            false => answer,
-        }
+        send_read!(self, request, call, retrieval.context)
     }
 
     /// Makes two memories versions of one fact: the earlier is valid until the later begins. It is safe to repeat.

@@ -165,41 +165,24 @@ fn range_of(partition: &v1::PartitionLayout) -> SlotRange {
     SlotRange { start, end }
 }
 
-/// The layout as a node before 0.3 tells it.
-pub(crate) fn layout_of(nodes: &[v1::Node], partitions: &[v1::Partition]) -> v1::Layout {
-    let partition = |it: &v1::Partition| v1::PartitionLayout {
-        slot_start: it.slot_start,
-        slot_end: it.slot_end,
-        primary: it.primary,
-        ..Default::default()
-    };
-    let reachable = nodes.iter().filter(|it| !it.client_address.is_empty());
-    v1::Layout {
-        partitions: partitions.iter().map(partition).collect(),
-        addresses: reachable
-            .map(|it| (it.id, it.client_address.clone()))
-            .collect(),
-        ..Default::default()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn node(id: u64) -> v1::Node {
-        v1::Node {
-            id,
-            client_address: format!("n{id}:7400"),
+    fn partition(slots: SlotRange, primary: u64) -> v1::PartitionLayout {
+        v1::PartitionLayout {
+            slot_start: slots.start.into(),
+            slot_end: slots.end.into(),
+            primary,
             ..Default::default()
         }
     }
 
-    fn partition(slots: SlotRange, primary: u64) -> v1::Partition {
-        v1::Partition {
-            slot_start: slots.start.into(),
-            slot_end: slots.end.into(),
-            primary,
+    fn layout_of(nodes: &[u64], partitions: &[v1::PartitionLayout]) -> v1::Layout {
+        let addresses = nodes.iter().map(|id| (*id, format!("n{id}:7400")));
+        v1::Layout {
+            partitions: partitions.to_vec(),
+            addresses: addresses.collect(),
             ..Default::default()
         }
     }
@@ -212,12 +195,12 @@ mod tests {
             Found::Learn
         );
         let slots = SlotRange::split_evenly(3);
-        let partitions: Vec<v1::Partition> = slots
+        let partitions: Vec<v1::PartitionLayout> = slots
             .iter()
             .zip([1, 2, 3])
             .map(|(range, node)| partition(*range, node))
             .collect();
-        routes.learned("s", layout_of(&[node(1), node(2), node(3)], &partitions));
+        routes.learned("s", layout_of(&[1, 2, 3], &partitions));
         for id in ["a", "b", "dog.n.02084071", "{tag}x", "{tag}y"] {
             let slot = HashSlot::of(id);
             let owner = slots
@@ -243,7 +226,7 @@ mod tests {
         for (primaries, expected) in [([2, 2], Some("n2:7400".into())), ([1, 2], None)] {
             let halves = SlotRange::split_evenly(2).into_iter().zip(primaries);
             let halves = Vec::from_iter(halves.map(|(slots, node)| partition(slots, node)));
-            routes.learned("s", layout_of(&[node(1), node(2)], &halves));
+            routes.learned("s", layout_of(&[1, 2], &halves));
             assert_eq!(routes.find("s", None, false), Found::Route(expected));
             assert_eq!(routes.find("s", None, true), Found::Route(None));
         }
@@ -252,7 +235,7 @@ mod tests {
     #[test]
     fn a_partition_without_primary_is_unrouted() {
         let routes = Routes::default();
-        routes.learned("s", layout_of(&[node(1)], &[partition(SlotRange::ALL, 0)]));
+        routes.learned("s", layout_of(&[1], &[partition(SlotRange::ALL, 0)]));
         assert_eq!(
             routes.find("s", Some(HashSlot::of("a")), false),
             Found::Route(None)
@@ -267,7 +250,7 @@ mod tests {
             routes.find("new", Some(HashSlot::of("a")), false),
             Found::Route(None)
         );
-        routes.learned("s", layout_of(&[node(1)], &[partition(SlotRange::ALL, 1)]));
+        routes.learned("s", layout_of(&[1], &[partition(SlotRange::ALL, 1)]));
         routes.not_learned("s");
         assert_eq!(
             routes.find("s", Some(HashSlot::of("a")), false),
@@ -278,7 +261,7 @@ mod tests {
     #[test]
     fn a_stale_map_is_used_until_it_may_be_learned_again() {
         let routes = Routes::default();
-        routes.learned("s", layout_of(&[node(1)], &[partition(SlotRange::ALL, 1)]));
+        routes.learned("s", layout_of(&[1], &[partition(SlotRange::ALL, 1)]));
         routes.stale("s");
         assert_eq!(
             routes.find("s", Some(HashSlot::of("a")), false),
@@ -296,7 +279,7 @@ mod tests {
         let halves = SlotRange::split_evenly(2)
             .into_iter()
             .map(|it| partition(it, 1));
-        let mut layout = layout_of(&[node(1), node(2), node(3)], &Vec::from_iter(halves));
+        let mut layout = layout_of(&[1, 2, 3], &Vec::from_iter(halves));
         for (partition, readers) in layout.partitions.iter_mut().zip([vec![2, 3], vec![2]]) {
             (partition.voters, partition.read_replicas) = (vec![1], readers);
         }

@@ -1,11 +1,11 @@
 //! Answers that arrive in parts: spread, export and backup.
 
-use engram_proto::v1::{self, neighbors_request::Direction};
+use engram_proto::v1;
 use tonic::metadata::AsciiMetadataValue;
 use tonic::{Response, Status, Streaming};
 
 use crate::call::{Call, Route, memories, open_stream, packs};
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 use crate::machine;
 use crate::memories::SpaceClient;
 
@@ -30,8 +30,6 @@ pub struct BackupSnapshot(AsciiMetadataValue);
 pub struct SpreadStream {
     events: Streaming<v1::SpreadEvent>,
     space: SpaceClient,
-    /// The direction that the result must confirm, unless it is out.
-    direction: Option<Direction>,
 }
 
 /// Batches of an export as they arrive.
@@ -62,29 +60,16 @@ impl SpreadStream {
     /// The next event; none after the result.
     ///
     /// # Errors
-    /// See [`Error`]. What arrived before stays valid, except after `UPGRADE_PENDING`: a node of
-    /// release 0.1 has then ignored the direction.
+    /// See [`Error`]. What arrived before stays valid.
     pub async fn next(&mut self) -> Result<Option<v1::SpreadEvent>, Error> {
         let event = next(&mut self.events, &self.space, "spread").await?;
         if let Some(v1::spread_event::Event::Result(result)) =
             event.as_ref().and_then(|event| event.event.as_ref())
         {
-            if self
-                .direction
-                .is_some_and(|asked| asked != result.direction())
-            {
-                let message = "the node runs release 0.1, which spreads only in direction `out`";
-                return Err(upgrade_pending(message));
-            }
             self.space.client.absorb(result.token.as_ref());
         }
         Ok(event)
     }
-}
-
-fn upgrade_pending(message: &str) -> Error {
-    Error::new(ErrorKind::Unsupported, "UPGRADE_PENDING", message)
-        .with_hint("upgrade every node, then run: engram cluster upgrade")
 }
 
 impl ExportStream {
@@ -123,17 +108,6 @@ impl SpaceClient {
     ) -> Result<SpreadStream, Error> {
         request.space.clone_from(&self.name);
         request.token = self.session_for(request.token, request.consistency);
-        let direction = Some(request.direction());
-        let direction = direction.filter(|it| matches!(it, Direction::In | Direction::Both));
-        // A node of release 0.1 would strengthen the wrong associations before its result is refused.
-        if direction.is_some()
-            && request.reinforcement.is_some()
-            && matches!(&*self.client.status().await?.release, "" | "0.1")
-        {
-            return Err(upgrade_pending(
-                "reinforcement in direction `in` or `both` needs release 0.2, and the cluster has not finished its upgrade",
-            ));
-        }
         // What it strengthens counts once, however often it is asked.
         let (call, ticket) = match &request.reinforcement {
             None => (Call::read("spread", Route::Space(&self.name)).large(), None),
@@ -164,7 +138,6 @@ impl SpaceClient {
             .await?;
         Ok(SpreadStream {
             events,
-            direction,
             space: self.clone(),
         })
     }
@@ -193,8 +166,7 @@ impl SpaceClient {
         self.open_export(request, false).await
     }
 
-    /// As [`Self::export`], including the associations whose target does not exist. A 0.1 node
-    /// leaves them out regardless.
+    /// As [`Self::export`], including the associations whose target does not exist.
     ///
     /// # Errors
     /// See [`Error`].
@@ -263,7 +235,7 @@ impl SpaceClient {
         })
     }
 
-    /// `None` for a past state, and before the upgrade to 0.4. `partition` is any of the space: older nodes need one.
+    /// `None` for a past state, and for a pack. `partition` is any of the space.
     #[doc(hidden)]
     pub async fn backup_snapshot(&self, partition: u64) -> Result<Option<BackupSnapshot>, Error> {
         let new = Some(AsciiMetadataValue::from_static(NEW_BACKUP_SNAPSHOT));

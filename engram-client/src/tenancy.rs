@@ -77,7 +77,7 @@ impl Client {
         send!(self, request, call, tenancy.get_quota).await
     }
 
-    /// What the bytes of a space and its branches are made of. Needs every node on 0.3.
+    /// What the bytes of a space and its branches are made of.
     ///
     /// # Errors
     /// See [`Error`].

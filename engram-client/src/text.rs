@@ -8,7 +8,6 @@ use tonic::transport::Channel;
 
 use crate::MESSAGE_BYTES_MAX;
 use crate::call::{Call, Patience, Route, send, send_read};
-use crate::client::Client;
 use crate::error::{Error, ErrorKind, Outcome};
 use crate::memories::SpaceClient;
 use crate::session::Session;
@@ -22,24 +21,14 @@ fn text(channel: Channel) -> TextClient<Channel> {
     TextClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }
 
-impl Client {
-    /// The embedder for a new space: the built-in model, with int8 weights if the whole cluster can run those.
-    ///
-    /// # Errors
-    /// See [`Error`].
-    pub async fn default_embedder(&self) -> Result<&'static str, Error> {
-        Ok(match self.status().await?.release.as_str() {
-            "" | "0.1" | "0.2" => "builtin",
-            _ => "builtin:int8",
-        })
-    }
-}
+/// The embedder for a new space: the built-in model with int8 weights.
+pub const DEFAULT_EMBEDDER: &str = "builtin:int8";
 
 /// Whether a space's embedder is the one that a program asks for. `builtin` was the default, so it accepts today's.
 #[doc(hidden)]
 #[must_use]
 pub fn is_embedder(wanted: &str, actual: &str) -> bool {
-    wanted == actual || (wanted, actual) == ("builtin", "builtin:int8")
+    wanted == actual || (wanted, actual) == ("builtin", DEFAULT_EMBEDDER)
 }
 
 impl SpaceClient {

@@ -113,17 +113,6 @@ async fn a_read_is_repeated_after_a_lost_answer() {
 }
 
 #[tokio::test]
-async fn a_node_that_does_not_stream_answers_in_one_part() {
-    let (fake, space) = serve(vec![("query", lost())]).await;
-    let mut stream = space.query_stream("RETURN 1").await.unwrap();
-    assert!(stream.next().await.unwrap().is_some());
-    assert_eq!(stream.next().await, Ok(None));
-    let error = space.query_stream("CREATE ()").await.unwrap_err();
-    assert_eq!((error.outcome, error.retryable), (Outcome::Unknown, false));
-    assert_eq!(fake.calls(), "read query");
-}
-
-#[tokio::test]
 async fn a_write_is_repeated_only_if_it_was_not_applied() {
     let (fake, space) = serve(vec![("query", conflict()), ("query", lost())]).await;
     let error = space.query("CREATE ()").await.unwrap_err();

@@ -304,21 +304,6 @@ async fn a_repeated_spread_strengthens_under_one_request_id() {
 }
 
 #[tokio::test]
-async fn the_result_of_a_node_that_ignores_the_direction_is_refused() {
-    use v1::neighbors_request::Direction;
-    let space = client(&[serve(Fake::default()).await]).space("s");
-    let towards = |direction: Direction| v1::SpreadRequest {
-        direction: direction.into(),
-        ..Default::default()
-    };
-    space.spread(towards(Direction::Out)).await.expect("out");
-    for direction in [Direction::In, Direction::Both] {
-        let error = space.spread(towards(direction)).await.expect_err("ignored");
-        assert_eq!(error.code, "UPGRADE_PENDING");
-    }
-}
-
-#[tokio::test]
 async fn a_refusal_is_final_and_typed() {
     let fake = Fake::default();
     let refusal = status(

@@ -145,7 +145,7 @@ describe("faults", { concurrency: true }, () => {
     relay.fail("Tickets/Issue", loseAnswer, answerWith(502, {}, ""));
     await space.query("CREATE ()");
     relay.fail("Tickets/Issue", refuse(404, { code: "UNKNOWN_PATH" }));
-    await refused(space.query("CREATE ()"), "UPGRADE_PENDING");
+    await refused(space.query("CREATE ()"), "UNKNOWN_PATH");
     relay.fail("Tickets/Issue", ...range(10).map(() => silence));
     await refused(space.with({ timeout: 300 }).query("CREATE ()"), "DEADLINE_EXCEEDED");
     relay.taken();

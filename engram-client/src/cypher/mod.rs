@@ -118,13 +118,7 @@ impl SpaceClient {
     /// See [`Error`].
     pub async fn duplicates(&self) -> Result<Vec<String>, Error> {
         let asked = self.query(Query::new(DUPLICATES_STATEMENT).read_only());
-        let rows = match Box::pin(asked).await {
-            // An older release has no constraints.
-            Err(error) if matches!(error.code.as_str(), "UNIMPLEMENTED" | "UPGRADE_PENDING") => {
-                Vec::new()
-            }
-            answer => answer?.rows,
-        };
+        let rows = Box::pin(asked).await?.rows;
         let values = rows.iter().flat_map(|row| &row.values).map(plain_json);
         Ok(Vec::from_iter(
             values.filter_map(|it| it.as_str().map(str::to_owned)),

@@ -1,14 +1,12 @@
 //! Results that arrive in parts.
 
-use std::time::Duration;
-
 use engram_proto::v1;
 use engram_proto::v1::cypher_streams_client::CypherStreamsClient;
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::{Query, Transaction, cypher, final_if_unknown, late_if_expired, may_write};
+use super::{Query, Transaction, final_if_unknown, late_if_expired, may_write};
 use crate::call::{Call, Route};
 use crate::error::{Error, Outcome};
 use crate::memories::SpaceClient;
@@ -32,52 +30,30 @@ pub struct QueryStream {
 #[derive(Debug)]
 pub(super) struct Opened {
     address: String,
-    /// The only message, from a node that does not stream.
-    whole: Option<v1::QueryResponse>,
     messages: Option<Streaming<v1::QueryResponse>>,
     _connection: (Channel, Option<OwnedSemaphorePermit>),
 }
 
-/// One attempt, whose statement may work for the time `limit`.
+/// One attempt.
 pub(super) async fn open(
     client: &Client,
     target: &Target,
     request: Request<v1::QueryRequest>,
-    limit: Duration,
 ) -> Result<Response<Opened>, Status> {
-    let (message, connection) = (
-        request.get_ref().clone(),
-        client.inner.pool.for_stream(target),
-    );
+    let connection = client.inner.pool.for_stream(target);
     let streams = CypherStreamsClient::new(connection.0.clone());
     let mut streams = streams.max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let (whole, messages) = match Box::pin(streams.stream_query(request)).await {
-        Ok(messages) => (None, Some(messages.into_inner())),
-        Err(status) if is_unknown_method(&status) => {
-            let mut unary = cypher(target.channel.clone());
-            let answer = unary.query(client.inner.envelope(message, limit));
-            (Some(Box::pin(answer).await?.into_inner()), None)
-        }
-        Err(status) => return Err(status),
-    };
+    let messages = Box::pin(streams.stream_query(request)).await?;
     Ok(Response::new(Opened {
         address: target.address.clone(),
-        whole,
-        messages,
+        messages: Some(messages.into_inner()),
         _connection: connection,
     }))
 }
 
-/// A node before release 0.4 reserves the methods that it does not know for admins.
-fn is_unknown_method(status: &Status) -> bool {
-    let code = engram_proto::errors::detail(status).map(|it| it.code);
-    status.code() == tonic::Code::Unimplemented
-        || code.as_deref() == Some("ROLE_TOO_LOW") && status.message().contains("needs admin")
-}
-
 impl SpaceClient {
     /// As [`Self::query`], for a result of any size. The deadline limits the node's work for each part, and not
-    /// the whole stream. A node before release 0.4 answers with one part of up to 16 MiB.
+    /// the whole stream.
     ///
     /// # Errors
     /// As [`Self::query`]. The call is repeated only until the first part has arrived.
@@ -93,7 +69,7 @@ impl SpaceClient {
         let client = &(self.client).with_deadline(self.client.settings.query_deadline);
         let opened = client.attempts(call, |target, limit, _| {
             let request = client.inner.envelope(request.clone(), limit);
-            async move { Ok(open(client, &target, request, limit).await?.into_inner()) }
+            async move { Ok(open(client, &target, request).await?.into_inner()) }
         });
         let opened = Box::pin(opened).await;
         let opened = opened.map_err(|it| late_if_expired(final_if_unknown(it)))?;
@@ -150,7 +126,7 @@ impl QueryStream {
 
     async fn receive(&mut self) -> Result<Option<v1::QueryResponse>, Error> {
         let Some(messages) = &mut self.opened.messages else {
-            return Ok(self.opened.whole.take());
+            return Ok(None);
         };
         let limit = self.space.client.settings.query_deadline;
         match machine::within(limit, messages.message()).await {

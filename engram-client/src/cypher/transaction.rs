@@ -154,7 +154,7 @@ impl Transaction {
             &home.space.client,
             home.space.client.settings.query_deadline,
         );
-        let send = |_, request| stream::open(client, &home.target, request, limit);
+        let send = |_, request| stream::open(client, &home.target, request);
         match home.call("query", request, limit, send).await {
             Ok(opened) => Ok(QueryStream::new(
                 opened,

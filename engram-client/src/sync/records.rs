@@ -33,7 +33,7 @@ impl SpaceClient {
     /// their order, after the memories and associations. Safe to repeat.
     ///
     /// # Errors
-    /// See [`Error`]; among them `UPGRADE_PENDING`.
+    /// See [`Error`].
     pub async fn restore_hub_records(&self, page: &[u8]) -> Result<u64, Error> {
         let records: SyncRecords = decode_record(page).map_err(|error| {
             let message = format!("the records of sync are not of this release: {error}");

@@ -125,11 +125,7 @@ impl Comparison<'_> {
         });
         let read = HubRead::Horizon(pulled.max().unwrap_or(0));
         let call = (link.device, &self.linked.model, read);
-        let kept: Tick = match self.hub.exchange(Method::Pull, &call).await {
-            // Release 0.2 does not know the question.
-            Err(error) if error.kind == ErrorKind::Invalid => 0,
-            answer => answer?,
-        };
+        let kept: Tick = self.hub.exchange(Method::Pull, &call).await?;
         let seen = seen.unwrap_or(0);
         Ok((kept.max(seen), seen))
     }

@@ -80,7 +80,7 @@ pub(super) fn failure(error: &OpenError, path: &Path) -> Failure {
         OpenError::Busy { .. } => (
             Exit::Unavailable,
             "DIRECTORY_BUSY",
-            "a longer --deadline; a node of release 0.1 is reached with --endpoint".to_owned(),
+            "a longer --deadline".to_owned(),
         ),
         OpenError::Pack { .. } => (Exit::Refused, "PACK_UNREADABLE", String::new()),
         _ => return Failure::usage(error.to_string(), ""),

@@ -22,10 +22,10 @@ pub use engram_server::commands::{cert, token};
 
 use self::failure::{EXIT_CODES, Exit, Failure};
 use self::output::Output;
-use crate::demo::{self, DemoArgs};
 use engram_cluster::config::StartArgs;
 use engram_cluster::os;
 use engram_cluster::seams::Seams;
+use engram_demo::{self as demo, DemoArgs};
 
 /// A distributed, replicated memory graph.
 #[derive(Debug, Parser)]

@@ -35,7 +35,7 @@ from engram_graph._operations.tenancy import Tenancy
 from engram_graph._operations.text import Text
 from engram_graph._proto import engram_pb2 as pb
 from engram_graph._proto.scaling_pb2 import GetLayoutRequest
-from engram_graph.errors import AlreadyExistsError, NotFoundError, UnsupportedError, invalid
+from engram_graph.errors import AlreadyExistsError, NotFoundError, invalid
 from engram_graph.types import SpaceInfo, SpaceSettings
 
 MODEL_SECONDS = 1800
@@ -43,7 +43,6 @@ MODEL_SECONDS = 1800
 
 _CREATE = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE)
 _CREATE_WITH_MODEL = Rpc("Spaces/CreateSpace", pb.Space, Safety.REPEATABLE, 1.0)
-_STATUS = Rpc("Cluster/Status", pb.StatusResponse, Safety.READ)
 _LIST = Rpc("Spaces/ListSpaces", pb.ListSpacesResponse, Safety.READ)
 
 
@@ -104,18 +103,14 @@ class AsyncDatabase(Files, Tenancy):
         return space
 
     async def _splits_automatically(self, name: str) -> bool:
-        try:
-            layout = await self._client.call(LAYOUT, GetLayoutRequest(space=name), self._timeout)
-        except UnsupportedError:
-            return False
+        layout = await self._client.call(LAYOUT, GetLayoutRequest(space=name), self._timeout)
         return layout.split_bytes > 0
 
     async def _create(self, name: str, settings: SpaceSettings) -> None:
         is_for_text = "dimension" not in settings
         embedder = settings.get("embedder")
         if is_for_text and "embedder" not in settings:
-            release = (await self._client.call(_STATUS, pb.StatusRequest(), self._timeout)).release
-            embedder = "builtin" if release in ("", "0.1", "0.2") else "builtin:int8"
+            embedder = "builtin:int8"
         request = pb.CreateSpaceRequest(
             name=name,
             if_not_exists=True,

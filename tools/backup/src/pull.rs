@@ -17,7 +17,6 @@ use v1::back_up_event::Event;
 use super::{ChunkEntry, ChunkHash, Chunks, PartitionEntry, RepositoryError};
 use engram_seams::Seams;
 use engram_types::limits::KNOWN_CHUNKS_MAX;
-use engram_types::model::Release;
 
 /// How often the stream of one partition may break without having brought a chunk.
 const BARREN_STREAMS_MAX: u32 = 5;
@@ -134,35 +133,15 @@ impl Pull {
         self.client.nodes().await.unwrap_or_default()
     }
 
-    /// Takes a snapshot and pulls it. A cluster has none before its upgrade to 0.4, which may happen meanwhile.
+    /// Takes a snapshot and pulls it.
     async fn one_moment(
         &self,
         (space, model): (&str, Option<&str>),
         partitions: &mut [(u64, Known)],
         parallel: usize,
     ) -> Result<Vec<PartitionEntry>, PullError> {
-        let (client, any) = (
-            self.client.space(space),
-            partitions.first().map_or(0, |it| it.0),
-        );
-        let mut snapshot = client.backup_snapshot(any).await?;
-        if snapshot.is_none() {
-            let entries = self
-                .all_at((space, model, None), partitions, parallel)
-                .await?;
-            // An older node would open a view in vain.
-            let nodes = self.nodes().await;
-            if nodes
-                .iter()
-                .all(|it| Release::of(&it.version) >= Some(Release::FOURTH))
-            {
-                snapshot = client.backup_snapshot(any).await?;
-            }
-            if snapshot.is_none() {
-                return Ok(entries);
-            }
-            self.void(entries.iter());
-        }
+        let any = partitions.first().map_or(0, |it| it.0);
+        let snapshot = self.client.space(space).backup_snapshot(any).await?;
         self.all_at((space, model, snapshot.as_ref()), partitions, parallel)
             .await
     }
@@ -268,7 +247,7 @@ impl Pull {
         while let Some(event) = stream.next().await? {
             match event.event {
                 Some(Event::Begun(begun)) => {
-                    // A node of release 0.1 names no model.
+                    // A pack names no model.
                     let named = begun.embedding_model.as_str();
                     if !named.is_empty() && model.is_some_and(|model| model != named) {
                         return Err(PullError::Unfit(

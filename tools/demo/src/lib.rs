@@ -20,7 +20,6 @@ use clap::Args;
 use self::tour::Tour;
 use crate::harness::processes::{Fate, LocalCluster, ProcessError};
 use crate::harness::wait::Late;
-pub use crate::harness::{ledger, processes, wait}; // The paths of 0.1.
 use engram_cli::failure::{Exit, Failure};
 use engram_cli::output::{hex, line, note};
 use engram_cli::text::shell_word;

@@ -35,7 +35,7 @@ impl Setup {
                 let embedder = options
                     .embedder
                     .as_deref()
-                    .unwrap_or(client.default_embedder().await?);
+                    .unwrap_or(engram_client::DEFAULT_EMBEDDER);
                 create(client, name, embedder).await?
             }
         };

@@ -26,10 +26,6 @@ export async function getTicket(
     });
   } catch (error) {
     if (!(error instanceof EngramError)) throw error;
-    if (error.code === "UNKNOWN_PATH") {
-      const message = `${endpoint} issues no tickets, so a write could be applied twice`;
-      throw new EngramError("UPGRADE_PENDING", message, { hint: "upgrade the node to 0.4", cause: error });
-    }
     error.outcome = "not_applied";
     throw error;
   } finally {

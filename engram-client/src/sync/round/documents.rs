@@ -49,11 +49,7 @@ pub(in crate::sync) async fn settle(
         let (policy, after) = (Policy::default(), None);
         let call = (SyncCommand::Resolve { policy, after }, part);
         let answer: (Vec<MemoryHash>, Vec<String>) =
-            match space.exchange(Method::WriteDevice, &call).await {
-                // Release 0.2 does not know the call.
-                Err(error) if error.kind == ErrorKind::Invalid => continue,
-                answer => answer?,
-            };
+            space.exchange(Method::WriteDevice, &call).await?;
         open.extend(answer.0);
         incomplete.extend(answer.1);
     }

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use engram_types::derivation::Derivation;
-use engram_types::device_sync::{Fetch, HubRead, MemoryState, Pending, Sourced, Ticks};
+use engram_types::device_sync::{HubRead, MemoryState, Pending, Sourced, Ticks};
 use engram_types::model::{MemoryHash, MemoryId};
 
 use super::{Answered, Method, Round, Scope};
@@ -143,26 +143,8 @@ impl Round<'_> {
         for part in memories.chunks(MEMORIES_PER_CALL) {
             let read = HubRead::Purges(part.to_vec());
             let call = (self.linked.link.device, &self.linked.model, read);
-            let answer: Result<Vec<(MemoryHash, u64)>, _> =
-                self.hub.exchange(Method::Pull, &call).await;
-            if let Ok(found) = answer {
-                times.extend(found);
-                continue;
-            }
-            // A hub of 0.2 tells only with the whole memories. Any other failure recurs here.
-            let mut fetch = Fetch {
-                memories: part.to_vec(),
-                ..Fetch::default()
-            };
-            while !fetch.is_empty() {
-                let (page, ..) = self.read_hub(HubRead::Fetch(fetch)).await?;
-                times.extend(
-                    page.memories
-                        .iter()
-                        .map(|it| (it.hash, it.version.purged_millis)),
-                );
-                fetch = page.rest;
-            }
+            let found: Vec<(MemoryHash, u64)> = self.hub.exchange(Method::Pull, &call).await?;
+            times.extend(found);
         }
         Ok(times)
     }

@@ -24,7 +24,7 @@ CONNECTIONS_MAX = 8
 """To one node. The statements of further threads share gRPC's connection."""
 CONNECT_SECONDS = 1.0
 AVOIDED_SECONDS = 60.0
-"""After a connection has failed to open, as it does to a proxy or to a node of an older release."""
+"""After a connection has failed to open, as it does to a proxy."""
 IDLE_SECONDS = 30.0
 """A connection is not used after this, because a firewall may have forgotten it."""
 SILENCE_SECONDS = 20.0

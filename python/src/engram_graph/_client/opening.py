@@ -16,7 +16,7 @@ from engram_graph._client.client import Client, Rpc, Safety
 from engram_graph._client.local import LocalNode
 from engram_graph._client.transport import ChannelSettings, Transport
 from engram_graph._proto import engram_pb2 as pb
-from engram_graph.errors import InvalidError, UnsupportedError, invalid
+from engram_graph.errors import InvalidError, invalid
 
 Target = str | os.PathLike[str] | Sequence[str]
 
@@ -112,11 +112,6 @@ def _clean_up(transport: Transport, local: LocalNode, owner: int) -> None:
 
 async def _node_addresses(client: Client, timeout: float) -> list[str]:
     nodes = (await client.call(_LIST_NODES, pb.ListNodesRequest(), timeout)).nodes
-    for node in nodes:
-        # Such a node would ignore the properties of a write, and report success.
-        if node.version.startswith("0.1.") and node.liveness != pb.Node.LIVENESS_DEAD:
-            message = f"node {node.id} runs release {node.version}, and this client needs 0.2"
-            raise UnsupportedError("UPGRADE_PENDING", message, hint="upgrade every node")
     return [node.client_address for node in nodes]
 
 

@@ -103,12 +103,8 @@ class AsyncTransaction:
                 self._ended_by = error
                 raise
         request.space, request.transaction = self._request.space, self._request.transaction
-
-        def whole() -> Awaitable[pb.QueryResponse]:
-            return self._client.call_at(self._address, _READ, request, self._query_timeout)
-
         try:
-            async with aclosing(_records_of(self._client, self._parts(request), whole)) as records:
+            async with aclosing(_records_of(self._client, self._parts(request))) as records:
                 async for record in records:
                     yield record
         except EngramError as error:
@@ -237,9 +233,7 @@ class Cypher(SpaceBase):
             if self._consistency == engram_pb2.CONSISTENCY_SESSION:
                 self._client.session.fill(request.token)
             parts = self._read_stream(_STREAM, request, self._query_timeout)
-            records = _records_of(
-                self._client, parts, lambda: self._client.call(_READ, request, self._query_timeout)
-            )
+            records = _records_of(self._client, parts)
         async with aclosing(records):
             async for record in records:
                 yield record
@@ -308,30 +302,17 @@ def _result_of(answer: pb.QueryResponse) -> QueryResult:
 
 
 async def _records_of(
-    client: Client,
-    parts: AsyncGenerator[bytes, None],
-    whole: Callable[[], Awaitable[pb.QueryResponse]],
+    client: Client, parts: AsyncGenerator[bytes, None]
 ) -> AsyncGenerator[Record, None]:
-    """`whole` gets the result from a node before release 0.4, which does not stream."""
     columns: list[str] = []
-    try:
-        async with aclosing(parts):
-            async for raw in parts:
-                part = pb.QueryResponse.FromString(raw)
-                client.session.merge(part.token)
-                result = _result_of(part)
-                result.columns = columns = columns or result.columns
-                for record in result:
-                    yield record
-    except EngramError as error:
-        # Such a node reserves the methods that it does not know for admins.
-        is_reserved = error.code == "ROLE_TOO_LOW" and "needs admin" in str(error)
-        if columns or not (is_reserved or error.code == "UNIMPLEMENTED"):
-            raise
-    else:
-        return
-    for record in _result_of(await whole()):
-        yield record
+    async with aclosing(parts):
+        async for raw in parts:
+            part = pb.QueryResponse.FromString(raw)
+            client.session.merge(part.token)
+            result = _result_of(part)
+            result.columns = columns = columns or result.columns
+            for record in result:
+                yield record
 
 
 def _final_if_unknown(error: EngramError) -> EngramError:

@@ -5,7 +5,7 @@ import time
 from engram_graph._operations.base import DESCRIBE_SPACE, checked_timeout
 from engram_graph._operations.history import History
 from engram_graph._proto import engram_pb2 as pb
-from engram_graph.errors import NotFoundError, UnavailableError, UnsupportedError
+from engram_graph.errors import NotFoundError, UnavailableError
 
 _PAUSE_FIRST_SECONDS = 0.05
 _PAUSE_MAX_SECONDS = 1.0
@@ -22,9 +22,7 @@ def _are_reached(goals: _Goals, space: pb.DescribeSpaceResponse) -> bool:
         done = min((it.purge_done for it in replicas), default=0)
         if any(it.node == partition.primary and it.reachable and not it.stopped for it in replicas):
             goals.setdefault(partition.id, last)
-        # A node of 0.2 reports the copies of a split only in this way.
-        has_copy = done >= last and partition.id in space.purging
-        if has_copy or partition.id not in goals or done < goals[partition.id]:
+        if partition.id not in goals or done < goals[partition.id]:
             are_reached = False
     return are_reached
 
@@ -57,10 +55,7 @@ class Purges(History):
 
     async def _family(self) -> list[str]:
         # It also makes each primary catch up with what was acknowledged.
-        try:
-            branches = (await self.describe_history()).branches
-        except UnsupportedError:
-            branches = []
+        branches = (await self.describe_history()).branches
         return [self.name, *(self._beside(branch.name).name for branch in branches)]
 
     async def _has_purged(self, name: str, goals: _Goals) -> bool:

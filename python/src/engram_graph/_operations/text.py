@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, Literal
 
-from engram_graph._client.client import R, Rpc, Safety
+from engram_graph._client.client import Rpc, Safety
 from engram_graph._client.status import protocol_error
 from engram_graph._convert import (
     enum_name,
@@ -23,7 +23,7 @@ from engram_graph._operations.progress import progress_bar
 from engram_graph._proto import retrieval_pb2 as retrieval
 from engram_graph._proto import text_pb2 as pb
 from engram_graph.conversations import Time
-from engram_graph.errors import EngramError, Outcome, UnavailableError, UnsupportedError, invalid
+from engram_graph.errors import EngramError, Outcome, UnavailableError, invalid
 from engram_graph.filters import expression
 from engram_graph.types import (
     Added,
@@ -50,9 +50,6 @@ _POLL_SECONDS = 0.2
 _ADD = Rpc("Text/Add", pb.AddResponse, Safety.REPEATABLE, 1.0)
 _SEARCH = Rpc("Retrieval/Search", retrieval.RetrievalResponse, Safety.READ, 0.5)
 _CONTEXT = Rpc("Retrieval/Context", retrieval.RetrievalContextResponse, Safety.READ, 0.5)
-# For a node of release 0.2. The fields that it knows have the same numbers in both services.
-_PLAIN_SEARCH = Rpc("Text/Search", retrieval.RetrievalResponse, Safety.READ, 0.5)
-_PLAIN_CONTEXT = Rpc("Text/Context", retrieval.RetrievalContextResponse, Safety.READ, 0.5)
 _INDEX_KEYWORDS = Rpc("Text/IndexKeywords", pb.IndexKeywordsResponse, Safety.REPEATABLE, 0.5)
 _REEMBED = Rpc("Text/Reembed", pb.ReembedResponse, Safety.REPEATABLE, 1.0)
 
@@ -179,7 +176,7 @@ class Text(SpaceBase):
         _put_options(
             request.options, (valid_at, since, until, now), half_life, min_relevance, rerank
         )
-        return [_hit_of(hit) for hit in (await self._ask(_SEARCH, _PLAIN_SEARCH, request)).hits]
+        return [_hit_of(hit) for hit in (await self._read(_SEARCH, request)).hits]
 
     async def context(
         self,
@@ -212,20 +209,9 @@ class Text(SpaceBase):
         _put_question(request, query, filter, mode, vector)
         if embedding_model:
             request.options.embedding_model = embedding_model
-        answer = await self._ask(_CONTEXT, _PLAIN_CONTEXT, request)
+        answer = await self._read(_CONTEXT, request)
         passages = [Passage(it.id, it.score, it.truncated) for it in answer.passages]
         return Context(answer.text, answer.tokens, passages)
-
-    async def _ask(self, rpc: Rpc[R], plain: Rpc[R], request: Any) -> R:
-        try:
-            return await self._read(rpc, request)
-        except EngramError as error:
-            # Release 0.2 asks for an admin's token for any method that it does not know.
-            is_old_node = isinstance(error, UnsupportedError) or error.code == "ROLE_TOO_LOW"
-            if not is_old_node or request.options.ByteSize() or getattr(request, "tokenizer", ""):
-                raise
-        request.ClearField("options")
-        return await self._read(plain, request)
 
     async def index_keywords(self) -> None:
         """Gives the space a keyword index, and waits until it is complete."""

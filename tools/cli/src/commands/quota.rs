@@ -76,7 +76,6 @@ pub(crate) async fn run(args: &QuotaArgs, client_args: &ClientArgs) -> Result<Ex
     let measured = measured.filter(|_| !args.each_scope);
     let limit = |number: u64| (number > 0).then_some(number);
     let memories = (measured.map(|it| it.used_memories), limit(quota.memories));
-    // Nodes before 0.3 do not tell the parts.
     let parts = match measured {
         Some(_) if scope.is_none() => client.usage(&args.space).await.unwrap_or_default(),
         _ => Vec::new(),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use engram_client::{Error, SpaceClient, types as v1};
+use engram_client::types as v1;
 use engram_seams::Seams;
 use serde_json::{Value, json};
 
@@ -55,14 +55,6 @@ pub async fn run(args: &ReindexArgs, client: &ClientArgs, seams: &Seams) -> Resu
     let text = || format!("{}: {}", escape(&args.space), index_text(&index));
     client.output.print(&index_json(&index), text)?;
     Ok(Exit::Ok)
-}
-
-/// `None` from a node of a release that has no switch of codes.
-pub(super) async fn describe(space: &SpaceClient) -> Result<Option<v1::IndexDescription>, Error> {
-    match space.describe_index().await {
-        Err(error) if error.code == "UNIMPLEMENTED" => Ok(None),
-        described => described.map(Some),
-    }
 }
 
 fn codes_name(index: &v1::IndexDescription) -> String {

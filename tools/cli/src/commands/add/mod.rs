@@ -292,9 +292,7 @@ async fn prepare_space(
         Err(error) if error.kind == ErrorKind::NotFound => {
             let request = v1::CreateSpaceRequest {
                 name: split_space(&args.space).0.to_owned(),
-                embedder: wanted
-                    .unwrap_or(client.default_embedder().await?)
-                    .to_owned(),
+                embedder: wanted.unwrap_or(engram_client::DEFAULT_EMBEDDER).to_owned(),
                 keywords: true,
                 partitions: 1,
                 if_not_exists: true,
@@ -325,7 +323,7 @@ async fn prepare_space(
         }
         None if embedder.is_empty() => summary.warnings.push(format!(
             "space {name} has no embedder, so these documents are found by keywords and links only; to change that: {}",
-            reembed(client.default_embedder().await?)
+            reembed(engram_client::DEFAULT_EMBEDDER)
         )),
         _ => {}
     }

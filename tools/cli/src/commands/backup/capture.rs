@@ -23,7 +23,6 @@ const MERGED_ROUNDS_MAX: u32 = 4;
 
 pub struct Capture<'a> {
     pub pull: &'a Pull,
-    pub release: &'a str,
     pub parallel: usize,
     /// No spaces were chosen, so one that is dropped meanwhile is left out.
     pub is_whole: bool,
@@ -39,7 +38,7 @@ impl Capture<'_> {
     /// `None` if the space is left out.
     pub async fn describe(&self, name: &str) -> Result<Option<Source>, Failure> {
         for _ in 1..DESCRIPTIONS_MAX {
-            match Source::describe(&self.pull.client, name, self.release).await {
+            match Source::describe(&self.pull.client, name).await {
                 Ok(source) => return Ok(Some(source)),
                 Err(PullError::Client(error))
                     if !matches!(error.kind, ErrorKind::NotFound | ErrorKind::Invalid) =>
@@ -49,7 +48,7 @@ impl Capture<'_> {
                 Err(_) => self.pull.seams.clock.sleep(DESCRIPTION_PAUSE).await,
             }
         }
-        let described = Source::describe(&self.pull.client, name, self.release).await;
+        let described = Source::describe(&self.pull.client, name).await;
         if described.is_err() && self.is_whole {
             let spaces = self.pull.client.list_spaces().await?;
             if spaces.iter().all(|it| it.name != name) {
@@ -134,8 +133,7 @@ impl Capture<'_> {
     /// slices of earlier rounds, which are of another moment.
     async fn newest(&self, source: &Source, pulled: &mut Pulled) -> Result<Newest, PullError> {
         let slices = Vec::from_iter((0..source.width()).map(|index| source.slice(index)));
-        let has_snapshots = !matches!(self.release, "" | "0.1" | "0.2" | "0.3");
-        if !has_snapshots || slices.len() == 1 || slices.iter().all(|it| pulled.contains_key(it)) {
+        if slices.len() == 1 || slices.iter().all(|it| pulled.contains_key(it)) {
             return Ok(Newest::new());
         }
         let earlier = self.earlier.and_then(|it| it.space(source.name()));

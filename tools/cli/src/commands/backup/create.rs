@@ -95,7 +95,6 @@ pub async fn run(
     };
     let capture = Capture {
         pull: &pull,
-        release: &status.release,
         parallel: usize::from(args.parallel),
         is_whole: args.spaces.is_empty(),
         earlier: earlier.as_ref().and_then(Stored::manifest),

@@ -75,7 +75,7 @@ impl State {
 
 impl Source {
     /// `name` is a space with all its tags and branches, or else one branch or one past state.
-    pub async fn describe(client: &Client, name: &str, release: &str) -> Result<Self, PullError> {
+    pub async fn describe(client: &Client, name: &str) -> Result<Self, PullError> {
         let line = name.split_once(':').map_or(name, |(line, _)| line);
         let root = line.split_once('@').map_or(line, |(root, _)| root);
         let described = client.describe_space(line).await?;
@@ -89,7 +89,7 @@ impl Source {
         }
         let has_history = name == root && space.history_millis != 0;
         let mut source = Self {
-            entry: space_entry(name, space, release),
+            entry: space_entry(name, space),
             states: vec![State {
                 name: StateName::Newest { branch: None },
                 revision: name.to_owned(),
@@ -350,12 +350,9 @@ fn partition_ids(space: &v1::DescribeSpaceResponse) -> Vec<u64> {
     partitions.iter().map(|partition| partition.id).collect()
 }
 
-fn space_entry(name: &str, space: v1::Space, release: &str) -> SpaceEntry {
+fn space_entry(name: &str, space: v1::Space) -> SpaceEntry {
     let law = space.decay.as_ref().and_then(|decay| decay.law);
-    let is_default = match release {
-        "" | "0.1" => space.history_millis == 0,
-        _ => space.history_millis == RETENTION_DEFAULT_MILLIS,
-    };
+    let is_default = space.history_millis == RETENTION_DEFAULT_MILLIS;
     SpaceEntry {
         metric: metric_name(space.metric()).to_owned(),
         quantization: quantization_name(space.quantization()).to_owned(),

@@ -97,20 +97,12 @@ async fn look(
     }));
     warnings.extend(spaces.iter().flat_map(unfinished_restores));
     found.extend(reasons(&status, &nodes, &partitions, &spaces, moves.len()));
-    let full = match client.full_nodes().await {
-        // A node before 0.3 keeps no reserve.
-        Err(error) if error.kind == engram_client::ErrorKind::Unsupported => Vec::new(),
-        full => full?,
-    };
+    let full = client.full_nodes().await?;
     found.extend(
         full.iter()
             .map(|node| format!("the disk of node {node} is full")),
     );
-    let locks = match client.overdue_locks().await {
-        // A node before 0.4 has no locks.
-        Err(error) if error.kind == engram_client::ErrorKind::Unsupported => Vec::new(),
-        locks => locks?,
-    };
+    let locks = client.overdue_locks().await?;
     found.extend(locks.iter().map(overdue_lock));
     Ok((found, warnings))
 }

@@ -1,7 +1,7 @@
 //! `engram verify`: the digests of every replica of a space, compared.
 
 use clap::Args;
-use engram_client::{ErrorKind, types as v1};
+use engram_client::types as v1;
 use serde_json::{Value, json};
 
 use crate::context::ClientArgs;
@@ -23,8 +23,6 @@ pub async fn verify(args: &VerifyArgs, client_args: &ClientArgs) -> Result<Exit,
     let answer = client.verify(&args.space, args.deep).await?;
     let branches = match client.space(&args.space).describe_history().await {
         Ok(history) => history.branches,
-        // A node of release 0.1.
-        Err(error) if error.kind == ErrorKind::Unsupported => Vec::new(),
         Err(error) if answer.equal => return Err(error.into()),
         Err(error) => {
             let message = format!("branches were not verified: {error}");

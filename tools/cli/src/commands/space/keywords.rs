@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
-use engram_types::model::Release;
 use serde_json::json;
 
 use crate::commands::cluster::watch::WaitArgs;
@@ -29,13 +28,6 @@ pub(crate) async fn alter(
     let pending = build(space, limit, seams).await?;
     if pending > 0 && !wait.no_wait {
         return Err(unfinished(space, "--wait-limit has passed", pending));
-    }
-    let release = client.status().await.ok();
-    let release = release.and_then(|status| Release::of(&status.release));
-    if release.is_some_and(|release| release < Release::THIRD) {
-        client_args.output.warn(
-            "the index has version 1 of the analyser; for version 2, run engram cluster upgrade and then this command again",
-        );
     }
     let value = json!({ "space": name, "keywords": true, "pending": pending });
     client_args.output.print(&value, || match pending {

@@ -322,7 +322,7 @@ pub(super) async fn run_parsed(
 
 /// A request to create a space cannot tell full precision from the default.
 async fn use_full_precision(space: &SpaceClient) -> Result<(), Failure> {
-    if (reindex::describe(space).await?).is_some_and(|it| it.codes() == v1::Codes::Int4) {
+    if space.describe_index().await?.codes() == v1::Codes::Int4 {
         space.set_codes(v1::Codes::F32).await?;
     }
     Ok(())
@@ -478,7 +478,7 @@ async fn describe(client: &Client, args: &ClientArgs, name: &str) -> Result<(), 
     let codes =
         match answer.confirmed && space.dimension > 0 && answer.partitions.iter().all(has_majority)
         {
-            true => reindex::describe(&client.space(name)).await.ok().flatten(),
+            true => client.space(name).describe_index().await.ok(),
             false => None,
         };
     let layout = match answer.confirmed {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use clap::{Arg, ArgMatches};
-use engram_client::{Client, ErrorKind, SpaceClient, types as v1};
+use engram_client::{Client, SpaceClient, types as v1};
 use engram_seams::Seams;
 use serde_json::{Value, json};
 
@@ -103,10 +103,8 @@ async fn usable(client: &Client, layout: &v1::Layout) -> Result<Vec<u64>, Failur
 
 /// `None` unless the space has one of the settings.
 pub(super) async fn describe(space: &SpaceClient) -> Result<Option<v1::Layout>, Failure> {
-    match space.layout().await {
-        Err(error) if error.kind == ErrorKind::Unsupported => Ok(None),
-        layout => Ok(Some(layout?).filter(|it| it.read_replicas > 0 || it.split_bytes > 0)),
-    }
+    let layout = space.layout().await?;
+    Ok((layout.read_replicas > 0 || layout.split_bytes > 0).then_some(layout))
 }
 
 pub(super) fn to_json(layout: &v1::Layout) -> Value {

@@ -301,7 +301,6 @@ impl Bases {
         };
         let capture = Capture {
             pull: &pull,
-            release: &status.release,
             parallel: usize::from(self.args.parallel),
             is_whole: true,
             earlier: earlier.as_ref().and_then(Stored::manifest),

@@ -14,8 +14,6 @@ pub use self::parts::{Parts, part_args};
 pub use self::restore::{Selection, keep_ids, restore_lines, restore_tenancy};
 pub use self::save::{save, save_lines, save_tenancy, settings_of};
 
-const OLDER_CLUSTER: &str = "the cluster runs an older release, or has not finished its upgrade";
-
 /// The answer, or else why this caller cannot get it from this cluster.
 pub fn unless_refused<T>(answer: Result<T, Error>) -> Result<Result<T, String>, Error> {
     let error = match answer {
@@ -23,7 +21,6 @@ pub fn unless_refused<T>(answer: Result<T, Error>) -> Result<Result<T, String>, 
         Err(error) => error,
     };
     Ok(Err(match (error.kind, error.code.as_str()) {
-        (ErrorKind::Unsupported, _) | (_, "UPGRADE_PENDING") => OLDER_CLUSTER.to_owned(),
         (ErrorKind::PermissionDenied, _) => {
             format!("an admin of all spaces is needed ({})", error.message)
         }

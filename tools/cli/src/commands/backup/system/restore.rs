@@ -244,8 +244,7 @@ pub async fn keep_ids(
 ) -> Result<(), Failure> {
     let line = backup.contents.system.lines.get(saved);
     if !line.is_some_and(|it| it.has_short_ids) {
-        // An older cluster has no other ids.
-        drop(unless_refused(client.space(name).keep_long_ids().await)?);
+        client.space(name).keep_long_ids().await?;
     }
     Ok(())
 }

@@ -76,22 +76,10 @@ pub async fn save_lines(
     Ok(())
 }
 
-/// A cluster that does not know a feature has no state of it, and nor has a branch that was dropped meanwhile.
+/// A branch that was dropped meanwhile has no state.
 fn or_none<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
     match answer {
-        Err(error)
-            if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::NotFound)
-                || error.code == "UPGRADE_PENDING" =>
-        {
-            Ok(T::default())
-        }
-        answer => answer,
-    }
-}
-
-fn or_gone<T>(answer: Result<Option<T>, Error>) -> Result<Option<T>, Error> {
-    match answer {
-        Err(error) if error.kind == ErrorKind::NotFound => Ok(None),
+        Err(error) if error.kind == ErrorKind::NotFound => Ok(T::default()),
         answer => answer,
     }
 }
@@ -103,7 +91,7 @@ async fn save_devices(
 ) -> Result<Result<(), String>, Failure> {
     let mut after = HubRecordsAfter::default();
     loop {
-        let page = match unless_refused(or_gone(space.hub_records(&mut after).await))? {
+        let page = match unless_refused(or_none(space.hub_records(&mut after).await))? {
             Ok(Some(page)) => page,
             ended => return Ok(ended.map(drop)),
         };
@@ -146,7 +134,7 @@ pub async fn save_tenancy(
             quotas.retain(|(name, _)| is_whole || spaces.contains(&split_space(name).0));
         }
         Err(why) => {
-            // An older cluster lists its keys, though not their hashes.
+            // Nothing is left out if there are no keys.
             if !or_none(client.list_keys().await).is_ok_and(|keys| keys.is_empty()) {
                 system.left_out.push(omitted(why));
             }
