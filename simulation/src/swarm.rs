@@ -247,9 +247,8 @@ fn add_text(rng: &mut StdRng, plan: &mut Plan) {
     }
     let operations = rng.random_range(50..=70);
     add_extra(plan, WorkloadKind::Text, 3, operations);
-    // Release 0.1 creates no space with an embedder. Both dimensions give the cosine metric.
-    let is_upgraded = |event: &FaultEvent| matches!(event.fault, Fault::Upgrade { .. });
-    let has_embedder = rng.random_bool(0.5) && !plan.faults.iter().any(is_upgraded);
+    // Both dimensions give the cosine metric.
+    let has_embedder = rng.random_bool(0.5);
     plan.spaces.push(SpacePlan {
         replicas: REPLICAS as u32,
         dimension: if has_embedder { EMBEDDED_DIMENSION } else { 5 },

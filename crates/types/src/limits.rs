@@ -99,9 +99,6 @@ pub const FILTER_BYTES_MAX: usize = 4_096;
 pub const FILTER_DEPTH_MAX: usize = 32;
 /// Distinct terms of one memory in the keyword index. Later ones are left out, and the write says so.
 pub const TERMS_PER_MEMORY_MAX: usize = 32_768;
-/// Bytes of records and new vectors that one partition writes when it switches to another model, until the cluster is
-/// upgraded to 0.3.
-pub const SWITCH_BYTES_MAX: u64 = 1 << 30;
 /// Hashes of chunks that the caller of a backup may name as known.
 pub const KNOWN_CHUNKS_MAX: usize = 131_072;
 /// Records in one chunk of a backup.

@@ -32,7 +32,6 @@
 mod apply;
 mod changes;
 mod checkpoint;
-mod compat;
 mod device_sync;
 mod evaluate;
 mod history;

@@ -186,7 +186,7 @@ mod tests {
         assert!(!allows(&add, &done, &[&["new"]]));
         assert!(!allows(&add, &done, &[]));
         assert!(!allows(&add, &done, &[both, both]));
-        let pending = Outcome::Refused("UPGRADE_PENDING".into());
+        let pending = Outcome::Refused("QUOTA_EXCEEDED".into());
         assert!(allows(&add, &pending, &[&["old"]]) && !allows(&add, &pending, &[both]));
         let expire = Change::Expiry(Expiry::LongAgo);
         assert!(allows(&expire, &done, &[]) && !allows(&expire, &done, &[&["old"]]));

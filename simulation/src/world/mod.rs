@@ -149,7 +149,7 @@ impl World {
             faults_by_kind: BTreeMap::new(),
             panics: Vec::new(),
             healed: false,
-            installed: upgrades::initial_version(plan),
+            installed: upgrades::FIRST,
             plan: plan.clone(),
         };
         for _ in 0..plan.nodes {

@@ -12,11 +12,12 @@ use engram_server::server::Server;
 use super::World;
 use super::faults::{Action, OPERATOR};
 use super::network::End;
-use crate::plan::{Fault, Host, Plan};
+use crate::plan::{Fault, Host};
 
-/// What every node runs at first in a run with an upgrade.
-pub const FIRST: &str = "0.1.0";
-const NEXT: &str = env!("CARGO_PKG_VERSION");
+/// What every node runs at first.
+pub const FIRST: &str = env!("CARGO_PKG_VERSION");
+/// Any later release.
+const NEXT: &str = "99.0.0";
 /// How often the operator tries to finish the upgrade after the faults.
 const FINISH_EVERY: Duration = Duration::from_secs(1);
 /// How long the operator stays with the node that was asked: longer than that one is cut off.
@@ -24,16 +25,6 @@ const FINISH_WAIT: Duration = Duration::from_secs(10);
 /// How long a node takes to stop, start and catch up, and leadership to go to it.
 const BACK_WITHIN: Duration = Duration::from_millis(1_500);
 const TRANSFER_WAIT: Duration = Duration::from_secs(2);
-
-/// A run without an upgrade uses the newer release throughout, as a new cluster does. Otherwise it would
-/// never reach the code that waits for a finished upgrade.
-pub fn initial_version(plan: &Plan) -> &'static str {
-    let mut faults = plan.faults.iter();
-    match faults.any(|event| matches!(event.fault, Fault::Upgrade { .. })) {
-        true => FIRST,
-        false => NEXT,
-    }
-}
 
 impl World {
     /// Whether a node was stopped, to be started as the next release.
@@ -72,7 +63,7 @@ impl World {
         let (asked, length) = cut;
         let is_over = self
             .newest_map()
-            .is_none_or(|map| map.release > Release::FIRST);
+            .is_none_or(|map| Some(map.release) > Release::of(FIRST));
         let ran = self.nodes.get(host.0).map(|node| node.version);
         if is_over || ran != Some(NEXT) {
             return false;

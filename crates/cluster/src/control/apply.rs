@@ -185,7 +185,8 @@ fn set_voters(
 
 /// Decided here, since a node may go back to the older release at any time before.
 fn finish_upgrade(map: &mut ClusterMap, to: Release) -> Outcome {
-    let older = |node: &&NodeRecord| node.release() < to;
+    // A node that is still listed with 0.4 or earlier has stopped, and cannot register with that again.
+    let older = |node: &&NodeRecord| node.release() < to && to != Release::OLDEST_RUNNING;
     if let Some(node) = map.nodes.values().find(older)
         && !planted!("upgrade-not-checked-again")
     {

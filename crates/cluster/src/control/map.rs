@@ -477,6 +477,12 @@ impl ClusterMap {
         }
     }
 
+    /// The release whose rules apply new entries of the data groups.
+    #[must_use]
+    pub fn entry_release(&self) -> Release {
+        self.release.max(Release::OLDEST_RUNNING)
+    }
+
     /// The analyser of a new keyword index: the newest that every node has.
     #[must_use]
     pub fn newest_analyser(&self) -> AnalyserVersion {
@@ -705,7 +711,7 @@ impl ClusterMap {
         assert!(
             self.nodes
                 .values()
-                .all(|node| node.release() >= self.release),
+                .all(|node| node.release().max(Release::OLDEST_RUNNING) >= self.release),
             "a node is older than the cluster's release"
         );
         for node in self.left.keys() {

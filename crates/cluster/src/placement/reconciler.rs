@@ -562,7 +562,7 @@ impl Reconciler {
     /// Drops a partition by the group's own log, also where it was not even created yet, and then
     /// tells the control plane. What it may have been told before does no harm.
     async fn finish_drop(&self, group: GroupId, partition: PartitionId) {
-        let release = self.plane.map().release;
+        let release = self.plane.map().entry_release();
         let entry = encode_group_command(release, partition, &PartitionCommand::Drop);
         if let Err(error) = self.consensus.propose(group, entry, PROPOSE_WAIT).await {
             tracing::debug!(group = group.0, partition = partition.0, %error, "not dropped yet");
@@ -601,7 +601,7 @@ impl Reconciler {
         if exists == wants_it {
             return;
         }
-        let entry = encode_group_command(self.plane.map().release, partition, command);
+        let entry = encode_group_command(self.plane.map().entry_release(), partition, command);
         match self.consensus.propose(group, entry, PROPOSE_WAIT).await {
             Ok(_) => tracing::info!(group = group.0, partition = partition.0, "partition {done}"),
             Err(error) => {

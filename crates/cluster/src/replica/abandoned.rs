@@ -25,8 +25,6 @@ pub(crate) struct Departure {
 #[derive(Default)]
 pub(crate) struct Abandoned {
     departures: Mutex<BTreeMap<PartitionId, Departure>>,
-    /// The cluster's release allows the records.
-    is_stored: AtomicBool,
 }
 
 fn key(partition: PartitionId) -> Vec<u8> {
@@ -34,9 +32,6 @@ fn key(partition: PartitionId) -> Vec<u8> {
 }
 
 impl Abandoned {
-    pub fn set_release(&self, release: Release) {
-        (self.is_stored).fetch_or(release >= Release::THIRD, Ordering::Relaxed);
-    }
 
     /// Blocks. Reads what was left before the process started.
     pub fn load(&self, storage: &dyn Storage) -> Result<(), StorageError> {
@@ -51,8 +46,7 @@ impl Abandoned {
     }
 
     /// Adds them to the batch that deletes the partitions.
-    pub(super) fn put(&self, departures: &[Departure], batch: &mut Batch) {
-        if self.is_stored.load(Ordering::Relaxed) {
+    pub(super) fn put(departures: &[Departure], batch: &mut Batch) {
             for departure in departures {
                 batch.put(
                     Family::Metadata,
@@ -60,7 +54,6 @@ impl Abandoned {
                     keys::encode(departure),
                 );
             }
-        }
     }
 
     /// To be called after the deletion was written.

@@ -263,10 +263,7 @@ impl Shared {
                 metrics::counter!("engram_checkpoints_total").increment(1);
                 metrics::counter!("engram_checkpoint_bytes_total").increment(bytes);
                 metrics::histogram!("engram_checkpoint_seconds").record(took.as_secs_f64());
-                // Until then the node may go back to a release that reads it.
-                if self.is_upgraded.load(Ordering::Relaxed) {
                     self.remove_links_file(id);
-                }
                 if outdates_branches {
                     self.derive_branches_again(id);
                 }

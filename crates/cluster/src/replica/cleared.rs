@@ -51,24 +51,22 @@ impl Cleared {
         Ok(())
     }
 
-    /// Blocks. Notes the purges of each partition up to a command as finished, and stores that if there is a
-    /// `storage`. If a snapshot has replaced a partition meanwhile, nothing is finished.
+    /// Blocks. Notes the purges of each partition up to a command as finished, and stores that.
+    /// If a snapshot has replaced a partition meanwhile, nothing is finished.
     pub(crate) fn note(
         &self,
         finished: &[(Arc<Partition>, Sequence)],
-        storage: Option<&dyn Storage>,
+        storage: &dyn Storage,
     ) -> Result<(), StorageError> {
         let _changing = self.changing.lock();
         if finished.iter().any(|(it, _)| it.is_retired()) {
             return Ok(());
         }
-        if let Some(storage) = storage {
             let mut batch = Batch::new();
             for (partition, last) in finished {
                 batch.put(Family::Metadata, key(partition.id()), keys::encode(last));
             }
             storage.write(batch, Durability::Sync)?;
-        }
         for (partition, last) in finished {
             self.upto.lock().insert(partition.id(), *last);
             tracing::info!(partition = %partition.id(), sequence = %last, "purges are done here");

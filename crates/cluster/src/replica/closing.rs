@@ -44,8 +44,6 @@ pub struct Closing<'a> {
     pub plan: &'a dyn Fn(&Partition) -> Option<Wake>,
     /// What it answers to a survey and to a comparison.
     pub answers: fn(&Partition) -> Answers,
-    /// Whether summaries are stored. Earlier releases would change a partition and leave its summary.
-    pub is_stored: bool,
 }
 
 impl Replicas {
@@ -113,8 +111,6 @@ impl Shared {
             let is_closed = self.registry.close(&partition, summary);
             if is_closed {
                 self.findings.note_closing(&partition);
-            }
-            if is_closed && closing.is_stored {
                 self.store_summary(group, id, record);
             }
             is_closed

@@ -28,9 +28,8 @@ use super::group::GroupPartitions;
 use super::{Purpose, Shared, Summary};
 use crate::consensus::{Machine, MachineError, SnapshotSource, snapshot_error};
 
-const SNAPSHOT_VERSION: u8 = 1;
-/// The same format, from a node that knows of the upgrade to 0.4.
-const UPGRADED_SNAPSHOT_VERSION: u8 = 2;
+/// Version 1 has the same format.
+const SNAPSHOT_VERSION: u8 = 2;
 /// Greatest list of partitions in a snapshot, in bytes.
 const LIST_BYTES_MAX: usize = 16 << 20;
 /// Entries that are applied in one write, in bytes; one entry may be greater.
@@ -56,7 +55,6 @@ impl DataMachine {
     pub(super) fn open(group: GroupId, shared: Arc<Shared>) -> Result<Self, MachineError> {
         let applying = shared.group_lock(group);
         let opening = applying.lock();
-        shared.upgrade.load(&*shared.storage);
         let partitions = GroupPartitions::load(group, shared.storage.as_ref())?;
         // Those of an attempt that failed further on.
         let registered = partitions
@@ -273,7 +271,7 @@ impl DataMachine {
         let departure = Some(self.shared.departure(self.group, partition.id()));
         let departure = departure.filter(|it| it.is_purged);
         self.shared.abandoned.set_release(release_of(entry));
-        self.shared.abandoned.put(departure.as_slice(), &mut batch);
+        super::abandoned::Abandoned::put(departure.as_slice(), &mut batch);
         self.shared.cleared.forget(partition.id(), &mut batch);
         changed.dropped.insert(partition.id());
         changed.put(self.group, &mut batch);
@@ -360,13 +358,6 @@ impl DataMachine {
     }
 
     fn decode(&self, entry: &[u8]) -> Result<Decoded, MachineError> {
-        let release = release_of(entry);
-        if release >= Release::FOURTH {
-            self.shared.upgrade.store(&*self.shared.storage)?;
-        }
-        if release >= Release::THIRD {
-            self.shared.is_upgraded.store(true, Ordering::Relaxed);
-        }
         let decoded = match decode_group_command(self.shared.reads, entry) {
             Err(DecodeError::Release { .. }) if planted!("unread-entry-skipped") => {
                 let nobody = PartitionId(u64::MAX);
@@ -604,12 +595,7 @@ impl Machine for DataMachine {
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
         let partitions = self.partitions.lock().clone();
         let copies = self.shared.snapshots(&partitions.alive)?;
-        let version = match self.shared.upgrade.is_known() {
-            true => UPGRADED_SNAPSHOT_VERSION,
-            false => SNAPSHOT_VERSION,
-        };
         Ok(Box::new(GroupSnapshot {
-            version,
             partitions,
             copies,
         }))
@@ -617,17 +603,14 @@ impl Machine for DataMachine {
 
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
         let _applying = self.applying.lock();
-        let (version, installed) = read_head(self.group, source)?;
-        if version == UPGRADED_SNAPSHOT_VERSION {
-            self.shared.upgrade.store(&*self.shared.storage)?;
-        }
+        let installed = read_head(self.group, source)?;
         let mut partitions = self.partitions.lock();
         let departing = partitions.alive.difference(&installed.alive);
         let departures = Vec::from_iter(departing.map(|id| self.shared.departure(self.group, *id)));
         self.shared.unregister_group(self.group, &partitions.alive);
         let mut first = Batch::new();
         Summary::delete_all(self.group, &mut first);
-        self.shared.abandoned.put(&departures, &mut first);
+        super::abandoned::Abandoned::put(&departures, &mut first);
         for id in partitions.alive.union(&installed.alive) {
             // The snapshot may have what was purged here.
             self.shared.cleared.forget(*id, &mut first);
@@ -672,24 +655,23 @@ impl Machine for DataMachine {
     }
 }
 
-fn read_head(group: GroupId, source: &mut dyn Read) -> Result<(u8, GroupPartitions), MachineError> {
+fn read_head(group: GroupId, source: &mut dyn Read) -> Result<GroupPartitions, MachineError> {
     let mut head = [0; 5];
     source.read_exact(&mut head).map_err(snapshot_error)?;
     let [version, length @ ..] = head;
     let length = u32::from_be_bytes(length) as usize;
-    if !matches!(version, SNAPSHOT_VERSION | UPGRADED_SNAPSHOT_VERSION) || length > LIST_BYTES_MAX {
+    if !matches!(version, 1..=SNAPSHOT_VERSION) || length > LIST_BYTES_MAX {
         return Err(snapshot_error(
             "not a data group's snapshot of a known version",
         ));
     }
     let mut list = vec![0; length];
     source.read_exact(&mut list).map_err(snapshot_error)?;
-    Ok((version, GroupPartitions::decode(group, &list)?))
+    Ok(GroupPartitions::decode(group, &list)?)
 }
 
 /// All partitions of a group at one position of its log.
 struct GroupSnapshot {
-    version: u8,
     partitions: GroupPartitions,
     copies: Vec<PartitionSnapshot>,
 }
@@ -697,7 +679,7 @@ struct GroupSnapshot {
 impl SnapshotSource for GroupSnapshot {
     fn write_to(&mut self, sink: &mut dyn Write) -> Result<(), MachineError> {
         let list = self.partitions.encode();
-        sink.write_all(&[self.version]).map_err(snapshot_error)?;
+        sink.write_all(&[SNAPSHOT_VERSION]).map_err(snapshot_error)?;
         sink.write_all(&(list.len() as u32).to_be_bytes())
             .map_err(snapshot_error)?;
         sink.write_all(&list).map_err(snapshot_error)?;

@@ -28,7 +28,6 @@ mod registry;
 mod summary;
 #[cfg(test)]
 mod tests;
-mod upgrade;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -65,10 +64,8 @@ pub(crate) use self::registry::Purpose;
 use self::registry::Registry;
 #[doc(hidden)]
 pub use self::summary::{Summary, Wake};
-use self::upgrade::Upgrade;
 pub use crate::config::{INDEX_TAIL_MAX_DEFAULT, INDEX_TAIL_MAX_LEAST};
 use crate::consensus::{Machine, MachineError, MachineFactory};
-pub use crate::routing::Purging; // The path of 0.1.
 use crate::seams::Seams;
 use crate::staging::{self, Staging};
 
@@ -99,9 +96,6 @@ struct Shared {
     residency: checkpoints::Residency,
     /// A worker is opening damaged partitions again.
     is_reopening: AtomicBool,
-    /// An entry of release 0.3 or later was applied.
-    is_upgraded: AtomicBool,
-    upgrade: Upgrade,
     group_locks: Mutex<BTreeMap<GroupId, Arc<Mutex<()>>>>,
     registry: Registry,
     /// Commands applied since the start.
@@ -151,8 +145,6 @@ impl Replicas {
             files: Directory::new(Arc::clone(&seams.disk), Arc::clone(&storage), data_dir),
             residency: Default::default(),
             is_reopening: AtomicBool::new(false),
-            is_upgraded: AtomicBool::new(false),
-            upgrade: Upgrade::default(),
             group_locks: Mutex::default(),
             seams,
             storage,
@@ -264,9 +256,6 @@ impl Replicas {
         self.shared.registry.set_retired(group, true);
     }
 
-    pub(crate) fn upgrade(&self) -> &Upgrade {
-        &self.shared.upgrade
-    }
 
     pub(crate) fn abandoned(&self) -> &Abandoned {
         &self.shared.abandoned
@@ -553,7 +542,7 @@ impl MachineFactory for Replicas {
         let partitions = GroupPartitions::load(group, self.shared.storage.as_ref())?;
         let departure = |id: &PartitionId| self.shared.departure(group, *id);
         let departures = Vec::from_iter(partitions.alive.iter().map(departure));
-        self.shared.abandoned.put(&departures, &mut batch);
+        Abandoned::put(&departures, &mut batch);
         self.shared.unregister_group(group, &partitions.alive);
         Summary::delete_all(group, &mut batch);
         for partition in &partitions.alive {

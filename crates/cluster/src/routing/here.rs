@@ -55,8 +55,6 @@ use crate::telemetry::{self, Step};
 /// a blocking thread and back would take a large part of that.
 const INLINE_STEPS_MAX: usize = 150_000;
 
-const UPGRADE_UNKNOWN: &str = "it has not learned yet that the cluster's upgrade is finished";
-
 type RemovalsOnTheWay = BTreeMap<PartitionId, BTreeMap<Sequence, u32>>;
 
 /// The replicas of this node, as requests reach them. Cheap to clone.
@@ -146,31 +144,8 @@ impl Here {
         &self.inner.snapshots
     }
 
-    /// The cluster's release by this node's map, or 0.4 if a replica has shown that first. Under older rules, a write would
-    /// ignore the unique constraints that span partitions. No node of 0.4 runs beside this one, so a cluster of 0.4 gets
-    /// the safer rules of 0.5 at once.
-    fn known_release(&self) -> Release {
-        let (release, replicas) = (self.inner.map.borrow().release, self.locals().replicas());
-        match release >= Release::FOURTH || replicas.is_some_and(|it| it.upgrade().is_known()) {
-            true => release.max(Release::FIFTH),
-            false => release,
-        }
-    }
 
-    /// Whether this node knows that the cluster's release has transactions across partitions.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn spans_partitions(&self) -> bool {
-        self.known_release() >= Release::FOURTH
-    }
 
-    /// Records that another node knows of the upgrade to 0.4.
-    #[doc(hidden)]
-    pub fn note_upgrade(&self) {
-        if let Some(replicas) = self.locals().replicas() {
-            replicas.upgrade().note();
-        }
-    }
 
     pub(super) fn seams(&self) -> &Seams {
         &self.inner.seams
@@ -383,21 +358,12 @@ impl Here {
         | PartitionCommand::Sync { stamp, .. } = &mut *command
         {
             *stamp = self.next_stamp().await?;
-            if self.inner.map.borrow().release < Release::SECOND {
-                return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
-            }
         }
         let release = match planted!("entries-by-own-release") {
             true => self.inner.seams.release(),
             // It may be behind: then older rules hold for a while longer.
-            false => self.known_release(),
+            false => self.inner.map.borrow().entry_release(),
         };
-        let is_newer = |write: &Write| write.ops.iter().any(|(_, op)| op.release() > release);
-        if command.write().is_some_and(is_newer)
-            || command.carried().is_some_and(|it| it.release() > release)
-        {
-            return Err(Refusal::Stopped(UPGRADE_UNKNOWN.into()));
-        }
         for deltas in replica.adoptions_before_command(command) {
             let adopt = PartitionCommand::Adopt { deltas };
             let entry = encode_group_command(release, partition, &adopt);
@@ -589,8 +555,7 @@ impl Here {
         if let Some(query) = &query.query
             && SnapshotRequest::accepts(query)
         {
-            let is_upgraded = || self.spans_partitions();
-            let answer = Box::pin(self.inner.snapshots.serve(&replica, query, is_upgraded)).await;
+            let answer = Box::pin(self.inner.snapshots.serve(&replica, query)).await;
             self.after_snapshot(&replica)?;
             return Ok(answer::served(&replica, answer?));
         }

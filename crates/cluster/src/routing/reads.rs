@@ -210,7 +210,6 @@ impl Router {
     pub fn notify(&self, target: NodeId, partition: PartitionId, query: ReadQuery, wait: Duration) {
         let request = || read_request(partition, query.clone(), &ReadAt::Stale, wait);
         if target == self.local()
-            || !self.here().spans_partitions()
             || !self.inner.remote.notify(target, request())
         {
             let router = self.clone();

@@ -32,11 +32,9 @@ pub type SnapshotId = [u8; 16];
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum SnapshotRequest {
     /// Of the scope with this name, or of the whole partition.
-    Open(Option<String>),
+    Pin(Option<String>),
     Ask(SnapshotId, GraphQuestion),
     Release(SnapshotId),
-    /// As `Open`, and also asks for the locked keys. This and the following are of release 0.4.
-    Pin(Option<String>),
     Since(SnapshotId, Since),
     /// Asks only for the position that comes with every answer.
     Position,
@@ -73,7 +71,6 @@ impl Since {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub enum SnapshotReply {
-    Opened(SnapshotId, GraphSummary),
     Answer(GraphAnswer),
     Gone,
     Pinned(SnapshotId, GraphSummary, WriteKeys),
@@ -140,20 +137,14 @@ impl Snapshots {
         &self,
         replica: &Arc<Partition>,
         query: &Query,
-        is_upgraded: impl FnOnce() -> bool + Send,
     ) -> Result<Answer, Refusal> {
         let request = SnapshotRequest::parse(query)?.into_owned();
-        let is_pin = matches!(request, SnapshotRequest::Pin(_));
         let reply = match request {
-            SnapshotRequest::Open(scope) | SnapshotRequest::Pin(scope) => {
+            SnapshotRequest::Pin(scope) => {
                 let view = replica.graph_view(scope);
                 let locked = view.locked_keys();
                 let (id, summary) = self.open(view)?;
-                // This tells a caller whose map lags the upgrade that the view may have a part of a transaction.
-                match is_pin || !locked.is_empty() || is_upgraded() {
-                    true => SnapshotReply::Pinned(id, summary, locked),
-                    false => SnapshotReply::Opened(id, summary),
-                }
+                SnapshotReply::Pinned(id, summary, locked)
             }
             SnapshotRequest::Since(id, since) => match self.views.get(&id) {
                 Some(view) => {

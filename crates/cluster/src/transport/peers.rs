@@ -253,6 +253,12 @@ impl Peers {
         detour::greet(&mut *stream, self.cluster(), node).await
     }
 
+    /// Whether the node answers as 0.4 and earlier do: with HTTP/2, to a greeting that they do not know. It has no time limit.
+    pub async fn runs_old_release(&self, node: NodeId) -> bool {
+        let probed = self.probe(node, Way::Direct).await;
+        probed.is_err_and(|it| it.kind() == io::ErrorKind::Unsupported)
+    }
+
     /// Serves a connection that begins with [`DETOUR_PREFACE`](super::DETOUR_PREFACE). The listener has checked the
     /// caller's certificate.
     #[must_use]

@@ -97,14 +97,6 @@ impl Definition {
         self.kind == DefinitionKind::UniqueConstraint
     }
 
-    /// Whether nodes of release 0.3 know what it means.
-    #[doc(hidden)]
-    pub fn predates_fourth_release(&self) -> bool {
-        self.kind != DefinitionKind::GraphProjection
-            && self
-                .constraint_kind()
-                .is_none_or(|it| it == ConstraintKind::Unique)
-    }
 
     pub(crate) fn constraint_kind(&self) -> Option<ConstraintKind> {
         match self.kind {

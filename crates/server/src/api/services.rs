@@ -25,7 +25,6 @@ use super::base::{Base, Shared, budget};
 use super::graph::{GraphRoom, spread};
 use super::history::HistoryRoom;
 use super::memories::MemoriesRoom;
-use super::memories::released_clients::is_client_of_0_3;
 use super::pack::PackRoom;
 use super::query::QueryRoom;
 use super::text::TextRoom;
@@ -153,14 +152,6 @@ impl Services {
         &self.below
     }
 
-    /// Returns the services for a call with these headers.
-    pub(crate) fn for_client(&self, headers: &MetadataMap) -> Cow<'_, Self> {
-        let mut services = Cow::Borrowed(self);
-        if is_client_of_0_3(headers) {
-            services.to_mut().serve_client_of_0_3();
-        }
-        services
-    }
 
     /// What placement brings to other replicas.
     #[must_use]

@@ -114,6 +114,7 @@ impl Node {
             return Err(OpenError::Clustered(path.to_owned()));
         }
         // A one-shot command ends before the jobs would begin.
+        Box::pin(server.services.leave_old_release()).await;
         Box::pin(server.services.finish_repairs()).await;
         Box::pin(server.sweep_expired()).await;
         Ok(Self {
@@ -137,14 +138,7 @@ impl Node {
     }
 
     pub async fn stop(mut self: Box<Self>) {
-        // Before that release no finished purge is stored, so each start would find them all unfinished.
-        let is_known = self.server.plane().map().release >= Release::THIRD;
-        self.finish_purges(if is_known {
-            EARLIER_PURGE_WAIT
-        } else {
-            Duration::ZERO
-        })
-        .await;
+        self.finish_purges(EARLIER_PURGE_WAIT).await;
         if let Some(socket) = self.socket.take() {
             if !socket.close(&self.seams, GUEST_LINGER).await {
                 self.server.set_shutdown_grace(GUEST_GRACE);

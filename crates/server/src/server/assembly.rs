@@ -43,6 +43,7 @@ use super::entry::{Entry, enter, others, settle};
 use super::grpc::Stops;
 use super::identity::{ClusterMember, NodeIdentity};
 use super::machines::Machines;
+use super::old_peers::refuse_old_peers;
 use super::ports::{Advertised, BoltPort, Ports};
 use super::scope::scoped;
 use super::waiting::Waiting;
@@ -421,6 +422,7 @@ impl Parts {
         for other in known.nodes.values().filter(|other| other.id != node) {
             peers.set_address(other.id, other.peer_address.clone());
         }
+        refuse_old_peers(&self.seams, &peers, &stored, node).await?;
         let staging = Staging::new(self.seams.clone(), Arc::clone(&self.storage), peers.clone());
         let replicas = Replicas::new(
             self.seams.clone(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use engram_cluster::control::NodeDescription;
 use engram_cluster::control::join::was_removed;
 use engram_cluster::transport::Peers;
-use engram_core::types::{GroupId, Release};
+use engram_core::types::GroupId;
 
 use super::watchers::{LEFT, NodeHealth};
 use crate::api::Services;
@@ -39,6 +39,9 @@ impl CatchUp {
                 asked = clock.monotonic();
             }
         }
+        while !Box::pin(self.services.leave_old_release()).await {
+            clock.sleep(ATTEMPT_PAUSE).await;
+        }
         let router = self.services.router();
         Box::pin((router.here().volatile()).recover(&router.map(), router.local())).await;
         for group in self.health.plane.map().groups.keys() {
@@ -51,11 +54,7 @@ impl CatchUp {
     async fn attempt(&self, group: GroupId) -> bool {
         let (router, map) = (self.services.router(), self.health.plane.map());
         let is_here = group == GroupId::CONTROL || map.serving(group).contains(&router.local());
-        // A leader of the first release does not say how far its log is committed.
-        let leader = self.health.consensus.leadership(group).leader;
-        let leader = leader.and_then(|node| map.nodes.get(&node));
-        let cannot_tell = leader.is_some_and(|node| node.release() < Release::SECOND);
-        if !is_here || cannot_tell || Box::pin(router.confirm_replica(group, ATTEMPT_WAIT)).await {
+        if !is_here || Box::pin(router.confirm_replica(group, ATTEMPT_WAIT)).await {
             return true;
         }
         *self.health.starting.lock() = Some(format!("the replica of group {group} is catching up"));

@@ -29,7 +29,7 @@ use tonic::transport::server::Connected as _;
 use tower::util::{BoxCloneSyncService, MapResponse};
 use tower::{Layer as _, Service};
 
-use super::errors::Format;
+use super::errors;
 use super::timeout;
 use super::together::Pieces;
 use super::tracked::Tracked;
@@ -149,9 +149,8 @@ fn guarded(
     let limit = config.limits.request_timeout;
     BoxCloneSyncService::new(tower::service_fn(move |request: http::Request<Body>| {
         let (seams, routes, services) = (seams.clone(), routes.clone(), services.clone());
-        let format = Format::for_request(request.headers());
         let call = move |request| guard::call(routes, services, request);
-        async move { Ok(format.rewrite(timeout::within(&seams, limit, request, call).await)) }
+        async move { Ok(errors::rewrite(timeout::within(&seams, limit, request, call).await)) }
     }))
 }
 

@@ -18,7 +18,8 @@ mod grpc;
 pub mod logging;
 mod machines;
 mod mapped;
-pub mod ports;
+pub mod old_peers;
+mod ports;
 mod reflection;
 #[cfg(feature = "rocksdb")]
 #[doc(hidden)]
@@ -98,6 +99,8 @@ pub enum ServerError {
         address: String,
         source: std::io::Error,
     },
+    #[error("node {node} at {address} runs 0.4 or earlier, and this release does not run beside it; stop all nodes before you start any with this binary. The data directory was not converted, so the old binary can start on it again")]
+    OldPeer { node: NodeId, address: String },
     #[error("cannot write {what}: {source}")]
     Write {
         what: &'static str,

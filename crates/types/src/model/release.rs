@@ -20,6 +20,8 @@ impl Release {
     pub const FOURTH: Self = Self::new(0, 4);
     /// 0.5
     pub const FIFTH: Self = Self::new(0, 5);
+    /// The nodes of earlier releases stop for the upgrade, so all entries and peers are of this one at least.
+    pub const OLDEST_RUNNING: Self = Self::FIFTH;
 
     #[must_use]
     pub const fn new(major: u16, minor: u16) -> Self {

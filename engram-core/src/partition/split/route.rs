@@ -26,7 +26,6 @@ pub struct Routes {
     slots: BTreeMap<MemoryHash, HashSlot>,
     /// Looked up in vain in this view.
     last_unknown: Option<MemoryHash>,
-    pub copies_schema: bool,
 }
 
 /// The owner in a vector record, without its components.
@@ -47,7 +46,6 @@ impl Routes {
             children,
             slots: BTreeMap::new(),
             last_unknown: None,
-            copies_schema: false,
         }
     }
 
@@ -97,7 +95,7 @@ impl Routes {
                 self.holders_of(hash)?
             }
             (Kind::Of(hash), _)
-                if self.is_copied(hash)
+                if Self::is_copied(hash)
                     && matches!(Section::of(family, name), Some((Section::MemoryUndos, _))) =>
             {
                 all
@@ -125,7 +123,7 @@ impl Routes {
             (Kind::ChangeLog, Some(value)) => {
                 let store = self.store();
                 let records = own_entries((&*store, parent), value, all.len(), |hash| {
-                    Ok(self.child_of(hash)?.filter(|_| !self.is_copied(hash)))
+                    Ok(self.child_of(hash)?.filter(|_| !Self::is_copied(hash)))
                 })?;
                 for (child, own) in records {
                     send(child, record(family, name, Some(&own)));
@@ -137,13 +135,14 @@ impl Routes {
         Ok(())
     }
 
-    fn is_copied(&self, hash: MemoryHash) -> bool {
-        self.copies_schema && hash == schema_hash(None)
+    /// Every child gets the space's schema.
+    fn is_copied(hash: MemoryHash) -> bool {
+        hash == schema_hash(None)
     }
 
     /// The children that store the record of a memory or a schema.
     fn holders_of(&mut self, hash: MemoryHash) -> Result<Range<usize>, StorageError> {
-        match self.is_copied(hash) {
+        match Self::is_copied(hash) {
             true => Ok(0..self.children()),
             false => self.children_of(hash),
         }

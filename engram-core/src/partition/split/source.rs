@@ -75,11 +75,6 @@ impl SplitSource {
         }
     }
 
-    /// Gives every child the space's schema. Nodes of 0.3 would take a copy for a second original.
-    #[doc(hidden)]
-    pub fn copy_schema(&mut self) {
-        self.routes.copies_schema = true;
-    }
 
     /// Begins the next round once the last one has no more pages, and returns its number of keys.
     ///

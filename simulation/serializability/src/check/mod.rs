@@ -17,7 +17,6 @@ pub const WRONG_ERRORS: [&str; 7] = [
     "SEMANTIC_ERROR",
     "SYNTAX_ERROR",
     "TYPE_ERROR",
-    "WRITE_SPANS_PARTITIONS",
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -21,9 +21,6 @@ pub(super) enum Stage {
 
 impl Purging {
     pub(super) async fn load_abandoned(&self) {
-        self.replicas
-            .abandoned()
-            .set_release(self.router.map().release);
         let replicas = Arc::clone(&self.replicas);
         let load = move || replicas.abandoned().load(&**replicas.storage());
         if let Err(error) = self.seams.blocking(load).await {
@@ -32,9 +29,6 @@ impl Purging {
     }
 
     pub(super) async fn erase_abandoned(&mut self) {
-        self.replicas
-            .abandoned()
-            .set_release(self.router.map().release);
         let departures = self.replicas.abandoned().all();
         // Two rounds, so that one rewrite serves all partitions of a space.
         let mut rewrite = None;

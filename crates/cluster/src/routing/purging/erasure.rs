@@ -138,18 +138,14 @@ impl Purging {
             .blocking(move || open.delete_dead_vectors(last))
             .await?;
         (self.pace).worked(self.seams.clock.monotonic().saturating_sub(began));
-        let purges = partition.purges_until(last);
         let needs_renewal = match dead {
-            DeadVectors::Deleted
-                if purges.are_served || self.router.map().release >= Release::THIRD =>
+            DeadVectors::Deleted =>
             {
                 let began = self.seams.clock.monotonic();
                 let is_clean = self.replicas.purge_files(partition, last).await;
                 (self.pace).worked(self.seams.clock.monotonic().saturating_sub(began));
                 return Ok(is_clean);
             }
-            // Replicas of earlier releases wait for a generation in any case.
-            DeadVectors::Deleted => !purges.are_begun && partition.status().index.generations == 1,
             DeadVectors::AwaitRenewal => true,
             DeadVectors::AwaitLinking => false,
         };
@@ -263,11 +259,7 @@ impl Purging {
 
     async fn finish(&self, erasure: &Erasure) -> Result<(), StorageError> {
         let (replicas, partitions) = (Arc::clone(&self.replicas), erasure.partitions.clone());
-        let is_stored = self.router.map().release >= Release::THIRD;
-        let note = move || {
-            let storage = is_stored.then(|| &**replicas.storage());
-            replicas.cleared().note(&partitions, storage)
-        };
+        let note = move || (replicas.cleared()).note(&partitions, &**replicas.storage());
         self.seams.blocking(note).await
     }
 }

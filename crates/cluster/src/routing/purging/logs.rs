@@ -103,7 +103,7 @@ impl Purging {
     /// Gives a group that this node leads an entry which changes nothing any more.
     pub(super) async fn drop_again(&self, group: GroupId, id: PartitionId) {
         if self.router.here().leads(group) {
-            let release = self.router.map().release;
+            let release = self.router.map().entry_release();
             let entry = encode_group_command(release, id, &PartitionCommand::Drop);
             drop(self.consensus.propose(group, entry, RENEW_WAIT).await);
         }

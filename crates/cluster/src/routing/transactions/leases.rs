@@ -269,9 +269,6 @@ impl Router {
         request: LeaseRequest,
         deadline: Deadline,
     ) -> Option<Lease> {
-        if !self.here().spans_partitions() {
-            return None;
-        }
         let query = request.into_read_query();
         let read = Box::pin(self.read(place, &query, &ReadAt::Linearizable, deadline));
         let read = read.await.ok()?;

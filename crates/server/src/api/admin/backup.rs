@@ -63,7 +63,6 @@ impl AdminRoom {
     ) -> Result<Option<String>, Failure> {
         let space = self.space_for(name, &Freshness::Linearizable, deadline);
         let space = space.await?;
-        self.learn_of_upgrade(&space, deadline).await?;
         if !self.takes_cuts(&space) {
             return Ok(None);
         }

@@ -65,7 +65,6 @@ impl AdminRoom {
         if config.dimension == 0 {
             return Err(InputError::NoDimension.into());
         }
-        self.require_release(Release::THIRD, "a switch of codes")?;
         let change = ExtensionChange::SetCodes(codes);
         self.change_extensions(config.space, change, deadline)
             .await?;
@@ -105,14 +104,12 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::IndexDescription, Failure> {
         let (codes, mut partitions_switching) = (to_api(space.config.index.codes()), 0);
-        if self.router().map().release >= Release::THIRD {
             for (_, read) in self
                 .read_all(&linearizable(space, deadline), CodesQuery {})
                 .await
             {
                 partitions_switching += u32::from(read?.answer.codes != codes);
             }
-        }
         Ok(v1::IndexDescription {
             codes,
             partitions_switching,

@@ -79,7 +79,6 @@ impl AdminRoom {
         request: v1::ReadChangesRequest,
         deadline: Deadline,
     ) -> Result<v1::ReadChangesResponse, Failure> {
-        self.require_release(Release::FOURTH, "following a backup")?;
         let space = self.space_with_history(&request.space, deadline).await?;
         let mut response = v1::ReadChangesResponse {
             cluster_id: self.router().map().cluster.to_string(),

@@ -50,8 +50,7 @@ impl AdminRoom {
     ) -> Result<v1::ListOverdueLocksResponse, Failure> {
         let (map, mut asked) = (self.router().map(), Vec::new());
         for (space, place) in map.partitions() {
-            let can_lock = map.release >= Release::FOURTH && space.partitions.len() > 1;
-            if can_lock && viewer.sees(&space.config.name) {
+            if space.partitions.len() > 1 && viewer.sees(&space.config.name) {
                 asked.push(self.overdue_locks(space, place, deadline));
             }
         }

@@ -35,7 +35,7 @@ impl AdminRoom {
         let map = router.map();
         let spaces = Vec::from_iter(map.partitions_of(group).map(|it| it.0));
         for space in spaces {
-            if space.partitions.len() > 1 && self.spans_partitions() {
+            if space.partitions.len() > 1 {
                 Box::pin(self.close_in_any_epoch(space)).await?;
             }
         }

@@ -20,10 +20,12 @@ use engram_cluster::placement::planner::{
 use engram_cluster::routing::Deadline;
 use engram_core::limits::REPLICAS_MAX;
 use engram_core::types::{GroupId, NodeId, PartitionId};
+use engram_core::types::Release;
 use engram_proto::v1;
 use futures::future::join_all;
 
 use super::AdminRoom;
+use crate::api::WAIT_DEFAULT;
 use crate::api::base::access::Principal;
 use crate::api::base::controls::ControlFailure;
 use crate::api::base::failure::{Failure, InputError};
@@ -355,6 +357,14 @@ impl AdminRoom {
             before: map.release.to_string(),
             after: to.to_string(),
         })
+    }
+
+    /// Takes a cluster of 0.4 or earlier to the oldest release that this program runs. False if it has to be repeated.
+    pub(crate) async fn leave_old_release(&self) -> bool {
+        let (to, deadline) = (Release::OLDEST_RUNNING, self.router().deadline(WAIT_DEFAULT));
+        self.router().map().release >= to
+            || (self.control(ControlCommand::FinishUpgrade { to }, deadline).await).is_ok()
+                && self.wait_for_map(deadline, |map| map.release >= to).await
     }
 
     /// Executes a command of the control plane.

@@ -22,7 +22,6 @@ impl AdminRoom {
         request: v1::SetProtectionRequest,
         deadline: Deadline,
     ) -> Result<v1::SpaceProtection, Failure> {
-        self.require_release(Release::FOURTH, "a protected space")?;
         let space = self.space(&request.space, deadline).await?.config.space;
         if request.keeps_long_ids {
             self.change_extensions(space, ExtensionChange::KeepLongIds, deadline)

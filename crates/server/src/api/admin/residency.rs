@@ -95,7 +95,6 @@ fn with_closing(map: &ClusterMap, now_millis: u64, close: impl FnOnce(Closing<'_
     close(Closing {
         plan: &|partition| plan(map, partition, now_millis),
         answers: engram_cluster::routing::closed_answers,
-        is_stored: map.release >= Release::THIRD,
     });
 }
 
@@ -155,9 +154,7 @@ impl AdminRoom {
     pub(crate) async fn close_partitions(&self) {
         let (seams, replicas) = (self.router().seams(), Arc::clone(&self.state.replicas));
         let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
-        if map.release >= Release::THIRD {
             let close = move || with_closing(&map, now_millis, |it| replicas.close_all(it));
             seams.blocking(close).await;
-        }
     }
 }

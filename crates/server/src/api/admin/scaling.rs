@@ -30,7 +30,6 @@ impl AdminRoom {
                 format!("the size of a split must be 0, or at least {SPLIT_BYTES_MIN} bytes");
             return Err(InputError::Invalid(reason).into());
         }
-        self.require_release(Release::THIRD, "a read replica or an automatic split")?;
         let space = self.space(&request.space, deadline).await?.config.space;
         let change = TenancyChange::Scaling(ScalingChange::Set {
             space,

@@ -57,20 +57,15 @@ impl AdminRoom {
         let mut config = config_of(&request, u64::from_le_bytes(seed))?;
         let text = self.text_settings(&request, &mut config, deadline).await?;
         let map = self.router().map();
-        if config.dimension == 0 {
-            self.require_finished_upgrade("a space without a dimension")?;
-        }
-        if map.release >= Release::SECOND {
             config.index = config.index.with_algorithm_for(config.metric);
-        }
-        if map.release >= Release::THIRD && config.index.codes() == IndexCodes::F32 {
+        if config.index.codes() == IndexCodes::F32 {
             let codes = IndexCodes::default_for(config.dimension, config.metric);
             config.index = config.index.with_codes(codes, config.metric);
         }
-        let retention = self.retention_of(request.history_millis)?;
+        let retention = crate::api::history::HistoryRoom::retention_of(request.history_millis)?;
         let refractory_millis = request.refractory_millis;
         if refractory_millis > 0 {
-            self.check_refractory(refractory_millis)?;
+            crate::api::graph::GraphRoom::check_refractory(refractory_millis)?;
         }
         let liveness = self.hosts();
         let partitions = request.partitions.max(1);
@@ -148,7 +143,6 @@ impl AdminRoom {
         if embedder.is_none() && !request.keywords {
             return Ok(None);
         }
-        self.require_finished_upgrade("a keyword index or an embedder")?;
         if let Some(name) = &embedder {
             let identity = match config.embedding_model.as_str() {
                 "" => (self.router().map().space(&request.name))

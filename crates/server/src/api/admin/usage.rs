@@ -39,7 +39,6 @@ impl AdminRoom {
     ) -> Result<v1::GetUsageResponse, Failure> {
         let name = root_space(&request.space);
         self.space(name, deadline).await?;
-        self.require_nodes_of(Release::THIRD, "the parts of the usage")?;
         let (map, mut parts) = (self.router().map(), Vec::<v1::UsagePart>::new());
         let spaces = Vec::from_iter(map.family_named(name));
         for space in spaces {

@@ -255,29 +255,11 @@ fn too_busy(space: &SpaceRecord) -> Failure {
 }
 
 impl Base {
-    /// A pack and a past state never change, and nodes before 0.4 cannot confirm a cut.
+    /// A pack and a past state never change.
     pub(in crate::api) fn takes_cuts(&self, space: &SpaceRecord) -> bool {
-        space.as_of.is_none() && self.pack().is_none() && self.spans_partitions()
+        space.as_of.is_none() && self.pack().is_none()
     }
 
-    /// Finds out whether this node has missed the upgrade to 0.4. If the control group does not answer, it asks the
-    /// replicas of the space: one that has a part of a transaction knows.
-    pub(in crate::api) async fn learn_of_upgrade(
-        &self,
-        space: &SpaceRecord,
-        deadline: Deadline,
-    ) -> Result<(), Failure> {
-        let wait = MAP_WAIT.min(deadline.left(self.router().seams()) / 4);
-        if self.pack().is_none()
-            && space.as_of.is_none()
-            && !self.spans_partitions()
-            && self.require_nodes_of(Release::THIRD, "a view").is_ok()
-            && !Box::pin(self.router().confirm_map(wait)).await
-        {
-            Box::pin(self.pin_views(&linearizable(space, deadline))).await?;
-        }
-        Ok(())
-    }
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.
     pub(in crate::api) async fn cut_views(

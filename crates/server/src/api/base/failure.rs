@@ -12,7 +12,7 @@ use engram_cluster::placement::planner::PlanError;
 use engram_cluster::routing::{LocalWriteError, MODEL_CHANGING, ReadError, WriteError};
 use engram_core::command::Rejection;
 use engram_core::filter::FilterError;
-use engram_core::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX, SWITCH_BYTES_MAX};
+use engram_core::limits::{EDGE_PROPERTIES_BYTES_MAX, EDGE_PROPERTIES_MAX};
 use engram_core::load::LoadRefusal;
 use engram_core::spread::{NotLinear, SpreadParametersError};
 use engram_core::types::{
@@ -72,10 +72,6 @@ pub enum Failure {
         "{count} memories have a vector but no content to embed, so the new model would leave them without one"
     )]
     VectorsWithoutContent { count: u64 },
-    #[error(
-        "a partition would write {bytes} bytes to switch to this model; the limit is {SWITCH_BYTES_MAX}"
-    )]
-    SwitchTooLarge { bytes: u64 },
     #[error(transparent)]
     Access(#[from] super::access::AccessFailure),
     #[error(transparent)]
@@ -261,8 +257,6 @@ pub enum InputError {
     ModelUnnamed(String),
     #[error("the space has no dimension, so it holds no embeddings")]
     NoDimension,
-    #[error("{0} needs a newer release, and the cluster has not finished its upgrade")]
-    UpgradePending(&'static str),
 }
 
 /// Why a spread has no answer.

@@ -22,7 +22,6 @@ pub(super) mod partition_read;
 pub(super) mod past;
 pub(super) mod peer_method;
 pub(super) mod reads;
-pub(super) mod releases;
 pub(crate) mod replies;
 pub(super) mod schema_copies;
 pub(super) mod schemas;

@@ -125,7 +125,7 @@ impl Base {
         loop {
             let map = router.map();
             let space = map.spaces.get(&space).filter(|it| it.partitions.len() > 1);
-            let Some(space) = space.filter(|_| self.spans_partitions()) else {
+            let Some(space) = space else {
                 return Ok(true);
             };
             let (reading, home) = (
@@ -191,9 +191,6 @@ impl Base {
 
     async fn align_led_partitions(&self, known: &mut BTreeMap<PartitionId, Aligned>) {
         let (here, map) = (self.router().here(), self.router().map());
-        if !self.spans_partitions() {
-            return;
-        }
         known.retain(|id, _| map.partition(*id).is_some());
         for (group, partition) in here.open_partitions() {
             let (id, last) = (

@@ -242,11 +242,6 @@ fn judge(failure: &Failure) -> Verdict {
             "VECTORS_WITHOUT_CONTENT",
             "give them a content, or pass --drop-vectors-without-content",
         ),
-        Failure::SwitchTooLarge { .. } => refused(
-            Code::ResourceExhausted,
-            "SWITCH_TOO_LARGE",
-            "finish the upgrade with `engram cluster upgrade`, which lifts this limit",
-        ),
         failure if failure.is_model_changing() => passing(
             Code::Unavailable,
             "MODEL_CHANGING",
@@ -410,11 +405,6 @@ fn judge_input(input: &InputError) -> Verdict {
         | InputError::DirectedAsync
         | InputError::RefractoryAsync
         | InputError::ReinforcedAsync => invalid("INVALID_SPREAD"),
-        InputError::UpgradePending(_) => refused(
-            Code::FailedPrecondition,
-            "UPGRADE_PENDING",
-            "upgrade every node, then run: engram cluster upgrade",
-        ),
     }
 }
 
@@ -682,11 +672,6 @@ fn judge_query(failure: &QueryFailure) -> Verdict {
             Code::FailedPrecondition,
             "READ_ONLY",
             "use a call that may write",
-        ),
-        QueryFailure::SpansPartitions { .. } => refused(
-            Code::FailedPrecondition,
-            "WRITE_SPANS_PARTITIONS",
-            "run engram cluster upgrade, or name a scope with --scope",
         ),
         QueryFailure::Conflict => passing(Code::Aborted, "TRANSACTION_CONFLICT", AGAIN),
         QueryFailure::UnknownTransaction => passing(Code::Aborted, "UNKNOWN_TRANSACTION", AGAIN),

@@ -254,10 +254,6 @@ fn keys_in(reply: Option<SnapshotReply>) -> WriteKeys {
 }
 
 impl Base {
-    /// Whether the cluster's release has transactions across partitions.
-    pub(in crate::api) fn spans_partitions(&self) -> bool {
-        self.router().here().spans_partitions()
-    }
 
     /// Whether this node has a replica of every partition.
     pub(in crate::api) fn has_all_replicas(&self, space: &SpaceRecord) -> bool {
@@ -287,10 +283,7 @@ impl Base {
             }
         }
         let scope = space.scope().map(|it| it.name().to_owned());
-        let query = match self.spans_partitions() {
-            true => SnapshotRequest::Pin(scope).into_query(),
-            false => SnapshotRequest::Open(scope).into_query(),
-        };
+        let query = SnapshotRequest::Pin(scope).into_query();
         let reads = Box::pin(self.send_all(reading, &query, false)).await;
         // All are taken before a failure is returned, so that all are released.
         let reads = space.partitions.iter().zip(reads);
@@ -300,13 +293,8 @@ impl Base {
 
     fn take_view(&self, place: PartitionRecord, read: Read) -> Result<View, Failure> {
         let reply = SnapshotRequest::unwrap_answer(read.answer);
-        if matches!(reply, Some(SnapshotReply::Pinned(..))) {
-            self.router().here().note_upgrade();
-        }
-        let (id, summary, locked) = match reply {
-            Some(SnapshotReply::Opened(id, summary)) => (id, summary, WriteKeys::default()),
-            Some(SnapshotReply::Pinned(id, summary, locked)) => (id, summary, locked),
-            _ => return Err(unfit("opening a snapshot")),
+        let Some(SnapshotReply::Pinned(id, summary, locked)) = reply else {
+            return Err(unfit("opening a snapshot"));
         };
         let router = self.router().clone();
         let here = (read.node == router.local()).then(|| router.here().snapshots().take(id));

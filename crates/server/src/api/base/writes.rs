@@ -13,7 +13,6 @@ use super::Base;
 use super::claims::claims_in;
 use super::failure::Failure;
 use super::input::Requester;
-use super::releases::op_for;
 use super::schemas::outcome_without_write;
 use super::token::Positions;
 
@@ -41,7 +40,6 @@ impl Base {
         op: Op,
         deadline: Deadline,
     ) -> Result<(OpOutcome, v1::SessionToken), Failure> {
-        let op = op_for(self.router().map().release, op)?;
         let place = home_of(space, &op);
         let write = write_of(requester, vec![(0, op)]);
         let written = self.write_to(place, write, deadline).await?;

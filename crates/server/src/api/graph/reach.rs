@@ -97,7 +97,6 @@ impl GraphRoom {
         request: v1::ReachesRequest,
         deadline: Deadline,
     ) -> Result<v1::ReachesResponse, Failure> {
-        self.require_finished_upgrade("reaches")?;
         let from = input::memory_id("the id of the first memory", &request.from)?;
         let ids = [
             from,

@@ -60,7 +60,7 @@ impl HistoryRoom {
     ) -> Result<Option<oneshot::Sender<()>>, Failure> {
         let scope = specs.first().and_then(|it| it.policy.scope());
         let charged = target.space.clone().narrowed_to(scope.as_ref());
-        if !self.has_quota(&charged) || self.require_nodes_of(Release::FOURTH, "").is_err() {
+        if !self.has_quota(&charged) {
             return Ok(None);
         }
         let places = target.space.partitions.iter().zip(specs);

@@ -107,9 +107,7 @@ impl HistoryRoom {
         let writer = self.requester(request.request.as_ref())?.client;
         let target = self.space_with_history(&request.target, deadline).await?;
         let mut policies = policies(&request, &target)?;
-        if self.router().map().release >= Release::FOURTH {
             policies.iter_mut().for_each(Policy::combine_schemas);
-        }
         let (source, until) = self.resolved(&request.source, deadline).await?;
         let is_branch_of = |one: &SpaceRecord, other: &SpaceRecord| {
             one.parent()
@@ -170,7 +168,6 @@ impl HistoryRoom {
         let (reverted, to) = self.resolved(&request.revision, deadline).await?;
         let mut policy = Policy::default();
         if let Some(scope) = reverted.scope() {
-            self.require_release(Release::FOURTH, "a revert of one scope")?;
             policy.confine_to(scope);
         }
         // A job has a part for each partition of its space.

@@ -94,10 +94,6 @@ impl HistoryRoom {
         name: &str,
         deadline: Deadline,
     ) -> Result<([SpaceRecord; 2], PinId), Failure> {
-        // An older replica would merge without regard to the pins.
-        if self.router().map().release < Release::THIRD {
-            return Err(InputError::UpgradePending("the merge base of a backup").into());
-        }
         let branch = self.space_with_history(name, deadline).await?;
         let map = self.router().map();
         let found = map.spaces.get(&branch.config.space).and_then(|branch| {

@@ -55,7 +55,6 @@ impl HistoryRoom {
         let found;
         let plan = match plan {
             Some(plan) => plan,
-            None if self.require_nodes_of(Release::THIRD, "this read").is_err() => return Ok(()),
             None => {
                 found = self.resolved_by(&target, &job.parts).await?;
                 &found

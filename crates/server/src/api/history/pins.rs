@@ -191,9 +191,6 @@ impl HistoryRoom {
     ) -> Result<Pinned, Failure> {
         // A single partition pins its newest state by itself.
         let (needs_cut, mut cut) = (at.is_none() && space.partitions.len() > 1, None);
-        if needs_cut {
-            self.learn_of_upgrade(space, deadline).await?;
-        }
         if needs_cut && self.takes_cuts(space) {
             let sequences = Box::pin(self.cut_sequences(space, deadline)).await?;
             cut = Some(self.cursor_of(space, None, sequences.into_iter()));
@@ -210,13 +207,6 @@ impl HistoryRoom {
             }
         });
         let sequences = try_join_all(told).await?.into_iter();
-        if needs_cut && cut.is_none() {
-            self.learn_of_upgrade(space, deadline).await?;
-            if self.takes_cuts(space) {
-                let cause = "the cluster was upgraded meanwhile; try again";
-                return Err(unavailable(space.partitions[0].id, cause.into()));
-            }
-        }
         let cursor = self.cursor_of(space, at.map(|cursor| cursor.millis), sequences);
         Ok(Pinned { pin, cursor })
     }

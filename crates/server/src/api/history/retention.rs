@@ -21,12 +21,11 @@ const RETENTION_MILLIS_MIN: i64 = 1_000;
 impl HistoryRoom {
     /// The retention that a request asks for; `None`: no history.
     pub(in crate::api) fn retention_of(
-        &self,
         millis: Option<i64>,
     ) -> Result<Option<u64>, InputError> {
         let retention = match millis {
-            None if self.router().map().release >= Release::SECOND => RETENTION_DEFAULT_MILLIS,
-            None | Some(0) => return Ok(None),
+            None => RETENTION_DEFAULT_MILLIS,
+            Some(0) => return Ok(None),
             Some(API_FOREVER) => FOREVER,
             Some(millis @ RETENTION_MILLIS_MIN..) => millis.unsigned_abs(),
             Some(millis) => {
@@ -38,7 +37,6 @@ impl HistoryRoom {
                 });
             }
         };
-        self.require_finished_upgrade("history")?;
         Ok(Some(retention))
     }
 
@@ -47,8 +45,7 @@ impl HistoryRoom {
         request: v1::SetRetentionRequest,
         deadline: Deadline,
     ) -> Result<v1::SetRetentionResponse, Failure> {
-        self.require_finished_upgrade("history")?;
-        let retention = self.retention_of(Some(request.retention_millis))?;
+        let retention = Self::retention_of(Some(request.retention_millis))?;
         let space = self.space(&request.space, deadline).await?;
         let map_index = self
             .change_history(&space, HistoryChange::SetRetention(retention), deadline)
@@ -89,7 +86,7 @@ impl HistoryRoom {
         deadline: Deadline,
     ) -> Result<v1::DescribeHistoryResponse, Failure> {
         let space = self.space(name, deadline).await?;
-        if self.router().map().release < Release::SECOND || self.pack().is_some() {
+        if self.pack().is_some() {
             return Ok(v1::DescribeHistoryResponse::default());
         }
         let space = self.space_as_read(&space, deadline).await?;

@@ -70,8 +70,7 @@ impl MemoriesRoom {
         deadline: Deadline,
     ) -> Result<Vec<Duplicate>, Failure> {
         let (reading, places) = (&linearizable(space, deadline), &space.partitions);
-        self.learn_of_upgrade(space, deadline).await?;
-        if places.len() > 1 && self.spans_partitions() {
+        if places.len() > 1 {
             let ask_all = |question: DuplicateQuestion| {
                 let query = |at: usize| DuplicatesQuery(question.clone(), specs.get(at).cloned());
                 let reads = Vec::from_iter((0..places.len()).map(|at| (places[at], query(at))));
@@ -96,10 +95,6 @@ impl MemoriesRoom {
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<bool, Failure> {
-        // Statements cannot write before the upgrade, and an older node does not know the question.
-        if self.router().map().release < Release::THIRD {
-            return Ok(false);
-        }
         let reading = linearizable(space, deadline);
         let asked = self.ask_all(&reading, HasSchema);
         Ok(asked.await?.contains(&true))
@@ -148,10 +143,7 @@ impl MemoriesRoom {
         space: &SpaceRecord,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        let found = match self.router().map().release < Release::THIRD {
-            true => Ok(Vec::new()),
-            false => Box::pin(self.find_duplicates(space, &[], deadline)).await,
-        };
+        let found = Box::pin(self.find_duplicates(space, &[], deadline)).await;
         let found = found.map_err(|cause| Failure::Incomplete {
             what: "the changes were applied, but the unique constraints were not checked",
             cause: cause.to_string(),
@@ -159,29 +151,4 @@ impl MemoriesRoom {
         describe_first(&found).map_or(Ok(()), |it| Err(QueryFailure::ConstraintBroken(it).into()))
     }
 
-    /// Nodes of 0.3 cannot check a constraint across partitions. Those of a scope stay with the scope.
-    pub(in crate::api) async fn check_no_constraint(
-        &self,
-        space: &SpaceRecord,
-        deadline: Deadline,
-    ) -> Result<(), Failure> {
-        if self.router().map().release >= Release::FOURTH {
-            return Ok(());
-        }
-        let reading = Reading::new(space, &Freshness::Linearizable, deadline);
-        let ids = [SCHEMA_ID.to_owned()];
-        let stored = self.stored_schemas(&reading, &ids).await?;
-        let unique = stored
-            .values()
-            .filter_map(|it| it.values.get(UNIQUE_PROPERTY));
-        let mut lists = unique.filter_map(|it| it.kind.as_ref());
-        if !lists.any(|it| matches!(it, Kind::List(list) if !list.items.is_empty())) {
-            return Ok(());
-        }
-        let name = &space.config.name;
-        let reason = format!(
-            "space {name:?} has unique constraints, which need one partition until the cluster is upgraded; run engram cluster upgrade"
-        );
-        Err(ControlRefusal::NotPossible { reason }.into())
-    }
 }

@@ -23,14 +23,6 @@ impl MemoriesRoom {
         input::filter(&request.filter)?;
         let freshness = Freshness::of(request.consistency, request.token)?;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        self.require_nodes_of(Release::SECOND, "counting")?;
-        let schemas = self.count_schemas_for_0_3(&space, &request.filter, deadline);
-        if let Some(count) = Box::pin(schemas).await? {
-            return Ok(v1::CountResponse {
-                count,
-                ..Default::default()
-            });
-        }
         let reading = Reading::new(&space, &freshness, deadline);
         let (filter, mut positions) = (without_names(&space, request.filter), Positions::default());
         let query = CountQuery { filter };

@@ -42,7 +42,7 @@ struct Export {
 
 /// What an export reads.
 enum Source {
-    /// The space as the caller named it: a past state, a pack, or the newest state before the upgrade to 0.4.
+    /// The space as the caller named it: a past state or a pack.
     Named,
     /// The states of a cut, and their point in the history.
     Cut(KeptCut, Cursor),
@@ -81,7 +81,6 @@ impl MemoriesRoom {
     ) -> Result<Export, Failure> {
         let space = self.space_for(name, &Freshness::Linearizable, deadline);
         let (space, mut source) = (space.await?, Source::Named);
-        self.learn_of_upgrade(&space, deadline).await?;
         if self.takes_cuts(&space) {
             let (kept, sequences) = self.keep_cut(&space, deadline).await?;
             kept.outlast_pauses();

@@ -26,9 +26,6 @@ impl MemoriesRoom {
         request: v1::ForgetRequest,
         deadline: Deadline,
     ) -> Result<v1::ForgetResponse, Failure> {
-        if let Some(response) = Box::pin(self.forget_schema_for_0_3(&request, deadline)).await? {
-            return Ok(response);
-        }
         let v1::ForgetAndDetachResponse { existed, token, .. } =
             self.forget_and_detach(request, deadline).await?;
         Ok(v1::ForgetResponse { existed, token })

@@ -20,7 +20,6 @@ use crate::api::base::access::Reservation;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
 use crate::api::base::reads::linearizable;
-use crate::api::base::releases::op_for;
 use crate::api::base::schema_copies::SchemaQuery;
 use crate::api::base::scopes::records;
 use crate::api::base::token::Positions;
@@ -209,19 +208,17 @@ impl MemoriesRoom {
         if grows_index && !requester.retried {
             self.inner.room.admit_embeddings().await?;
         }
-        let release = self.router().map().release;
         let mut sorted = if batch.chunk.is_empty() {
-            sort(&space, release, requester, batch.memories, batch.edges)
+            sort(&space, requester, batch.memories, batch.edges)
         } else {
             let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
             let ops: Result<_, _> = ops
-                .map(|op| op_for(release, records::enter(op, space.scope())?))
+                .map(|op| records::enter(op, space.scope()))
                 .collect();
             sort_chunk(ops?)
         };
         if space.scope().is_some()
             && sorted.has_schema()
-            && self.require_nodes_of(Release::FOURTH, "").is_ok()
         {
             let reading = linearizable(&space, deadline);
             let read = Box::pin(self.read_one(&reading, space.partitions[0], SchemaQuery));
@@ -236,7 +233,7 @@ impl MemoriesRoom {
             sorted.reject(*index, why);
         }
         let now = Hlc::from_millis(self.router().seams().clock.wall_millis());
-        sorted.take_schemas(&space, (release, now));
+        sorted.take_schemas(&space, now);
         Ok(Checked {
             space,
             requester,
@@ -260,7 +257,6 @@ impl MemoriesRoom {
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.as_ref())?;
         // For the whole batch: a later item must not add to an edge whose replacement was refused.
-        self.require_finished_upgrade("an association with properties, or its replacement")?;
         let mut sorted = Sorted::default();
         for (index, edge) in (0..).zip(request.edges) {
             sorted.take(index, edge_write(edge));
@@ -364,13 +360,13 @@ impl Sorted {
     }
 
     /// Adds the operations that store each schema where there is none.
-    fn take_schemas(&mut self, space: &SpaceRecord, (release, now): (Release, Hlc)) {
+    fn take_schemas(&mut self, space: &SpaceRecord, now: Hlc) {
         if self.schemas.is_empty() {
             return;
         }
         for (index, schema) in self.schemas.clone() {
             let op = schemas::creation(space, schema, now);
-            self.take(index, op_for(release, op));
+            self.ops.push((index, op));
         }
         self.ops.sort_by_key(|(index, _)| *index);
     }
@@ -387,7 +383,6 @@ impl Sorted {
 /// depends on its place in the batch only, so a repeated batch repeats its request ids.
 fn sort(
     space: &SpaceRecord,
-    release: Release,
     requester: Requester,
     memories: Vec<v1::Memory>,
     edges: Vec<v1::ImportEdge>,
@@ -402,10 +397,7 @@ fn sort(
         input::name_in_scope(space.scope(), request, &mut memory);
         match schemas::imported(&space.config, request, memory) {
             Ok(schema) if is_schema_id(schema.id.as_str()) => sorted.schemas.push((index, schema)),
-            memory => {
-                let op = memory.and_then(|memory| op_for(release, Op::Remember(memory)));
-                sorted.take(index, op);
-            }
+            memory => sorted.take(index, memory.map(Op::Remember)),
         }
         index += 1;
     }
@@ -523,7 +515,7 @@ mod tests {
             memory("c", vec![]),
         ];
         let edges = vec![edge("a", ""), edge("a", "r")];
-        let mut sorted = sort(&space(4), Release::SECOND, requester(), memories, edges);
+        let mut sorted = sort(&space(4), requester(), memories, edges);
         let mut indexes: Vec<u32> = Vec::new();
         for (place, ops) in by_home(&space(4), sorted.ops) {
             assert!(
@@ -575,7 +567,6 @@ mod tests {
             .collect();
         let sorted = sort(
             &space(1),
-            Release::SECOND,
             requester(),
             memories,
             Vec::new(),
@@ -598,7 +589,6 @@ mod tests {
         });
         let sorted = sort(
             &space(1),
-            Release::SECOND,
             requester(),
             memories.collect(),
             Vec::new(),

@@ -88,7 +88,6 @@ impl MemoriesRoom {
         query: &PageQuery<'_>,
         positions: &mut Positions,
     ) -> Result<Page, Failure> {
-        self.require_nodes_of(Release::SECOND, "listing")?;
         let after = query.after.map(|after| after.0.to_vec());
         // Twice its share, since hashes do not fall evenly.
         let bytes_max = 2 * LIST_PAGE_BYTES_MAX / reading.space.partitions.len().max(2);

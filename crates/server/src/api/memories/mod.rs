@@ -22,7 +22,6 @@ mod missing;
 pub(super) mod pipeline;
 pub(super) mod purge;
 pub(super) mod recall;
-pub(super) mod released_clients;
 mod remember;
 pub(super) mod turns;
 pub(super) mod update;
@@ -39,8 +38,6 @@ use super::stands_on;
 pub struct MemoriesRoom {
     below: Arc<GraphRoom>,
     state: Arc<State>,
-    /// Whether the call comes from the Rust client or the command line of release 0.3.
-    serves_client_of_0_3: bool,
 }
 
 stands_on!(MemoriesRoom, GraphRoom);
@@ -70,7 +67,6 @@ impl MemoriesRoom {
         Self {
             below: Arc::new(below),
             state: Arc::new(state),
-            serves_client_of_0_3: false,
         }
     }
 }

@@ -49,7 +49,6 @@ impl MemoriesRoom {
         input::at_most("the batch", "items", request.updates.len(), UPDATES_MAX)?;
         let space = self.space(&request.space, deadline).await?;
         let requester = self.requester(request.request.as_ref())?;
-        self.require_finished_upgrade("an update")?;
         let ids = Vec::from_iter(request.updates.iter().map(|it| it.id.clone()));
         let (mut updates, mut refused) = (Vec::new(), BTreeMap::new());
         for (index, item) in (0_u32..).zip(request.updates) {

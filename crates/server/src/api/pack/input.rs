@@ -34,15 +34,9 @@ impl PackRoom {
         request: v1::ReadForPackRequest,
         deadline: Deadline,
     ) -> Result<Answers<v1::PackInput>, Failure> {
-        self.require_nodes_of(Release::THIRD, "a pack")?;
         let freshness = Freshness::Linearizable;
         let space = self.space_for(&request.space, &freshness, deadline).await?;
-        let is_cut = self.takes_cuts(&space);
-        let mut snapshots = Box::pin(self.cut_views(&space, deadline)).await?;
-        // A replica may just have told this node of the upgrade.
-        if !is_cut && self.takes_cuts(&space) {
-            snapshots = Box::pin(self.cut_views(&space, deadline)).await?;
-        }
+        let snapshots = Box::pin(self.cut_views(&space, deadline)).await?;
         let left = snapshots
             .into_iter()
             .map(|it| it.expiring().map(|it| (it, None)));

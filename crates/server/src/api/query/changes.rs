@@ -248,9 +248,6 @@ impl Builder<'_> {
         }
         let mut schema = Arc::unwrap_or_clone(self.store.schema()?);
         changes.iter().for_each(|change| schema.apply(change));
-        if !self.store.link.services.spans_partitions() {
-            schema::check_released(self.store, changes)?;
-        }
         let id = self.store.stored_id(SCHEMA_ID)?;
         if schema.definitions.is_empty() {
             return self.push(Op::Forget(self.checked(input::forget(

@@ -36,13 +36,13 @@ pub fn signature() -> Signature {
 pub fn rows(store: &EngineStore) -> Result<Rows, Error> {
     store.observe_everything();
     let partitions = store.snapshot().parts.len();
-    if partitions > 1 && store.link.services.spans_partitions() {
+    if partitions > 1 {
         // Each question blocks until it has its answers, so the search never suspends.
         let found = find_across(partitions, |question| ready(ask_all(store, question)));
         let found = found.now_or_never().ok_or_else(|| store.unfit())??;
         return Ok(found.iter().map(row).collect());
     }
-    let mut rows = unenforced(store)?;
+    let mut rows = Rows::new();
     for answer in store.ask_all(&GraphQuestion::Duplicates)? {
         let GraphAnswer::Duplicates(found) = answer else {
             return Err(store.unfit());
@@ -80,26 +80,6 @@ fn row(pair: &Duplicate) -> Vec<Value> {
     ]
 }
 
-/// An import, a restore or a sync can bring a constraint into a space of several partitions. Before the upgrade to 0.4,
-/// only the partition with the schema knows of it, so finding no pair there does not show that it holds.
-fn unenforced(store: &EngineStore) -> Result<Rows, Error> {
-    let partitions = store.snapshot().parts.len();
-    if partitions == 1 {
-        return Ok(Rows::new());
-    }
-    let schema = store.schema()?;
-    let constraints = schema.definitions.iter().filter(|it| it.is_unique());
-    Ok(Rows::from_iter(constraints.map(|it| {
-        let description = format!(
-            "the constraint {} is neither enforced nor checked, because the space has {partitions} partitions; run engram cluster upgrade",
-            it.name
-        );
-        let mut row = vec![Value::from(&*it.name)];
-        row.extend([const { Value::Null }; 4]);
-        row.push(description.as_str().into());
-        row
-    })))
-}
 
 impl QueryRoom {
     /// Answers the check that follows each sync and restore, if the space has no schema. Running it would pin each

@@ -187,7 +187,6 @@ impl QueryRoom {
         [deadline, client_waits]: [Deadline; 2],
         caller: &Principal,
     ) -> Result<R, Failure> {
-        self.require_nodes_of(Release::THIRD, "Cypher")?;
         if !request.transaction.is_empty() {
             return Box::pin(self.query_in_transaction(request, outlet, deadline, caller)).await;
         }
@@ -291,11 +290,7 @@ impl QueryRoom {
     }
 
     async fn permit_writing(&self, space: &str, caller: &Principal) -> Result<(), Failure> {
-        self.permit(caller, &rules::may_write(space)).await?;
-        match self.router().map().release < Release::THIRD {
-            true => Err(InputError::UpgradePending("a statement that writes").into()),
-            false => Ok(()),
-        }
+        self.permit(caller, &rules::may_write(space)).await
     }
 
     /// Runs a statement as a transaction of its own, again and again while its commit meets conflicts.
@@ -309,11 +304,8 @@ impl QueryRoom {
         link.set_first_attempt(true);
         loop {
             let space = self.space_for(&link.space, &link.freshness, link.deadline());
-            let mut space = space.await?;
-            if statement.prepared.changes_index() && !self.spans_partitions() {
-                narrow_to_schema(&mut space);
-            }
-            self.check_writable(&space, &link.space)?;
+            let space = space.await?;
+            Self::check_writable(&space, &link.space)?;
             let mut turn = attempts.next(link, &space, &statement.prepared).await;
             let written = Box::pin(self.write_alone(link, space, statement, &mut turn)).await;
             // Batches that change nothing postpone it too.
@@ -379,26 +371,12 @@ impl QueryRoom {
     }
 
     /// `name` is the space as the request names it.
-    fn check_writable(&self, space: &SpaceRecord, name: &str) -> Result<(), Failure> {
+    fn check_writable(space: &SpaceRecord, name: &str) -> Result<(), Failure> {
         if space.as_of.is_some() {
             return Err(HistoryFailure::PastIsReadOnly(name.to_owned()).into());
         }
-        self.check_layout(space, name)
+        Ok(())
     }
 
-    fn check_layout(&self, space: &SpaceRecord, name: &str) -> Result<(), Failure> {
-        let partitions = space.partitions.len();
-        if partitions == 1 || self.spans_partitions() {
-            return Ok(());
-        }
-        let space = name.to_owned();
-        Err(QueryFailure::SpansPartitions { space, partitions }.into())
-    }
 }
 
-/// Leaves the one partition that a change of an index reads and writes before release 0.4.
-fn narrow_to_schema(space: &mut SpaceRecord) {
-    if space.partitions.len() > 1 {
-        space.partitions = vec![space.partition_of(HashSlot::of(SCHEMA_ID))];
-    }
-}

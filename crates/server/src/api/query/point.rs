@@ -129,7 +129,6 @@ async fn sought_by(
     if space.partitions.len() == 1
         || space.as_of.is_some()
         || !matches!(link.freshness, Freshness::Linearizable)
-        || !services.spans_partitions()
     {
         return Ok(None);
     }

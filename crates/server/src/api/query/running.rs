@@ -190,7 +190,7 @@ impl Running {
         batches: Batches,
     ) -> Result<R, Error> {
         self.can_catch_up &=
-            statement.prepared.changes_schema() && self.store.link.services.spans_partitions();
+            statement.prepared.changes_schema();
         if self.can_catch_up && statement.creates_constraint() {
             follow_changes(&self.store)?;
         }

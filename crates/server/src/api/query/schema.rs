@@ -86,28 +86,6 @@ fn definition(entry: &Value) -> Option<Definition> {
     Some(definition)
 }
 
-/// Refuses what nodes of 0.3 would store, but not enforce.
-pub fn check_released(store: &EngineStore, changes: &[SchemaChange]) -> Result<(), Error> {
-    let (link, partitions) = (&store.link, store.snapshot().space.target_partitions());
-    for change in changes {
-        match change {
-            SchemaChange::Create(it) if !it.predates_fourth_release() => {
-                return Err(link.fail(InputError::UpgradePending(
-                    "a key, existence or type constraint, or a projected graph",
-                )));
-            }
-            // A space that is being split still shows one partition.
-            SchemaChange::Create(it)
-                if it.is_constraint() && partitions > 1 && store.scope().is_none() =>
-            {
-                let space = link.space.clone();
-                return Err(link.fail(QueryFailure::SpansPartitions { space, partitions }));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
-}
 
 pub fn encode(schema: &Schema) -> Result<Values, Error> {
     let entry = |it: &Definition| {

@@ -131,13 +131,7 @@ impl SessionTransaction {
                     let space = Box::pin(space).await?;
                     let turn = services.contend(&space, (opening, &statement.prepared), deadline);
                     contender = Some(turn.await);
-                    match statement.prepared.changes_index()
-                        && space.partitions.len() > 1
-                        && !services.spans_partitions()
-                    {
-                        true => Purpose::Indexes,
-                        false => Purpose::WritesIfPossible,
-                    }
+                    Purpose::WritesIfPossible
                 };
                 // A further statement can conflict on an excerpt, which a transaction that only reads must not, unless it
                 // would fail otherwise.
@@ -152,10 +146,6 @@ impl SessionTransaction {
                 })
             }
         };
-        if open.purpose == Purpose::Indexes && !statement.prepared.changes_index() {
-            let why = "on several partitions, a transaction that creates or drops indexes can have no other statement";
-            return Err(InputError::Invalid(why.into()).into());
-        }
         let mut borrowed = services.borrow_transaction(&open.id, name)?;
         if contender.is_some() {
             borrowed.1.contender = contender;
@@ -266,7 +256,6 @@ impl QueryRoom {
         asked: SessionStatement<'_>,
         caller: &Principal,
     ) -> Result<(Statement, Option<Target>), Failure> {
-        self.require_nodes_of(Release::THIRD, "Cypher")?;
         let statement = Statement::new(
             self.prepared(asked.text).await?,
             asked.parameters,

@@ -55,7 +55,7 @@ pub fn validation(store: &EngineStore, draft: &Draft) -> Result<Validation, Erro
         known = Some(reads.swap_remove(part));
     }
     let premises = store.premises(part)?;
-    if premises.observed.is_some() || !store.link.services.spans_partitions() {
+    if premises.observed.is_some() {
         return Ok(Validation::Within(premises, None));
     }
     let reads = match known {

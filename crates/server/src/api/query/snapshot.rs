@@ -76,7 +76,7 @@ impl Snapshot {
         let is_joint = is_strict && !is_exempt && space.partitions.len() > 1;
         let reading = Reading::new(&space, &link.freshness, deadline);
         let cut = || Box::pin(services.cut_views(&space, deadline));
-        let (views, unsettled) = match (is_joint && services.spans_partitions(), settle) {
+        let (views, unsettled) = match (is_joint, settle) {
             (true, Settle::Later) => (services.pin_views(&reading).await?, None),
             (true, Settle::WithSurvey) if !services.has_all_replicas(&space) => {
                 (services.pin_views(&reading).await?, None)
@@ -86,15 +86,6 @@ impl Snapshot {
                 (views, Some(keys))
             }
             (true, Settle::Cut) => (cut().await?, Some(Vec::new())),
-            (false, _) if is_joint => {
-                let (views, mut keys) = (services.pin_views(&reading).await?, Vec::new());
-                // A replica may just have told this node of the upgrade.
-                if services.spans_partitions() {
-                    let pins = views.iter().map(View::pin).collect();
-                    keys = services.unsettled(pins, deadline).await;
-                }
-                (views, Some(keys))
-            }
             (false, _) => {
                 let (views, mut locked) = (services.pin_views(&reading).await?, Vec::new());
                 if !is_exempt && !planted!("reader-ignores-locks") {
@@ -129,7 +120,7 @@ impl Snapshot {
     pub async fn reopen(link: &Link, space: &SpaceRecord, settle: Settle) -> Result<Self, Failure> {
         let services = &link.services;
         let opened = services.across_splits(|| {
-            let is_split = services.was_split(space) && services.spans_partitions();
+            let is_split = services.was_split(space);
             let now = is_split.then(|| services.after_split(space)).flatten();
             Box::pin(Self::open(
                 link,

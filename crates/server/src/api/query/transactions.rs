@@ -62,16 +62,13 @@ struct Entry {
 /// What a transaction is opened for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// Before release 0.4, its space must have one partition.
     Writes,
-    /// In the past, and on several partitions before release 0.4, it can only read.
+    /// In the past, it can only read.
     WritesIfPossible,
     /// The caller gives it no statement that writes.
     Reads,
     /// As `Reads`, and the caller expects a single statement.
     ReadsOnce,
-    /// Before release 0.4. The caller gives it only statements that change indexes, since it sees only the partition with the schema.
-    Indexes,
 }
 
 /// A transaction while a call has it. Unless it is given back, it has ended.
@@ -131,7 +128,6 @@ impl QueryRoom {
         deadline: Deadline,
         caller: &Principal,
     ) -> Result<String, Failure> {
-        self.require_nodes_of(Release::THIRD, "a transaction")?;
         let freshness = &Freshness::Linearizable;
         let listed = self.list_work(&name, caller);
         let (link, _cancel) = Link::new(
@@ -141,15 +137,11 @@ impl QueryRoom {
             deadline,
         );
         let running = self.across_splits(|| async {
-            let mut space = self.space_for(&name, freshness, deadline).await?;
+            let space = self.space_for(&name, freshness, deadline).await?;
             let may_write = match purpose {
-                Purpose::Writes => self.check_layout(&space, &name).map(|()| true)?,
-                Purpose::WritesIfPossible => self.check_writable(&space, &name).is_ok(),
+                Purpose::Writes => true,
+                Purpose::WritesIfPossible => space.as_of.is_none(),
                 Purpose::Reads | Purpose::ReadsOnce => false,
-                Purpose::Indexes => {
-                    narrow_to_schema(&mut space);
-                    self.check_writable(&space, &name).map(|()| true)?
-                }
             };
             if let Some(statement) = lone
                 && let Some(running) = open_point(&link, &space, statement, may_write).await?
@@ -228,11 +220,7 @@ impl QueryRoom {
         caller: &Principal,
     ) -> Result<R, Failure> {
         if statement.prepared.writes() {
-            self.check_writable(&running.space(), space)?;
-            if !running.may_write {
-                // It began before the upgrade, and has not recorded its reads.
-                return Err(QueryFailure::Conflict.into());
-            }
+            Self::check_writable(&running.space(), space)?;
         }
         if let Some(outlet) = &mut statement.outlet {
             outlet.transaction = borrowed.id.map(Arc::from);

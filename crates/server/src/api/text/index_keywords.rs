@@ -41,7 +41,6 @@ impl TextRoom {
     ) -> Result<v1::IndexKeywordsResponse, Failure> {
         let space = self.space(&request.space, deadline).await?;
         if space.analyser() != Some(self.router().map().newest_analyser()) {
-            self.require_finished_upgrade("a keyword index")?;
             let space = space.config.space;
             let command = ControlCommand::IndexKeywords { space };
             self.change_map(command, deadline).await?;

@@ -106,7 +106,6 @@ impl TextRoom {
         let past = past.or_else(|| self.pack()?.origin().past_millis());
         let options = Options::checked(&request, past, clock)?;
         if options.bounds_time() {
-            self.require_nodes_of(Release::THIRD, "a search with since or until")?;
         }
         let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();

@@ -73,7 +73,6 @@ impl TextRoom {
         if space.as_of.is_some() {
             return Err(HistoryFailure::PastIsReadOnly(request.space).into());
         }
-        self.require_nodes_of(Release::THIRD, "superseding")?;
         let mut chain = Chain {
             services: self,
             reading: Reading::new(&space, freshness, deadline),

@@ -46,11 +46,6 @@ pub fn failure(status: &Status, circumstances: Circumstances) -> Failure {
         ("UNKNOWN_SPACE", _) => {
             format!("{text}; an admin creates it with CREATE DATABASE, or with engram space create")
         }
-        ("WRITE_SPANS_PARTITIONS", _) => {
-            format!(
-                "{text}; run engram cluster upgrade, or name a scope, as in the database SPACE{{SCOPE}}"
-            )
-        }
         ("READ_ONLY", _) => "the statement can write, but the access mode is read".into(),
         (_, "") => text.into_owned(),
         (_, hint) => format!("{text}; next: {hint}"),

@@ -59,7 +59,6 @@ macro_rules! method {
                 request: Request<$request>,
             ) -> BoxFuture<'_, Reply<$response>> {
                 Box::pin(async move {
-                    let services = &*services.for_client(request.metadata());
                     serve!($mode, services, request, $handler)
                 })
             }

@@ -37,8 +37,6 @@ pub(super) enum CopyError {
     NotLeader,
     #[error("a later attempt has begun")]
     Outdated,
-    #[error("the cluster was upgraded during the copy")]
-    Upgraded,
     #[error("the space is a device of a sync; unregister it, and the split goes on")]
     Device,
     #[error(transparent)]
@@ -151,10 +149,6 @@ impl Copying {
         let parents = Vec::from_iter(self.members.iter().map(|it| Arc::clone(&it.parent)));
         let slots = self.members[0].children.iter().map(|it| it.slots).collect();
         let mut source = SplitSource::new(Arc::clone(&parents[0]), parents[1..].to_vec(), slots);
-        let copies_schema = self.services.spans_partitions();
-        if copies_schema {
-            source.copy_schema();
-        }
         source = self.send_round(source, attempt).await?;
         for _ in 0..ROUNDS_MAX {
             let changed = source.next_round()?;
@@ -167,10 +161,6 @@ impl Copying {
         let sealed_at = clock.monotonic();
         Box::pin(self.seal(attempt)).await?;
         self.check_no_device()?;
-        // The parent may have gained a constraint since the upgrade, which every child must know.
-        if self.services.spans_partitions() != copies_schema {
-            return Err(CopyError::Upgraded);
-        }
         source.next_round()?;
         self.send_round(source, attempt).await?;
         self.open_children(attempt).await?;

@@ -37,7 +37,6 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::SplitProgress, Failure> {
         in_range("partitions", request.partitions, 1, PARTITIONS_MAX)?;
-        self.require_finished_upgrade("splitting partitions")?;
         let space = self.space(&request.name, deadline).await?;
         let space = self.confirmed_space(&space, deadline).await?;
         if request.partitions as usize == space.target_partitions() {
@@ -69,9 +68,6 @@ impl AdminRoom {
         check_split(&map, space, total)?;
         for member in map.family(space) {
             self.check_no_device(member, deadline).await?;
-            if member.partitions.len() == 1 {
-                self.check_no_constraint(member, deadline).await?;
-            }
         }
         Ok(plan_space(&map, &self.hosts(), placed, space.replicas)?)
     }

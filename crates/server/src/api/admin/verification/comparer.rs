@@ -186,7 +186,7 @@ impl Comparer {
         };
         let nodes = compared_in(&map);
         let runs = self.consensus.why_stopped(group).is_none();
-        if map.release < Release::SECOND || !nodes.contains(&local) || !runs {
+        if !nodes.contains(&local) || !runs {
             return None;
         }
         let (mut compared, mut asked) = (BTreeMap::new(), nodes.clone());

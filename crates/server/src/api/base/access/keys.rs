@@ -150,7 +150,6 @@ impl Base {
     }
 
     pub(super) fn check_takes_keys(&self) -> Result<(), Failure> {
-        self.require_finished_upgrade("an API key")?;
         match self.is_open() {
             true => Err(AccessFailure::NoTokenFile.into()),
             false => Ok(()),

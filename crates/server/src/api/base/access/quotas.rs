@@ -37,9 +37,9 @@ use crate::jobs::Job;
 const MEASURE_LIMIT: Duration = Duration::from_secs(60);
 /// The pause after a failed measurement, and before a refused write is worth repeating.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// A node of 0.2 reads all records to measure bytes, so the pause after that is this many times as long.
+/// The bytes of a scope are measured by reading its records, so the pause after that is this many times as long.
 const SCAN_PAUSE_FACTOR: u32 = 20;
-/// The same holds for the bytes of a scope, if reading them takes longer than this.
+/// A scan that takes less needs no pause.
 const SHORT_SCAN: Duration = Duration::from_millis(250);
 /// Terms, vectors, history and the records of sync can make a write this many times larger than it looks.
 const GROWTH_FACTOR: u64 = 16;
@@ -151,7 +151,6 @@ impl Base {
         request: v1::SetQuotaRequest,
         deadline: Deadline,
     ) -> Result<v1::Quota, Failure> {
-        self.require_finished_upgrade("a quota")?;
         let v1::SetQuotaRequest {
             space,
             memories,
@@ -159,7 +158,6 @@ impl Base {
         } = request;
         let (name, scope) = scopes::parse(&space)?;
         if scope.is_some() {
-            self.require_release(Release::FOURTH, "the quota of a scope")?;
         }
         if name.is_empty() || !can_begin_space_name(name) {
             return Err(invalid(
@@ -192,7 +190,6 @@ impl Base {
             .as_ref()
             .map_or(space.to_owned(), |it| it.of_space(space));
         if scope.is_some() {
-            self.require_nodes_of(Release::FOURTH, "the quota of a scope")?;
         }
         let quota = self.quota_of(&name);
         if quota == Quota::default() {
@@ -483,9 +480,7 @@ impl Base {
             meter.send_modify(|meter| meter.begin_measurement(began));
             let measured = self.across_splits(|| Box::pin(self.measure(&space, quota, deadline)));
             let (measured, ended) = (measured.await, clock.monotonic());
-            let scans = quota.bytes > 0 && self.require_nodes_of(Release::THIRD, "").is_err();
             let pause = match &measured {
-                Ok(_) if scans => ((ended - began) * SCAN_PAUSE_FACTOR).min(MEASURE_LIMIT),
                 // A short scan needs no pause, during which writes would be admitted by their estimates.
                 Ok(_)
                     if quota.bytes > 0

@@ -126,9 +126,6 @@ impl Base {
 
     /// The nodes to try, in order, before this one decides by itself.
     fn stewards_before_this(&self, space: &str) -> Vec<NodeId> {
-        if self.require_nodes_of(Release::FOURTH, "").is_err() {
-            return Vec::new();
-        }
         let (map, local) = (self.router().map(), self.router().local());
         let count = map.nodes.len();
         let first = u128::from_be_bytes(MemoryHash::of(space).0) % count.max(1) as u128;

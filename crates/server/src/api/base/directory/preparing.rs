@@ -53,7 +53,6 @@ impl Base {
                 && !matches!(replica.load_state(), LoadState::Fresh)
                 && replica.takes_changes()
                 && here.leads(group)
-                && self.spans_partitions()
                 && !self.router().lacks_a_partition(space);
             if is_due {
                 let (base, prepared) = (self.clone(), Arc::clone(prepared));
@@ -107,7 +106,7 @@ impl Base {
         may_be_loading: bool,
     ) -> Result<bool, Failure> {
         let space = self.space_with_id(space)?;
-        if space.partitions.len() == 1 || !self.spans_partitions() {
+        if space.partitions.len() == 1 {
             return Ok(true);
         }
         let all = self.stored_ids(&space).await?;

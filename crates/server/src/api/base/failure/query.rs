@@ -19,10 +19,6 @@ pub enum QueryFailure {
     #[error("the statement can write, but the call is read-only")]
     ReadOnly,
     #[error(
-        "space {space:?} has {partitions} partitions, and a statement that writes or a transaction needs one until the cluster is upgraded"
-    )]
-    SpansPartitions { space: String, partitions: usize },
-    #[error(
         "another write has changed what the transaction read, so none of its changes were applied"
     )]
     Conflict,

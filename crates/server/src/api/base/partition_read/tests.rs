@@ -257,16 +257,3 @@ fn a_name_matches_neither_a_longer_name_nor_a_sync_question() {
     assert!(!Length::accepts(&Query::Sync(question)));
 }
 
-#[tokio::test]
-async fn reads_of_records_keep_the_bytes_of_0_3() {
-    let open = Query::Sync(b"\0snapshot\0\x01\0\0".to_vec().into());
-    assert_eq!(SnapshotRequest::Open(None).into_query(), open);
-
-    let hashes = encode_record(&vec![MemoryHash::of("tea")]);
-    for name in ["\0sync-versions\0", "\0history-purges\0"] {
-        let parts: [&[u8]; 3] = [name.as_bytes(), &[0x0a, hashes.len() as u8], &hashes];
-        let read = forward(Query::Sync(parts.concat().into()), READERS).await;
-        let empty_list = Answer::Sync(vec![0x0a, 2, 1, 0].into());
-        assert_eq!(read.unwrap().answer, empty_list);
-    }
-}

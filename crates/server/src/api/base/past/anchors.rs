@@ -62,10 +62,6 @@ fn compare(space: &SpaceRecord, given: &Cursor, found: &[Anchored]) -> Result<()
 }
 
 impl Base {
-    /// Older nodes cannot be asked for anchors.
-    pub(in crate::api) fn has_anchors(&self) -> bool {
-        self.require_nodes_of(Release::THIRD, "anchors").is_ok()
-    }
 
     async fn ask_anchors(
         &self,
@@ -90,7 +86,7 @@ impl Base {
         deadline: Deadline,
     ) -> Result<Vec<Option<Anchor>>, Failure> {
         let reached = positions.iter().map(|it| it.reached()).max();
-        let Some(reached) = reached.filter(|_| self.has_anchors()) else {
+        let Some(reached) = reached else {
             return Ok(vec![None; positions.len()]);
         };
         let freshness = Freshness::Session(Positions::written(place.id, reached));
@@ -149,7 +145,7 @@ impl Base {
             given.anchors.retain(|id, _| *id == space.partitions[0].id);
         }
         let given = &given;
-        if given.anchors.is_empty() || !self.has_anchors() {
+        if given.anchors.is_empty() {
             return Ok(());
         }
         let stale = Reading::new(space, &Freshness::Stale, deadline);
@@ -179,7 +175,7 @@ impl Base {
         let named = scoped
             .lineage(own)
             .find(|id| given.anchors.contains_key(id));
-        let Some(parent) = named.filter(|id| *id != own.id && self.has_anchors()) else {
+        let Some(parent) = named.filter(|id| *id != own.id) else {
             return Ok(());
         };
         let whole = self.space_with_id(scoped.config.space)?;

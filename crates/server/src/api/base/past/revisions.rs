@@ -117,7 +117,6 @@ impl Base {
     ) -> Result<SpaceRecord, Failure> {
         let mut space = self.space(name, deadline).await?;
         if space.history.is_none() {
-            self.require_finished_upgrade("history")?;
             space = self.space_as_read(&space, deadline).await?;
         }
         history_of(&space)?;

@@ -50,7 +50,6 @@ impl Base {
         let Some(scope) = scope.map(checked).transpose()? else {
             return Ok(None);
         };
-        self.require_nodes_of(Release::THIRD, "a scope")?;
         request.enter(&scope)?;
         Ok(Some(scope))
     }

@@ -25,12 +25,6 @@ impl GraphRoom {
         events: &mut Events,
     ) -> Result<(DirectedOutcome, u64), Failure> {
         let parameters = query.parameters.clone();
-        if parameters.edge_decay.is_some() {
-            self.require_nodes_of(
-                Release::SECOND,
-                "a decay for one spread in direction `in` or `both`",
-            )?;
-        }
         let relations = parameters.relations.iter().flatten();
         let rules = Rules {
             relations: relations.map(|name| name.as_str().to_owned()).collect(),

@@ -79,8 +79,7 @@ impl Messenger {
     /// Why it was not taken.
     async fn post(&self, node: NodeId, letter: Letter, wait: Duration) -> Result<(), String> {
         let sent = async {
-            if self.router.here().spans_partitions()
-                && let Some(response) = self.on_stream(node, letter.to_round(wait)).await
+            if let Some(response) = self.on_stream(node, letter.to_round(wait)).await
             {
                 return Ok(response?.refused);
             }

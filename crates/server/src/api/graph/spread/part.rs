@@ -221,10 +221,7 @@ impl Part {
             SpreadMode::Exact => {
                 let mut part = Participant::new(start, node, partitions).map_err(unfit)?;
                 part.set_crew(crew);
-                match here.spans_partitions() {
-                    true => part.use_dictionaries(),
-                    false => part.keep_frames_packed(),
-                }
+                part.use_dictionaries();
                 part.set_pace(Pace::Quick);
                 Self::Exact(Box::new(part))
             }

@@ -43,14 +43,13 @@ pub(super) fn claim_of(
 }
 
 impl GraphRoom {
-    pub(in crate::api) fn check_refractory(&self, millis: u64) -> Result<(), InputError> {
+    pub(in crate::api) fn check_refractory(millis: u64) -> Result<(), InputError> {
         let range = (0.0, REFRACTORY_MILLIS_MAX as f64);
         within(
             "the refractory period in milliseconds",
             millis as f64,
             range,
-        )?;
-        self.require_finished_upgrade("a refractory period")
+        )
     }
 
     pub(crate) async fn set_refractory_period(
@@ -58,7 +57,7 @@ impl GraphRoom {
         request: v1::SetRefractoryPeriodRequest,
         deadline: Deadline,
     ) -> Result<v1::Space, Failure> {
-        self.check_refractory(request.refractory_millis)?;
+        Self::check_refractory(request.refractory_millis)?;
         let space = self.space(&request.space, deadline).await?.config.space;
         let change = ExtensionChange::SetRefractory(request.refractory_millis);
         let space = self.change_extensions(space, change, deadline).await?;

@@ -58,9 +58,9 @@ impl Drop for Holders<'_> {
 
 /// The node that would be asked for each partition, and the partitions that have none.
 ///
-/// `None` where rounds save nothing or cannot run: one node has all partitions, the past is read, or some nodes are too old.
+/// `None` where rounds save nothing or cannot run: one node has all partitions, or the past is read.
 pub(super) fn route(router: &Router, space: &SpaceRecord) -> Option<Route> {
-    if space.partitions.len() == 1 || space.as_of.is_some() || router.map().release < Release::THIRD
+    if space.partitions.len() == 1 || space.as_of.is_some()
     {
         return None;
     }

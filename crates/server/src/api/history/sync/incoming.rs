@@ -32,7 +32,7 @@ impl HistoryRoom {
     ) -> Result<(), Failure> {
         let is_forget = |it: &&MemoryState| it.image.is_none() && !it.is_outside;
         let mut forgets = Vec::from_iter(states.iter().filter(is_forget));
-        if forgets.is_empty() || self.router().map().release < Release::FOURTH {
+        if forgets.is_empty() {
             return Ok(());
         }
         let asked = Vec::from_iter(forgets.iter().map(|it| (it.hash, it.slot)));
@@ -63,9 +63,6 @@ impl HistoryRoom {
         reading: &Reading<'_>,
         copies: Copies,
     ) -> Result<bool, Failure> {
-        if self.router().map().release < Release::FOURTH {
-            return Ok(false);
-        }
         let mut has_settled = false;
         for place in &reading.space.partitions {
             let mut after = None;

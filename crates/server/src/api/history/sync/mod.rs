@@ -112,7 +112,6 @@ impl<'a, T: Clone> Shares<'a, T> {
 
 impl HistoryRoom {
     async fn synced_space(&self, name: &str, deadline: Deadline) -> Result<SpaceRecord, Failure> {
-        self.require_finished_upgrade("sync")?;
         self.space(name, deadline).await
     }
 

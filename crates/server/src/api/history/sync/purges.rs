@@ -256,7 +256,6 @@ impl HistoryRoom {
         memories: &[Sourced<MemoryHash>],
     ) -> Result<Vec<(MemoryHash, u64)>, Failure> {
         check_items(memories.len())?;
-        self.require_nodes_of(Release::THIRD, "asking for purges")?;
         let versions = self.sync_versions(reading, memories).await?.into_iter();
         let times = versions.map(|(hash, it)| (hash, it.version.purged_millis));
         Ok(times.filter(|(_, millis)| *millis > 0).collect())

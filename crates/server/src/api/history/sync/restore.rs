@@ -21,7 +21,6 @@ impl HistoryRoom {
         reading: &Reading<'_>,
         after: RecordsAfter,
     ) -> Result<(SyncRecords, RecordsAfter), Failure> {
-        self.require_nodes_of(Release::THIRD, "reading the records of sync")?;
         let (space, now_millis) = (reading.space, self.router().seams().clock.wall_millis());
         let index = match &after {
             None => space.partitions.len().checked_sub(1),
@@ -47,7 +46,6 @@ impl HistoryRoom {
         records: SyncRecords,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        self.require_release(Release::THIRD, "restoring devices")?;
         check_items(records.memories.len() + records.edges.len() + records.devices.len())?;
         records.check()?;
         let empty = SyncRecords {
@@ -82,10 +80,6 @@ impl HistoryRoom {
         mut rejoin: Rejoin,
         deadline: Deadline,
     ) -> Result<(), Failure> {
-        self.require_release(
-            Release::THIRD,
-            "sending again from this device what the restored hub has lost",
-        )?;
         check_items(rejoin.memories.len())?;
         rejoin.check()?;
         let memories = std::mem::take(&mut rejoin.memories);
@@ -106,9 +100,6 @@ impl HistoryRoom {
         (device, pulled): (DeviceId, Tick),
         deadline: Deadline,
     ) -> Result<Tick, Failure> {
-        if !self.has_anchors() {
-            return Ok(0);
-        }
         let (reading, question) = (linearizable(space, deadline), SyncQuestion::BackupTick);
         let backup: Tick = self
             .ask_sync(&reading, space.partitions[0], &question)

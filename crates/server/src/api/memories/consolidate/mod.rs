@@ -131,7 +131,6 @@ impl MemoriesRoom {
         name: &str,
         deadline: Deadline,
     ) -> Result<SpaceRecord, Failure> {
-        self.require_finished_upgrade("consolidation")?;
         let space = self.space(name, deadline).await?;
         match space.config.dimension {
             0 => Err(Failure::NothingToConsolidate {

@@ -54,7 +54,7 @@ impl MemoriesRoom {
     ) -> Result<bool, Failure> {
         let purged = ids.iter().map(String::as_str);
         let purged = BTreeSet::from_iter(purged.filter(|id| !is_semantic_id(id)));
-        if purged.is_empty() || self.require_finished_upgrade("consolidation").is_err() {
+        if purged.is_empty() {
             return Ok(false);
         }
         // The flag is not in exports and does not sync, and another node may have just set it.

@@ -118,7 +118,7 @@ impl MemoriesRoom {
     }
 
     /// What an embedder produces for a space that gets it now. That is its earlier model if the space must
-    /// have that `identity`, or while nodes of 0.3 may have to embed for it.
+    /// have that `identity`.
     /// The first call loads the model, or asks its provider.
     pub(in crate::api) async fn model(
         &self,
@@ -126,10 +126,9 @@ impl MemoriesRoom {
         identity: Option<&str>,
         deadline: Deadline,
     ) -> Result<Model, Failure> {
-        let is_upgraded = self.router().map().release >= Release::FOURTH;
         let choose = async {
             let earlier = self.embedders().earlier_model(name).await?;
-            match earlier.filter(|it| identity.map_or(!is_upgraded, |wanted| wanted == it.identity))
+            match earlier.filter(|it| identity == Some(&it.identity))
             {
                 Some(model) => Ok(model),
                 None => self.embedders().model(name).await,

@@ -163,7 +163,6 @@ impl MemoriesRoom {
             return Err(InputError::BulkLoadWithEmbedder.into());
         }
         if mode.is_import() {
-            self.require_release(Release::FOURTH, "a direct import")?;
             // A quota admits an import batch by batch.
             if self.has_quota(&space) {
                 return Err(declined("the space has a quota"));
@@ -207,7 +206,7 @@ impl MemoriesRoom {
         let stamp = stamp.map_err(|error| refuse(disk_failure(error)))?;
         let mut rows = Rows::new(
             begun,
-            (stamp, self.router().map().release),
+            stamp,
             Arc::clone(&self.inner.room),
             (
                 self.router().local(),

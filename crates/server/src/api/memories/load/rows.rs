@@ -26,7 +26,6 @@ use super::{Begun, Place, TABLES_AT_ONCE, disk_failure, table_failure};
 use crate::api::base::budget::Room;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input::{self, Requester};
-use crate::api::base::releases::fit_memory;
 use crate::api::base::schemas;
 use crate::api::memories::content::text_writes::with_terms;
 
@@ -54,7 +53,6 @@ pub struct Table {
 /// Rows that were taken.
 pub struct Rows {
     space: SpaceRecord,
-    release: Release,
     is_import: bool,
     room: Arc<Room>,
     /// `None` for a partition that has its rows already, or takes none.
@@ -75,7 +73,7 @@ pub struct Rows {
 impl Rows {
     pub fn new(
         begun: &Begun,
-        (stamp, release): (Hlc, Release),
+        stamp: Hlc,
         room: Arc<Room>,
         (node, storage): (NodeId, Arc<dyn Storage>),
     ) -> Self {
@@ -87,7 +85,6 @@ impl Rows {
         };
         Self {
             space: begun.space.clone(),
-            release,
             room,
             is_import: begun.mode.is_import(),
             loaders: begun.places.iter().map(loader).collect(),
@@ -207,10 +204,9 @@ impl Rows {
 
     fn memory(
         &mut self,
-        mut memory: Remember,
+        memory: Remember,
         packed: &[(&str, PackedValue<'_>)],
     ) -> Result<(), Failure> {
-        fit_memory(self.release, &mut memory)?;
         let (memory, text) = self.prepared(memory)?;
         self.memories += 1;
         self.truncated += u64::from(text.as_ref().is_some_and(|it| it.terms.is_full()));

@@ -26,9 +26,6 @@ impl MemoriesRoom {
         &self,
         reading: &Reading<'_>,
     ) -> Result<Vec<SpaceRecord>, Failure> {
-        if self.require_finished_upgrade("history").is_err() {
-            return Ok(Vec::new());
-        }
         let (first, question) = (reading.space.partitions[0], HistoryQuestion::Status);
         let (status, _): (HistoryStatus, _) =
             self.ask_history(reading, first, (&question, None)).await?;
@@ -168,16 +165,13 @@ impl MemoriesRoom {
     }
 
     /// As [`Self::former_memories`], with the semantic memories that pass the filter only in history, as
-    /// after a revert. A node of 0.2 could not find those.
+    /// after a revert.
     pub(in crate::api) async fn former_semantics(
         &self,
         reading: &Reading<'_>,
         filter: &str,
         spared: &Spared,
     ) -> Result<Vec<String>, Failure> {
-        if self.require_nodes_of(Release::THIRD, "this read").is_err() {
-            return self.former_memories(reading, filter, spared).await;
-        }
         let question = |filter, after| HistoryQuestion::FormerSemantics { filter, after };
         self.ask_for_former(reading, (question, filter), spared)
             .await
@@ -190,9 +184,6 @@ impl MemoriesRoom {
         spared: &Spared,
     ) -> Result<Vec<String>, Failure> {
         let mut found = Vec::new();
-        if self.require_finished_upgrade("history").is_err() {
-            return Ok(found);
-        }
         for place in &reading.space.partitions {
             let mut after = None;
             loop {
@@ -216,7 +207,7 @@ impl MemoriesRoom {
         reading: &Reading<'_>,
         memories: &[MemoryHash],
     ) -> Result<Vec<MemoryId>, Failure> {
-        if reading.space.text.is_none() || self.require_finished_upgrade("history").is_err() {
+        if reading.space.text.is_none() {
             return Ok(Vec::new());
         }
         let question = HistoryQuestion::FormerNames(memories.to_vec());

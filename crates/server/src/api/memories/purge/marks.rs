@@ -87,7 +87,6 @@ impl MemoriesRoom {
         Ok(found.into_iter().collect())
     }
 
-    /// Finds nothing while a node of 0.2 is left, which could not answer.
     async fn read_marks<R: PartitionRead<Partial = Vec<T>>, T>(
         &self,
         reading: &Reading<'_>,
@@ -95,9 +94,6 @@ impl MemoriesRoom {
         query: fn(Vec<MemoryHash>) -> R,
     ) -> Result<Vec<T>, Failure> {
         let (mut found, mut positions) = (Vec::new(), Positions::default());
-        if self.require_nodes_of(Release::THIRD, "this read").is_err() {
-            return Ok(found);
-        }
         for part in memories.chunks(LIST_LIMIT_MAX) {
             let mut reads = Vec::new();
             for (place, hashes) in shares(reading.space, part) {

@@ -4,7 +4,7 @@
 //! searches     the procedures, corrected by the transaction's own writes
 //! parts        asks each partition, and merges the answers
 //! language     what a partition needs of Cypher: terms, vectors and scores
-//! copies       indexes in memory for packs and for nodes of release 0.3, which hold none
+//! copies       indexes in memory for packs, which hold none
 //! ```
 //!
 //! What must hold: an index only names candidates. Each is checked against the statement's snapshot before it is returned.

@@ -112,8 +112,6 @@ impl EngineStore {
     ) -> Result<Vec<(usize, Answer)>> {
         let (snapshot, services, failure) = (self.snapshot(), &self.link.services, Cell::new(None));
         let work = |units| meter(units).map_err(|it| failure.set(Some(it))).is_ok();
-        let others_have_indexes =
-            || services.pack().is_none() && services.require_nodes_of(Release::FOURTH, "").is_ok();
         let (mut answers, mut remote, mut questions) = (Vec::new(), Vec::new(), Vec::new());
         for &part in parts {
             // No job builds indexes for an unpacked pack, so it keeps using the copies.
@@ -123,7 +121,7 @@ impl EngineStore {
                     let answer = view.search_declared(request, usize::MAX, &work);
                     answer.map_err(|it| self.link.fail(snapshot.parts[part].unreadable(&it)))?
                 }
-                None if received[part] > 0 || others_have_indexes() => {
+                None if services.pack().is_none() => {
                     let request = Request {
                         skip: received[part],
                         ..request.clone()

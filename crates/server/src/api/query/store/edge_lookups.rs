@@ -32,7 +32,7 @@ pub type StoredEdgeTable = Arc<[(u64, usize, EdgeKey)]>;
 impl EngineStore {
     /// Whether a lookup can be observed by the conflict key of its value.
     pub(super) fn observes_edge_values(&self, key: Token) -> bool {
-        key != WEIGHT_TOKEN && self.observed.is_some() && self.has_conflict_keys()
+        key != WEIGHT_TOKEN && self.observed.is_some()
     }
 
     pub(super) fn relationships_by_value(

@@ -119,7 +119,7 @@ impl EngineStore {
                 places.push((self.part_with(&id), id.hash()));
             }
         }
-        if places.len() < 2 || !self.has_conflict_keys() {
+        if places.len() < 2 {
             return Ok(());
         }
         let as_property = self.lookup_by(&[], ID_TOKEN, texts);

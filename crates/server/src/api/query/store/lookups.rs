@@ -239,7 +239,6 @@ impl EngineStore {
             && (is_known
                 || is_split
                     && self.observed.is_some()
-                    && self.has_conflict_keys()
                     && self.sum(&GraphQuestion::IdProperties(as_property.clone()))? == 0)
         {
             // Watching all parts for the property would make every write by id a transaction across partitions.

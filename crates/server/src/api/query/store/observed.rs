@@ -190,10 +190,6 @@ impl EngineStore {
         (observed.detail != Detail::Everything).then_some(observed)
     }
 
-    /// Whether commits may be validated by conflict keys.
-    pub(super) fn has_conflict_keys(&self) -> bool {
-        self.link.services.spans_partitions()
-    }
 
     /// A read in all parts.
     #[inline]
@@ -324,7 +320,7 @@ impl EngineStore {
             }
         };
         let observation = match read {
-            Read::Label(_, label) if self.has_conflict_keys() => {
+            Read::Label(_, label) => {
                 Observation::Label(hash, self.handles.borrow().name(label).to_string())
             }
             Read::Edges(_, heading, types) => {

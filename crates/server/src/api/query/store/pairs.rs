@@ -116,7 +116,7 @@ impl EngineStore {
             self.snapshot().parts[*part].is_remote()
                 && !self.caches.borrow().pairs.contains_key(ends)
         });
-        if pairs.is_empty() || !self.has_conflict_keys() {
+        if pairs.is_empty() {
             return Ok(());
         }
         pairs.sort_unstable();

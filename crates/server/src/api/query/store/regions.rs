@@ -54,7 +54,7 @@ impl EngineStore {
                 }
             }
             // Without columns nothing tells whether a new node could complete a relationship.
-            Relevant::Related(_) if self.direct.is_none() || !self.has_conflict_keys() => {
+            Relevant::Related(_) if self.direct.is_none() => {
                 return false;
             }
             Relevant::Related(types) => {

@@ -174,7 +174,7 @@ impl Sharded for EngineStore {
     ) -> Result<Option<Box<dyn Shards + '_>>> {
         let is_spread = self.is_spread();
         let has_tasks =
-            || self.snapshot().views().next().is_some() && self.link.services.spans_partitions();
+            || self.snapshot().views().next().is_some();
         if is_spread && !has_tasks() || !self.observe_whole(projection)? {
             return Ok(None);
         }

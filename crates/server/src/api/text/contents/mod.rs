@@ -234,7 +234,6 @@ impl TextRoom {
         input::at_most("prefix", "bytes", prefix_bytes, CONTENTS_PREFIX_BYTES_MAX)?;
         let freshness = Freshness::of(asked.consistency, asked.token)?;
         let space = self.space_for(&asked.space, &freshness, deadline).await?;
-        self.require_nodes_of(Release::FOURTH, "listing what is stored")?;
         Ok(Listing {
             space,
             freshness,

@@ -167,8 +167,7 @@ impl Round<'_> {
             }
             tallies.push(tally);
         }
-        let release = self.services.router().map().release;
-        check(&tallies, &self.job.target, release)?;
+        check(&tallies, &self.job.target)?;
         Box::pin((self.services).require_room(self.space, &tallies, &self.job.target)).await?;
         Ok(staged)
     }
@@ -254,8 +253,7 @@ impl Round<'_> {
             Failure::Embedder(error) => error.kind != EmbedErrorKind::Busy,
             Failure::Input(_)
             | Failure::VectorsWithoutContent { .. }
-            | Failure::SwitchNeedsRoom { .. }
-            | Failure::SwitchTooLarge { .. } => true,
+            | Failure::SwitchNeedsRoom { .. } => true,
             _ => false,
         };
         let shown: String = match needs_operator {

@@ -7,7 +7,7 @@ mod room;
 use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadError};
 use engram_core::command::ReembedPhase;
-use engram_core::limits::{DIMENSION_MAX, SWITCH_BYTES_MAX};
+use engram_core::limits::DIMENSION_MAX;
 use engram_core::types::Release;
 use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
 use engram_proto::v1;
@@ -42,17 +42,12 @@ impl Tally {
 }
 
 /// Whether partitions with these contents may switch.
-fn check(tallies: &[Tally], target: &ReembedTarget, release: Release) -> Result<(), Failure> {
+fn check(tallies: &[Tally], target: &ReembedTarget) -> Result<(), Failure> {
     let count: u64 = tallies.iter().map(|tally| tally.without_content).sum();
     if count > 0 && !target.drops_vectors {
         return Err(Failure::VectorsWithoutContent { count });
     }
-    match tallies.iter().map(|it| it.switch_bytes(target)).max() {
-        Some(bytes) if bytes > SWITCH_BYTES_MAX && release < Release::THIRD => {
-            Err(Failure::SwitchTooLarge { bytes })
-        }
-        _ => Ok(()),
-    }
+    Ok(())
 }
 
 impl TextRoom {
@@ -74,7 +69,6 @@ impl TextRoom {
             },
             (false, true) => return self.reembed_progress(&request.space, deadline).await,
         };
-        self.require_finished_upgrade("a change of model")?;
         let reply = self.control_reply(command, deadline).await?;
         reply.outcome?;
         self.reach_revision(reply.index, deadline).await?;
@@ -114,7 +108,6 @@ impl TextRoom {
         request: &v1::ReembedRequest,
         deadline: Deadline,
     ) -> Result<ReembedTarget, Failure> {
-        self.require_finished_upgrade("a change of model")?;
         let model = self.model(&request.embedder, None, deadline).await?;
         in_range(
             "the embedder's dimension",
@@ -137,7 +130,7 @@ impl TextRoom {
         }
         let counts = space.partitions.iter();
         let tallies = try_join_all(counts.map(|place| self.tally(space, *place, deadline))).await?;
-        check(&tallies, &target, self.router().map().release)?;
+        check(&tallies, &target)?;
         target.total = tallies.iter().map(|tally| tally.embeddable).sum();
         Ok(target)
     }
@@ -256,7 +249,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_switch_is_refused_for_lost_vectors_and_for_its_size() {
+    fn a_switch_is_refused_for_lost_vectors() {
         let mut target = ReembedTarget {
             embedder: "large".into(),
             model: "m".into(),
@@ -265,21 +258,13 @@ mod tests {
             total: 0,
         };
         let full = Tally {
-            embeddable: SWITCH_BYTES_MAX / 4_096,
+            embeddable: 1,
             record_bytes: 0,
             without_content: 2,
         };
         let lost = Failure::VectorsWithoutContent { count: 4 };
-        assert_eq!(check(&[full, full], &target, Release::SECOND), Err(lost));
+        assert_eq!(check(&[full, full], &target), Err(lost));
         target.drops_vectors = true;
-        assert_eq!(check(&[full, full], &target, Release::SECOND), Ok(()));
-        let (record_bytes, bytes) = (1, SWITCH_BYTES_MAX + 1);
-        let over = Tally {
-            record_bytes,
-            ..full
-        };
-        assert_eq!(check(&[over], &target, Release::THIRD), Ok(()));
-        let over = check(&[full, over], &target, Release::SECOND);
-        assert_eq!(over, Err(Failure::SwitchTooLarge { bytes }));
+        assert_eq!(check(&[full, full], &target), Ok(()));
     }
 }

@@ -49,10 +49,6 @@ impl TextRoom {
         ([nearest, matching], depth): (&[Vec<Scored>; 2], usize),
         positions: &mut Positions,
     ) -> Result<(Turns, bool), Failure> {
-        // An import can bring messages to a cluster in which some node cannot answer for them.
-        if self.require_nodes_of(Release::THIRD, "a message").is_err() {
-            return Ok((Turns::new(), true));
-        }
         let (filter, mut dated) = (&rounds.request.filter, Default::default());
         if let Some(named) = rounds.options.period.filter(|it| !it.is_yearly) {
             let (start, end) = (
@@ -100,7 +96,7 @@ impl TextRoom {
         reading: &Reading<'_>,
         memories: &[MemoryHash],
     ) -> Result<BTreeSet<MemoryHash>, Failure> {
-        if memories.is_empty() || self.require_nodes_of(Release::THIRD, "a message").is_err() {
+        if memories.is_empty() {
             return Ok(BTreeSet::new());
         }
         let query = TurnsQuery {

@@ -63,7 +63,7 @@ impl EngineStore {
         let snapshot = self.snapshot();
         let is_remote = !snapshot.is_local() && snapshot.views().count() == snapshot.parts.len();
         drop(snapshot);
-        self.pushdown.is_on = is_remote && !moves && self.has_conflict_keys();
+        self.pushdown.is_on = is_remote && !moves;
         self.pushdown.counts_questions.set(false);
     }
 
