@@ -12,7 +12,7 @@ use engram_node::server::{self, Server};
 use tokio::runtime::{Builder, Runtime};
 
 const NODES: usize = 4;
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(30);
 
 pub struct Cluster {
     /// Each with a client that asks no other.

@@ -238,12 +238,20 @@ impl<'c> Session<'c> {
         (expected, after): (Expected, Option<Graph>),
     ) -> Result<(), Failure> {
         for (layout, rewrites) in &step.sends {
-            let Statement { text, parameters } =
-                print::statement(&step.query, rewrites, &self.graph);
-            let answer = self.send(
-                *layout,
-                engram_client::Query::new(text).parameters(parameters),
-            );
+            let send = |rewrites: &[Rewrite]| {
+                let Statement { text, parameters } =
+                    print::statement(&step.query, rewrites, &self.graph);
+                let query = engram_client::Query::new(text).parameters(parameters);
+                self.send(*layout, query)
+            };
+            let answer = match send(rewrites) {
+                // A rewrite can hide the filters that keep a product of patterns small.
+                Err(late) if late.kind.starts_with("QUERY_TIMEOUT") && !rewrites.is_empty() => {
+                    println!("a rewritten query timed out, and is sent again as it was");
+                    send(&[])
+                }
+                answer => answer,
+            };
             let checked = answer.and_then(|it| {
                 expected
                     .check(&it)

@@ -35,6 +35,10 @@ pub fn report(cluster: &Cluster, case: Case, reached: Graph, failure: Failure) -
         failure,
         loads: 0,
     };
+    // Each attempt would take the whole deadline.
+    if shrinker.failure.kind.contains("TIMEOUT") {
+        return shrinker.describe();
+    }
     shrinker.attempt(|case| {
         case.graph = reached;
         case.steps.drain(..case.steps.len().saturating_sub(1));

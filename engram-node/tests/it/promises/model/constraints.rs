@@ -138,7 +138,13 @@ impl Write {
                 };
                 Box::pin(space.import_edges(request)).await.map(drop)
             }
-            (Call::Remember, _) => Box::pin(space.remember(node)).await.map(drop),
+            (Call::Remember, _) => {
+                // A document, which it may replace, needs a text.
+                let content = "a memory".into();
+                Box::pin(space.remember(v1::Memory { content, ..node }))
+                    .await
+                    .map(drop)
+            }
             (Call::Update, _) => {
                 let request = v1::UpdateRequest {
                     id: node.id,
