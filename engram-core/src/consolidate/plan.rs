@@ -135,6 +135,7 @@ fn plan_scope(
             staged: places.map(|place| members[place].clone()).collect(),
             former: existing.map_or_else(BTreeSet::new, |it| it.record.former.clone()),
             labels: existing.map_or_else(BTreeMap::new, |it| it.record.labels.clone()),
+            quoted: existing.and_then(|it| it.record.quoted.clone()),
             run,
             rest,
         };

@@ -13,6 +13,7 @@ use crate::derivation::{DOCUMENTS, EPISODE_LABELS, EPISODES, semantic_filters};
 use crate::scope::{Scope, id_in, split_id};
 use crate::types::{HashSlot, MemoryId, Value, Values};
 
+const QUOTED: &str = "quoted";
 /// Hexadecimal digits of a member's digest.
 const DIGEST_DIGITS: usize = 16;
 /// Hexadecimal digits that follow the `#` in the id of a chunk.
@@ -52,7 +53,7 @@ impl Member {
 }
 
 /// The bookkeeping of one semantic memory.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 #[non_exhaustive]
 pub struct Record {
     /// See [`super::Rules::series`].
@@ -69,6 +70,8 @@ pub struct Record {
     pub former: BTreeSet<String>,
     /// The labels of those episodes that have any. A filter that excludes one also excludes the semantic memory.
     pub labels: BTreeMap<MemoryId, BTreeSet<String>>,
+    /// The episode whose text it has or had before a summary, with its properties, which exclude it likewise.
+    pub quoted: Option<(MemoryId, Values)>,
     /// The digest of the input of the run that wrote it last; 0 if that run was abandoned.
     pub run: u128,
     /// The digest of the episodes that this run left ungrouped.
@@ -133,6 +136,12 @@ impl Record {
     #[must_use]
     pub fn crosses_scopes(&self, id: &str) -> bool {
         (self.members()).any(|it| split_id(it.id.as_str()).0 != split_id(id).0)
+    }
+
+    /// The first episode that had this text.
+    #[must_use]
+    pub fn source_of(&self, owner: Option<&Value>, text: &str) -> Option<&Member> {
+        self.settled.iter().find(|it| it.had(owner, text))
     }
 
     /// Notes the labels that an episode has now.
@@ -235,6 +244,15 @@ impl Record {
         if !labels.is_empty() {
             fields.insert(EPISODE_LABELS.to_owned(), Value::List(labels));
         }
+        if let Some((episode, properties)) = &self.quoted
+            && let Some(place) = self.members().position(|it| it.id == *episode)
+        {
+            let quoted = [
+                ("of".to_owned(), Value::Integer(place as i128)),
+                ("properties".to_owned(), Value::Object(properties.clone())),
+            ];
+            fields.insert(QUOTED.to_owned(), Value::Object(quoted.into()));
+        }
         Value::Object(fields)
     }
 
@@ -280,7 +298,18 @@ impl Record {
                     .insert(text("name")?.to_owned());
             }
         }
+        let quoted = fields
+            .get(QUOTED)
+            .and_then(Value::as_object)
+            .and_then(|it| {
+                let Value::Integer(place) = it.get("of")? else {
+                    return None;
+                };
+                let episode = members.get(usize::try_from(*place).ok()?)?.id.clone();
+                Some((episode, it.get("properties")?.as_object()?.clone()))
+            });
         Some(Self {
+            quoted,
             former,
             labels,
             series: hex(text("series")?)?,

@@ -172,6 +172,7 @@ fn a_record_survives_its_property() {
     let member = |id: &str| Member::new(MemoryId::new(id).unwrap(), None, "text", &[]);
     let record = Record {
         former: ["gone".to_owned()].into(),
+        quoted: Some((member("a").id, [("k".to_owned(), Value::Integer(1))].into())),
         labels: [
             (member("a").id, ["x".to_owned()].into()),
             (

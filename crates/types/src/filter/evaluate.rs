@@ -95,7 +95,7 @@ impl Test {
         };
         match self {
             Self::Label(any) => any.iter().any(|label| parts.labels.contains(label)),
-            Self::ExcludedLabel(any) => Self::own_or_quoted(any).holds(parts),
+            Self::Excluded(test) => test.or_of_episodes().holds(parts),
             Self::Exists(key) => parts.properties.any_at(key, &|_| true),
             Self::Has { key, item } => parts.properties.any_at(key, &|held| {
                 held.members()

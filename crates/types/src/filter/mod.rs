@@ -24,6 +24,8 @@ use crate::value::ValueRef;
 
 /// Where a semantic memory has the labels of its episodes.
 const EPISODE_LABELS_PATH: &str = "engram.labels.name";
+/// Where it has the properties of the episode whose text it has.
+const QUOTED_PROPERTIES_PATH: &str = "engram.quoted.properties.";
 
 /// A parsed filter.
 #[derive(Clone, Debug, PartialEq)]
@@ -78,8 +80,8 @@ pub enum Expression {
 pub enum Test {
     /// The memory has one of these labels; never empty.
     Label(Vec<String>),
-    /// A test of labels under `not`. It also holds for a semantic memory whose episodes have one, since it quotes them.
-    ExcludedLabel(Vec<String>),
+    /// A test of labels or properties under `not`. It also holds for a semantic memory that quotes a passing episode.
+    Excluded(Box<Test>),
     /// The property is there.
     Exists(String),
     /// The property is a list with this item.
@@ -107,17 +109,48 @@ pub enum Test {
 }
 
 impl Test {
-    /// What [`Self::ExcludedLabel`] stands for.
+    /// The same test of what a semantic memory records of its episodes. Engram's own properties have none.
+    fn of_episodes(&self) -> Option<Self> {
+        let mut test = self.clone();
+        match &mut test {
+            Self::Label(labels) => Some(Self::In {
+                key: EPISODE_LABELS_PATH.to_owned(),
+                values: labels.drain(..).map(Literal::Text).collect(),
+            }),
+            Self::Exists(key)
+            | Self::Has { key, .. }
+            | Self::In { key, .. }
+            | Self::Compare { key, .. }
+                if !key.starts_with("engram") =>
+            {
+                key.insert_str(0, QUOTED_PROPERTIES_PATH);
+                Some(test)
+            }
+            _ => None,
+        }
+    }
+
+    /// What [`Self::Excluded`] of this test stands for.
     #[must_use]
-    pub fn own_or_quoted(labels: &[String]) -> Expression {
-        let quoted = Self::In {
-            key: EPISODE_LABELS_PATH.to_owned(),
-            values: labels.iter().cloned().map(Literal::Text).collect(),
-        };
-        Expression::Or(vec![
-            Expression::Test(Self::Label(labels.to_vec())),
-            Expression::Test(quoted),
-        ])
+    pub fn or_of_episodes(&self) -> Expression {
+        let tests = [self.clone()].into_iter().chain(self.of_episodes());
+        let tests = tests.map(Expression::Test).collect();
+        match self.is_unequal() {
+            true => Expression::And(tests),
+            false => Expression::Or(tests),
+        }
+    }
+
+    fn is_unequal(&self) -> bool {
+        matches!(self, Self::Compare { comparison, .. } if *comparison == Comparison::NotEqual)
+    }
+
+    /// `!=` is a negation too.
+    fn under(self, is_negated: bool) -> Self {
+        match is_negated != self.is_unequal() && self.of_episodes().is_some() {
+            true => Self::Excluded(Box::new(self)),
+            false => self,
+        }
     }
 }
 

@@ -148,7 +148,7 @@ impl Parser {
             self.expect(&Token::Close, "')'")?;
             inner
         } else {
-            Expression::Test(self.test()?)
+            Expression::Test(self.test()?.under(self.is_negated))
         };
         self.depth -= 1;
         Ok(expression)
@@ -156,10 +156,7 @@ impl Parser {
 
     fn test(&mut self) -> Parsed<Test> {
         if self.eat_word("label") {
-            Ok(match self.label()? {
-                Test::Label(labels) if self.is_negated => Test::ExcludedLabel(labels),
-                test => test,
-            })
+            self.label()
         } else if self.eat_word("confidence") {
             self.confidence()
         } else if self.eat_word("edge") {

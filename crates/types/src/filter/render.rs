@@ -55,7 +55,8 @@ impl Display for Expression {
 impl Display for Test {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Label(labels) | Self::ExcludedLabel(labels) => {
+            Self::Excluded(test) => test.fmt(f),
+            Self::Label(labels) => {
                 if let [label] = labels.as_slice() {
                     f.write_str("label = ")?;
                     return quoted(f, label);

@@ -185,7 +185,7 @@ fn test<I: FilterIndex>(index: &I, test: &Test) -> I::Found {
     let one = std::slice::from_ref;
     match test {
         Test::Label(labels) => index.labelled(labels),
-        Test::ExcludedLabel(labels) => compile(index, &Test::own_or_quoted(labels)),
+        Test::Excluded(test) => compile(index, &test.or_of_episodes()),
         Test::Scope(scope) => index.in_scope(scope.name()),
         Test::Edge(edge) => index.with_edge(edge),
         Test::Exists(path) => index.with_path(path),

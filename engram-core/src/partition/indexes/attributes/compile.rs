@@ -132,7 +132,7 @@ fn fixed_steps(expression: &Expression, set_steps: usize) -> usize {
             Expression::Not(part) => inner(part),
             Expression::Test(Test::In { values, .. }) => values.len() * SEEK_STEPS,
             Expression::Test(Test::Label(labels)) => labels.len() * SEEK_STEPS,
-            Expression::Test(Test::ExcludedLabel(labels)) => inner(&Test::own_or_quoted(labels)),
+            Expression::Test(Test::Excluded(test)) => inner(&test.or_of_episodes()),
             Expression::Test(_) => SEEK_STEPS,
         }
 }

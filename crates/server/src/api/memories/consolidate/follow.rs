@@ -23,7 +23,9 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::settle::applied;
-use super::stored::{ById, Present, member_of, record_of, record_update, relabelled};
+use super::stored::{
+    ById, Present, member_of, owner_of, record_of, record_update, relabelled, requote,
+};
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
 use crate::api::base::reads::{Reading, linearizable};
@@ -117,6 +119,9 @@ fn revision(
         return input::forget(&semantic.id, Some(semantic.version), false).map(Op::Forget);
     };
     if text != semantic.content {
+        let (mut record, owner) = (record.clone(), owner_of(semantic, &record.within));
+        requote(&mut record, (owner.as_ref(), text), episodes);
+        update = record_update(update.id, semantic.version, &record);
         update.content = Some(text.to_owned());
         update.unset_properties = [VALID_FROM, VALID_TO, SUPERSEDED].map(String::from).into();
     }
@@ -276,7 +281,11 @@ impl MemoriesRoom {
                 true => before.without(has_left),
                 false => before.clone(),
             };
-            let record = relabelled(record, &episodes);
+            let (mut record, owner) = (
+                relabelled(record, &episodes),
+                owner_of(semantic, &before.within),
+            );
+            requote(&mut record, (owner.as_ref(), &semantic.content), &episodes);
             if record == *before {
                 continue;
             }

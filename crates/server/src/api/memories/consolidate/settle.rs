@@ -11,7 +11,9 @@ use engram_core::consolidate::{Plan, Record, confidence};
 use engram_core::types::MemoryId;
 use engram_proto::v1;
 
-use super::stored::{ById, Present, creation, owner_of, record_of, record_update, relabelled};
+use super::stored::{
+    ById, Present, creation, owner_of, record_of, record_update, relabelled, requote,
+};
 use super::survey::Stored;
 use super::{Run, Step, interrupted};
 use crate::api::base::access::Additions;
@@ -149,7 +151,11 @@ impl Run {
             batch.memories.push(abandonment(id, version, record)?);
             return Ok(());
         }
-        let settled = relabelled(record.settle(present.members.clone()), episodes);
+        // Ids and texts stay as episodes join, so that citations and summaries stay valid.
+        let content = existing.map_or_else(|| present.central_text(), |it| it.content.as_str());
+        let owner = owner_of(present.memories[0], &record.within);
+        let mut settled = relabelled(record.settle(present.members.clone()), episodes);
+        requote(&mut settled, (owner.as_ref(), content), episodes);
         let mut update = record_update(id.clone(), version, &settled);
         let embedding = input::embedding(&self.config, present.centroid.vector.clone(), "")?;
         update.embedding = Some(Some(embedding));
@@ -157,11 +163,8 @@ impl Run {
             .embedding_model
             .clone_from(&self.config.embedding_model);
         update.confidence = Some(confidence(settled.settled.len()));
-        // Ids and texts stay as episodes join, so that citations and summaries stay valid.
-        let content = existing.map_or_else(|| present.central_text(), |it| it.content.as_str());
         if created {
             update.content = Some(content.to_owned());
-            let owner = owner_of(present.memories[0], &record.within);
             (update.set_properties).extend(owner.map(|owner| (record.within.clone(), owner)));
         }
         // An episode that joins again keeps its association, or the lack of one, as its user has left it.

@@ -1,6 +1,6 @@
 //! Episodes and semantic memories as they are stored, and the writes that make a semantic memory.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 use engram_core::command::{Expected, Op, OutEdge, PutEdge, Remember, Update};
 use engram_core::consolidate::{
@@ -8,6 +8,7 @@ use engram_core::consolidate::{
 };
 use engram_core::derivation::{CONSOLIDATION_SOURCE, is_semantic_id};
 use engram_core::edges::SOURCE;
+use engram_core::keys::encode;
 use engram_core::scope::split_id;
 use engram_core::text::document::PROPERTY;
 use engram_core::types::{MemoryId, Unit, Value, Values, set_property};
@@ -21,6 +22,9 @@ use crate::api::memories::MemoriesRoom;
 
 /// Memories that one read fetches, so that its answer fits a message.
 const MEMORIES_PER_READ: usize = 128;
+/// The properties of an episode that its semantic memory records, and the size of each with its key.
+const MARKS_MAX: usize = 256;
+const MARK_BYTES_MAX: usize = 512;
 
 pub(super) type ById = HashMap<String, v1::Memory>;
 
@@ -56,6 +60,34 @@ pub(super) fn relabelled(mut record: Record, episodes: &ById) -> Record {
         }
     }
     record
+}
+
+/// The short values and lists among an episode's properties, which are what filters exclude by.
+pub(super) fn marks_of(episode: &v1::Memory) -> Values {
+    let is_scalar = |it: &Value| !matches!(it, Value::List(_) | Value::Object(_));
+    let is_flat =
+        |it: &Value| is_scalar(it) || it.as_list().is_some_and(|it| it.iter().all(is_scalar));
+    let keys = episode.properties.keys().chain(episode.values.keys());
+    let keys = BTreeSet::from_iter(keys.filter(|it| !it.starts_with(PROPERTY)));
+    let marks = keys
+        .into_iter()
+        .filter_map(|key| Some((key.clone(), episode.exact_property(key)?)));
+    let is_short = |it: &(String, Value)| encode(it).len() <= MARK_BYTES_MAX;
+    marks
+        .filter(|it| is_flat(&it.1) && is_short(it))
+        .take(MARKS_MAX)
+        .collect()
+}
+
+/// Notes the present properties of the episode that had the semantic memory's text. A summary keeps the earlier episode.
+pub(super) fn requote(record: &mut Record, (owner, text): (Option<&Value>, &str), episodes: &ById) {
+    let source = record.source_of(owner, text).map(|it| &it.id);
+    let source = source.or(record.quoted.as_ref().map(|it| &it.0)).cloned();
+    if let Some(source) = source
+        && let Some(episode) = episodes.get(source.as_str())
+    {
+        record.quoted = Some((source, marks_of(episode))).filter(|it| !it.1.is_empty());
+    }
 }
 
 /// Members that are still stored as they were, and what follows from them.

@@ -18,7 +18,7 @@ use engram_proto::v1;
 use super::lineage::name_predecessors;
 use super::purge::{expected_at, is_staged, purge_at};
 use super::settle::applied;
-use super::stored::{ById, Present, creation, owner_of, record_of};
+use super::stored::{ById, Present, creation, owner_of, record_of, requote};
 use super::validity::properties_of;
 use crate::api::base::failure::{Failure, InputError};
 use crate::api::base::input;
@@ -52,7 +52,9 @@ impl<'a> Successor<'a> {
         record.former.clear();
         let present = Present::among((&record.settled, &record.within), episodes, None);
         let text = present.text_for(predecessor, &record)?;
-        let mut memory = creation(id, &record, owner_of(predecessor, &record.within));
+        let owner = owner_of(predecessor, &record.within);
+        requote(&mut record, (owner.as_ref(), text), episodes);
+        let mut memory = creation(id, &record, owner);
         name_predecessors(&mut memory, predecessor);
         text.clone_into(&mut memory.content);
         if text == predecessor.content {

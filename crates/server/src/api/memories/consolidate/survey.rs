@@ -10,11 +10,11 @@ use engram_core::filter::Filter;
 use engram_core::kernel::padded_len;
 use engram_core::limits::{CONSOLIDATION_BYTES_MAX, EPISODE_BYTES_MAX, LIST_LIMIT_MAX};
 use engram_core::text::NAME_LABEL;
-use engram_core::types::{MemoryHash, MemoryId};
+use engram_core::types::{MemoryHash, MemoryId, Values};
 use engram_proto::v1;
 
 use super::follow::Touched;
-use super::stored::{member_of, owner_of, record_of};
+use super::stored::{marks_of, member_of, owner_of, record_of};
 use super::{Run, interrupted};
 use crate::api::base::failure::Failure;
 use crate::api::base::input;
@@ -51,6 +51,8 @@ pub(super) struct Survey {
     pub changed: BTreeSet<String>,
     /// The digest and the labels with which the semantic memories of this run's `within` list each episode.
     listed: BTreeMap<MemoryHash, Vec<(u64, BTreeSet<String>)>>,
+    /// The properties that those semantic memories record of the episodes whose text they have.
+    quoted: BTreeMap<MemoryHash, Values>,
     bytes: usize,
 }
 
@@ -143,6 +145,14 @@ impl Run {
             self.report.across_scopes.push(memory.id.clone());
         }
         if record.within == self.rules.within {
+            let owner = owner_of(memory, &record.within);
+            if let Some(source) = record.source_of(owner.as_ref(), &memory.content) {
+                let marks = record
+                    .quoted
+                    .clone()
+                    .unwrap_or((source.id.clone(), Values::new()));
+                survey.quoted.insert(source.id.hash(), marks.1);
+            }
             for Member { id, digest, .. } in &record.settled {
                 let labels = record.labels.get(id).cloned().unwrap_or_default();
                 (survey.listed.entry(id.hash()).or_default()).push((*digest, labels));
@@ -223,7 +233,11 @@ impl Run {
         let (hash, expires) = (member.id.hash(), memory.expires_at_millis.is_some());
         let now = (member.digest, memory.labels.iter().cloned().collect());
         let mut listed = survey.listed.get(&hash).into_iter().flatten();
-        if listed.any(|it| *it != now || expires) {
+        let is_misquoted = survey
+            .quoted
+            .get(&hash)
+            .is_some_and(|it| *it != marks_of(memory));
+        if is_misquoted || listed.any(|it| *it != now || expires) {
             survey.changed.insert(memory.id.clone());
         }
         // A semantic memory would keep the text of an episode beyond its expiry or its validity.
