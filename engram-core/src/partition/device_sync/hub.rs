@@ -87,7 +87,7 @@ impl Syncing<'_, '_> {
                 self.remove_out_edges(hash)?;
             }
         }
-        self.follow_erasure(hash, &record.version, &state.version)?;
+        self.follow_erasure(hash, (&record.version, None), &state.version)?;
         let has_new_body = !has_same_body(before.as_ref(), image.as_ref());
         // A tombstone names its own slot, which nothing here can check.
         let slot = before

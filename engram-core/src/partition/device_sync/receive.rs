@@ -170,7 +170,8 @@ impl Syncing<'_, '_> {
         if is_purged {
             self.erase(hash, record.slot);
         }
-        self.follow_erasure(hash, &record.version, &theirs.version)?;
+        let own = (&record.version, record.unsynced.as_ref());
+        self.follow_erasure(hash, own, &theirs.version)?;
         let Some(mut unsynced) = record.unsynced.take() else {
             return self.adopt(record, (ours, theirs), received);
         };
@@ -185,6 +186,15 @@ impl Syncing<'_, '_> {
                 return self.requeue(hash, record);
             }
             Verdict::Conflict => {}
+        }
+        // The hub has changed a version that this device has purged since, so its version must not stay in history.
+        if record.version.erased_before() > theirs.version.erased_before()
+            && unsynced.may_begin_before(record.version.erased_before())
+            && let Some(changed) = &theirs.image
+        {
+            record
+                .version
+                .erase_before(changed.memory.updated.millis() + 1);
         }
         let base = unsynced.image.clone().map(|image| image.into_memory());
         let shares_changes =

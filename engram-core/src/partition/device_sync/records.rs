@@ -246,6 +246,11 @@ pub fn memory_image(
 }
 
 impl Unsynced {
+    /// Whether the common version is unknown, or was written before this time.
+    pub fn may_begin_before(&self, millis: u64) -> bool {
+        (self.image.as_ref()).is_none_or(|it| it.updated_millis() < millis)
+    }
+
     /// Drops the common version if a purge of earlier versions has erased it.
     pub fn drop_base_before(&mut self, millis: u64) {
         let erased = self.image.take_if(|it| it.updated_millis() < millis);

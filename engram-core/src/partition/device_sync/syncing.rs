@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::records::{Settings, decode, stored, tick_of};
+use super::records::{Settings, Unsynced, decode, stored, tick_of};
 use crate::device_sync::{SharedEdge, Tick, Version};
 use crate::history::MemoryImage;
 use crate::keys::{self, KeyRange};
@@ -237,18 +237,20 @@ impl<'s, 'a> Syncing<'s, 'a> {
         Ok(true)
     }
 
-    /// Erases the earlier versions that the other side has purged.
+    /// Erases the earlier versions that the other side has purged, and those that `unsynced` changes made of one.
     pub fn follow_erasure(
         &mut self,
         hash: MemoryHash,
-        ours: &Version,
+        (ours, unsynced): (&Version, Option<&Unsynced>),
         theirs: &Version,
     ) -> Result<(), StorageError> {
         let is_new = !ours.recent.is_empty() && theirs.erased_before() > ours.erased_before();
+        let millis = match unsynced.is_some_and(|it| it.may_begin_before(theirs.erased_before())) {
+            true => u64::MAX,
+            false => theirs.erased_before(),
+        };
         match is_new && !self.step.changes.purges(hash) {
-            true => self
-                .step
-                .erase_versions_before(hash, theirs.erased_before()),
+            true => self.step.erase_versions_before(hash, millis),
             false => Ok(()),
         }
     }
