@@ -4,6 +4,7 @@
 //! a long document it alternates between the two. It keeps no state: what is stored says what is
 //! left to do, so any repetition finishes the work.
 
+mod constraints;
 mod rounds;
 mod store;
 
@@ -107,6 +108,7 @@ impl TextRoom {
                     false
                 }
             };
+            Box::pin(self.check_unique_keys(reading, &plan.changes)).await?;
             let room = match Box::pin(self.reserve_changes(reading, &plan.changes)).await {
                 Err(failure) if response.chunks_written > 0 => return Err(incomplete(failure)),
                 room => room?,
