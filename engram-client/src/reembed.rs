@@ -13,7 +13,7 @@ impl SpaceClient {
     /// again with only the answer's `revision` until the state is idle or there is a `failure`.
     ///
     /// # Errors
-    /// See [`Error`]; among them `HISTORY_WOULD_BE_LOST`, `VECTORS_WITHOUT_CONTENT` and `SWITCH_TOO_LARGE`.
+    /// See [`Error`]; among them `HISTORY_WOULD_BE_LOST` and `VECTORS_WITHOUT_CONTENT`.
     pub async fn reembed(
         &self,
         mut request: v1::ReembedRequest,

@@ -16,8 +16,8 @@ pub use crate::edges::EvidenceSums;
 use crate::history::{Fork, HistoryCommand, HistoryOutcome};
 use crate::model::{
     ClientId, EdgeContext, EdgeKey, Embedding, HashSlot, Hlc, IndexCodes, MarkId, MemoryHash,
-    MemoryId, OverlayDot, PropertyValue, Relation, Release, RequestId, Sequence, SlotRange,
-    SpaceConfig, Unit, Values, values_bytes,
+    MemoryId, OverlayDot, PropertyValue, Relation, RequestId, Sequence, SlotRange, SpaceConfig,
+    Unit, Values, values_bytes,
 };
 use crate::split::{SplitCommand, SplitOutcome};
 use crate::storage::TableRef;
@@ -271,28 +271,6 @@ impl Op {
         })
     }
 
-    /// The first release that can apply it.
-    #[must_use]
-    pub fn release(&self) -> Release {
-        match self {
-            Self::Remember(memory) | Self::RestoreMemory(RestoreMemory { memory, .. }) => {
-                memory.release()
-            }
-            Self::Update(_)
-            | Self::Expire(_)
-            | Self::PutEdge(_)
-            | Self::ReplaceEdges(_)
-            | Self::Detach(_)
-            | Self::RememberText(..)
-            | Self::RestoreText(..)
-            | Self::IndexText(_)
-            | Self::RestoreEdgeWithProperties(..) => Release::SECOND,
-            Self::Forget(_) | Self::Associate(_) | Self::Dissociate(_) | Self::RestoreEdge(_) => {
-                Release::FIRST
-            }
-        }
-    }
-
     /// Whether it removes evidence under a context that the proposing leader fills in.
     #[must_use]
     pub fn needs_context(&self) -> bool {
@@ -462,17 +440,6 @@ pub struct Remember {
     /// The properties that are no [`PropertyValue`].
     pub values: Values,
     pub expires_at_millis: Option<u64>,
-}
-
-impl Remember {
-    /// The first release that can store it.
-    #[must_use]
-    pub fn release(&self) -> Release {
-        match self.values.is_empty() && self.expires_at_millis.is_none() {
-            true => Release::FIRST,
-            false => Release::SECOND,
-        }
-    }
 }
 
 /// Changes the named parts of a memory and keeps the rest. Removals apply before additions.

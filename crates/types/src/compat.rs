@@ -6,26 +6,10 @@ use crate::command::{
     InternalCommand, InternalOutcome, OpOutcome, PartitionCommand, Rejection, Write,
 };
 use crate::history::{HistoryCommand, HistoryOutcome};
-use crate::model::{EdgeKey, Hlc, Release};
+use crate::model::{EdgeKey, Hlc};
 use crate::transaction::{Commit, EdgeEdit, TransactionId};
 
 impl InternalCommand {
-    /// The first release that can apply it.
-    #[must_use]
-    pub fn release(&self) -> Release {
-        match self {
-            Self::SetCodes { .. } | Self::Commit(_) => Release::THIRD,
-            Self::Prepare(_)
-            | Self::Decide { .. }
-            | Self::Resolve { .. }
-            | Self::DeleteDecisions(_)
-            | Self::AnnounceIdProperties { .. }
-            | Self::Directory(_)
-            | Self::Claimed(_) => Release::FOURTH,
-            Self::EraseVersions(_) => Release::FIFTH,
-        }
-    }
-
     fn write(&self) -> Option<&Write> {
         match self {
             Self::Commit(commit) => Some(&commit.write),

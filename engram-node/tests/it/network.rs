@@ -198,12 +198,10 @@ async fn every_client_can_read_an_error() {
     let status = acks.into_inner().message().await.unwrap_err();
     assert_eq!(standard_detail(&status).code, "UNKNOWN_SPACE");
 
-    // The client of release 0.1: tonic's default user agent, and the bare detail.
-    let mut old = MemoriesClient::new(nodes.endpoint(0).connect_lazy());
-    let status = old.get(get("absent", [1])).await.unwrap_err();
-    let detail = v1::ErrorDetail::decode(status.details()).unwrap();
-    assert_eq!(detail.code, "UNKNOWN_SPACE");
-    assert_eq!(detail.outcome(), v1::error_detail::Outcome::NotApplied);
+    // A client that is generated with tonic, and sends its default user agent.
+    let mut generated = MemoriesClient::new(nodes.endpoint(0).connect_lazy());
+    let status = generated.get(get("absent", [1])).await.unwrap_err();
+    assert_eq!(standard_detail(&status).code, "UNKNOWN_SPACE");
 
     // One id goes over the pipeline, two are a call of their own.
     for ids in [0..1, 0..2] {

@@ -1,5 +1,5 @@
 //! Updates, listings, counts and removals by filter agree with a sequential model of each batch
-//! ([`crate::edit`]). A refused write, such as one before the upgrade is finished, changes nothing.
+//! ([`crate::edit`]). A refused write changes nothing.
 //!
 //! Broken by: an update that changes what it does not name; an attribute index that differs from the
 //! records; a page that skips or repeats a memory; an expired memory that shows or can be updated.

@@ -51,7 +51,6 @@ pub async fn turn(actor: &mut Actor, progress: &mut Progress, task: &Task, turn:
     let is_short = !task.space.dimension.is_multiple_of(2);
     let may_pin = !is_short || turn >= task.operations / 2;
     match task.place {
-        // In a run with an upgrade, this starts the history.
         0 if !progress.has_set_retention && turn.is_multiple_of(2) => {
             let call = HistoryCall::SetRetention(match is_short {
                 true => SHORT_RETENTION_MILLIS,

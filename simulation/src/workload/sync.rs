@@ -52,7 +52,7 @@ pub async fn turn(actor: &mut Actor, progress: &mut Progress, task: &Task, turn:
         return;
     }
     match actor.rng.random_range(0..100) {
-        // Until then, and in a run with an upgrade for long, it writes as an ordinary space.
+        // Until then, it writes as an ordinary space.
         0..50 if !progress.is_registered => {
             progress.is_registered = actor.sync(device, SyncCall::Register).await.is_some();
         }

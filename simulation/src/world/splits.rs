@@ -13,7 +13,7 @@ use crate::observe::SplitObservation;
 use crate::plan::{Fault, Host, SpacePlan};
 use crate::split::{Ambush, Harm, Lineage, Split};
 
-/// The cluster refuses a split during an upgrade, a merge or another split, and with too few nodes.
+/// The cluster refuses a split during a merge or another split, and with too few nodes.
 const ASK_EVERY: Duration = Duration::from_secs(1);
 const SLOW_FACTOR: u32 = 100;
 

@@ -7,11 +7,11 @@
 
 use std::sync::Arc;
 
-use engram_core::types::{GroupId, NodeId};
+use engram_core::types::NodeId;
 
+use super::Inner;
 use super::group::Group;
 use super::rest::{Pulses, Verdict};
-use super::{Consensus, Inner};
 
 /// How a campaign ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,20 +22,6 @@ pub enum Ended {
     /// This replica cannot lead.
     Unfit,
     InVain,
-}
-
-impl Consensus {
-    /// Starts an election if this node is the group's only voter. Such a voter also campaigns by itself when it starts.
-    pub async fn elect_sole_voter(&self, group: GroupId) {
-        let Some(group) = self.inner().group(group) else {
-            return;
-        };
-        let is_sole_voter = group.voters().into_iter().eq([self.inner().config.node]);
-        if is_sole_voter && group.recovery.is_none() {
-            // It fails only if the replica has stopped, which its status shows.
-            drop(group.raft.trigger().elect(false).await);
-        }
-    }
 }
 
 impl Inner {

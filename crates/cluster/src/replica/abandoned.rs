@@ -4,11 +4,10 @@
 //! stored with the deletion, in the program's record `abandoned/PARTITION`, which is in no snapshot.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use engram_core::keys;
 use engram_core::storage::{Batch, Durability, Family, Order, Storage, StorageError};
-use engram_core::types::{GroupId, PartitionId, Release};
+use engram_core::types::{GroupId, PartitionId};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -32,7 +31,6 @@ fn key(partition: PartitionId) -> Vec<u8> {
 }
 
 impl Abandoned {
-
     /// Blocks. Reads what was left before the process started.
     pub fn load(&self, storage: &dyn Storage) -> Result<(), StorageError> {
         let range = keys::programs(PREFIX);
@@ -47,13 +45,13 @@ impl Abandoned {
 
     /// Adds them to the batch that deletes the partitions.
     pub(super) fn put(departures: &[Departure], batch: &mut Batch) {
-            for departure in departures {
-                batch.put(
-                    Family::Metadata,
-                    key(departure.partition),
-                    keys::encode(departure),
-                );
-            }
+        for departure in departures {
+            batch.put(
+                Family::Metadata,
+                key(departure.partition),
+                keys::encode(departure),
+            );
+        }
     }
 
     /// To be called after the deletion was written.

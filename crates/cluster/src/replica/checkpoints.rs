@@ -263,7 +263,7 @@ impl Shared {
                 metrics::counter!("engram_checkpoints_total").increment(1);
                 metrics::counter!("engram_checkpoint_bytes_total").increment(bytes);
                 metrics::histogram!("engram_checkpoint_seconds").record(took.as_secs_f64());
-                    self.remove_links_file(id);
+                self.remove_links_file(id);
                 if outdates_branches {
                     self.derive_branches_again(id);
                 }

@@ -62,11 +62,11 @@ impl Cleared {
         if finished.iter().any(|(it, _)| it.is_retired()) {
             return Ok(());
         }
-            let mut batch = Batch::new();
-            for (partition, last) in finished {
-                batch.put(Family::Metadata, key(partition.id()), keys::encode(last));
-            }
-            storage.write(batch, Durability::Sync)?;
+        let mut batch = Batch::new();
+        for (partition, last) in finished {
+            batch.put(Family::Metadata, key(partition.id()), keys::encode(last));
+        }
+        storage.write(batch, Durability::Sync)?;
         for (partition, last) in finished {
             self.upto.lock().insert(partition.id(), *last);
             tracing::info!(partition = %partition.id(), sequence = %last, "purges are done here");

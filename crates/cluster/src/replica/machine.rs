@@ -18,11 +18,12 @@ use engram_core::partition::{
 };
 use engram_core::split::SplitCommand;
 use engram_core::storage::{Batch, Durability, StorageError, StoredRange};
-use engram_core::types::{GroupId, Hlc, PartitionId, Release, Sequence, SpaceConfig};
+use engram_core::types::{GroupId, Hlc, PartitionId, Sequence, SpaceConfig};
 use engram_core::{keys, planted};
 use engram_proto::convert::{DecodeError, decode_group_command, encode_applied, release_of};
 use parking_lot::Mutex;
 
+use super::abandoned::Abandoned;
 use super::crew::Idle;
 use super::group::GroupPartitions;
 use super::{Purpose, Shared, Summary};
@@ -270,8 +271,7 @@ impl DataMachine {
         changed.alive.remove(&partition.id());
         let departure = Some(self.shared.departure(self.group, partition.id()));
         let departure = departure.filter(|it| it.is_purged);
-        self.shared.abandoned.set_release(release_of(entry));
-        super::abandoned::Abandoned::put(departure.as_slice(), &mut batch);
+        Abandoned::put(departure.as_slice(), &mut batch);
         self.shared.cleared.forget(partition.id(), &mut batch);
         changed.dropped.insert(partition.id());
         changed.put(self.group, &mut batch);
@@ -595,10 +595,7 @@ impl Machine for DataMachine {
     fn snapshot(&self) -> Result<Box<dyn SnapshotSource>, MachineError> {
         let partitions = self.partitions.lock().clone();
         let copies = self.shared.snapshots(&partitions.alive)?;
-        Ok(Box::new(GroupSnapshot {
-            partitions,
-            copies,
-        }))
+        Ok(Box::new(GroupSnapshot { partitions, copies }))
     }
 
     fn install(&self, source: &mut dyn Read, batch: Batch) -> Result<(), MachineError> {
@@ -610,7 +607,7 @@ impl Machine for DataMachine {
         self.shared.unregister_group(self.group, &partitions.alive);
         let mut first = Batch::new();
         Summary::delete_all(self.group, &mut first);
-        super::abandoned::Abandoned::put(&departures, &mut first);
+        Abandoned::put(&departures, &mut first);
         for id in partitions.alive.union(&installed.alive) {
             // The snapshot may have what was purged here.
             self.shared.cleared.forget(*id, &mut first);
@@ -679,7 +676,8 @@ struct GroupSnapshot {
 impl SnapshotSource for GroupSnapshot {
     fn write_to(&mut self, sink: &mut dyn Write) -> Result<(), MachineError> {
         let list = self.partitions.encode();
-        sink.write_all(&[SNAPSHOT_VERSION]).map_err(snapshot_error)?;
+        sink.write_all(&[SNAPSHOT_VERSION])
+            .map_err(snapshot_error)?;
         sink.write_all(&(list.len() as u32).to_be_bytes())
             .map_err(snapshot_error)?;
         sink.write_all(&list).map_err(snapshot_error)?;

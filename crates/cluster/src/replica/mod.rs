@@ -256,7 +256,6 @@ impl Replicas {
         self.shared.registry.set_retired(group, true);
     }
 
-
     pub(crate) fn abandoned(&self) -> &Abandoned {
         &self.shared.abandoned
     }

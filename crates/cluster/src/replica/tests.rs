@@ -376,25 +376,3 @@ async fn the_latest_bound_of_stamps_is_kept() {
     node.replicas.keep_stamp(earlier).unwrap();
     assert_eq!(node.replicas.kept_stamp().unwrap(), Some(later));
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_upgrade_is_known_after_a_restart_and_from_a_snapshot() {
-    let (mut source, mut target) = (Node::new(), Node::new());
-    for (release, command) in [(Release::THIRD, create()), (Release::FOURTH, remember(1))] {
-        let entry = encode_group_command(release, FIRST, &command);
-        source.machine.apply(&entry, Batch::new()).unwrap();
-        source = source.restart();
-        let snapshot = source.snapshot();
-        (target
-            .machine
-            .install(&mut snapshot.as_slice(), Batch::new()))
-        .unwrap();
-        target = target.restart();
-        for node in [&source, &target] {
-            assert_eq!(
-                node.replicas.upgrade().is_known(),
-                release == Release::FOURTH
-            );
-        }
-    }
-}

@@ -258,7 +258,7 @@ impl Router {
             || query.query.as_ref().is_some_and(SnapshotRequest::accepts)
             || matches!(
                 query.query,
-                Some(Query::Export(_) | Query::History(_) | Query::Sync(_))
+                Some(Query::Export(_) | Query::History(_) | Query::Sync(_) | Query::Named(_))
             )
     }
 

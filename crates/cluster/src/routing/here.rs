@@ -14,7 +14,7 @@ use engram_core::split::{SplitOutcome, SplitStage};
 use engram_core::spread::Claim;
 use engram_core::storage::{Fullness, StorageError};
 use engram_core::types::{
-    ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Release, Sequence, Unit,
+    ActorId, EdgeContext, EdgeKey, GroupId, Hlc, NodeId, PartitionId, Sequence, Unit,
 };
 use engram_proto::convert::{decode_applied, decode_record, encode_group_command, encode_record};
 use engram_proto::peer::read_query::Query;
@@ -143,9 +143,6 @@ impl Here {
     pub fn snapshots(&self) -> &Snapshots {
         &self.inner.snapshots
     }
-
-
-
 
     pub(super) fn seams(&self) -> &Seams {
         &self.inner.seams

@@ -13,7 +13,6 @@ mod accepted;
 mod answer;
 mod backups;
 mod closed;
-mod compat;
 #[doc(hidden)]
 pub mod cuts;
 mod deadline;
@@ -46,6 +45,7 @@ mod tests;
 #[doc(hidden)]
 pub mod transactions;
 mod turns;
+mod variants;
 mod volatile;
 #[doc(hidden)]
 pub mod wire;

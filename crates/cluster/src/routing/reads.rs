@@ -209,9 +209,7 @@ impl Router {
     #[doc(hidden)]
     pub fn notify(&self, target: NodeId, partition: PartitionId, query: ReadQuery, wait: Duration) {
         let request = || read_request(partition, query.clone(), &ReadAt::Stale, wait);
-        if target == self.local()
-            || !self.inner.remote.notify(target, request())
-        {
+        if target == self.local() || !self.inner.remote.notify(target, request()) {
             let router = self.clone();
             self.seams().spawn("snapshot-notice", async move {
                 drop((router.read_at(target, partition, &query, &ReadAt::Stale, wait)).await);

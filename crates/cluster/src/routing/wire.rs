@@ -1,4 +1,4 @@
-//! Reads as typed values, each with the type of its answer (ADR 0037). `compat` fits them into the peer protocol.
+//! Reads as typed values, each with the type of its answer (ADR 0037). `variants` puts them into the peer protocol.
 
 use std::borrow::Cow;
 
@@ -13,7 +13,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::Refusal;
-pub use super::compat::RecordInProtobuf;
 
 /// A read, for the node that asks.
 pub trait Ask: Clone {

@@ -97,7 +97,6 @@ impl Definition {
         self.kind == DefinitionKind::UniqueConstraint
     }
 
-
     pub(crate) fn constraint_kind(&self) -> Option<ConstraintKind> {
         match self.kind {
             DefinitionKind::UniqueConstraint if self.options.contains_key(KEY_OPTION) => {

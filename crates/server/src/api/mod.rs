@@ -83,7 +83,7 @@ macro_rules! stands_on {
 }
 use stands_on;
 
-// The reads that this node's partitions answer. A released row never changes.
+// The reads that this node's partitions answer.
 readers! {
     peer::CompareQuery,
     peer::CountQuery,
@@ -97,26 +97,26 @@ readers! {
     peer::TextQuery;
     "associations": graph::neighbors::AssociationsQuery => peer::NeighborsAnswer, Protobuf;
     "changes": following::ChangesQuery => following::ChangesPage, Record;
-    "claims": claims::ClaimsQuery => ClaimAnswer, RecordInProtobuf;
+    "claims": claims::ClaimsQuery => ClaimAnswer, Record;
     "codes": codes::CodesQuery => v1::IndexDescription, Protobuf;
     "contents": text::contents::ContentsQuery => text::contents::Slice, Record;
     "directory": base::directory::filling::StatusQuery => engram_core::partition::DirectoryStatus, Record;
     "directory-values": base::directory::filling::ValuesQuery => engram_core::partition::ScannedValues, Record;
-    "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, RecordInProtobuf;
+    "duplicates": constraints::DuplicatesQuery => DuplicateAnswer, Record;
     "earlier-versions": purge::VersionsQuery => engram_core::partition::EarlierVersions, Record;
     "excerpt": base::directory::ExcerptQuery => engram_core::partition::Excerpted, Record;
     "expired": memories::expiry::ExpiredQuery => Vec<engram_core::types::MemoryId>, Record;
-    "history-purges": purge::HistoryPurges => Vec<MemoryHash>, RecordInProtobuf;
+    "history-purges": purge::HistoryPurges => Vec<MemoryHash>, Record;
     "last-messages": turns::LastMessages => peer::GetAnswer, Protobuf;
-    "merge-growth": history::MergeGrowthQuery => MergeGrowth, RecordInProtobuf;
+    "merge-growth": history::MergeGrowthQuery => MergeGrowth, Record;
     "own-device": memories::consolidate::combined::OwnDevice => Option<engram_core::device_sync::DeviceId>, Record;
     "plain-ids": base::directory::filling::PlainIdsQuery => engram_core::partition::StoredIds, Record;
-    "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), RecordInProtobuf;
+    "schema-copy": schema_copies::SchemaQuery => (StoredSchema, bool), Record;
     "scope-export": export::ScopeExport => peer::ExportAnswer, Protobuf;
     "scope-size": scope_size::ScopeSize => v1::DescribeSpaceResponse, Protobuf;
     "scope-usage": base::access::ScopeUsage => base::access::Amount, Record;
     "standing": base::cuts::StandingQuery => engram_core::partition::Standing, Record;
-    "sync-versions": purge::SyncVersions => Vec<(MemoryHash, Version, bool)>, RecordInProtobuf;
+    "sync-versions": purge::SyncVersions => Vec<(MemoryHash, Version, bool)>, Record;
     "turns": search::TurnsQuery => search::TurnsAnswer, Protobuf;
     "usage": usage::UsageQuery => v1::GetUsageResponse, Protobuf;
 }

@@ -1,6 +1,5 @@
 //! Assembles the rooms, and starts the tasks that run beside the calls.
 
-use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +17,6 @@ use engram_cluster::telemetry::Telemetry;
 use engram_cluster::transport::{Pace, Peers};
 use engram_core::types::NodeId;
 use tokio_util::sync::CancellationToken;
-use tonic::metadata::MetadataMap;
 
 use super::admin::AdminRoom;
 use super::base::{Base, Shared, budget};
@@ -151,7 +149,6 @@ impl Services {
     pub(crate) fn rooms(&self) -> &PackRoom {
         &self.below
     }
-
 
     /// What placement brings to other replicas.
     #[must_use]

@@ -12,7 +12,7 @@ use engram_cluster::os;
 use engram_cluster::repair::STORE;
 use engram_cluster::seams::{Seams, Stream};
 use engram_core::storage::{Family, Storage};
-use engram_core::types::{GroupId, NodeId, PartitionId, Release, Sequence};
+use engram_core::types::{GroupId, NodeId, PartitionId, Sequence};
 use engram_pack::Pack;
 
 use super::OpenError;

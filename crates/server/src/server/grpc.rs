@@ -150,7 +150,11 @@ fn guarded(
     BoxCloneSyncService::new(tower::service_fn(move |request: http::Request<Body>| {
         let (seams, routes, services) = (seams.clone(), routes.clone(), services.clone());
         let call = move |request| guard::call(routes, services, request);
-        async move { Ok(errors::rewrite(timeout::within(&seams, limit, request, call).await)) }
+        async move {
+            Ok(errors::rewrite(
+                timeout::within(&seams, limit, request, call).await,
+            ))
+        }
     }))
 }
 

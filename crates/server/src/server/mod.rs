@@ -99,7 +99,9 @@ pub enum ServerError {
         address: String,
         source: std::io::Error,
     },
-    #[error("node {node} at {address} runs 0.4 or earlier, and this release does not run beside it; stop all nodes before you start any with this binary. The data directory was not converted, so the old binary can start on it again")]
+    #[error(
+        "node {node} at {address} runs 0.4 or earlier, and this release does not run beside it; stop all nodes before you start any with this binary. The data directory was not converted, so the old binary can start on it again"
+    )]
     OldPeer { node: NodeId, address: String },
     #[error("cannot write {what}: {source}")]
     Write {
@@ -154,21 +156,7 @@ pub async fn start_with_embedders(
     assembly::assemble(config, seams, embedders, None).await
 }
 
-/// As [`start`], for a node that also serves the connections of `attached`.
-///
-/// # Errors
-/// As [`start`].
-#[cfg(feature = "rocksdb")]
-pub async fn start_attached(
-    config: Config,
-    seams: Seams,
-    attached: attached::Attached,
-) -> Result<Server, ServerError> {
-    let embedders = Arc::new(Configured::new(&config.embedding, seams.clone()));
-    assembly::assemble(config, seams, embedders, Some(attached)).await
-}
-
-/// As [`start_attached`], with `embedders` in place of those of the configuration.
+/// As [`start`], for a node that also serves the connections of `attached`, and has these `embedders`.
 ///
 /// # Errors
 /// As [`start`].

@@ -24,7 +24,9 @@ pub async fn refuse_old_peers(
     let others = map.nodes.values();
     let others = others.filter(|it| it.id != local && map.release < Release::OLDEST_RUNNING);
     let probes = others.map(|node| async move {
-        let is_old = seams.timeout(ANSWER_WAIT, peers.runs_old_release(node.id)).await;
+        let is_old = seams
+            .timeout(ANSWER_WAIT, peers.runs_old_release(node.id))
+            .await;
         matches!(is_old, Ok(true)).then_some(node)
     });
     match join_all(probes).await.into_iter().flatten().next() {

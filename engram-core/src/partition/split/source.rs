@@ -75,7 +75,6 @@ impl SplitSource {
         }
     }
 
-
     /// Begins the next round once the last one has no more pages, and returns its number of keys.
     ///
     /// # Errors

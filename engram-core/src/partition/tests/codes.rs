@@ -69,16 +69,8 @@ fn a_switch_by_an_older_map_is_ignored() {
     driven.apply(set_codes(IndexCodes::Int8, 8));
     driven.run_jobs();
     assert_eq!(driven.partition.settled_codes(), Some(IndexCodes::Int4));
-    assert_eq!(
-        driven.partition.due_codes_command(IndexCodes::Int8, 8),
-        None
-    );
-    assert!(
-        driven
-            .partition
-            .due_codes_command(IndexCodes::Int8, 10)
-            .is_some()
-    );
+    assert!(!driven.partition.lacks_codes(IndexCodes::Int8, 8));
+    assert!(driven.partition.lacks_codes(IndexCodes::Int8, 10));
 }
 
 #[test]

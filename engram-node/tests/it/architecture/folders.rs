@@ -44,7 +44,7 @@ const ROOMS: &[(&str, &str, &str)] = &[
         "engram-core",
         "partition",
         "records overlay indexes+reads changes writes maintenance checkpoint history device_sync transaction open \
-         transfer split evaluate apply compat shared",
+         transfer split evaluate apply shared",
     ),
 ];
 

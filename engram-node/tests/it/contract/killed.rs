@@ -10,6 +10,7 @@ use engram_client::Client;
 use engram_core::storage::RocksOptions;
 use engram_node::harness::wait::until;
 use engram_node::seams::os;
+use engram_node::server;
 use futures::future::join_all;
 use serde_json::json;
 
@@ -37,6 +38,23 @@ async fn assert_bank_is_whole(client: &Client) {
     assert_eq!(total.await, json!([[8, 808]]));
 }
 
+/// A node beside a peer of 0.4 must not start. Like such a peer, a plain gRPC server answers any greeting with HTTP/2.
+async fn assert_refused_beside_an_old_peer(release: &Path, directory: &Path) {
+    let listener = tokio::net::TcpListener::bind(peer_address(release, 2)).await;
+    let incoming = tonic::transport::server::TcpIncoming::from(listener.expect("the address"));
+    let old = tonic::transport::Server::builder().add_routes(tonic::service::Routes::default());
+    let config = config(directory, &peer_address(release, 1), Vec::new());
+    let started = tokio::select! {
+        started = Box::pin(server::start(config, os::seams(RocksOptions::default()))) => started,
+        ended = old.serve_with_incoming(incoming) => panic!("{ended:?}"),
+    };
+    let refusal = started.err().expect("a refusal").to_string();
+    assert!(
+        refusal.contains("node 2") && refusal.contains("stop all nodes"),
+        "{refusal}"
+    );
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn killed_replicas_reach_equal_digests_and_end_their_prepared_transaction() {
     let clock = os::seams(RocksOptions::default()).clock;
@@ -48,6 +66,9 @@ async fn killed_replicas_reach_equal_digests_and_end_their_prepared_transaction(
         let _turn = turn.await.expect("in time");
         let scratch = tempfile::tempdir().expect("a directory");
         copy(&release.join("killed"), scratch.path());
+        if frozen::version(&release) == "0.4.0" {
+            assert_refused_beside_an_old_peer(&release, &scratch.path().join("node-1")).await;
+        }
         let starts = (1..=NODES).map(|node| {
             let directory = scratch.path().join(format!("node-{node}"));
             start_with(config(

@@ -38,15 +38,8 @@ enum Session {
     Followed,
 }
 
-/// Whether `engram cluster upgrade` runs before the session.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Upgrade {
-    Pending,
-    Finished,
-}
-
 /// Repeats a session with the current version.
-async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
+async fn repeat(release: &Path, session: Session) {
     let (name, files) = match session {
         Session::Node => ("node", release.to_owned()),
         Session::Tenants => ("tenants", release.join("tenants")),
@@ -72,12 +65,6 @@ async fn repeat(release: &Path, session: Session, upgrade: Upgrade) {
 
     let engram = CommandLine::at(&cluster, directory);
     engram.run("cluster health --wait");
-    if upgrade == Upgrade::Finished {
-        finish_upgrade(&engram, "cluster upgrade");
-        if session == Session::Node {
-            finish_upgrade(&engram, "cluster upgrade --local device");
-        }
-    }
     let steps = read(&release.join(format!("sessions/{name}.jsonl")));
     assert!(!steps.is_empty());
     let mut differences = Vec::new();
@@ -124,52 +111,39 @@ fn a_diff_is_sorted_within_its_kinds_only() {
     assert_eq!(diff, sorted);
 }
 
-/// Repeats `line` until it succeeds: a node registers its new version after it has started.
-fn finish_upgrade(engram: &CommandLine, line: &str) {
-    let current = Release::of(VERSION).expect("a version").to_string();
-    let finished = (0..100).any(|_| engram.run(line)["after"] == current);
-    assert!(finished, "`engram {line}` did not reach {current}");
-}
-
-async fn repeat_for_all_releases(session: Session, upgrade: Upgrade) {
+async fn repeat_for_all_releases(session: Session) {
     let first = match session {
         Session::Followed => "0.4.0",
         _ => "0.2.0",
     };
     for release in frozen::releases_from(first) {
-        Box::pin(repeat(&release, session, upgrade)).await;
+        Box::pin(repeat(&release, session)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_kind_of_space_is_usable_before_the_upgrade() {
-    repeat_for_all_releases(Session::Node, Upgrade::Pending).await;
+async fn every_kind_of_space_is_usable() {
+    repeat_for_all_releases(Session::Node).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_kind_of_space_is_usable_after_the_upgrade() {
-    repeat_for_all_releases(Session::Node, Upgrade::Finished).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn keys_and_quotas_hold_before_and_after_the_upgrade() {
-    repeat_for_all_releases(Session::Tenants, Upgrade::Pending).await;
-    repeat_for_all_releases(Session::Tenants, Upgrade::Finished).await;
+async fn keys_and_quotas_hold() {
+    repeat_for_all_releases(Session::Tenants).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_space_is_restored_and_imported() {
-    repeat_for_all_releases(Session::Backup, Upgrade::Pending).await;
-    repeat_for_all_releases(Session::Exports, Upgrade::Pending).await;
+    repeat_for_all_releases(Session::Backup).await;
+    repeat_for_all_releases(Session::Exports).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_moments_of_a_following_backup_are_restored() {
-    repeat_for_all_releases(Session::Followed, Upgrade::Pending).await;
+    repeat_for_all_releases(Session::Followed).await;
 }
 
 #[tokio::test]
-async fn statements_write_several_partitions_only_after_the_upgrade() {
+async fn a_cluster_of_0_3_takes_the_current_release_at_its_first_start() {
     let scratch = tempfile::tempdir().expect("a directory");
     let clock = os::seams(RocksOptions::default()).clock;
     let mut cluster = LocalCluster::new(
@@ -191,13 +165,9 @@ async fn statements_write_several_partitions_only_after_the_upgrade() {
         "UNWIND range(1, 8) AS n CREATE (:A {_id: 'a' + n, n: n})",
         "CREATE CONSTRAINT FOR (a:A) REQUIRE a.n IS UNIQUE",
     ];
-    for text in writes {
-        assert_eq!(query(4, text)["error"]["code"], "WRITE_SPANS_PARTITIONS");
-    }
     let count = || query(0, "MATCH (a:A) RETURN count(a) AS n")["rows"].take();
-    query(0, "CREATE INDEX FOR (a:A) ON (a.name)");
-    assert_eq!(count(), serde_json::json!([[0]]));
-    finish_upgrade(&engram, "cluster upgrade");
+    let release = Release::of(VERSION).expect("a version").to_string();
+    assert_eq!(engram.run("cluster upgrade --dry-run")["before"], release);
     for text in writes {
         query(0, text);
     }

@@ -236,7 +236,7 @@ async fn a_directory_grows_into_a_cluster() {
 }
 
 #[test]
-fn a_directory_of_release_0_1_filters_at_once_and_takes_new_writes_after_its_upgrade() {
+fn a_directory_of_release_0_1_filters_and_takes_new_writes_at_once() {
     let dir = Dir::new();
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/0.1.0/node");
     for file in files_below(&golden) {
@@ -267,14 +267,7 @@ fn a_directory_of_release_0_1_filters_at_once_and_takes_new_writes_after_its_upg
         &["remember", "kept", "--id", "brief", "--expires-in", "30d"],
         &["space", "create", "plain"],
     ];
-    for words in new_writes {
-        assert_eq!(dir.error(words, 4)["code"], "UPGRADE_PENDING");
-    }
     assert_eq!(dir.count("kept", ""), 594);
-    let upgraded = dir.json(&["cluster", "upgrade"]);
-    assert_eq!(upgraded["before"], "0.1");
-    let after = upgraded["after"].as_str().expect("a release");
-    assert!(env!("CARGO_PKG_VERSION").starts_with(&format!("{after}.")));
     for words in new_writes {
         dir.json(words);
     }

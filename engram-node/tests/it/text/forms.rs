@@ -56,26 +56,20 @@ fn a_space_of_release_0_2_keeps_its_answers_until_it_is_moved() {
     let project = Project::new();
     let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden/0.2.0/node");
     project.copy(&golden, "memory");
-    project.json(&["space", "create", "s", "--keywords", "--history", "1h"]);
-    add_words(&project, "s");
-    project.json(&["branch", "create", "s", "idea"]);
-    project.json(&["tag", "create", "s", "first"]);
-    project.json(&["backup", "create", "backups", "--space", "s"]);
+    add_words(&project, "text");
+    project.json(&["branch", "create", "text", "moved"]);
+    project.json(&["tag", "create", "text", "unmoved"]);
+    project.json(&["backup", "create", "backups", "--space", "text"]);
     let (tied, plain) = (
-        keyword_scores(&project, "s", "C++"),
-        keyword_scores(&project, "s", "settled 2024"),
+        keyword_scores(&project, "text", "C++"),
+        keyword_scores(&project, "text", "settled 2024"),
     );
     assert_eq!(tied[0].1, tied[2].1);
 
-    let alter = ["space", "alter", "s", "--keywords"];
-    let (_, warnings) = project.text(&alter);
-    assert!(warnings.contains("engram cluster upgrade"), "{warnings}");
-    project.json(&["cluster", "upgrade"]);
-    assert_eq!(keyword_scores(&project, "s", "C++"), tied);
-
-    project.json(&["restore", "backups", "--space", "s", "--as", "restored"]);
+    let alter = ["space", "alter", "text", "--keywords"];
+    project.json(&["restore", "backups", "--space", "text", "--as", "restored"]);
     assert_eq!(project.json(&alter)["pending"], 0);
-    for space in ["s", "s@idea", "s:first", "restored"] {
+    for space in ["text", "text@moved", "text:unmoved", "restored"] {
         assert!(tells_apart(&project, space, "C++"), "{space}");
         assert_eq!(keyword_scores(&project, space, "settled 2024"), plain);
     }

@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use crate::model::{Outcome, Record, Shape, Step};
 
 /// The workload's statements are valid on every serializable state, so no fault explains these errors.
-pub const WRONG_ERRORS: [&str; 7] = [
+pub const WRONG_ERRORS: [&str; 6] = [
     "CONSTRAINT_VIOLATED",
     "ENTITY_NOT_FOUND",
     "PARAMETER_MISSING",

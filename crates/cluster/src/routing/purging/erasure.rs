@@ -8,7 +8,7 @@ use engram_core::partition::{DeadVectors, Partition};
 use engram_core::storage::{
     Family, Reclaimed, StorageError, StoredRange, TableName, WritePosition,
 };
-use engram_core::types::{GroupId, PartitionId, Release, Sequence};
+use engram_core::types::{GroupId, PartitionId, Sequence};
 use engram_core::{keys, planted};
 
 use super::Purging;
@@ -139,8 +139,7 @@ impl Purging {
             .await?;
         (self.pace).worked(self.seams.clock.monotonic().saturating_sub(began));
         let needs_renewal = match dead {
-            DeadVectors::Deleted =>
-            {
+            DeadVectors::Deleted => {
                 let began = self.seams.clock.monotonic();
                 let is_clean = self.replicas.purge_files(partition, last).await;
                 (self.pace).worked(self.seams.clock.monotonic().saturating_sub(began));

@@ -350,7 +350,7 @@ async fn a_hold_drains_the_locks_and_then_delays_writes_until_it_ends() {
 
 #[tokio::test]
 async fn a_caller_that_opens_a_view_in_the_old_way_learns_of_the_upgrade() {
-    let (rig, query) = (Rig::new(), SnapshotRequest::Open(None).into_read_query());
+    let (rig, query) = (Rig::new(), SnapshotRequest::Pin(None).into_read_query());
     let read = rig
         .router
         .read(HOME, &query, &ReadAt::Linearizable, rig.deadline());

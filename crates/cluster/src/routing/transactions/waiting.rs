@@ -16,7 +16,6 @@ use engram_proto::peer::read_query::Query;
 
 use crate::control::PartitionRecord;
 use crate::replica::Purpose;
-use crate::routing::compat::is_named;
 use crate::routing::here::is_prepare;
 use crate::routing::{Deadline, Here, ReadAt, Refusal, Router};
 
@@ -94,8 +93,7 @@ impl Here {
             // A spread asks for the status to find a replica that is fresh enough.
             (_, Some(Query::Status(status))) => !status.measures_records,
             (_, Some(Query::History(history))) => history.waits_beyond.is_none(),
-            (_, Some(query @ Query::Sync(_))) => !is_named(query),
-            (_, query) => matches!(query, Some(Query::Export(_))),
+            (_, query) => matches!(query, Some(Query::Export(_) | Query::Sync(_))),
         };
         match awaits_all {
             true => ids_of(&locks),

@@ -9,7 +9,7 @@ use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::command::InternalCommand;
 use engram_core::partition::{Lock, Partition};
-use engram_core::types::{IndexCodes, Release};
+use engram_core::types::IndexCodes;
 use engram_proto::convert::DecodeError;
 use engram_proto::v1;
 use futures::future::join_all;
@@ -104,12 +104,12 @@ impl AdminRoom {
         deadline: Deadline,
     ) -> Result<v1::IndexDescription, Failure> {
         let (codes, mut partitions_switching) = (to_api(space.config.index.codes()), 0);
-            for (_, read) in self
-                .read_all(&linearizable(space, deadline), CodesQuery {})
-                .await
-            {
-                partitions_switching += u32::from(read?.answer.codes != codes);
-            }
+        for (_, read) in self
+            .read_all(&linearizable(space, deadline), CodesQuery {})
+            .await
+        {
+            partitions_switching += u32::from(read?.answer.codes != codes);
+        }
         Ok(v1::IndexDescription {
             codes,
             partitions_switching,

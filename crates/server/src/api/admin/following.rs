@@ -6,7 +6,7 @@ use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::history::{CURSOR_PREFIX, Position};
 use engram_core::partition::{Lock, Partition};
 use engram_core::planted;
-use engram_core::types::{PartitionId, Release, Sequence};
+use engram_core::types::{PartitionId, Sequence};
 use engram_proto::convert::{ChunkBuilder, decode_record, encode_record};
 use engram_proto::v1;
 use futures::future::try_join_all;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, ReadAt};
-use engram_core::types::{PartitionId, Release};
+use engram_core::types::PartitionId;
 use engram_proto::v1;
 use futures::{StreamExt as _, stream};
 

@@ -19,8 +19,8 @@ use engram_cluster::placement::planner::{
 };
 use engram_cluster::routing::Deadline;
 use engram_core::limits::REPLICAS_MAX;
-use engram_core::types::{GroupId, NodeId, PartitionId};
 use engram_core::types::Release;
+use engram_core::types::{GroupId, NodeId, PartitionId};
 use engram_proto::v1;
 use futures::future::join_all;
 
@@ -361,9 +361,15 @@ impl AdminRoom {
 
     /// Takes a cluster of 0.4 or earlier to the oldest release that this program runs. False if it has to be repeated.
     pub(crate) async fn leave_old_release(&self) -> bool {
-        let (to, deadline) = (Release::OLDEST_RUNNING, self.router().deadline(WAIT_DEFAULT));
+        let (to, deadline) = (
+            Release::OLDEST_RUNNING,
+            self.router().deadline(WAIT_DEFAULT),
+        );
         self.router().map().release >= to
-            || (self.control(ControlCommand::FinishUpgrade { to }, deadline).await).is_ok()
+            || (self
+                .control(ControlCommand::FinishUpgrade { to }, deadline)
+                .await)
+                .is_ok()
                 && self.wait_for_map(deadline, |map| map.release >= to).await
     }
 

@@ -3,7 +3,6 @@
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::control::extensions::ExtensionChange;
 use engram_cluster::routing::Deadline;
-use engram_core::types::Release;
 use engram_proto::v1;
 
 use super::AdminRoom;

@@ -12,7 +12,7 @@ use engram_cluster::control::{ClusterMap, SpaceRecord};
 use engram_cluster::replica::{Closing, Replicas, Wake, open_partitions_max};
 use engram_core::keys;
 use engram_core::partition::Partition;
-use engram_core::types::{PartitionId, Release};
+use engram_core::types::PartitionId;
 use futures::future::select;
 
 use super::AdminRoom;
@@ -154,7 +154,7 @@ impl AdminRoom {
     pub(crate) async fn close_partitions(&self) {
         let (seams, replicas) = (self.router().seams(), Arc::clone(&self.state.replicas));
         let (map, now_millis) = (self.router().map(), seams.clock.wall_millis());
-            let close = move || with_closing(&map, now_millis, |it| replicas.close_all(it));
-            seams.blocking(close).await;
+        let close = move || with_closing(&map, now_millis, |it| replicas.close_all(it));
+        seams.blocking(close).await;
     }
 }

@@ -6,7 +6,7 @@ use engram_cluster::control::{ControlCommand, PartitionRecord, SpaceRecord};
 use engram_cluster::membership::Liveness;
 use engram_cluster::routing::Deadline;
 use engram_core::scope::split_space;
-use engram_core::types::{NodeId, Release};
+use engram_core::types::NodeId;
 use engram_proto::v1;
 
 use super::AdminRoom;

@@ -13,7 +13,7 @@ use engram_cluster::routing::{Deadline, ReadAt, ReadError};
 use engram_core::limits::{DIMENSION_MAX, PARTITIONS_MAX, REPLICAS_MAX};
 use engram_core::planted;
 use engram_core::types::{
-    EmbeddingError, IndexCodes, IndexParameters, PartitionId, Release, SpaceConfig, SpaceId,
+    EmbeddingError, IndexCodes, IndexParameters, PartitionId, SpaceConfig, SpaceId,
 };
 use engram_pack::Pack;
 use engram_proto::convert::{DecodeError, decay_from_api, metric_from_api, quantization_from_api};
@@ -57,7 +57,7 @@ impl AdminRoom {
         let mut config = config_of(&request, u64::from_le_bytes(seed))?;
         let text = self.text_settings(&request, &mut config, deadline).await?;
         let map = self.router().map();
-            config.index = config.index.with_algorithm_for(config.metric);
+        config.index = config.index.with_algorithm_for(config.metric);
         if config.index.codes() == IndexCodes::F32 {
             let codes = IndexCodes::default_for(config.dimension, config.metric);
             config.index = config.index.with_codes(codes, config.metric);

@@ -4,7 +4,6 @@ use engram_cluster::control::tenancy::root_space;
 use engram_cluster::routing::{self, Deadline, Refusal};
 use engram_core::partition::{Lock, Partition};
 use engram_core::state::UsagePart;
-use engram_core::types::Release;
 use engram_proto::v1;
 
 use super::AdminRoom;

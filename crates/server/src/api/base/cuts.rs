@@ -19,7 +19,7 @@ use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{Deadline, ReadAt, Refusal};
 use engram_core::partition::{Partition, Standing};
 use engram_core::planted;
-use engram_core::types::{PartitionId, Release, Sequence};
+use engram_core::types::{PartitionId, Sequence};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +41,6 @@ const BUSY_HOLD_LENGTHS: u32 = 12;
 const SHORT_HOLD: Duration = Duration::from_millis(100);
 /// A space is busy if it changes in so many consecutive intervals. The first may show the reader's own last write.
 const BUSY_INTERVALS: usize = 2;
-const MAP_WAIT: Duration = Duration::from_secs(1);
 
 /// The partitions of a cut, and its scope.
 type Subject = (Vec<PartitionId>, Option<String>);
@@ -259,7 +258,6 @@ impl Base {
     pub(in crate::api) fn takes_cuts(&self, space: &SpaceRecord) -> bool {
         space.as_of.is_none() && self.pack().is_none()
     }
-
 
     /// Returns a view of each partition at one moment during the call, in slot order. Concurrent callers share them.
     pub(in crate::api) async fn cut_views(

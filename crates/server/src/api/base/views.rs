@@ -254,7 +254,6 @@ fn keys_in(reply: Option<SnapshotReply>) -> WriteKeys {
 }
 
 impl Base {
-
     /// Whether this node has a replica of every partition.
     pub(in crate::api) fn has_all_replicas(&self, space: &SpaceRecord) -> bool {
         let router = self.router();

@@ -6,7 +6,6 @@ use engram_cluster::control::{PartitionRecord, Point, SpaceRecord};
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::history::{Cursor, MergeSpec, Position};
 use engram_core::partition::{MergeGrowth, Partition};
-use engram_core::types::Release;
 use engram_proto::peer::CountQuery;
 use futures::future::try_join_all;
 use tokio::sync::oneshot;

@@ -4,7 +4,7 @@ use engram_cluster::control::{ControlRefusal, HistoryChange, MergeJob, SpaceReco
 use engram_cluster::routing::Deadline;
 use engram_core::history::{EdgeConflict, HistoryCommand, MergeKind, MergeSpec, Policy};
 use engram_core::scope::Scope;
-use engram_core::types::{MemoryHash, MemoryId, Release, SpaceId};
+use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::convert::{choice_from_api, policy_from_api};
 use engram_proto::v1::{self, merge_response::State};
 use futures::future::join_all;
@@ -107,7 +107,7 @@ impl HistoryRoom {
         let writer = self.requester(request.request.as_ref())?.client;
         let target = self.space_with_history(&request.target, deadline).await?;
         let mut policies = policies(&request, &target)?;
-            policies.iter_mut().for_each(Policy::combine_schemas);
+        policies.iter_mut().for_each(Policy::combine_schemas);
         let (source, until) = self.resolved(&request.source, deadline).await?;
         let is_branch_of = |one: &SpaceRecord, other: &SpaceRecord| {
             one.parent()

@@ -4,7 +4,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::history::{HistoryCommand, PinId};
 use engram_core::partition::{MergedSide, RestorePin};
-use engram_core::types::{Release, Sequence};
+use engram_core::types::Sequence;
 use engram_proto::v1;
 use futures::future::try_join_all;
 

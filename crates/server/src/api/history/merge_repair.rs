@@ -10,7 +10,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::derivation::is_name_id;
 use engram_core::history::{Cursor, MergeKind};
 use engram_core::text::is_name_link;
-use engram_core::types::{Release, Sequence};
+use engram_core::types::Sequence;
 
 use super::HistoryRoom;
 use super::merge_plan::Plan;

@@ -14,7 +14,6 @@ use crate::api::base::failure::{Failure, HistoryFailure};
 use crate::api::base::past::POINT_SEPARATOR;
 use crate::api::base::reads::{linearizable, unfit};
 use crate::api::base::token::Positions;
-use crate::api::base::views::unavailable;
 
 pub(super) fn api_tag(name: &str, cursor: &Cursor) -> v1::Tag {
     v1::Tag {

@@ -5,7 +5,6 @@ use engram_cluster::control::{ClusterMap, HistoryChange, SpaceRecord};
 use engram_cluster::routing::Deadline;
 use engram_core::history::HistoryCommand;
 use engram_core::scope::split_space;
-use engram_core::types::Release;
 use engram_proto::v1;
 use futures::future::try_join_all;
 
@@ -20,9 +19,7 @@ const RETENTION_MILLIS_MIN: i64 = 1_000;
 
 impl HistoryRoom {
     /// The retention that a request asks for; `None`: no history.
-    pub(in crate::api) fn retention_of(
-        millis: Option<i64>,
-    ) -> Result<Option<u64>, InputError> {
+    pub(in crate::api) fn retention_of(millis: Option<i64>) -> Result<Option<u64>, InputError> {
         let retention = match millis {
             None => RETENTION_DEFAULT_MILLIS,
             Some(0) => return Ok(None),

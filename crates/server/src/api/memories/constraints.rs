@@ -1,14 +1,11 @@
 //! Unique constraints and the writes that cannot check them one by one: merges, syncs, restores and bulk loads.
 
-use engram_cluster::control::{ControlRefusal, SpaceRecord};
+use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::wire::{Duplicates, HasSchema};
 use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::history::MergeSpec;
 use engram_core::partition::{Duplicate, DuplicateAnswer, DuplicateQuestion, Partition};
-use engram_core::transaction::{SCHEMA_ID, UNIQUE_PROPERTY};
-use engram_core::types::Release;
 use engram_cypher::{Error, ErrorKind};
-use engram_proto::v1::value::Kind;
 use futures::future::try_join_all;
 
 use super::MemoriesRoom;
@@ -16,8 +13,7 @@ use super::cypher_values::from_stored;
 use super::duplicates::find_across;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::partition_read::PartitionRead;
-use crate::api::base::reads::{Reading, linearizable};
-use crate::api::base::token::Freshness;
+use crate::api::base::reads::linearizable;
 
 /// Duplicates that an error names. Its message travels in a header.
 const NAMED_MAX: usize = 3;
@@ -150,5 +146,4 @@ impl MemoriesRoom {
         })?;
         describe_first(&found).map_or(Ok(()), |it| Err(QueryFailure::ConstraintBroken(it).into()))
     }
-
 }

@@ -2,7 +2,6 @@
 
 use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::partition::{Lock, Partition};
-use engram_core::types::Release;
 use engram_proto::peer::{CountAnswer, CountQuery};
 use engram_proto::v1;
 

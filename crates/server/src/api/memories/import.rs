@@ -6,7 +6,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Associate, Op, OpOutcome, Rejection, Remember};
 use engram_core::transaction::{has_definitions, is_schema_id, remove_inherited};
-use engram_core::types::{Hlc, Release, Values};
+use engram_core::types::{Hlc, Values};
 use engram_proto::convert::values_from_api;
 use engram_proto::v1;
 use futures::StreamExt as _;
@@ -212,14 +212,10 @@ impl MemoriesRoom {
             sort(&space, requester, batch.memories, batch.edges)
         } else {
             let ops = input::restore(&space.config, &batch.chunk)?.into_iter();
-            let ops: Result<_, _> = ops
-                .map(|op| records::enter(op, space.scope()))
-                .collect();
+            let ops: Result<_, _> = ops.map(|op| records::enter(op, space.scope())).collect();
             sort_chunk(ops?)
         };
-        if space.scope().is_some()
-            && sorted.has_schema()
-        {
+        if space.scope().is_some() && sorted.has_schema() {
             let reading = linearizable(&space, deadline);
             let read = Box::pin(self.read_one(&reading, space.partitions[0], SchemaQuery));
             let (of_space, _) = read.await?.answer;
@@ -565,12 +561,7 @@ mod tests {
                 ..memory(&n.to_string(), vec![])
             })
             .collect();
-        let sorted = sort(
-            &space(1),
-            requester(),
-            memories,
-            Vec::new(),
-        );
+        let sorted = sort(&space(1), requester(), memories, Vec::new());
         let parts = cut(sorted.ops);
         let sizes: Vec<usize> = parts.iter().map(Vec::len).collect();
         assert_eq!(sizes, [2, 2, 2, 1]);
@@ -587,12 +578,7 @@ mod tests {
             properties: [("p".to_owned(), text.clone())].into(),
             ..memory(&n.to_string(), vec![])
         });
-        let sorted = sort(
-            &space(1),
-            requester(),
-            memories.collect(),
-            Vec::new(),
-        );
+        let sorted = sort(&space(1), requester(), memories.collect(), Vec::new());
         assert!(sorted.rejected.is_empty());
         assert!(cut(sorted.ops).len() >= 60 * 100_000 / COMMAND_BYTES_TARGET.get());
     }

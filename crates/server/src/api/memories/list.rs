@@ -7,7 +7,7 @@ use engram_cluster::routing::{Deadline, Refusal, parse_filter};
 use engram_core::history::Cursor;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::{Lock, Partition};
-use engram_core::types::{MemoryHash, MemoryId, PartitionId, Release, Sequence};
+use engram_core::types::{MemoryHash, MemoryId, PartitionId, Sequence};
 use engram_proto::convert::{fixed, memory_to_api};
 use engram_proto::peer::{ListAnswer, ListQuery};
 use engram_proto::v1;

@@ -6,7 +6,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::partition::{GraphAnswer, GraphQuestion, WholeRecord};
 use engram_core::scope::Scope;
-use engram_core::types::{BackupKey, MemoryId, Release};
+use engram_core::types::{BackupKey, MemoryId};
 use engram_pack::Origin;
 use engram_proto::convert::encode_record;
 use engram_proto::v1;

@@ -6,7 +6,7 @@ use engram_core::partition::{
 };
 use engram_core::types::Value as Stored;
 use engram_cypher::procedures::{FieldType, Rows, Signature};
-use engram_cypher::{Error, Outcome, Store as _, Value};
+use engram_cypher::{Error, Outcome, Value};
 use engram_proto::v1;
 use futures::FutureExt as _;
 use futures::future::ready;
@@ -79,7 +79,6 @@ fn row(pair: &Duplicate) -> Vec<Value> {
         describe(pair).as_str().into(),
     ]
 }
-
 
 impl QueryRoom {
     /// Answers the check that follows each sync and restore, if the space has no schema. Running it would pin each

@@ -55,8 +55,7 @@ use engram_cluster::control::SpaceRecord;
 use engram_cluster::memory::MemoryBudget;
 use engram_cluster::replica::Hands;
 use engram_cluster::routing::{Deadline, Pauses, ReadError};
-use engram_core::transaction::{DUPLICATES_STATEMENT, SCHEMA_ID};
-use engram_core::types::{HashSlot, Release};
+use engram_core::transaction::DUPLICATES_STATEMENT;
 use engram_cypher::{Map, Prepared};
 use engram_proto::v1;
 
@@ -290,7 +289,9 @@ impl QueryRoom {
     }
 
     async fn permit_writing(&self, space: &str, caller: &Principal) -> Result<(), Failure> {
-        self.permit(caller, &rules::may_write(space)).await
+        self.permit(caller, &rules::may_write(space))
+            .await
+            .map(drop)
     }
 
     /// Runs a statement as a transaction of its own, again and again while its commit meets conflicts.
@@ -377,6 +378,4 @@ impl QueryRoom {
         }
         Ok(())
     }
-
 }
-

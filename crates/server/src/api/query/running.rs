@@ -189,8 +189,7 @@ impl Running {
         statement: &Statement,
         batches: Batches,
     ) -> Result<R, Error> {
-        self.can_catch_up &=
-            statement.prepared.changes_schema();
+        self.can_catch_up &= statement.prepared.changes_schema();
         if self.can_catch_up && statement.creates_constraint() {
             follow_changes(&self.store)?;
         }

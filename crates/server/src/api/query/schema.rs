@@ -4,11 +4,9 @@ use std::sync::Arc;
 
 use engram_core::transaction::{DEFINITIONS_PROPERTY, UNIQUE_PROPERTY, UniqueKey};
 use engram_core::types::{Value as Stored, Values};
-use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema, SchemaChange};
+use engram_cypher::schema::{Definition, DefinitionKind, EntityKind, Schema};
 use engram_cypher::{Error, Value};
 
-use super::store::EngineStore;
-use crate::api::base::failure::{InputError, QueryFailure};
 use crate::api::memories::cypher_values::{from_stored, to_stored};
 
 /// The names are stored.
@@ -85,7 +83,6 @@ fn definition(entry: &Value) -> Option<Definition> {
     definition.options = entry.get("options")?.as_map()?.iter().cloned().collect();
     Some(definition)
 }
-
 
 pub fn encode(schema: &Schema) -> Result<Values, Error> {
     let entry = |it: &Definition| {

@@ -3,7 +3,6 @@
 //! Such a transaction pins its snapshot with its first statement, which decides whether it waits for a turn.
 
 use engram_cluster::routing::Deadline;
-use engram_core::types::Release;
 use engram_cypher::Map;
 use engram_proto::v1;
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use engram_cluster::routing::Deadline;
 use engram_cluster::routing::snapshots::SNAPSHOT_IDLE_MAX;
-use engram_core::types::{NodeId, Release};
+use engram_core::types::NodeId;
 use engram_proto::v1;
 use parking_lot::Mutex;
 
@@ -18,7 +18,7 @@ use super::rereads::Rereads;
 use super::running::Running;
 use super::snapshot::Settle;
 use super::turns::{Contender, Opening};
-use super::{Outlet, QueryRoom, Reply, Statement, narrow_to_schema};
+use super::{Outlet, QueryRoom, Reply, Statement};
 use crate::api::base::access::Principal;
 use crate::api::base::failure::{Failure, QueryFailure};
 use crate::api::base::token::Freshness;

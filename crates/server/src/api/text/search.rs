@@ -25,7 +25,7 @@ use engram_core::search::conversation::{self, LEG_DEPTH, Turns};
 use engram_core::search::relevance::{RELEVANT_FROM, Scale};
 use engram_core::search::{EdgeAnswer, EdgeAsk, Found, Hit, Mode, Scored, Search, leg_size, score};
 use engram_core::text::{KeywordQuery, KeywordQuestion, Terms, is_name_link};
-use engram_core::types::{MemoryHash, Metric, Release};
+use engram_core::types::{MemoryHash, Metric};
 use engram_proto::convert::{DecodeError, fixed, hashes_to_peer, question_to_peer};
 use engram_proto::peer::text_query::Query;
 use engram_proto::peer::{self, ScoredMemory};
@@ -105,8 +105,6 @@ impl TextRoom {
         let past = space.as_of.as_ref().map(|point| point.cursor.millis);
         let past = past.or_else(|| self.pack()?.origin().past_millis());
         let options = Options::checked(&request, past, clock)?;
-        if options.bounds_time() {
-        }
         let reading = Reading::new(&space, &freshness, deadline);
         let mut positions = Positions::default();
         let (survey, (vector, truncated)) =

@@ -11,7 +11,7 @@ use std::collections::{BTreeSet, VecDeque};
 use engram_cluster::routing::Deadline;
 use engram_core::command::{Op, OpOutcome, Rejection, Update};
 use engram_core::time::{Now, SUPERSEDES, Validity};
-use engram_core::types::{Release, Value};
+use engram_core::types::Value;
 use engram_proto::v1::{self, neighbors_request::Direction};
 
 use super::TextRoom;

@@ -58,9 +58,7 @@ macro_rules! method {
                 services: &Services,
                 request: Request<$request>,
             ) -> BoxFuture<'_, Reply<$response>> {
-                Box::pin(async move {
-                    serve!($mode, services, request, $handler)
-                })
+                Box::pin(async move { serve!($mode, services, request, $handler) })
             }
             boxed(self, request)
         }

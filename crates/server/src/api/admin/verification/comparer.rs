@@ -14,7 +14,7 @@ use engram_cluster::replica::Replicas;
 use engram_cluster::routing::wire::Ask as _;
 use engram_cluster::routing::{ATTEMPT_MAX, ReadAt};
 use engram_core::command::PartitionCommand;
-use engram_core::types::{GroupId, MarkId, NodeId, PartitionId, Release};
+use engram_core::types::{GroupId, MarkId, NodeId, PartitionId};
 use engram_proto::peer::served::Answer;
 use engram_proto::peer::{MarkDigests, MarkQuery};
 use engram_proto::v1::VerificationEvent;

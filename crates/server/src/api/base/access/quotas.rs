@@ -14,7 +14,7 @@ use engram_core::command::Op;
 use engram_core::device_sync::{MemoryState, Model, Push, SyncCommand};
 use engram_core::limits::CONTENT_BYTES_MAX;
 use engram_core::scope::{Scope, split_space};
-use engram_core::types::{MemoryId, Release};
+use engram_core::types::MemoryId;
 use engram_proto::convert::{ChunkBuilder, decode_chunk, decode_record};
 use engram_proto::peer::StatusQuery;
 use engram_proto::{log, v1};
@@ -156,9 +156,7 @@ impl Base {
             memories,
             bytes,
         } = request;
-        let (name, scope) = scopes::parse(&space)?;
-        if scope.is_some() {
-        }
+        let (name, _) = scopes::parse(&space)?;
         if name.is_empty() || !can_begin_space_name(name) {
             return Err(invalid(
                 "a quota belongs to the name of one space, without a branch or a '*'",
@@ -189,8 +187,6 @@ impl Base {
         let name = scope
             .as_ref()
             .map_or(space.to_owned(), |it| it.of_space(space));
-        if scope.is_some() {
-        }
         let quota = self.quota_of(&name);
         if quota == Quota::default() {
             self.space(space, deadline).await?;

@@ -13,7 +13,7 @@ use engram_cluster::control::tenancy::Quota;
 use engram_cluster::membership::Liveness;
 use engram_cluster::seams::BoxFuture;
 use engram_core::planted;
-use engram_core::types::{MemoryHash, NodeId, Release};
+use engram_core::types::{MemoryHash, NodeId};
 use engram_proto::convert::{decode_record, encode_record};
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;

@@ -221,7 +221,10 @@ async fn a_follower_answers_a_new_linearizable_read_itself() {
 async fn an_unknown_or_malformed_read_is_refused_and_not_retried() {
     let unknown = forward(length().into_query(), READERS).await;
     assert!(matches!(unknown, Err(ReadError::Invalid(_))), "{unknown:?}");
-    let malformed = Query::Sync(b"\0length\0\xff".to_vec().into());
+    let malformed = Query::Named(peer::NamedQuery {
+        name: "length".into(),
+        message: vec![0xff].into(),
+    });
     let refusal = forward(malformed, WITH_LENGTH).await.unwrap_err();
     assert_eq!(refusal, ReadError::Invalid("the query is malformed".into()));
 }
@@ -246,14 +249,3 @@ async fn the_released_constructor_answers_reads() {
     let answer = served.await.unwrap().answer;
     assert!(matches!(answer, Some(Answer::Count(it)) if it.count == 3));
 }
-
-#[test]
-fn a_name_matches_neither_a_longer_name_nor_a_sync_question() {
-    assert!(Length::accepts(&Length::default().into_query()));
-    let longer = Query::Sync(b"\0lengths\0".to_vec().into());
-    assert!(!Length::accepts(&longer));
-    let question = encode_record(&SyncQuestion::Status);
-    assert_ne!(question[0], 0);
-    assert!(!Length::accepts(&Query::Sync(question)));
-}
-

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use engram_cluster::control::{PartitionRecord, SpaceRecord};
 use engram_cluster::routing::{Deadline, HistoryQuestion};
 use engram_core::history::{Anchor, Anchored, Cursor, Position};
-use engram_core::types::{PartitionId, Release, Sequence};
+use engram_core::types::{PartitionId, Sequence};
 use futures::future::try_join_all;
 
 use crate::api::base::Base;
@@ -62,7 +62,6 @@ fn compare(space: &SpaceRecord, given: &Cursor, found: &[Anchored]) -> Result<()
 }
 
 impl Base {
-
     async fn ask_anchors(
         &self,
         reading: &Reading<'_>,

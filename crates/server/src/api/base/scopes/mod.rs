@@ -14,7 +14,7 @@ use engram_core::filter::Filter;
 use engram_core::planted;
 use engram_core::scope::{Scope, split_space};
 use engram_core::text::document::{DOCUMENT, PROPERTY, SCOPED};
-use engram_core::types::{Release, Value, Values};
+use engram_core::types::{Value, Values};
 use engram_proto::v1::{self, value::Kind};
 use futures::{TryStreamExt as _, stream};
 

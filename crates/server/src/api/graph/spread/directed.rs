@@ -5,7 +5,6 @@
 //! no partial answers: a partition that cannot be read fails the query.
 
 use engram_core::spread::{Claim, DirectedError, DirectedOutcome, DirectedSpread};
-use engram_core::types::Release;
 
 use super::super::walk::{Rules, homes};
 use super::coordinator::Events;

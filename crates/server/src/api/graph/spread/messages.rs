@@ -79,8 +79,7 @@ impl Messenger {
     /// Why it was not taken.
     async fn post(&self, node: NodeId, letter: Letter, wait: Duration) -> Result<(), String> {
         let sent = async {
-            if let Some(response) = self.on_stream(node, letter.to_round(wait)).await
-            {
+            if let Some(response) = self.on_stream(node, letter.to_round(wait)).await {
                 return Ok(response?.refused);
             }
             let channel = self.channel(node).map_err(Status::unavailable)?;

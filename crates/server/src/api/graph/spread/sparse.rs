@@ -12,7 +12,7 @@ use engram_cluster::transport::PeerChannel;
 use engram_core::spread::{
     Finished, Next, QueryId, Round, RoundCoordinator, RoundReply, SpreadPlan,
 };
-use engram_core::types::{NodeId, Release};
+use engram_core::types::NodeId;
 use engram_proto::peer::spread_rounds_client::SpreadRoundsClient;
 use engram_proto::peer::{SpreadRoundRequest, SpreadRoundResponse};
 use futures::future::try_join_all;
@@ -60,8 +60,7 @@ impl Drop for Holders<'_> {
 ///
 /// `None` where rounds save nothing or cannot run: one node has all partitions, or the past is read.
 pub(super) fn route(router: &Router, space: &SpaceRecord) -> Option<Route> {
-    if space.partitions.len() == 1 || space.as_of.is_some()
-    {
+    if space.partitions.len() == 1 || space.as_of.is_some() {
         return None;
     }
     let mut route = Route::default();

@@ -8,7 +8,7 @@ use engram_core::device_sync::{
     Fate, Fates, MemoryState, Ruling, SyncCommand, SyncOutcome, SyncQuestion, Undecided,
 };
 use engram_core::planted;
-use engram_core::types::{MemoryHash, Release};
+use engram_core::types::MemoryHash;
 
 use super::Shares;
 use crate::api::base::failure::Failure;

@@ -8,7 +8,7 @@ use engram_core::derivation::{Derivation, is_name_id};
 use engram_core::device_sync::{
     Fetch, MemoryState, NewPurge, PushedMemory, Sourced, SyncCommand, SyncQuestion, Verdict, judge,
 };
-use engram_core::types::{MemoryHash, MemoryId, Release};
+use engram_core::types::{MemoryHash, MemoryId};
 use futures::future::try_join_all;
 
 use super::check_items;

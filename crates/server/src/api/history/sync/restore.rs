@@ -6,7 +6,7 @@ use engram_cluster::routing::Deadline;
 use engram_core::device_sync::{
     DeviceId, RecordsAfter, Rejoin, SyncCommand, SyncQuestion, SyncRecords, Tick,
 };
-use engram_core::types::{HashSlot, Hlc, Release};
+use engram_core::types::{HashSlot, Hlc};
 
 use super::{Shares, check_items, invalid};
 use crate::api::base::failure::Failure;

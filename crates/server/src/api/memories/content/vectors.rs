@@ -10,7 +10,6 @@ use std::time::Duration;
 use engram_cluster::control::SpaceRecord;
 use engram_cluster::routing::Deadline;
 use engram_core::text::VectorKey;
-use engram_core::types::Release;
 use engram_proto::peer::CachedQuery;
 use engram_proto::peer::text_query::Query;
 use futures::future::join_all;
@@ -128,8 +127,7 @@ impl MemoriesRoom {
     ) -> Result<Model, Failure> {
         let choose = async {
             let earlier = self.embedders().earlier_model(name).await?;
-            match earlier.filter(|it| identity == Some(&it.identity))
-            {
+            match earlier.filter(|it| identity == Some(&it.identity)) {
                 Some(model) => Ok(model),
                 None => self.embedders().model(name).await,
             }

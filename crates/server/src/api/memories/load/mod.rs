@@ -22,7 +22,7 @@ use engram_cluster::staging::Pinned;
 use engram_core::command::{LoadId, Rejection};
 use engram_core::load::{LoadJob, LoadPart};
 use engram_core::storage::{NO_ROOM, StorageError};
-use engram_core::types::{ClientId, NodeId, Release, Sequence};
+use engram_core::types::{ClientId, NodeId, Sequence};
 use engram_proto::peer::load_state::State;
 use engram_proto::peer::{LoadState, StatusQuery};
 use engram_proto::v1;

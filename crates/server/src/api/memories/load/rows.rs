@@ -14,7 +14,7 @@ use engram_core::text::{BatchAnalyser, MemoryText};
 use engram_core::time::{VALID_FROM, VALID_TO};
 use engram_core::transaction::is_schema_id;
 use engram_core::types::{
-    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, NodeId, PropertyValue, Release,
+    ClientId, Embedding, HashSlot, Hlc, MemoryId, Metric, NodeId, PropertyValue,
     check_parts_with_values,
 };
 use engram_core::value::{ListRef, ValueRef, split_properties};

@@ -8,7 +8,7 @@ use engram_cluster::routing::HistoryQuestion;
 use engram_core::command::{Expected, Forget, Op, OpOutcome};
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::HistoryStatus;
-use engram_core::types::{MemoryHash, MemoryId, Release, SpaceId};
+use engram_core::types::{MemoryHash, MemoryId, SpaceId};
 use engram_proto::v1;
 
 use super::{Spared, parsed};

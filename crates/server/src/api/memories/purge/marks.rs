@@ -7,7 +7,7 @@ use engram_cluster::routing::Refusal;
 use engram_core::device_sync::{Sourced, Version};
 use engram_core::limits::{HASH_SLOTS, LIST_LIMIT_MAX};
 use engram_core::partition::Partition;
-use engram_core::types::{MemoryHash, PartitionId, Release};
+use engram_core::types::{MemoryHash, PartitionId};
 use serde::{Deserialize, Serialize};
 
 use crate::api::base::failure::Failure;

@@ -6,7 +6,6 @@ use std::time::Duration;
 use engram_core::history::Subject;
 use engram_core::partition::declared::{Answer, Probe, Request, Shape};
 use engram_core::partition::{GraphAnswer, GraphQuestion};
-use engram_core::types::Release;
 use engram_cypher::Result;
 
 use super::language::too_much_work;

@@ -190,7 +190,6 @@ impl EngineStore {
         (observed.detail != Detail::Everything).then_some(observed)
     }
 
-
     /// A read in all parts.
     #[inline]
     pub(super) fn observe(&self, observation: impl FnOnce() -> Observation) {

@@ -173,8 +173,7 @@ impl Sharded for EngineStore {
         meter: &mut dyn Meter,
     ) -> Result<Option<Box<dyn Shards + '_>>> {
         let is_spread = self.is_spread();
-        let has_tasks =
-            || self.snapshot().views().next().is_some();
+        let has_tasks = || self.snapshot().views().next().is_some();
         if is_spread && !has_tasks() || !self.observe_whole(projection)? {
             return Ok(None);
         }

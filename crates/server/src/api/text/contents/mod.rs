@@ -18,7 +18,6 @@ use engram_cluster::routing::{Deadline, Refusal};
 use engram_core::conversation::TurnKey;
 use engram_core::limits::LIST_LIMIT_MAX;
 use engram_core::partition::{Lock, Partition};
-use engram_core::types::Release;
 use engram_proto::v1;
 use serde::{Deserialize, Serialize};
 

@@ -8,7 +8,6 @@ use engram_cluster::control::{ControlCommand, PartitionRecord, ReembedTarget, Sp
 use engram_cluster::routing::{Deadline, ReadError};
 use engram_core::command::ReembedPhase;
 use engram_core::limits::DIMENSION_MAX;
-use engram_core::types::Release;
 use engram_proto::peer::{TextQuery, UnstagedAnswer, UnstagedQuery, text_query};
 use engram_proto::v1;
 use futures::future::{join_all, try_join_all};

@@ -113,10 +113,6 @@ impl Options {
         !self.rerank && self.period.is_none_or(|it| it.period.contains(self.now))
     }
 
-    pub fn bounds_time(&self) -> bool {
-        self.since.or(self.before).is_some()
-    }
-
     /// How many hits to rank for an answer with `limit`.
     pub fn candidates(&self, limit: usize, states_times: bool, has_validity: bool) -> usize {
         let spare = if states_times { SPARE_VERSIONS } else { 0 };

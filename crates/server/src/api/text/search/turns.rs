@@ -13,7 +13,7 @@ use engram_core::search::conversation::{
 use engram_core::search::{Scored, score};
 use engram_core::text::document::PROPERTY;
 use engram_core::time::MESSAGE_TIME;
-use engram_core::types::{MemoryHash, Release};
+use engram_core::types::MemoryHash;
 use engram_proto::convert::{fixed, hashes_to_peer, keywords_from_peer};
 use engram_proto::peer;
 

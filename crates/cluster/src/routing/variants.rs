@@ -1,6 +1,4 @@
-//! Fits reads into the released `Query` and `Answer`, which cannot gain variants.
-//!
-//! What must hold: a released read keeps its bytes, because older nodes ask and answer it during a rolling upgrade.
+//! Puts typed reads into the variants of the peer protocol's `Query` and `Answer`.
 
 use std::borrow::Cow;
 
@@ -9,36 +7,30 @@ use engram_core::partition::Duplicate;
 use engram_proto::peer;
 use engram_proto::peer::read_query::Query;
 use engram_proto::peer::served::Answer;
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 
 use super::HistoryQuestion;
-use super::wire::{Ask, Codec, Duplicates, HasSchema, Named, Protobuf, Record, Serve};
+use super::wire::{Ask, Codec, Duplicates, HasSchema, Named, Record, Serve};
 
-/// What follows this name in the query. `Query::Sync` is the carrier: its own records never begin with zero.
-fn message_of(name: &str, query: &Query) -> Option<Bytes> {
-    let Query::Sync(bytes) = query else {
-        return None;
-    };
-    let rest = bytes.strip_prefix(&[0])?.strip_prefix(name.as_bytes())?;
-    Some(bytes.slice_ref(rest.strip_prefix(&[0])?))
-}
-
-pub(super) fn is_named(query: &Query) -> bool {
-    matches!(query, Query::Sync(bytes) if bytes.starts_with(&[0]))
+fn message_of<'q>(name: &str, query: &'q Query) -> Option<&'q Bytes> {
+    match query {
+        Query::Named(named) if named.name == name => Some(&named.message),
+        _ => None,
+    }
 }
 
 impl<R: Named> Ask for R {
     type Partial = R::Reply;
 
     fn into_query(self) -> Query {
-        let parts: [&[u8]; 4] = [&[0], R::NAME.as_bytes(), &[0], &R::Codec::encode(&self)];
-        Query::Sync(parts.concat().into())
+        Query::Named(peer::NamedQuery {
+            name: R::NAME.to_owned(),
+            message: R::Codec::encode(&self),
+        })
     }
 
     fn unwrap_answer(answer: Answer) -> Option<R::Reply> {
         match answer {
-            Answer::Sync(bytes) => R::Codec::decode(bytes),
+            Answer::Named(bytes) => R::Codec::decode(bytes),
             _ => None,
         }
     }
@@ -50,28 +42,15 @@ impl<R: Named> Serve for R {
     }
 
     fn from_query(query: &Query) -> Option<Cow<'_, Self>> {
-        <R::Codec as Codec<R>>::decode(message_of(R::NAME, query)?).map(Cow::Owned)
+        <R::Codec as Codec<R>>::decode(message_of(R::NAME, query)?.clone()).map(Cow::Owned)
     }
 
     fn wrap_answer(partial: R::Reply) -> Answer {
-        Answer::Sync(R::Codec::encode(&partial))
+        Answer::Named(R::Codec::encode(&partial))
     }
 }
 
-/// A record in the first field of a message, as some reads were released.
-pub struct RecordInProtobuf;
-
-impl<T: Serialize + DeserializeOwned> Codec<T> for RecordInProtobuf {
-    fn encode(value: &T) -> Bytes {
-        Protobuf::encode(&Record::encode(value))
-    }
-
-    fn decode(bytes: Bytes) -> Option<T> {
-        Record::decode(Protobuf::decode(bytes)?)
-    }
-}
-
-// Release 0.3 knows these two as questions about history.
+// These two are questions about history.
 impl Ask for HasSchema {
     type Partial = bool;
 
@@ -96,7 +75,7 @@ impl Ask for Duplicates {
     }
 }
 
-macro_rules! released {
+macro_rules! variants {
     ($($variant:ident: $query:ident -> $answer:ident;)*) => {$(
         impl Ask for peer::$query {
             type Partial = peer::$answer;
@@ -132,8 +111,8 @@ macro_rules! released {
     )*};
 }
 
-// The reads of 0.1 and 0.2. This list does not grow.
-released! {
+// The reads whose messages are in the protocol. A new read is `Named`.
+variants! {
     BackUpOpen: BackUpOpenQuery -> BackUpOpenAnswer;
     BackUpPage: BackUpPageQuery -> BackUpPageAnswer;
     Compare: CompareQuery -> CompareAnswer;
