@@ -1,6 +1,6 @@
 //! The product: the binary `engram`, and [`open`] for a database inside a Rust program.
 //!
-//! This crate only assembles the server and the tools, and no other part of the product imports it.
+//! What must hold: this crate only assembles the server and the tools, and no other part of the product imports it.
 
 #[cfg(feature = "rocksdb")]
 pub mod cli;

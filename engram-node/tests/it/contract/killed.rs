@@ -50,7 +50,7 @@ async fn assert_refused_beside_an_old_peer(release: &Path, directory: &Path) {
     };
     let refusal = started.err().expect("a refusal").to_string();
     assert!(
-        refusal.contains("node 2") && refusal.contains("stop all nodes"),
+        refusal.contains(&peer_address(release, 2)) && refusal.contains("stop all nodes"),
         "{refusal}"
     );
 }
