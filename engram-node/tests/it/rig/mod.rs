@@ -287,7 +287,9 @@ impl Rig {
     }
 
     pub async fn holds(&self, ledger: &Ledger) {
-        let audit = ledger.check(&self.client.space(SPACE)).await;
+        // It may follow a kill at once, and then waits for an election.
+        let space = self.client.with_deadline(LIMIT).space(SPACE);
+        let audit = ledger.check(&space).await;
         let audit = audit.expect("an answer");
         assert!(audit.holds(), "{audit:#?}");
         assert!(audit.acknowledged > 0);
