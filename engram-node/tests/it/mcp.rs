@@ -296,6 +296,21 @@ fn a_changed_file_adds_only_what_no_import_has_had() {
 }
 
 #[test]
+fn an_import_into_a_scope_counts_only_there() {
+    let db = Db::local();
+    let entities = json!([{"name": "Ann", "entityType": "person", "observations": ["sails"]}]);
+    let graph = json!({"entities": entities, "relations": []});
+    db.write("memory.jsonl", graph.to_string());
+    for is_repeated in [false, true] {
+        for scope in ["--scope ann", "", "--scope bob"] {
+            let said = run(&db, &format!("--import memory.jsonl {scope}"), b"").concat();
+            assert_eq!(said.contains("imported before"), is_repeated, "{said}");
+        }
+    }
+    assert_eq!(result_of(&db, "read_graph", &json!({})), graph);
+}
+
+#[test]
 fn a_chat_with_a_changing_prompt_is_stored_once_and_a_forgotten_turn_stays_away() {
     let db = Db::local();
     let remember = |clock: &str, texts: &[&str]| {

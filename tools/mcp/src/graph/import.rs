@@ -73,9 +73,16 @@ impl Graph {
         let (filter, mut hashes) = (format!("label = \"{MARKER_LABEL}\""), HashSet::new());
         let mut pages = self.space.list_pages(filter, MARKERS_PER_LIST);
         while let Some(page) = pages.next().await? {
-            for properties in page.iter().map(Memory::json_properties) {
+            for marker in &page {
+                let properties = marker.json_properties();
                 let text = properties.get(HASHES).and_then(|it| it.as_str());
-                hashes.extend(text.unwrap_or_default().split(' ').map(str::to_owned));
+                // A call without a scope also lists the markers of all scopes, whose ids begin with the scope.
+                let own = text.filter(|it| marker.id == marker_id(&name_key(it)));
+                hashes.extend(
+                    own.into_iter()
+                        .flat_map(|it| it.split(' '))
+                        .map(str::to_owned),
+                );
             }
         }
         Ok(hashes)
