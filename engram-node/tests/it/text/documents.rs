@@ -125,6 +125,43 @@ fn what_users_set_follows_a_renamed_file() {
 }
 
 #[test]
+fn a_label_follows_a_renamed_file_whose_name_is_used_again() {
+    for scope in [&[][..], &["--scope", "ann"]] {
+        let project = Project::with_partitions();
+        let run = |words: &[&str]| project.json(&[words, scope].concat());
+        let public = || {
+            let listed = run(&["list", "s", "--filter", "not label = 'private'"]);
+            let mut public = ids(&listed["memories"]);
+            public.sort();
+            public
+        };
+        project.write("hr/pay.txt", "the cook earns 400");
+        project.write("hr/old.txt", "soup");
+        run(&["add", "s", "hr"]);
+        run(&["update", "s", "hr/pay.txt", "--label", "private"]);
+        project.write("hr/copy.txt", "the cook earns 400");
+        run(&["add", "s", "hr"]);
+        assert_eq!(public(), ["hr/copy.txt", "hr/old.txt"]);
+
+        for (wage, name, root) in [
+            (500, "hr/pay2025.txt", "hr"),
+            (600, "hr/old.txt", "hr"),
+            (700, "2026.txt", "2026.txt"),
+        ] {
+            fs::rename(project.at("hr/pay.txt"), project.at(name)).unwrap();
+            project.write("hr/pay.txt", format!("the cook earns {wage}"));
+            run(&["add", "s", root]);
+            assert!(!public().iter().any(|it| it == name), "{name}");
+        }
+        assert_eq!(public(), ["hr/copy.txt"]);
+        assert_eq!(
+            run(&["count", "s", "--filter", "label = 'private'"])["count"],
+            4
+        );
+    }
+}
+
+#[test]
 fn a_directory_that_has_become_empty_removes_nothing_until_confirmed() {
     for scope in [&[][..], &["--scope", "ann"]] {
         let project = Project::with_partitions();

@@ -392,7 +392,10 @@ impl Adding<'_> {
         stored: &Stored,
     ) -> Result<Vec<String>, Failure> {
         let inputs = found.inputs.iter_mut().zip(&checked.is_usable);
-        for (input, _) in inputs.filter(|(_, is_usable)| **is_usable) {
+        let mut inputs = Vec::from_iter(inputs.filter(|(_, is_usable)| **is_usable));
+        // Renamed files come first: once a reused name has its new text, a repeated run cannot recognise them.
+        inputs.sort_by_key(|(it, _)| it.former_ids.is_empty());
+        for (input, _) in inputs {
             self.add(input).await?;
         }
         let gone = match self.args.no_remove || self.args.supersedes.is_some() {

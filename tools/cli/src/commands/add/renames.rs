@@ -9,21 +9,27 @@ use engram_types::limits::LIST_LIMIT_MAX;
 use engram_types::text::document::PROPERTY;
 
 use super::find::Found;
-use super::input::Input;
-use super::stored::{ORIGIN, Stored, document_of, filter_of_path, is_gone, without_title};
+use super::input::{Format, Input};
+use super::stored::{
+    DIRECTORY, ORIGIN, Stored, document_of, filter_of_path, is_gone, without_title,
+};
 
 /// The beginning of a file by which its earlier place is searched.
 const SEARCHED_BYTES: usize = 1_024;
 /// As many as the server takes.
 const FORMER_IDS_SENT: usize = 64;
 
-/// The documents whose files no longer exist, by id.
+/// The documents whose files are gone or have another text, by id.
 #[derive(Default)]
 pub(super) struct Orphans(BTreeMap<String, Orphan>);
 
 #[derive(Default)]
 struct Orphan {
     origin: String,
+    /// A file has its name, and [`Orphans::drop_unchanged`] has to look at that.
+    has_file: bool,
+    /// That file begins like the document, so the same beginning in another file proves nothing.
+    is_beginning_kept: bool,
     /// The first chunk without its title.
     beginning: String,
     /// The [`word_sum`] of each chunk, by id. Overlapping roots list a chunk twice.
@@ -49,19 +55,55 @@ fn text_of(input: &mut Input) -> Option<v1::Document> {
     line.is_none().then_some(document)
 }
 
+/// Whether a renamed file would take over anything from the chunk.
+fn has_settings(chunk: &v1::Memory) -> bool {
+    let is_set = |key: &String| key != PROPERTY && key != DIRECTORY;
+    !chunk.labels.is_empty()
+        || chunk.expires_at_millis.is_some()
+        || chunk.confidence.is_some_and(|it| it < 1.0)
+        || chunk.json_properties().keys().any(is_set)
+}
+
+/// The present text of a file that need not be among the inputs.
+fn text_at(origin: &str, found: &mut Found) -> Option<v1::Document> {
+    if let Some(at) = found.positions.get(origin) {
+        return text_of(&mut found.inputs[*at]);
+    }
+    let path = Some(Path::new(origin)).filter(|it| !found.has(origin) && it.is_file())?;
+    text_of(&mut Input {
+        path: path.to_owned(),
+        origin: origin.to_owned(),
+        directory: None,
+        stored_directory: None,
+        id: String::new(),
+        former_ids: Vec::new(),
+        format: Format::of_extension(path),
+        charset: found.inputs.first()?.charset,
+        pipe: None,
+    })
+}
+
+impl Orphan {
+    fn sum(&self) -> u64 {
+        self.sums.values().copied().fold(0, u64::wrapping_add)
+    }
+}
+
 impl Orphans {
-    /// Passes over a chunk whose file exists.
+    /// Another file may have taken the name of a renamed one. To see that costs a reading, so a chunk whose file exists
+    /// counts only if something is set on it.
     pub fn note(&mut self, chunk: &v1::Memory, found: &Found) {
-        let document = document_of(chunk);
-        let Some((id, stored)) = document
-            .filter(|(_, it)| !it.is_record && !found.has(&it.origin) && is_gone(&it.origin))
-        else {
+        let Some((id, stored)) = document_of(chunk).filter(|(_, it)| !it.is_record) else {
             return;
         };
+        let has_file = found.has(&stored.origin) || !is_gone(&stored.origin);
+        if has_file && !has_settings(chunk) {
+            return;
+        }
         let properties = chunk.json_properties();
         let title = properties[PROPERTY]["title"].as_str().unwrap_or_default();
         let (is_first, orphan) = (chunk.id == id, self.0.entry(id).or_default());
-        orphan.origin = stored.origin;
+        (orphan.origin, orphan.has_file) = (stored.origin, has_file);
         (orphan.sums).insert(chunk.id.clone(), word_sum(&chunk.content, title));
         if is_first {
             without_title(chunk)
@@ -101,10 +143,10 @@ impl Orphans {
                 ..Default::default()
             };
             let hits = Box::pin(space.search(request)).await?.hits;
-            let documents = hits
-                .iter()
-                .filter_map(|it| document_of(it.memory.as_ref()?));
-            for (_, hit) in documents.filter(|(_, it)| is_gone(&it.origin)) {
+            for chunk in hits.iter().filter_map(|it| it.memory.as_ref()) {
+                let is_shared = text.contains(without_title(chunk).trim());
+                let hit = document_of(chunk).filter(|(_, it)| is_shared || is_gone(&it.origin));
+                let Some((_, hit)) = hit else { continue };
                 places.insert(filter_of_path(&hit.origin, false));
                 let directory = hit.directory.filter(|_| root.is_directory);
                 places.extend(directory.map(|it| filter_of_path(&it, true)));
@@ -121,16 +163,31 @@ impl Orphans {
         Ok(())
     }
 
+    /// A copy of a file that still has its text is no renamed file.
+    fn drop_unchanged(&mut self, found: &mut Found) {
+        self.0.retain(|_, orphan| {
+            if !orphan.has_file {
+                return true;
+            }
+            let Some(now) = text_at(&orphan.origin, found) else {
+                return false;
+            };
+            orphan.is_beginning_kept = now.text.trim_start().starts_with(&orphan.beginning);
+            !orphan.is_beginning_kept || word_sum(&now.text, &now.title) != orphan.sum()
+        });
+    }
+
     /// Gives each file the ids of the documents with its text. For a new file, a document of the same roots need only
     /// have its beginning. Of several, those with the file's name count, or else all.
-    pub fn assign(&self, found: &mut Found, stored: &Stored) {
+    pub fn assign(mut self, found: &mut Found, stored: &Stored) {
+        self.drop_unchanged(found);
         let (mut by_sum, mut by_beginning) =
             (BTreeMap::<_, Vec<_>>::new(), BTreeMap::<_, Vec<_>>::new());
         for (id, orphan) in &self.0 {
-            let sum = orphan.sums.values().copied().fold(0, u64::wrapping_add);
             let beginning = orphan.beginning.as_str();
-            by_sum.entry(sum).or_default().push((id, orphan));
-            if !beginning.is_empty() && found.roots.iter().any(|it| it.has(&orphan.origin)) {
+            by_sum.entry(orphan.sum()).or_default().push((id, orphan));
+            let is_telling = !beginning.is_empty() && !orphan.is_beginning_kept;
+            if is_telling && found.roots.iter().any(|it| it.has(&orphan.origin)) {
                 by_beginning
                     .entry(beginning)
                     .or_default()
