@@ -605,100 +605,122 @@ fn a_forgotten_message_stays_forgotten_when_its_speaker_is_renamed() {
 }
 
 #[test]
-fn times_tell_a_joined_export_from_pasted_lines() {
+fn a_file_that_may_join_several_exports_is_refused() {
     let project = Project::new();
-    let lines = [
-        "13/05/2023, 09:15 - Ann: Look",
-        "[01.04.23, 10:00:00] Cleo: pasted",
-        "13/05/2023, 09:20 - Ann: Plan",
-        "20.06.2023 14:00 - Dentist: bring the card",
-        "13/05/2023, 09:30 - Ann: Bye",
-        "[5/14/23, 6:40:00 PM] Bob: New phone",
-        "and more",
-        "[5/15/23, 7:00:00 AM] Ann: Good",
+    let [first, second, last] = [
+        "13/05/2023, 09:10 - Bob: hi",
+        "14/05/2023, 09:13 - Bob: two",
+        "13/06/2023, 09:10 - Bob: bye",
     ];
-    project.write("a.txt", lines.join("\n"));
-    project.import(&["a.txt"]);
-    assert_eq!(
-        project.session("whatsapp/a"),
-        [
-            "7755 - Ann: Look\n[01.04.23, 10:00:00] Cleo: pasted",
-            "7760 - Ann: Plan\n20.06.2023 14:00 - Dentist: bring the card",
-            "7770 - Ann: Bye",
-            "9760 - Bob: New phone\nand more",
-            "10500 - Ann: Good"
-        ]
-    );
-    // An older export or a quotation; and June or July.
-    for last in [lines[1], "[6/7/23, 6:40:00 PM] Bob: Hi"] {
-        project.write("b.txt", [lines[0], last].join("\n"));
-        let refusal = project.refusal(&["b.txt"]);
-        assert!(
-            refusal.contains("line 2") && refusal.contains("pasted"),
-            "{refusal}"
-        );
+    let ios = "[14/05/2023, 09:00:20] Ann: early\n[15/05/2023, 09:13:00] Ann: three";
+    for (third, cause) in [
+        ("6/1/23, 9:13 AM - Ann: June", "not written like"),
+        ("6/1/23, 09:13 - Ann: June", "not written like"),
+        ("6/1/2023, 9:13 AM - Ann: June", "not written like"),
+        (ios, "also on line 4"),
+        (first, "repeats a message"),
+    ] {
+        project.write("a.txt", [first, second, third, last].join("\n"));
+        let refusal = project.refusal(&["a.txt"]);
+        for part in ["line 3", cause, "a file of its own"] {
+            assert!(refusal.contains(part), "{refusal}");
+        }
     }
-    assert_eq!(project.list("").len(), 5);
+    // A marked quotation, text that was copied from the app, and a message that came late and twice.
+    let pasted = "> [01.04.23, 10:00:00] Cleo: a\n[10:01, 01/04/2023] Cleo: b";
+    let late = "13/05/2023, 09:10 - Ann: hi";
+    project.write("a.txt", [first, second, pasted, late, late].join("\n"));
+    assert_eq!(project.import(&["a.txt"]), [4, 0, 0]);
+    let two = format!("Bob: two\n{pasted}");
+    assert_eq!(
+        project.spoken("whatsapp/a"),
+        ["Bob: hi", &two, "Ann: hi", "Ann: hi"]
+    );
 }
 
 #[test]
-fn an_edited_message_of_whatsapp_replaces_its_earlier_version_in_any_order() {
-    let chat = |dose: &str| {
-        let said = ["Doc: Hello", dose, "Doc: Daily"];
-        String::from_iter(said.map(|it| format!("13/05/2023, 09:15 - {it}\n")))
-    };
-    let (old, corrected) = (chat("Doc: 50 mg"), chat("Doc: 5 mg"));
-    let edited = chat("Doc: 5 mg <This message was edited>");
-    for exports in [
-        &[&old, &edited, &edited, &old][..],
-        &[&edited, &old],
-        &[&old, &corrected],
-    ] {
-        let project = Project::with_partitions();
-        for export in exports {
-            project.write("a.txt", export);
-            project.import(&["a.txt"]);
+fn no_text_of_whatsapp_replaces_another() {
+    let project = Project::with_partitions();
+    let (hi, ok) = ("10 - Bob: hi", "13 - Bob: ok");
+    let (code, milk) = ("12 - Ann: code 4711", "12 - Ann: bring milk");
+    let edited = "12 - Ann: bring milk <This message was edited>";
+    let cases: [[&[&str]; 2]; 5] = [
+        [&[code], &[edited, ok]],
+        [&[hi, code], &[hi, milk, ok]],
+        [&[hi, code, ok], &[hi, edited, ok]],
+        [
+            &[hi, "12 - Cleo: iban 123", ok],
+            &[hi, "12 - Dan: lunch?", ok],
+        ],
+        [&[edited], &["12 - Ann: and eggs", ok]],
+    ];
+    for (number, exports) in cases.iter().enumerate() {
+        let file = format!("{number}.txt");
+        let session = format!("chat{number}");
+        for export in exports.iter().chain(exports) {
+            let lines = export.iter().map(|it| format!("13/05/2023, 09:{it}\n"));
+            project.write(&file, String::from_iter(lines));
+            assert_eq!(project.import(&[&file, "--session", &session])[1], 0);
         }
-        assert_eq!(
-            project.spoken("whatsapp/a"),
-            ["Doc: Hello", "Doc: 5 mg", "Doc: Daily"]
-        );
+        let mut lines = exports.concat();
+        lines.sort_by_key(|it| &it[..2]);
+        lines.dedup();
+        let said = lines
+            .iter()
+            .map(|it| it[5..].trim_end_matches(" <This message was edited>"));
+        assert_eq!(project.spoken(&session), Vec::from_iter(said));
     }
-    // Exports that meet within a minute replace nothing.
-    let project = Project::new();
+    assert_eq!(project.list("property.edited = true").len(), 3);
+
+    // Exports that meet within a minute.
     for numbers in [7..20, 0..8, 22..30, 15..22] {
         project.add_chat(numbers);
     }
-    assert_eq!(project.list("").len(), 30);
+    assert_eq!(project.spoken("whatsapp/a").len(), 30);
+}
+
+/// A conversation of each product, in which `a1b` is a regenerated answer, and `u3` returns to the first one.
+fn branching(count: usize) -> String {
+    let turns = [
+        ("u1", "root"),
+        ("a1", "u1"),
+        ("u2", "a1"),
+        ("a2", "u2"),
+        ("a1b", "u1"),
+        ("u3", "a2"),
+    ];
+    let (mut mapping, mut messages) = (json!({}), Vec::new());
+    for (minute, (text, parent)) in (1..).zip(&turns[..count]) {
+        let content = json!({"content_type": "text", "parts": [text]});
+        let message = json!({"author": {"role": "user"}, "create_time": MAY_8 + 60 * minute, "content": content});
+        mapping[*text] = json!({"parent": parent, "message": message});
+        let time = format!("2023-05-08T00:0{minute}:00Z");
+        messages.push(json!({"uuid": text, "parent_message_uuid": parent, "sender": "human", "created_at": time, "text": text}));
+    }
+    let current = turns[count - 1].0;
+    json!([{"id": "c", "current_node": current, "mapping": mapping}, {"uuid": "c", "chat_messages": messages}]).to_string()
 }
 
 #[test]
-fn an_edited_turn_of_chatgpt_or_claude_replaces_its_earlier_version_and_the_answers() {
-    let turns = [
-        ("Hello", "root"),
-        ("50 mg", "Hello"),
-        ("Much", "50 mg"),
-        ("5 mg", "Hello"),
-    ];
-    let export = |count: usize| {
-        let (mut mapping, mut messages) = (json!({}), Vec::new());
-        for (minute, (text, parent)) in (1..).zip(&turns[..count]) {
-            let content = json!({"content_type": "text", "parts": [text]});
-            let message = json!({"author": {"role": "user"}, "create_time": MAY_8 + 60 * minute, "content": content});
-            mapping[*text] = json!({"parent": parent, "message": message});
-            let time = format!("2023-05-08T00:0{minute}:00Z");
-            messages.push(json!({"uuid": text, "parent_message_uuid": parent, "sender": "human", "created_at": time, "text": text}));
+fn chatgpt_and_claude_lose_no_turn_when_the_current_branch_changes() {
+    let check = |project: &Project, counts: &[usize], expected: &str| {
+        for count in counts {
+            project.write("conversations.json", branching(*count));
+            project.import(&["conversations.json"]);
         }
-        let current = turns[count - 1].0;
-        json!([{"id": "c", "current_node": current, "mapping": mapping}, {"uuid": "c", "chat_messages": messages}])
+        for session in ["chatgpt/c", "claude/c"] {
+            let spoken = project.spoken(session).concat().replace(':', "");
+            assert_eq!(spoken.trim(), expected, "{session} after {counts:?}");
+        }
     };
     let project = Project::with_partitions();
-    for (count, removed) in [(3, 0), (4, 4), (4, 0), (3, 0)] {
-        project.write("conversations.json", export(count).to_string());
-        let summary = project.add(&["--messages", "conversations.json"]);
-        assert_eq!(summary["removed"], removed);
-    }
-    for session in ["chatgpt/c", "claude/c"] {
-        assert_eq!(project.spoken(session), [": Hello", ": 5 mg"]);
-    }
+    check(&project, &[4, 5, 6], "u1 a1 u2 a2 a1b u3");
+    let filter = format!("property.engram.time = {}", (MAY_8 + 3 * 60) * 1_000);
+    project.json(&["forget", "s", "--filter", &filter, "--yes"]);
+    check(&project, &[5, 6], "u1 a1 a2 a1b u3");
+
+    let project = Project::new();
+    check(&project, &[6], "u1 a1 u2 a2 u3");
+    check(&project, &[5, 6], "u1 a1 u2 a2 a1b u3");
+    check(&Project::new(), &[5, 6], "u1 a1 u2 a2 a1b u3");
 }

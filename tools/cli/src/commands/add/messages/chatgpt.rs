@@ -66,8 +66,7 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
     let begun = chat.create_time.unwrap_or_default().to_string();
     let session = outbox.session("chatgpt", id.unwrap_or(&begun));
     let mut millis = millis_of(chat.create_time);
-    let replaced = tree.replaced_by(&branch);
-    for key in branch.iter().chain(&replaced) {
+    for key in &branch {
         let message = chat.mapping[*key].message()?;
         millis = millis_of(message["create_time"].as_f64()).or(millis);
         let string = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -80,10 +79,7 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
             properties: [("title".to_owned(), chat.title.clone().unwrap_or_default())].into(),
             ..Turn::default()
         };
-        match replaced.contains(key) {
-            true => outbox.withdraw(&session, &turn),
-            false => outbox.push_turn(&session, &turn)?,
-        }
+        outbox.push_turn(&session, &turn)?;
     }
     let has_message = |node: &&Node<'_>| node.message.is_some();
     let read = branch.iter().map(|key| &chat.mapping[*key]);

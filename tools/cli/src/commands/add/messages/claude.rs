@@ -1,4 +1,4 @@
-//! Claude's `conversations.json`. It has all versions of an edited turn, of which the latest is read.
+//! Claude's `conversations.json`. It has all versions of an edited turn. The branch with the latest turn is read.
 
 use engram_client::types as v1;
 use engram_types::conversation::USER;
@@ -45,7 +45,7 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
     messages
         .sort_by_key(|(millis, _, it)| (*millis, it["index"].as_u64(), it["sender"] != "human"));
     let session = outbox.session("claude", &chat.uuid);
-    // Early exports name no parents, so nothing in them counts as replaced.
+    // Early exports name no parents, so all their turns are read.
     let nodes = messages.iter().filter_map(|(millis, _, it)| {
         Some((
             it["uuid"].as_str()?,
@@ -53,12 +53,15 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
         ))
     });
     let tree = Tree(nodes.collect());
-    let replaced = tree.replaced_by(&tree.branch(None)?);
-    outbox.note(LEFT_OUT, replaced.len());
+    let others = tree.beside(&tree.branch(None)?);
+    outbox.note(LEFT_OUT, others.len());
     for (millis, place, message) in messages {
         let id = message["uuid"]
             .as_str()
             .map_or(place.to_string(), str::to_owned);
+        if others.contains(id.as_str()) {
+            continue;
+        }
         for (number, (role, text)) in passages(message).into_iter().enumerate() {
             let turn = Turn {
                 key: format!("{id} {number}"),
@@ -68,10 +71,7 @@ pub(super) fn read(text: &str, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
                 properties: [("title".to_owned(), chat.name.clone().unwrap_or_default())].into(),
                 ..Turn::default()
             };
-            match replaced.contains(id.as_str()) {
-                true => outbox.withdraw(&session, &turn),
-                false => outbox.push_turn(&session, &turn)?,
-            }
+            outbox.push_turn(&session, &turn)?;
         }
     }
     Ok(())

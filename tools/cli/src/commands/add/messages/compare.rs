@@ -1,23 +1,20 @@
-//! Finds the stored messages of a WhatsApp export that were edited, or whose contact or chat was renamed, before any is sent.
+//! Finds the stored messages of a WhatsApp export whose contact or chat was renamed, before any is sent.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
 
 use engram_client::{Error, SpaceClient, types as v1};
 use engram_types::limits::LIST_LIMIT_MAX;
-use engram_types::time;
 
-use super::outbox::{EDITED, Kind, Part, Spool};
+use super::outbox::{Kind, Part, Spool};
 use super::renamed::{self, stem_of};
 use crate::terminal::failure::Failure;
 
 /// How the messages are sent. They are named by their offsets in the spool.
 #[derive(Default)]
 pub(super) struct Plan {
-    /// The stored ids of messages that have been edited, or whose speaker has been renamed.
+    /// The stored ids of messages whose speaker has been renamed.
     pub ids: HashMap<u64, u128>,
-    /// The messages of which a later version is stored.
-    pub outdated: HashSet<u64>,
     /// The stored names of chats that have been renamed.
     pub sessions: HashMap<String, String>,
 }
@@ -28,8 +25,6 @@ struct Known {
     /// The number of messages before it.
     rank: usize,
     speaker: u64,
-    second: i64,
-    is_edited: bool,
 }
 
 /// The stored messages of a session, sorted by key.
@@ -86,8 +81,6 @@ impl Session {
                     key: key_of(&it.id),
                     rank: known.len(),
                     speaker: digest(&it.speaker) as u64,
-                    second: it.time_millis.unwrap_or_default() / 1_000,
-                    is_edited: it.properties.contains_key(EDITED),
                 });
             }
             request.page_token = page.next_page_token;
@@ -123,59 +116,15 @@ impl Session {
         best.map(|(at, _)| at)
     }
 
-    /// Pairs each new message with a stored one that the export lacks, and that has its speaker, time and place.
-    fn find_edited(
-        &self,
-        messages: &[Known],
-        found: &mut [Option<usize>],
-        is_taken: &[bool],
-        speakers: &HashSet<u64>,
-    ) {
-        let mut lacking = HashMap::<_, Vec<_>>::new();
-        for (at, it) in self.known.iter().enumerate().filter(|it| !is_taken[it.0]) {
-            lacking.entry(it.second).or_default().push(at);
-        }
-        let pairs = messages.iter().zip(&*found);
-        let pairs = Vec::from_iter(pairs.filter_map(|(it, at)| Some((it, &self.known[(*at)?]))));
-        let mut after = None;
-        for (message, found) in messages.iter().zip(found) {
-            let later = pairs.partition_point(|it| it.0.rank < message.rank);
-            let before = pairs.get(later).map(|it| it.1.rank);
-            // The export may be read in another time zone than before.
-            let near = pairs.get(later.saturating_sub(1));
-            let second = message.second + near.map_or(0, |it| it.1.second - it.0.second);
-            let fits = |at: &&usize| {
-                let it = &self.known[**at];
-                // Without a mark, an export that begins or ends within a minute must not pass for an edit.
-                let is_in_step = near.is_some()
-                    && (after.is_some() || it.rank == message.rank)
-                    && (before.is_some()
-                        || self.known.len() - it.rank <= messages.len() - message.rank);
-                (it.speaker == message.speaker || near.is_some() && !speakers.contains(&it.speaker))
-                    && after < Some(it.rank)
-                    && before.is_none_or(|before| it.rank < before)
-                    && (message.is_edited || it.is_edited || is_in_step)
-            };
-            if found.is_none() {
-                let alike = lacking.get(&second).into_iter().flatten().filter(fits);
-                *found = alike.min_by_key(|at| self.known[**at].rank).copied();
-            }
-            after = after.max(found.map(|at| self.known[at].rank));
-        }
-    }
-
     /// The part's messages count as stored afterwards.
     fn compare(&mut self, spool: &mut Spool, part: &Part, plan: &mut Plan) -> io::Result<()> {
         let (mut offsets, mut messages) = (Vec::new(), Vec::new());
         spool.visit(part, |bytes, message| {
-            let millis = message.time.and_then(|it| time::parse(&it).ok());
             offsets.push(bytes.start);
             messages.push(Known {
                 key: key_of(&message.id),
                 rank: messages.len(),
                 speaker: digest(&message.speaker) as u64,
-                second: millis.unwrap_or_default() / 1_000,
-                is_edited: message.properties.contains_key(EDITED),
             });
             Ok::<_, io::Error>(())
         })?;
@@ -191,19 +140,13 @@ impl Session {
                 is_taken[at] = true;
             }
         }
-        self.find_edited(&messages, &mut found, &is_taken, &speakers);
         for ((offset, message), found) in offsets.into_iter().zip(messages).zip(found) {
             let rank = self.known.len();
-            match found.map(|at| &mut self.known[at]) {
+            match found.map(|at| self.known[at].key) {
                 None => self.known.push(Known { rank, ..message }),
-                Some(stored) if stored.is_edited && !message.is_edited => {
-                    plan.outdated.insert(offset);
-                }
-                Some(stored) => {
-                    stored.is_edited = message.is_edited;
-                    plan.ids
-                        .extend((stored.key != message.key).then_some((offset, stored.key)));
-                }
+                Some(key) => plan
+                    .ids
+                    .extend((key != message.key).then_some((offset, key))),
             }
         }
         self.known.sort_unstable_by_key(|it| it.key);

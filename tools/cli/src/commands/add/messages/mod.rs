@@ -15,7 +15,6 @@ mod renamed;
 mod send;
 mod slack;
 mod stamp;
-mod styles;
 mod transcript;
 mod versions;
 mod whatsapp;
@@ -100,7 +99,6 @@ pub(super) async fn run(
         "changed": sent.changed,
         "unchanged": sent.unchanged,
         "skipped": sent.skipped,
-        "removed": sent.removed,
         "sessions": sent.sessions.len(),
         "embedded": sent.embedded,
         "cache_hits": sent.cache_hits,
@@ -111,11 +109,9 @@ pub(super) async fn run(
         let counts = [sent.added, sent.changed, sent.unchanged, sent.skipped];
         let [added, changed, unchanged, skipped] = counts.map(thousands);
         let created = summary.created.then(|| format!("created space {}\n", args.space));
-        let removed = (sent.removed > 0).then(|| format!("{} removed as edited, ", thousands(sent.removed)));
         format!(
-            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} empty or forgotten, {}in {seconds:.1} s",
-            created.unwrap_or_default(),
-            removed.unwrap_or_default()
+            "{}messages: {added} added, {changed} changed, {unchanged} unchanged, {skipped} empty or forgotten, in {seconds:.1} s",
+            created.unwrap_or_default()
         )
     })?;
     Ok(Exit::Ok)

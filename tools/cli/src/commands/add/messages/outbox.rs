@@ -24,7 +24,7 @@ pub(super) const ID_DIGITS: usize = 32;
 /// In WhatsApp, the digits of an id that depend on neither the speaker nor the session, since both can be renamed.
 pub(super) const STEM_DIGITS: usize = 20;
 /// The property of a message that WhatsApp marks as edited.
-pub(super) const EDITED: &str = "edited";
+const EDITED: &str = "edited";
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, Serialize)]
 pub(super) enum Kind {
@@ -67,8 +67,6 @@ pub(super) struct Spool {
     pub empty: u64,
     /// By session.
     pub parts: BTreeMap<String, Vec<Part>>,
-    /// The ids of messages that a later version has replaced. An earlier export may have stored them.
-    pub replaced: BTreeSet<String>,
 }
 
 /// A line of the [`Spool`].
@@ -77,8 +75,6 @@ pub(super) struct Waiting {
     pub id: String,
     pub speaker: String,
     pub text: String,
-    pub time: Option<String>,
-    pub properties: BTreeMap<String, Value>,
 }
 
 impl Spool {
@@ -121,7 +117,6 @@ pub(super) struct Outbox<'a> {
     empty: u64,
     parts: BTreeMap<String, Vec<Part>>,
     part_number: usize,
-    replaced: BTreeSet<String>,
     /// What happened to some messages, and to how many.
     notes: BTreeMap<&'static str, u64>,
     pub warnings: Vec<String>,
@@ -180,7 +175,6 @@ impl<'a> Outbox<'a> {
             empty: 0,
             parts: BTreeMap::new(),
             part_number: 0,
-            replaced: BTreeSet::new(),
             notes: BTreeMap::new(),
             warnings: Vec::new(),
         }
@@ -227,12 +221,6 @@ impl<'a> Outbox<'a> {
         Ok(())
     }
 
-    /// Notes a turn that a later version has replaced.
-    pub fn withdraw(&mut self, session: &str, turn: &Turn) {
-        let parts = 0..pieces(&unix_lines(&turn.text)).count();
-        (self.replaced).extend(parts.map(|part| turn.id(clipped(session), part)));
-    }
-
     pub fn push(&mut self, message: v1::ChatMessage) -> io::Result<()> {
         self.write(message, Kind::Other)
     }
@@ -271,7 +259,6 @@ impl<'a> Outbox<'a> {
             messages: self.messages,
             empty: self.empty,
             parts: self.parts,
-            replaced: self.replaced,
         };
         Ok((spool, self.warnings))
     }

@@ -4,7 +4,7 @@ use std::collections::{HashMap, HashSet};
 use std::io::{self, BufRead as _, Seek as _};
 
 use engram_client::types::{self as v1, MessageOutcome};
-use engram_client::{Error, Outcome, SpaceClient};
+use engram_client::{Outcome, SpaceClient};
 use indicatif::ProgressBar;
 use serde_json::Value;
 
@@ -15,8 +15,6 @@ use crate::terminal::failure::Failure;
 /// Messages and bytes that are in memory at a time. The client cuts them into requests.
 const ROUND_MESSAGES: usize = 4_096;
 const ROUND_BYTES: usize = 16 << 20;
-/// So many of the largest messages fit into one answer of a node.
-const IDS_PER_GET: usize = 24;
 
 #[derive(Default)]
 pub(super) struct Sent {
@@ -24,8 +22,6 @@ pub(super) struct Sent {
     pub changed: u64,
     pub unchanged: u64,
     pub skipped: u64,
-    /// Stored messages that a later version has replaced.
-    pub removed: u64,
     pub embedded: u64,
     pub cache_hits: u64,
     /// By session.
@@ -61,9 +57,6 @@ pub(super) async fn all(
         if let Some(id) = plan.ids.get(&offset) {
             message["id"] = format!("{id:0ID_DIGITS$x}").into();
         }
-        if plan.outdated.contains(&offset) {
-            message["text"] = "".into();
-        }
         let is_restart = restarts.contains(&offset);
         offset += line.len() as u64 + 1;
         let has_id = |id: &&str| !append && !id.is_empty() && message["text"] != "";
@@ -85,30 +78,7 @@ pub(super) async fn all(
     }
     Box::pin(sent.send(round, space, append, bar)).await?;
     sent.skipped += spool.empty;
-    if !append {
-        // Their sessions have the later versions by now.
-        let replaced = Vec::from_iter(spool.replaced);
-        sent.removed = Box::pin(forget(space, &replaced))
-            .await
-            .map_err(Failure::of_steps)?;
-    }
     Ok(sent)
-}
-
-/// Returns how many of the messages were stored.
-async fn forget(space: &SpaceClient, ids: &[String]) -> Result<u64, Error> {
-    let mut count = 0;
-    for ids in ids.chunks(IDS_PER_GET) {
-        let request = v1::GetRequest {
-            ids: ids.to_vec(),
-            ..Default::default()
-        };
-        for memory in space.get_with(request).await?.memories {
-            space.forget(&memory.id).await?;
-            count += 1;
-        }
-    }
-    Ok(count)
 }
 
 impl Sent {

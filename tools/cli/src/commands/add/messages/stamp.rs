@@ -62,11 +62,14 @@ pub(super) enum DateOrder {
 /// As they are declared.
 pub(super) const ORDERS: [DateOrder; 3] = [DateOrder::Dmy, DateOrder::Mdy, DateOrder::Ymd];
 
+pub(super) type Shape = (bool, [bool; 3]);
+
 pub(super) struct Stamp<'a> {
     pub written: &'a str,
     /// Its punctuation. It is the same throughout an export.
     pub style: String,
     date: [u32; 3],
+    is_12_hour: bool,
     /// `None` if it has an unknown word, or is no time of day.
     pub time: Option<Time>,
 }
@@ -128,6 +131,7 @@ impl<'a> Stamp<'a> {
             written,
             style,
             date: date.try_into().ok()?,
+            is_12_hour: !FILLERS.contains(&word.as_str()),
             time: time_of(clock, &word),
         })
     }
@@ -135,6 +139,11 @@ impl<'a> Stamp<'a> {
     /// Whether an export may have written it. None has the time first.
     pub fn may_be_exported(&self) -> bool {
         !self.style.starts_with(':') && ORDERS.iter().any(|it| self.read(*it).is_some())
+    }
+
+    /// The kind of clock, and where a year of four digits is. Both are the same throughout an export.
+    pub fn shape(&self) -> Shape {
+        (self.is_12_hour, self.date.map(|it| it >= 1_000))
     }
 
     pub fn begins_with_year(&self) -> bool {

@@ -1,10 +1,12 @@
 //! The versions of a turn in ChatGPT and Claude. An edit gives the turn before it another child, with answers of its own.
+//!
+//! Stored versions are never forgotten: a conversation can return to any of them, and a forgotten turn stays away.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::input::Problem;
 
-pub(super) const LEFT_OUT: &str = "earlier versions of edited or regenerated turns were left out";
+pub(super) const LEFT_OUT: &str = "other versions of edited or regenerated turns were left out";
 
 /// The parent and the time of each turn, by key.
 pub(super) struct Tree<'a>(pub BTreeMap<&'a str, (Option<&'a str>, Option<i64>)>);
@@ -31,8 +33,8 @@ impl<'a> Tree<'a> {
         Ok(branch)
     }
 
-    /// The earlier versions of the branch's turns, and all that follows those.
-    pub fn replaced_by(&self, branch: &[&'a str]) -> BTreeSet<&'a str> {
+    /// The other versions of the branch's turns, and all that follows those.
+    pub fn beside(&self, branch: &[&'a str]) -> BTreeSet<&'a str> {
         let mut children = BTreeMap::<_, Vec<_>>::new();
         for (key, (parent, _)) in &self.0 {
             children.entry(*parent).or_default().push(*key);
@@ -40,15 +42,14 @@ impl<'a> Tree<'a> {
         let children = |parent| children.get(&parent).into_iter().flatten().copied();
         let mut open = Vec::new();
         for key in branch {
-            let (parent, millis) = self.0[key];
-            let is_earlier = |it: &&str| it != key && self.0[*it].1 <= millis;
-            open.extend(children(parent).filter(|it| parent.is_some() && is_earlier(it)));
+            let parent = self.0[key].0;
+            open.extend(children(parent).filter(|it| parent.is_some() && it != key));
         }
-        let mut replaced = BTreeSet::new();
+        let mut others = BTreeSet::new();
         while let Some(key) = open.pop() {
-            replaced.insert(key);
+            others.insert(key);
             open.extend(children(Some(key)));
         }
-        replaced
+        others
     }
 }

@@ -14,18 +14,22 @@ use super::super::input::Problem;
 use super::files::File;
 use super::notices::{Form, NOTICE_MARKS, is_edited, written};
 use super::outbox::{Kind, Outbox, Turn};
-use super::stamp::{DateOrder, ORDERS, Stamp, is_invisible};
-use super::styles::Passages;
+use super::stamp::{DateOrder, ORDERS, Shape, Stamp, is_invisible};
 
 /// Bytes of a line or a message of WhatsApp, which itself allows 65,536 characters.
 const WHATSAPP_MESSAGE_BYTES_MAX: usize = 8 << 20;
 /// A text before a colon that is longer is no name.
 const NAME_CHARACTERS: usize = 100;
-/// Earlier messages, at least, among which a text is recognised as said twice in one minute.
-const REMEMBERED_MESSAGES: usize = 65_536;
+/// Lines with another style of date that a refusal names.
+const LINES_SHOWN: usize = 20;
+/// What to do about lines that may be those of a second export.
+const SEPARATE: &str = "add each export as a file of its own with one --session, or begin each pasted line with \"> \"";
 const FILE_PREFIXES: [&str; 2] = ["WhatsApp Chat with ", "WhatsApp Chat - "];
 /// Begins the names of its sessions.
 pub(super) const PRODUCT: &str = "whatsapp";
+
+/// The line on which a message begins, its time and form, and what follows its stamp.
+type Begun = (u64, DateTime, Form, String);
 
 fn first_line(head: &str) -> &str {
     let mut lines = head.split(['\r', '\n']);
@@ -38,16 +42,14 @@ pub(super) fn is_chat(file: File<'_>) -> Result<bool, Problem> {
 }
 
 pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> Result<(), Problem> {
-    let (given, mut passages) = (args.chat.date_order, Passages::default());
-    let order = file.preview(|text| order_of(text, given, &mut passages))?;
-    let joined = passages.joined(order, given.is_some())?;
+    let order = file.preview(|text| order_of(text, args.chat.date_order))?;
     let session = match &args.session {
         Some(session) => session.clone(),
         None => outbox.session(PRODUCT, &name_of(file)?),
     };
     let zone = args.chat.timezone.clone().unwrap_or(TimeZone::UTC);
     let (mut text, mut repeats) = (file.text()?, Repeats::default());
-    let mut store = |(time, form, said): (DateTime, Form, String)| {
+    let mut store = |(line, time, form, said): Begun| {
         let (speaker, text) = speaker_and_text(&said);
         let is_edited = is_edited(text, form);
         let text = written(text, !speaker.is_empty(), form).replace(is_invisible, "");
@@ -58,11 +60,20 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
             .as_millisecond();
         let (day, hour, minute) = (time.date(), time.hour(), time.minute());
         let key = format!("{day} {hour}:{minute}\n{text}");
+        let delay = repeats.delay(time, &speaker);
+        let count = repeats
+            .count(&key, &speaker, time)
+            .or(text.is_empty().then_some(0));
+        let count = count.ok_or_else(|| {
+            let reason =
+                "the chat goes back in time and repeats a message, as where exports overlap";
+            Problem::new(Some(line), format!("{reason}; {SEPARATE}"))
+        })?;
         let turn = Turn {
             kind: Kind::WhatsApp,
-            variant: format!("{speaker} {}", repeats.count(&key, &speaker)),
+            variant: format!("{speaker} {count}"),
             key,
-            millis: Some(millis + repeats.delay(time, &speaker)),
+            millis: Some(millis + delay),
             role: if speaker.is_empty() { "system" } else { "" }.to_owned(),
             speaker,
             text,
@@ -71,18 +82,13 @@ pub(super) fn read(file: File<'_>, args: &AddArgs, outbox: &mut Outbox<'_>) -> R
         };
         Ok::<_, Problem>(outbox.push_turn(&session, &turn)?)
     };
-    let (mut lines, mut open) = (Lines::new(&mut text), None::<(DateTime, Form, String)>);
+    let (mut lines, mut open) = (Lines::new(&mut text), None::<Begun>);
     while let Some(line) = lines.next()? {
-        let passage = joined.get(joined.partition_point(|it| *it.0.end() < line.number));
-        let passage = passage.filter(|it| it.0.contains(&line.number));
-        let order = line
-            .is_own_style
-            .then_some(order)
-            .or(passage.map(|it| it.1));
-        if let Some(time) = line.stamp.zip(order).and_then(|(it, order)| it.read(order)) {
-            let ended = open.replace((time, line.form, line.said.to_owned()));
+        let stamp = line.stamp.filter(|_| line.is_own_style);
+        if let Some(time) = stamp.and_then(|it| it.read(order)) {
+            let ended = open.replace((line.number, time, line.form, line.said.to_owned()));
             ended.map_or(Ok(()), &mut store)?;
-        } else if let Some((_, _, said)) = &mut open {
+        } else if let Some((.., said)) = &mut open {
             check_length(said.len() + line.text.len(), line.number)?;
             said.extend(["\n", line.text]);
         }
@@ -148,23 +154,31 @@ fn speaker_and_text(said: &str) -> (String, &str) {
 /// Messages have no ids, and many have the same time.
 #[derive(Default)]
 struct Repeats {
-    recent: HashMap<blake3::Hash, u32>,
-    earlier: HashMap<blake3::Hash, u32>,
+    /// By the digest of a minute, a speaker and a text.
+    said: HashMap<blake3::Hash, Said>,
     /// The time of the last message, and its delay.
     last: Option<(DateTime, i64)>,
+    /// How often the time has changed.
+    ticks: u64,
+}
+
+#[derive(Clone, Copy)]
+struct Said {
+    count: u32,
+    time: DateTime,
+    ticks: u64,
 }
 
 impl Repeats {
-    /// How often the speaker has said this, with this time.
-    fn count(&mut self, key: &str, speaker: &str) -> u32 {
-        if self.recent.len() == REMEMBERED_MESSAGES {
-            self.earlier = std::mem::take(&mut self.recent);
-        }
+    /// How often the speaker has said this in this minute. `None` if the chat had left this very time in between.
+    /// An earlier time alone proves nothing: a message that is delivered late keeps the time at which it was sent.
+    fn count(&mut self, key: &str, speaker: &str, time: DateTime) -> Option<u32> {
         let digest = blake3::hash(format!("{speaker}\n{key}").as_bytes());
-        let before = self.earlier.get(&digest).copied().unwrap_or(0);
-        let count = self.recent.entry(digest).or_insert(before);
-        *count += 1;
-        *count
+        let (before, ticks) = (self.said.get(&digest).copied(), self.ticks);
+        let count = before.map_or(1, |it| it.count + 1);
+        self.said.insert(digest, Said { count, time, ticks });
+        let is_copy = before.is_some_and(|it| it.time == time && it.ticks != ticks);
+        (!is_copy).then_some(count)
     }
 
     /// A millisecond for each message before it with the same time. Inserted messages are ordered by their times.
@@ -173,6 +187,7 @@ impl Repeats {
         let delay = same.map_or(0, |it| (it.1 + 1).min(999));
         // Notices differ between exports.
         if !speaker.is_empty() {
+            self.ticks += u64::from(same.is_none());
             self.last = Some((time, delay));
         }
         delay
@@ -196,21 +211,17 @@ impl Fit {
     }
 }
 
-fn order_of(
-    text: &mut dyn BufRead,
-    mut given: Option<DateOrder>,
-    passages: &mut Passages,
-) -> Result<DateOrder, Problem> {
+fn order_of(text: &mut dyn BufRead, mut given: Option<DateOrder>) -> Result<DateOrder, Problem> {
     let (mut lines, mut fits) = (Lines::new(text), ORDERS.map(|_| Fit::default()));
-    let mut example = None;
+    let (mut example, mut others) = (None, Vec::new());
     while let Some(line) = lines.next()? {
         let Some(stamp) = line.stamp else { continue };
         if !line.is_own_style {
-            let has_speaker = !speaker_and_text(line.said).0.is_empty();
-            passages.add_other(line.number, &stamp, has_speaker);
+            if others.len() <= LINES_SHOWN && !speaker_and_text(line.said).0.is_empty() {
+                others.push((line.number, stamp.written.to_owned()));
+            }
             continue;
         }
-        passages.add_own(&stamp);
         given = given.filter(|_| !stamp.begins_with_year());
         let times = ORDERS.map(|order| stamp.read(order));
         for (fit, time) in fits.iter_mut().zip(times) {
@@ -229,6 +240,7 @@ fn order_of(
             example = Some((line.number, stamp.written.to_owned()));
         }
     }
+    check_one_style(&others)?;
     let mut open = Vec::from_iter(
         ORDERS
             .into_iter()
@@ -277,6 +289,25 @@ fn order_of(
     }
 }
 
+/// `others` are the lines that look like messages with another style of date. Even their times cannot tell a second
+/// export from pasted text, since exports may overlap and be joined in any order.
+fn check_one_style(others: &[(u64, String)]) -> Result<(), Problem> {
+    let Some(((line, written), rest)) = others.split_first() else {
+        return Ok(());
+    };
+    let numbers = Vec::from_iter(rest.iter().map(|it| it.0.to_string())).join(", ");
+    let also = match rest.len() {
+        0 => String::new(),
+        LINES_SHOWN => format!(" (also on lines {numbers} and perhaps more)"),
+        1 => format!(" (also on line {numbers})"),
+        _ => format!(" (also on lines {numbers})"),
+    };
+    let reason = format!(
+        "{written:?} is not written like the chat's first date, and may begin a message or be pasted text{also}; {SEPARATE}"
+    );
+    Err(Problem::new(Some(*line), reason))
+}
+
 fn check_length(bytes: usize, line: u64) -> Result<(), Problem> {
     if bytes <= WHATSAPP_MESSAGE_BYTES_MAX {
         return Ok(());
@@ -303,7 +334,7 @@ struct Lines<'a> {
     bytes: Vec<u8>,
     number: u64,
     /// That of the first message.
-    style: Option<String>,
+    style: Option<(String, Shape)>,
     first_mark: Option<char>,
 }
 
@@ -351,9 +382,11 @@ impl<'a> Lines<'a> {
                 );
                 return Err(Problem::new(Some(number), reason));
             }
-            let style = self.style.get_or_insert_with(|| stamp.style.clone());
+            let first = || (stamp.style.clone(), stamp.shape());
+            let (style, shape) = self.style.get_or_insert_with(first);
             let is_alike = *style == stamp.style;
-            (line.is_own_style, line.said) = (is_alike && stamp.time.is_some(), said);
+            line.is_own_style = is_alike && *shape == stamp.shape() && stamp.time.is_some();
+            line.said = said;
             line.stamp = Some(stamp).filter(|it| is_alike || it.may_be_exported());
         }
         Ok(Some(line))
