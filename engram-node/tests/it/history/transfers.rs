@@ -37,7 +37,10 @@ pub async fn transfer(space: &SpaceClient, numbers: std::ops::Range<u64>) -> Res
                 .parameter("to", account((from + step) % ACCOUNTS))
                 .parameter("amount", 1 + number % 50);
             match Box::pin(space.query(query)).await {
-                Err(error) if !error.retryable => return Err(error),
+                // A split can end a partition while a commit is on its way there.
+                Err(error) if !error.retryable && error.code != "COMMIT_UNKNOWN" => {
+                    return Err(error);
+                }
                 _ => {}
             }
         }
