@@ -99,7 +99,9 @@ impl Graph<'_> {
     ) -> Result<BTreeMap<Arc<str>, Value>> {
         let mut exported = match entity.is_created() {
             true => BTreeMap::new(),
-            false => self.named_entries(entity)?,
+            false => (self.stored_entries(entity)?.into_iter())
+                .map(|(key, value)| Ok((self.name(key)?, value)))
+                .collect::<Result<_>>()?,
         };
         for (&key, value) in &record.properties {
             let is_element_id = matches!(entity, Entity::Node(_))

@@ -245,8 +245,8 @@ impl<'a> Graph<'a> {
         }
     }
 
-    /// The properties, without fields, in no particular order.
-    pub fn entries(&self, entity: Entity) -> Result<Vec<(Token, Value)>> {
+    /// The properties as they are stored, without fields, in no particular order.
+    pub(super) fn stored_entries(&self, entity: Entity) -> Result<Vec<(Token, Value)>> {
         let record = self.live_record(entity)?;
         let mut entries = match entity {
             _ if record.is_some_and(|it| it.identity.is_some()) => Vec::new(),
@@ -261,6 +261,12 @@ impl<'a> Graph<'a> {
                 }
             }
         }
+        Ok(entries)
+    }
+
+    /// The same as a statement sees them, with an `_id` that was given.
+    pub fn entries(&self, entity: Entity) -> Result<Vec<(Token, Value)>> {
+        let mut entries = self.stored_entries(entity)?;
         if let Entity::Node(node) = entity
             && let Some(at) = self.position_of_id_mark(&entries)?
         {

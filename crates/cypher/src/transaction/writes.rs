@@ -274,10 +274,12 @@ impl Graph<'_> {
         if old == value {
             return Ok(());
         }
+        let mark = self.store.token(GIVEN_ID_MARK)?;
+        let was_listed = !self.get(entity, mark)?.is_null();
+        self.set_property(entity, mark, Value::Null)?;
         if value.is_null() && old == element_id {
-            let mark = self.store.token(GIVEN_ID_MARK)?;
-            if !self.get(entity, mark)?.is_null() {
-                return self.set_property(entity, mark, Value::Null);
+            if was_listed {
+                return Ok(());
             }
             let message =
                 format!("{ID_FIELD} is the element id of this node, and cannot be removed");

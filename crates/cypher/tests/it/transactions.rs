@@ -93,6 +93,7 @@ fn a_failed_statement_fails_the_transaction() {
 #[test]
 fn changes_are_the_net_effect() {
     let store = graph("CREATE (:A {_id: 'a', x: 1, y: 2})-[:R {x: 1}]->({_id: 'b'})");
+    write(&store, "MATCH (n) REMOVE n._id");
     assert!(changes(&store, "CREATE (a)-[r:R]->(b) DETACH DELETE a, b").is_empty());
     assert!(changes(&store, "MATCH (a:A) SET a:A REMOVE a.absent, a:B").is_empty());
     let changed = changes(&store, "MATCH (a:A) SET a.x = 5, a:B REMOVE a.y").changed_nodes;
@@ -144,6 +145,7 @@ fn fields_are_read_and_written_one_by_one() {
         changed[0].properties,
         [
             ("_confidence".into(), Value::Null),
+            ("_id_is_given".into(), Value::Bool(true)),
             ("x".into(), Value::Int(1))
         ]
         .into()
@@ -163,8 +165,9 @@ fn an_element_id_is_given_once() {
         failure(&store, "CREATE ({_id: 'b'}), ({_id: 'b'})").code(),
         "UniquenessViolated"
     );
+    // The first removal only takes it off the list of properties.
     assert_eq!(
-        failure(&store, "MATCH (n) REMOVE n._id").code(),
+        failure(&store, "MATCH (n) REMOVE n._id REMOVE n._id").code(),
         "ImmutableField"
     );
     let merged = changes(
@@ -173,14 +176,20 @@ fn an_element_id_is_given_once() {
     )
     .created_nodes;
     assert_eq!((merged.len(), &*merged[0].identity.element_id), (1, "b"));
-    assert!(merged[0].properties.is_empty());
+    assert!(
+        merged[0]
+            .properties
+            .keys()
+            .map(|it| &**it)
+            .eq(["_id_is_given"])
+    );
     write(
         &store,
         "MATCH (n {_id: 'a'}) DETACH DELETE n CREATE (:New {_id: 'a'})",
     );
     assert_eq!(
-        rows(&store, "MATCH (n) RETURN elementId(n), n"),
-        "'a', (New)"
+        rows(&store, "MATCH (n) RETURN elementId(n), labels(n), keys(n)"),
+        "'a', ['New'], ['_id']"
     );
 }
 

@@ -20,7 +20,7 @@ async fn bolt_4_has_no_element_ids_and_counts_local_seconds() {
     };
     let time = record("RETURN datetime('1970-01-01T00:00:01+00:01')");
     assert_eq!(time, [0xB1, 0x71, 0x91, 0xB3, b'F', 1, 0, 60]);
-    let node = record("CREATE (n:A {_id: 'named', k: 1}) RETURN n, 2");
+    let node = record("CREATE (n:A {_id: 'named'}) SET n = {k: 1} RETURN n, 2");
     assert!(
         node.starts_with(&[0xB1, 0x71, 0x92, 0xB3, b'N']),
         "{node:?}"

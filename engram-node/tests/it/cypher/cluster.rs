@@ -198,7 +198,7 @@ async fn a_key_stays_in_its_scope_and_its_role(cluster: &Cluster) {
             ),
             ("CALL db.labels()", json!(["P"])),
             ("CALL db.relationshipTypes()", json!(["R"])),
-            ("CALL db.propertyKeys()", json!(["k"])),
+            ("CALL db.propertyKeys()", json!(["_id", "k"])),
             (
                 "CALL engram.search('plan', {mode: 'keyword'}) YIELD node RETURN node._id",
                 json!(["a"]),

@@ -54,6 +54,7 @@ struct Write {
     subject: Subject,
     id: &'static str,
     value: Option<i64>,
+    step: usize,
 }
 
 /// The property `k` of each subject.
@@ -67,7 +68,7 @@ fn is_valid(values: &Values) -> bool {
 }
 
 impl Write {
-    fn draw(random: &mut StdRng) -> Self {
+    fn draw(random: &mut StdRng, step: usize) -> Self {
         use Call::{Add, Associate, Cypher, Import, Merge, Remember, Revert, Update};
         use Subject::{Node, Relationship};
         let calls = [
@@ -91,6 +92,7 @@ impl Write {
             subject,
             id: IDS.choose(random).expect("an id"),
             value: has_value.then(|| random.random_range(0..VALUES)),
+            step,
         }
     }
 
@@ -156,7 +158,8 @@ impl Write {
             }
             (Call::Add, _) => {
                 let documents = vec![v1::Document {
-                    text: format!("a text with {:?}", self.value),
+                    // A document that is added unchanged keeps what other calls have set.
+                    text: format!("the text of step {}", self.step),
                     id: node.id,
                     labels: node.labels,
                     properties: node.values,
@@ -321,7 +324,7 @@ pub async fn play(nodes: &Nodes, seed: u64, log: &mut Vec<String>) -> Checked {
     }
     game.values = read(&game.inside(&game.whole)).await?;
     for step in 0..STEPS {
-        let (write, name) = (Write::draw(random), format!("step{step}"));
+        let (write, name) = (Write::draw(random, step), format!("step{step}"));
         log.push(format!("Constrained({write:?}, in scope: {scope:?})"));
         match write.call {
             Call::Merge => Box::pin(game.merge(write, &name)).await?,

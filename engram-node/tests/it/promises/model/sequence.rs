@@ -344,8 +344,15 @@ impl Sequence {
         }
         // The removal of a later version changes the one that it has superseded.
         let before = self.ended_at(nodes, old).await?;
+        let expires_at = if let Step::Expire(at, _) = step {
+            Some(at)
+        } else {
+            None
+        };
         Box::pin(self.take(nodes, step)).await?;
-        let after = self.ended_at(nodes, old).await?;
+        let mut after = self.ended_at(nodes, old).await?;
+        // An expired version is removed by the next sweep, which may come after this step.
+        after.retain(|it| Some(*it) != expires_at);
         for place in before.into_iter().filter(|it| !after.contains(it)) {
             let markers = self.states[&place].markers_of(old);
             self.oracle.record(place, old, Change::Version(markers));
